@@ -165,7 +165,7 @@ fn meta(plan: &Plan, seed: u64) -> Meta {
         viewers: Some(plan.people.viewers * plan.people.auctions),
         video_viewers: plan.video.as_ref().map(|video| video.viewers_per_node * 3),
         // This is not configurable, so nodes use the default.
-        refusals_ms: Some(auction::Limits::default().refusals_ms),
+        refusals_ms: Some(auction::RejectionLimits::default().retention_ms),
         canary: None,
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::admin::{self, AdminArgs};
 use crate::config::{self, Environment, Flags, Source, TomlFile};
-use crate::demo::{self, Demo};
-use crate::tls::{self, Issue};
+use crate::demo::{self, DemoArgs};
+use crate::tls::{self, CertCommand};
 use crate::{process, telemetry, verify, wal};
 use anyhow::{Context as _, Result};
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
@@ -34,13 +34,13 @@ enum Command {
         #[command(subcommand)]
         what: Option<NodeCommand>,
         #[command(flatten)]
-        settings: Settings,
+        settings: ConfigArgs,
         /// End hard when the process with this id is no longer the parent (a demo's children).
         #[arg(long, value_name = "PID", hide = true)]
         die_with: Option<u32>,
     },
     /// Run three nodes and a show on this machine.
-    Demo(Box<Demo>),
+    Demo(Box<DemoArgs>),
     /// Recompute an exported auction: chain, rules, outcome.
     Verify {
         /// What `GET /api/v1/auctions/{id}/export` gave.
@@ -48,7 +48,7 @@ enum Command {
     },
     /// Look at a node's write-ahead log; nothing is changed.
     #[command(subcommand)]
-    Wal(wal::Wal),
+    Wal(wal::WalCommand),
     /// Print the description of the HTTP API (OpenAPI, JSON).
     Openapi,
     /// Print the description of the WebSocket (AsyncAPI, JSON).
@@ -65,15 +65,15 @@ enum Command {
 #[derive(Subcommand)]
 enum NodeCommand {
     #[command(flatten)]
-    Issue(Issue),
+    Issue(CertCommand),
     /// Set a stopped node's corrupt Raft data aside. At its next start, the node is rebuilt from the other replicas.
-    Reset(Settings),
+    Reset(ConfigArgs),
 }
 
 #[derive(Subcommand)]
 enum ConfigCommand {
     /// Check the settings and the files that they name; print all errors and warnings.
-    Check(Settings),
+    Check(ConfigArgs),
     /// Print a file with every setting at its default.
     Default,
     /// Print the reference of settings, in Markdown.
@@ -82,7 +82,7 @@ enum ConfigCommand {
 
 /// Where settings come from; flags win over RUSHROOM_* variables, those over the file.
 #[derive(Args)]
-struct Settings {
+struct ConfigArgs {
     /// A TOML file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -96,15 +96,15 @@ pub(crate) fn run() -> Result<ExitCode> {
     client::tls::ready();
     match Cli::parse().command {
         Command::Node { what: Some(what), .. } => match what {
-            NodeCommand::Issue(what) => say(&tls::issue::issue(&what)?),
-            NodeCommand::Reset(settings) => match read(&settings)? {
-                Some(config) => say(&crate::reset::run(&config)?),
+            NodeCommand::Issue(what) => print_stdout(&tls::issue::issue(&what)?),
+            NodeCommand::Reset(settings) => match load_config(&settings)? {
+                Some(config) => print_stdout(&crate::reset::run(&config)?),
                 None => Ok(ExitCode::FAILURE),
             },
         },
         Command::Node { settings, die_with, .. } => run_node(settings, die_with),
         Command::Demo(demo) => {
-            telemetry::lines(
+            telemetry::init_logging(
                 "warn,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error,rushroom=info,rushroom::demo::show=warn",
             )?;
             runtime()?.block_on(demo::run(*demo))
@@ -116,31 +116,31 @@ pub(crate) fn run() -> Result<ExitCode> {
             clap_complete::generate(shell, &mut Cli::command(), "rushroom", &mut script);
             String::from_utf8_lossy(&script).into_owned()
         })),
-        Command::Openapi => say(&(router::openapi() + "\n")),
-        Command::Asyncapi => say(&(router::asyncapi() + "\n")),
+        Command::Openapi => print_stdout(&(router::openapi() + "\n")),
+        Command::Asyncapi => print_stdout(&(router::asyncapi() + "\n")),
         Command::Config { what } => match what {
             ConfigCommand::Check(settings) => check_config(&settings),
-            ConfigCommand::Default => say(&config::default_file()),
-            ConfigCommand::Doc => say(&config::doc()),
+            ConfigCommand::Default => print_stdout(&config::default_file()),
+            ConfigCommand::Doc => print_stdout(&config::reference_table()),
         },
     }
 }
 
-fn check_config(settings: &Settings) -> Result<ExitCode> {
-    let Some(config) = read(settings)? else {
+fn check_config(settings: &ConfigArgs) -> Result<ExitCode> {
+    let Some(config) = load_config(settings)? else {
         return Ok(ExitCode::FAILURE);
     };
     let (errors, warnings) = (config::preflight(&config)?, config.warnings());
     for error in &errors {
-        complain(&error.to_string());
+        print_stderr(&error.to_string());
     }
     for warning in &warnings {
-        complain(&format!("warning: {warning}"));
+        print_stderr(&format!("warning: {warning}"));
     }
     match (errors.is_empty(), warnings.is_empty()) {
         (false, _) => Ok(ExitCode::FAILURE),
-        (true, false) => say("settings are valid, with warnings\n"),
-        (true, true) => say("settings are good\n"),
+        (true, false) => print_stdout("settings are valid, with warnings\n"),
+        (true, true) => print_stdout("settings are good\n"),
     }
 }
 
@@ -148,33 +148,33 @@ fn run_verify(file: &std::path::Path) -> Result<ExitCode> {
     let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
     let export = verify::read(&text)?;
     let summary = verify::verify(&export)?;
-    say(&verify::told(&export, &summary))
+    print_stdout(&verify::report(&export, &summary))
 }
 
-fn run_node(settings: Settings, die_with: Option<u32>) -> Result<ExitCode> {
+fn run_node(settings: ConfigArgs, die_with: Option<u32>) -> Result<ExitCode> {
     if let Some(parent) = die_with {
-        follow_to_the_end(parent)?;
+        exit_with_parent(parent)?;
     }
-    let Some(config) = read(&settings)? else {
+    let Some(config) = load_config(&settings)? else {
         return Ok(ExitCode::FAILURE);
     };
     let file = settings.config.clone();
-    let again = move || {
-        look(&settings)?.map_err(|faults| {
-            let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
-            anyhow::Error::msg(faults.join("; "))
+    let reload = move || {
+        read_config(&settings)?.map_err(|errors| {
+            let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            anyhow::Error::msg(errors.join("; "))
         })
     };
     runtime()?.block_on(async {
         let telemetry = telemetry::start(&config)?;
-        let ended = process::run(config, file, again).await;
+        let ended = process::run(config, file, reload).await;
         telemetry.stop();
         ended.map(|()| ExitCode::SUCCESS)
     })
 }
 
 /// Has the kernel kill this process when its parent exits (`PR_SET_PDEATHSIG`).
-fn follow_to_the_end(parent: u32) -> Result<()> {
+fn exit_with_parent(parent: u32) -> Result<()> {
     use rustix::process::{Signal, getppid, set_parent_process_death_signal};
     set_parent_process_death_signal(Some(Signal::KILL)).context("following the parent's end")?;
     // The parent may have exited before the signal was set.
@@ -195,12 +195,12 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
 }
 
 /// Loads the configuration. If it is invalid, prints all errors and returns `None`.
-fn read(settings: &Settings) -> Result<Option<config::Config>> {
-    match look(settings)? {
+fn load_config(settings: &ConfigArgs) -> Result<Option<config::Config>> {
+    match read_config(settings)? {
         Ok(config) => Ok(Some(config)),
-        Err(faults) => {
-            for fault in faults {
-                complain(&fault.to_string());
+        Err(errors) => {
+            for error in errors {
+                print_stderr(&error.to_string());
             }
             Ok(None)
         }
@@ -208,7 +208,7 @@ fn read(settings: &Settings) -> Result<Option<config::Config>> {
 }
 
 /// Reads the configuration from the file, environment and flags. The inner error lists all validation errors.
-fn look(settings: &Settings) -> Result<Result<config::Config, Vec<config::Fault>>> {
+fn read_config(settings: &ConfigArgs) -> Result<Result<config::Config, Vec<config::ConfigError>>> {
     let file = match &settings.config {
         Some(path) => {
             let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
@@ -216,7 +216,7 @@ fn look(settings: &Settings) -> Result<Result<config::Config, Vec<config::Fault>
         }
         None => None,
     };
-    let (environment, flags) = (Environment::own(), Flags::parse(&settings.sets));
+    let (environment, flags) = (Environment::from_process(), Flags::parse(&settings.sets));
     let mut sources: Vec<&dyn Source> = Vec::new();
     sources.extend(file.as_ref().map(|f| f as &dyn Source));
     sources.push(&environment);
@@ -225,7 +225,7 @@ fn look(settings: &Settings) -> Result<Result<config::Config, Vec<config::Fault>
 }
 
 /// Prints to stdout. A broken pipe is not an error.
-pub(crate) fn say(text: &str) -> Result<ExitCode> {
+pub(crate) fn print_stdout(text: &str) -> Result<ExitCode> {
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context("writing to stdout"),
         _ => Ok(ExitCode::SUCCESS),
@@ -233,7 +233,7 @@ pub(crate) fn say(text: &str) -> Result<ExitCode> {
 }
 
 /// Prints a line to stderr. A write error is ignored, because there is nowhere to report it.
-pub(crate) fn complain(line: &str) {
+pub(crate) fn print_stderr(line: &str) {
     let _ = writeln!(std::io::stderr(), "rushroom: {line}");
 }
 
@@ -253,17 +253,17 @@ mod tests {
 
     /// Tasks in a worker's local queue must make progress while the global queue is full.
     #[test]
-    fn a_crowd_in_the_common_queue_holds_up_nobody() {
-        const CROWD: usize = 10_000;
+    fn a_full_global_queue_does_not_starve_local_tasks() {
+        const GLOBAL_TASKS: usize = 10_000;
         let runtime = super::runtime().unwrap();
         let threads = runtime.metrics().num_workers();
         let (held, freed) = (Arc::new(Barrier::new(threads + 1)), Arc::new(Barrier::new(threads + 1)));
-        let (told, seen) = std::sync::mpsc::channel();
+        let (sender, seen) = std::sync::mpsc::channel();
         for _ in 0..threads {
-            let (held, freed, told) = (held.clone(), freed.clone(), told.clone());
+            let (held, freed, sender) = (held.clone(), freed.clone(), sender.clone());
             runtime.spawn(async move {
                 let own = thread::current().id();
-                tokio::spawn(async move { told.send((thread::current().id() == own).then(|| SERVED.get())) });
+                tokio::spawn(async move { sender.send((thread::current().id() == own).then(|| SERVED.get())) });
                 // Take the LIFO slot, so that the previous task has to wait in the local queue.
                 tokio::spawn(async {});
                 held.wait();
@@ -271,7 +271,7 @@ mod tests {
             });
         }
         held.wait();
-        for _ in 0..CROWD {
+        for _ in 0..GLOBAL_TASKS {
             runtime.spawn(async { SERVED.set(SERVED.get() + 1) });
         }
         freed.wait();

@@ -1,8 +1,8 @@
 //! Stops this node from dialing peers that have left the cluster. Their addresses may belong to other nodes by now.
 
 use crate::tls::{self, Tls};
-use placement::{ClusterMap, NodeId, Standing};
-use raft_store::Dial;
+use placement::{ClusterMap, NodeId, NodeState};
+use raft_store::Connector;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
@@ -16,9 +16,9 @@ impl DepartedNodes {
     }
 
     /// Dials all other nodes. Open connections stay, so a departed node that still runs receives the last map changes.
-    pub(crate) fn dial(&self, tls: Option<Tls>) -> Dial {
+    pub(crate) fn dial(&self, tls: Option<Tls>) -> Connector {
         let map = self.0.clone();
-        Dial::by(move |node, endpoint| {
+        Connector::new(move |node, endpoint| {
             let map = map.clone();
             let is_member = move || !map.get().is_some_and(|map| has_left(&map.borrow(), node));
             tls::member_channel(tls.as_ref(), node.0, endpoint, is_member)
@@ -28,7 +28,7 @@ impl DepartedNodes {
 
 /// A decommissioned node is needed until its last replica has moved away.
 fn has_left(map: &ClusterMap, node: NodeId) -> bool {
-    map.standing(node) == Standing::Decommissioned
-        && map.seats_on(node).next().is_none()
-        && map.steering.moves_of(node) == 0
+    map.node_state(node) == NodeState::Decommissioned
+        && map.assigned_replicas(node).next().is_none()
+        && map.rebalance.moves_of(node) == 0
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// A node's readiness, as messages for an operator.
-pub(crate) struct State {
+pub(crate) struct ReadinessState {
     /// Why the node is not ready. Empty if it is ready.
     pub(crate) reasons: Vec<String>,
     /// Problems that do not affect readiness.
@@ -23,35 +23,35 @@ pub(crate) struct State {
 }
 
 /// Returns the current readiness.
-pub(crate) type Look = Arc<dyn Fn() -> State + Send + Sync>;
+pub(crate) type ReadinessFn = Arc<dyn Fn() -> ReadinessState + Send + Sync>;
 
 /// Refreshes gauges just before a scrape.
-pub(crate) type Measure = Arc<dyn Fn() + Send + Sync>;
+pub(crate) type RefreshGaugesFn = Arc<dyn Fn() + Send + Sync>;
 
 #[derive(Clone)]
-struct Health {
-    look: Look,
-    measure: Measure,
-    began: Instant,
+struct HealthState {
+    readiness: ReadinessFn,
+    refresh_gauges: RefreshGaugesFn,
+    started: Instant,
     metrics: PrometheusHandle,
 }
 
 /// Builds the router for the three endpoints.
-pub(crate) fn routes(look: Look, measure: Measure, metrics: PrometheusHandle) -> Router {
+pub(crate) fn routes(readiness: ReadinessFn, refresh_gauges: RefreshGaugesFn, metrics: PrometheusHandle) -> Router {
     Router::new()
         .route("/healthz", get(|| async { Json(json!({"ok": true})) }))
         .route("/readyz", get(ready))
         .route("/metrics", get(render))
-        .with_state(Health {
-            look,
-            measure,
-            began: Instant::now(),
+        .with_state(HealthState {
+            readiness,
+            refresh_gauges,
+            started: Instant::now(),
             metrics,
         })
 }
 
-async fn ready(extract::State(health): extract::State<Health>) -> impl IntoResponse {
-    let State { reasons, warnings } = (health.look)();
+async fn ready(extract::State(health): extract::State<HealthState>) -> impl IntoResponse {
+    let ReadinessState { reasons, warnings } = (health.readiness)();
     let status = if reasons.is_empty() {
         StatusCode::OK
     } else {
@@ -63,9 +63,9 @@ async fn ready(extract::State(health): extract::State<Health>) -> impl IntoRespo
     )
 }
 
-async fn render(extract::State(health): extract::State<Health>) -> impl IntoResponse {
-    (health.measure)();
-    crate::metrics::alive(health.began.elapsed(), (health.look)().reasons.is_empty());
+async fn render(extract::State(health): extract::State<HealthState>) -> impl IntoResponse {
+    (health.refresh_gauges)();
+    crate::metrics::node_status(health.started.elapsed(), (health.readiness)().reasons.is_empty());
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
         health.metrics.render(),

@@ -15,17 +15,17 @@ use crate::tls::{self, Tls};
 use anyhow::{Context as _, Result, bail};
 use placement::{ClusterMap, Node, NodeId, ReplicaId};
 use proto::cluster::v1::{self as pb, admin_client::AdminClient, change_request::Change};
-use raft_store::codec::Wire as _;
+use raft_store::codec::ProtoCodec as _;
 use std::{io::Write as _, path::Path, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// Connect and request timeout. Committing a change may take 10 s.
-const PATIENCE: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Retry delay after no node accepted the address change.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Joins the cluster if necessary. Returns this node's meta shard replica id, or `None` for an initial member.
-pub(crate) async fn joined(config: &Config, tls: Option<&Tls>) -> Result<Option<ReplicaId>> {
+pub(crate) async fn ensure_joined(config: &Config, tls: Option<&Tls>) -> Result<Option<ReplicaId>> {
     if config.cluster_join.is_empty() {
         return Ok(None);
     }
@@ -45,16 +45,16 @@ pub(crate) async fn joined(config: &Config, tls: Option<&Tls>) -> Result<Option<
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         Err(error) => return Err(error).with_context(|| format!("reading {}", path.display())),
     }
-    let replica = ask(config, tls)
+    let replica = request_join(config, tls)
         .await
         .with_context(|| format!("joining by {}", config.cluster_join))?;
-    remember(&path, replica).with_context(|| format!("writing {}", path.display()))?;
+    persist_replica_id(&path, replica).with_context(|| format!("writing {}", path.display()))?;
     tracing::info!(replica = replica.0, by = %config.cluster_join, "joined");
     Ok(Some(replica))
 }
 
-async fn ask(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
-    let me = config.own_row().context("this node has no address")?;
+async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
+    let me = config.own_member().context("this node has no address")?;
     let id = me.id;
     match change(&config.cluster_join, tls, Change::Join(me.to_proto()), id).await {
         Ok(map) => map.newest_meta_replica(id).context("the map doesn't know this node"),
@@ -79,7 +79,7 @@ struct Refused(pb::Refused);
 
 async fn connect(address: &str, tls: Option<&Tls>) -> Result<tonic::transport::Channel> {
     let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?;
-    let endpoint = endpoint.connect_timeout(PATIENCE).timeout(PATIENCE);
+    let endpoint = endpoint.connect_timeout(REQUEST_TIMEOUT).timeout(REQUEST_TIMEOUT);
     Ok(tls::connect(tls, &endpoint).await?)
 }
 
@@ -89,7 +89,7 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
     let request = pb::ChangeRequest {
         change: Some(change),
         who: format!("node {}", me.0),
-        newest: raft_store::versions::NEWEST,
+        newest: raft_store::versions::MAX_CLUSTER_VERSION,
         ..pb::ChangeRequest::default()
     };
     let reply = AdminClient::new(channel).change(request).await;
@@ -103,11 +103,15 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
 }
 
 /// Updates this node's addresses in the cluster map if they have changed. Retries until it succeeds.
-pub(crate) async fn tell_address(me: Node, tls: Option<Tls>, mut maps: watch::Receiver<Arc<ClusterMap>>) {
-    let place = |node: &Node| [node.grpc.clone(), node.http.clone(), node.trunk.clone()];
+pub(crate) async fn update_address(me: Node, tls: Option<Tls>, mut maps: watch::Receiver<Arc<ClusterMap>>) {
+    let addresses = |node: &Node| [node.grpc.clone(), node.http.clone(), node.trunk.clone()];
     while maps.wait_for(|map| map.nodes.contains_key(&me.id)).await.is_ok() {
         let map = maps.borrow().clone();
-        if map.nodes.get(&me.id).is_some_and(|known| place(known) == place(&me)) {
+        if map
+            .nodes
+            .get(&me.id)
+            .is_some_and(|known| addresses(known) == addresses(&me))
+        {
             return;
         }
         // Try peers first: while they cannot reach this node, it knows neither the latest map nor the leader.
@@ -118,11 +122,11 @@ pub(crate) async fn tell_address(me: Node, tls: Option<Tls>, mut maps: watch::Re
                 Err(error) => tracing::warn!(by = %address, %error, "telling where this node is now"),
             }
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-fn remember(path: &Path, replica: ReplicaId) -> std::io::Result<()> {
+fn persist_replica_id(path: &Path, replica: ReplicaId) -> std::io::Result<()> {
     let dir = path.parent().unwrap_or(Path::new("."));
     std::fs::create_dir_all(dir)?;
     let temporary = path.with_extension("tmp");

@@ -14,11 +14,11 @@ use std::path::{Path, PathBuf};
 const RUNNING: &str = "running";
 
 /// The last-exit marker file in the data directory.
-pub(crate) struct Life(PathBuf);
+pub(crate) struct ExitMarker(PathBuf);
 
-impl Life {
+impl ExitMarker {
     /// Marks this process as running, and returns how the previous one exited.
-    pub(crate) fn begin(dir: &Path) -> (Life, &'static str) {
+    pub(crate) fn begin(dir: &Path) -> (ExitMarker, &'static str) {
         let path = dir.join("life");
         let before = match std::fs::read_to_string(&path).as_deref().map(str::trim) {
             Ok("clean") => "clean",
@@ -27,22 +27,22 @@ impl Life {
             Ok(_) => "crashed",
             Err(_) => "first",
         };
-        let life = Life(path);
-        life.say(RUNNING);
-        (life, before)
+        let marker = ExitMarker(path);
+        marker.write(RUNNING);
+        (marker, before)
     }
 
     /// Records the exit status. `failed` is the failure that stopped the node, if any.
     pub(crate) fn end(&self, failed: Option<&str>) {
-        self.say(match failed {
+        self.write(match failed {
             None => "clean",
             Some(why) if why.contains(raft_store::DIVERGED) => "diverged",
             Some(_) => "failed",
         });
     }
 
-    fn say(&self, word: &str) {
-        if let Err(error) = std::fs::write(&self.0, format!("{word}\n")) {
+    fn write(&self, status: &str) {
+        if let Err(error) = std::fs::write(&self.0, format!("{status}\n")) {
             tracing::warn!(path = %self.0.display(), %error, "can't note how this process fares");
         }
     }
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_life_tells_how_the_last_one_ended() {
+    fn the_next_run_reports_the_previous_exit() {
         let dir = tempfile::tempdir().unwrap();
         let diverged = format!("shard 3: {}: at index 7", raft_store::DIVERGED);
         let table: [(Option<Option<&str>>, &str); 4] = [
@@ -92,13 +92,13 @@ mod tests {
             (Some(Some("no fsync")), "failed"),
             (Some(Some(&diverged)), "diverged"),
         ];
-        assert_eq!(Life::begin(dir.path()).1, "first");
-        for (end, told) in table {
-            let (life, _) = Life::begin(dir.path());
+        assert_eq!(ExitMarker::begin(dir.path()).1, "first");
+        for (end, expected) in table {
+            let (marker, _) = ExitMarker::begin(dir.path());
             if let Some(failed) = end {
-                life.end(failed);
+                marker.end(failed);
             }
-            assert_eq!(Life::begin(dir.path()).1, told, "{end:?}");
+            assert_eq!(ExitMarker::begin(dir.path()).1, expected, "{end:?}");
         }
     }
 }

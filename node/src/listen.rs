@@ -28,16 +28,16 @@ pub(crate) fn listen(key: &str, address: SocketAddr, backlog: u32) -> Result<Tcp
 }
 
 /// Raises the soft `RLIMIT_NOFILE` to the hard limit, because each socket needs a file descriptor.
-pub(crate) fn allow_files() {
+pub(crate) fn raise_open_file_limit() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current == maximum {
         return;
     }
-    let most = Rlimit {
+    let raised = Rlimit {
         current: maximum,
         maximum,
     };
-    match setrlimit(Resource::Nofile, most) {
+    match setrlimit(Resource::Nofile, raised) {
         Ok(()) => tracing::debug!(?current, ?maximum, "more files may be open"),
         Err(error) => tracing::warn!(%error, ?current, "no more files may be open"),
     }
@@ -52,22 +52,26 @@ mod tests {
 
     /// The test never accepts, so a connection that overflows the backlog times out.
     #[tokio::test]
-    async fn a_crowd_that_comes_at_once_finds_room() {
+    async fn the_backlog_holds_a_burst_of_connections() {
         let listener = listen("test", "127.0.0.1:0".parse().unwrap(), 1_024).unwrap();
         let address = listener.local_addr().unwrap();
-        let mut crowd = Vec::new();
+        let mut clients = Vec::new();
         for n in 0..300 {
-            let came = timeout(
+            let connected = timeout(
                 testkit::timing::limit(Duration::from_secs(20)),
                 TcpStream::connect(address),
             )
             .await;
-            crowd.push(came.unwrap_or_else(|_| panic!("number {n} found no room")).unwrap());
+            clients.push(
+                connected
+                    .unwrap_or_else(|_| panic!("number {n} found no room"))
+                    .unwrap(),
+            );
         }
     }
 
     #[tokio::test]
-    async fn a_door_that_is_taken_is_told_by_its_key() {
+    async fn a_bind_error_names_the_setting() {
         let first = listen("http.listen", "127.0.0.1:0".parse().unwrap(), 8).unwrap();
         let taken = first.local_addr().unwrap();
         let error = listen("http.listen", taken, 8).unwrap_err().to_string();

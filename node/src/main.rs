@@ -48,7 +48,7 @@ fn main() -> ExitCode {
     match cli::run() {
         Ok(code) => code,
         Err(error) => {
-            cli::complain(&format!("{error:#}"));
+            cli::print_stderr(&format!("{error:#}"));
             ExitCode::FAILURE
         }
     }

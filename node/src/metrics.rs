@@ -100,7 +100,7 @@ pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
     // Export the series at zero, so that an alert can detect its first increase.
     admin_change_counter("done".into(), true).increment(0);
     // The `sfu` crate describes its metrics when the media plane starts.
-    metrics::gauge!(INFO, "version" => raft_store::versions::BUILD, "node" => node.to_string()).set(1.0);
+    metrics::gauge!(INFO, "version" => raft_store::versions::BUILD_VERSION, "node" => node.to_string()).set(1.0);
     Ok(handle)
 }
 
@@ -110,12 +110,12 @@ pub(crate) fn remote_commands(n: usize) {
 }
 
 /// Counts a command that was shed instead of forwarded.
-pub(crate) fn remote_refused() {
+pub(crate) fn remote_command_shed() {
     metrics::counter!(REFUSED).increment(1);
 }
 
 /// Records the RTT of a clock ping.
-pub(crate) fn round_trip(micros: u64) {
+pub(crate) fn clock_round_trip(micros: u64) {
     metrics::histogram!(ROUND_TRIP).record(micros as f64 / 1e6);
 }
 
@@ -125,13 +125,13 @@ pub(crate) fn stream_command(result: &'static str) {
 }
 
 /// Sets the uptime and readiness gauges.
-pub(crate) fn alive(uptime: std::time::Duration, ready: bool) {
+pub(crate) fn node_status(uptime: std::time::Duration, ready: bool) {
     metrics::gauge!(UPTIME).set(uptime.as_secs_f64());
     metrics::gauge!(READY).set(f64::from(u8::from(ready)));
 }
 
 /// Reports how the previous process exited.
-pub(crate) fn last_end(how: &'static str) {
+pub(crate) fn last_exit(how: &'static str) {
     metrics::gauge!(LAST_END, "how" => how).set(1.0);
 }
 
@@ -145,7 +145,7 @@ fn admin_change_counter(outcome: String, forced: bool) -> metrics::Counter {
 }
 
 /// Sets the time until a certificate expires.
-pub(crate) fn tls_left(what: &'static str, seconds: i64) {
+pub(crate) fn tls_expiry(what: &'static str, seconds: i64) {
     metrics::gauge!(TLS_LEFT, "what" => what).set(seconds as f64 / DAY);
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn tls_failed(at: &'static str, code: &'static str) {
 }
 
 /// Exports all TLS failure counters at zero. An alert sees no increase in a series that starts with its first failure.
-pub(crate) fn tls_begins() {
+pub(crate) fn initialize_tls() {
     for at in ["dial", "accept", "rotate"] {
         for code in crate::tls::CODES {
             metrics::counter!(TLS_FAILED, "at" => at, "code" => code).increment(0);
@@ -169,7 +169,7 @@ pub(crate) fn tls_rotated() {
 }
 
 /// Counts a call that failed authorization.
-pub(crate) fn not_allowed() {
+pub(crate) fn unauthorized_call() {
     metrics::counter!(NOT_ALLOWED).increment(1);
 }
 

@@ -19,22 +19,22 @@ pub(crate) enum OpenError {
 }
 
 /// A parsed storage location.
-enum Place {
-    Folder(LocalFileSystem),
+enum Location {
+    Directory(LocalFileSystem),
     /// An S3 bucket and the key prefix in it.
     Bucket(Box<AmazonS3Builder>, Path),
 }
 
-fn place(url: &str) -> Result<Place, OpenError> {
+fn parse_location(url: &str) -> Result<Location, OpenError> {
     let bad = |what: String| OpenError::Url(format!("{url}: {what}"));
-    if let Some(folder) = url.strip_prefix("file://") {
-        if !folder.starts_with('/') {
+    if let Some(dir) = url.strip_prefix("file://") {
+        if !dir.starts_with('/') {
             return Err(bad("a folder is named from the root: file:///…".into()));
         }
-        std::fs::create_dir_all(folder).map_err(|error| bad(error.to_string()))?;
+        std::fs::create_dir_all(dir).map_err(|error| bad(error.to_string()))?;
         // Remove a directory when its last file is deleted.
-        let local = LocalFileSystem::new_with_prefix(folder)?.with_automatic_cleanup(true);
-        return Ok(Place::Folder(local));
+        let local = LocalFileSystem::new_with_prefix(dir)?.with_automatic_cleanup(true);
+        return Ok(Location::Directory(local));
     }
     let Some(rest) = url.strip_prefix("s3://") else {
         return Err(bad("is neither s3://BUCKET/PREFIX nor file:///FOLDER".into()));
@@ -42,35 +42,35 @@ fn place(url: &str) -> Result<Place, OpenError> {
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
     let prefix = Path::parse(prefix.trim_end_matches('/')).map_err(|error| bad(error.to_string()))?;
     let s3 = AmazonS3Builder::from_env().with_bucket_name(bucket);
-    Ok(Place::Bucket(Box::new(s3), prefix))
+    Ok(Location::Bucket(Box::new(s3), prefix))
 }
 
 /// Opens `s3://BUCKET/PREFIX` or `file:///FOLDER`, and returns the store and its path prefix. S3 credentials, region
 /// and endpoint come from `AWS_*` variables. A missing directory is created.
 pub(crate) fn open(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError> {
-    Ok(match place(url)? {
-        Place::Folder(folder) => (Arc::new(folder), Path::default()),
-        Place::Bucket(s3, prefix) => (Arc::new(s3.build()?), prefix),
+    Ok(match parse_location(url)? {
+        Location::Directory(dir) => (Arc::new(dir), Path::default()),
+        Location::Bucket(s3, prefix) => (Arc::new(s3.build()?), prefix),
     })
 }
 
 /// Whether the file system of `folder` still has `free` bytes of free space after writing `more` bytes.
-pub(crate) fn has_room(folder: &std::path::Path, free: u64, more: u64) -> std::io::Result<bool> {
-    let space = rustix::fs::statvfs(folder)?;
+pub(crate) fn has_free_space(dir: &std::path::Path, free: u64, more: u64) -> std::io::Result<bool> {
+    let space = rustix::fs::statvfs(dir)?;
     Ok(space.f_bavail.saturating_mul(space.f_frsize) >= free.saturating_add(more))
 }
 
 /// Opens the store for item media. With S3, browsers can upload chunks directly to the bucket. `shared` means that all
 /// nodes use this location, and `free` is the free space that uploads must leave on a local disk.
-pub(crate) fn goods(url: &str, shared: bool, free: u64) -> Result<goods::Store, OpenError> {
-    let (s3, prefix) = match place(url)? {
+pub(crate) fn open_item_media(url: &str, shared: bool, free: u64) -> Result<goods::MediaStore, OpenError> {
+    let (s3, prefix) = match parse_location(url)? {
         // Use fsync, so that an acknowledged upload survives a crash.
-        Place::Folder(folder) => {
+        Location::Directory(dir) => {
             let at = std::path::PathBuf::from(url.trim_start_matches("file://"));
-            let store = goods::Store::new(Arc::new(folder.with_fsync(true)), Path::default(), None, shared);
-            return Ok(store.with_room(move |more| has_room(&at, free, more).unwrap_or(true)));
+            let store = goods::MediaStore::new(Arc::new(dir.with_fsync(true)), Path::default(), None, shared);
+            return Ok(store.with_space_check(move |more| has_free_space(&at, free, more).unwrap_or(true)));
         }
-        Place::Bucket(s3, prefix) => (s3, prefix),
+        Location::Bucket(s3, prefix) => (s3, prefix),
     };
     // Keep retries short, because users are waiting.
     let retry = RetryConfig {
@@ -79,11 +79,11 @@ pub(crate) fn goods(url: &str, shared: bool, free: u64) -> Result<goods::Store, 
         ..RetryConfig::default()
     };
     let s3 = Arc::new(s3.with_retry(retry).build()?);
-    Ok(goods::Store::new(s3.clone(), prefix, Some(s3), shared))
+    Ok(goods::MediaStore::new(s3.clone(), prefix, Some(s3), shared))
 }
 
 /// Validates `url` without creating anything.
-pub(crate) fn could_open(url: &str) -> Result<(), OpenError> {
+pub(crate) fn validate_url(url: &str) -> Result<(), OpenError> {
     if url.starts_with("file:///") {
         return Ok(());
     }

@@ -9,26 +9,27 @@
 //! first, so that clients only reach a fully working node. Shutdown takes at most `node.drain_ms`.
 
 use crate::admin::AdminService;
-use crate::config::{Config, PaymentsProvider, listed, operators};
+use crate::config::{Config, PaymentsProvider, parse_operators, split_list};
 use crate::departed::DepartedNodes;
-use crate::grpc::{ChatsService, Clocks, ClusterService, Limits, Local, Peers, ShardsService};
-use crate::life::Life;
-use crate::listen::{allow_files, listen};
+use crate::grpc::{ChatsService, ClockEstimates, ClusterService, GrpcLimits, PeerPool, ShardBackend, ShardsService};
+use crate::life::ExitMarker;
+use crate::listen::{listen, raise_open_file_limit};
 use crate::readiness::Readiness;
 use crate::settings_monitor::SettingsMonitor;
-use crate::tls::{self, GateLayer, Incoming, Tls};
+use crate::tls::{self, AuthzLayer, Incoming, Tls};
 use crate::wiring::{
-    self, AdminPort, Archivist, ChatPort, HostShards, MapPort, RecordingPort, Roles, ShardPort, StreamPort,
+    self, Archiver, ChatAdapter, HostBackend, LeaderCache, MapAdapter, NodeAdmin, RecordingAdapter, ShardAdapter,
+    StreamAdapter,
 };
 use crate::{health, metrics, objects, permissions, secrets};
 use anyhow::{Context as _, Result};
-use archive::{Archive, Journal};
+use archive::{Archive, Outbox};
 use placement::{ClusterMap, NodeId};
 use proto::cluster::v1::admin_server::AdminServer;
 use proto::cluster::v1::cluster_server::ClusterServer;
 use proto::shard::v1::chats_server::ChatsServer;
 use proto::shard::v1::shards_server::ShardsServer;
-use raft_store::{Dial, Host};
+use raft_store::{Connector, Host};
 use router::chat::{ChatLimits, ChatRegistry};
 use router::payments::Payments;
 use router::{Edge, LoginProtocol, Ports, ProviderOptions, RedisState, SecretString};
@@ -52,20 +53,20 @@ const PUBLISHER_GRACE: Duration = Duration::from_secs(3);
 /// The part of `node.drain_ms` that waiting for publishers leaves for the media shutdown, which finishes the recordings.
 const MEDIA_SHUTDOWN_RESERVE: Duration = Duration::from_secs(1);
 /// HTTP/2 stream window of the gRPC server.
-const WINDOW: u32 = 1 << 20;
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 
 /// The gRPC server behind its authorization layer.
-type Gated = tonic::transport::server::Router<Stack<GateLayer, NoLayer>>;
+type GrpcRouter = tonic::transport::server::Router<Stack<AuthzLayer, NoLayer>>;
 
 /// The components of a running node.
-struct Node {
+struct RunningNode {
     host: Host,
     media: Media,
     edge: Edge,
     settings: Arc<SettingsMonitor>,
     grpc_stop: oneshot::Sender<()>,
     /// Background tasks, aborted when the node is dropped.
-    loops: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 /// Runs a node until SIGTERM, SIGINT or a fatal error. Watches `file` for new secrets, and reloads them with `read`.
@@ -74,12 +75,12 @@ pub(crate) async fn run(
     file: Option<PathBuf>,
     read: impl Fn() -> Result<Config> + Send + Sync + 'static,
 ) -> Result<()> {
-    let mut stop = Stop::listen()?;
+    let mut stop = ShutdownSignal::listen()?;
     for warning in config.warnings() {
         tracing::warn!("{warning}");
     }
     permissions::set_node_umask(&config);
-    allow_files();
+    raise_open_file_limit();
     let recorder = metrics::install(config.node_id)?;
     let http = listen("http.listen", config.http_listen, config.listen_backlog)?;
     let grpc = listen("grpc.listen", config.grpc_listen, config.listen_backlog)?;
@@ -88,20 +89,20 @@ pub(crate) async fn run(
 
     let mut node = build(&config, grpc).await?;
     // Only now, because `build` has locked the data directory.
-    let (life, before) = Life::begin(&config.node_dir);
-    metrics::last_end(before);
+    let (exit_marker, last_exit) = ExitMarker::begin(&config.node_dir);
+    metrics::last_exit(last_exit);
     permissions::restrict_data_directory(&config);
     let (edge, settings) = (node.edge.clone(), node.settings.clone());
-    settings.set_secrets(&secrets::of(&config)?);
-    node.loops.spawn(settings.clone().run(node.host.clone()));
+    settings.set_secrets(&secrets::load(&config)?);
+    node.tasks.spawn(settings.clone().run(node.host.clone()));
     let replace_secrets = move |secrets: &[router::Secret]| {
         edge.replace_secrets(secrets);
         settings.set_secrets(secrets);
     };
-    node.loops
-        .spawn(secrets::follow(replace_secrets, config.clone(), file, read));
+    node.tasks
+        .spawn(secrets::watch_for_changes(replace_secrets, config.clone(), file, read));
     let upkeep = recorder.clone();
-    node.loops.spawn(async move {
+    node.tasks.spawn(async move {
         // Histograms keep raw samples until they are rendered. Upkeep bounds their memory when nothing scrapes them.
         let mut every = tokio::time::interval(Duration::from_secs(5));
         loop {
@@ -110,10 +111,10 @@ pub(crate) async fn run(
         }
     });
     let readiness = Readiness::new(node.host.clone(), node.edge.clone(), node.settings.clone());
-    node.loops.spawn(readiness.clone().sample());
+    node.tasks.spawn(readiness.clone().sample());
     let state = Arc::new(move || readiness.state());
     let host = node.host.clone();
-    let measure = Arc::new(move || host.measure());
+    let measure = Arc::new(move || host.update_gauges());
     let serving = tokio::spawn({
         let (edge, extra) = (node.edge.clone(), health::routes(state, measure, recorder));
         async move { edge.serve(http, extra).await }
@@ -121,7 +122,7 @@ pub(crate) async fn run(
     tracing::info!(node = config.node_id, "serving");
 
     let failed = tokio::select! {
-        () = stop.asked() => None,
+        () = stop.received() => None,
         why = node.host.failed() => Some(why),
     };
     let limit = Duration::from_millis(config.node_drain_ms);
@@ -129,25 +130,25 @@ pub(crate) async fn run(
     let drained = tokio::time::timeout(limit, drain(node, limit)).await;
     tracing::info!(in_time = drained.is_ok(), "stopped");
     serving.abort();
-    life.end(failed.as_deref());
+    exit_marker.end(failed.as_deref());
     failed.map_or(Ok(()), |why| Err(crate::life::exit_error(&why, host.disk_failed())))
 }
 
 /// Optional services: the node keeps running auctions while they are unavailable.
-struct Beside {
+struct OptionalServices {
     /// Ephemeral state that nodes share through Redis.
-    commons: RedisState,
+    redis: RedisState,
     /// The archive for search and history.
     archive: Archive,
     /// The outbox for chat and audit records on their way to the archive.
-    journal: Journal,
+    outbox: Outbox,
     /// The store for item media.
-    goods: goods::Store,
+    item_media: goods::MediaStore,
 }
 
-impl Beside {
-    fn open(config: &Config) -> Result<Beside> {
-        let commons = match config.redis_url.as_str() {
+impl OptionalServices {
+    fn open(config: &Config) -> Result<OptionalServices> {
+        let redis = match config.redis_url.as_str() {
             "" => RedisState::default(),
             url => RedisState::open(url).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
         };
@@ -157,27 +158,27 @@ impl Beside {
         };
         let dir = std::path::absolute(&config.node_dir).context("node.dir")?;
         let own = dir.join("items");
-        let goods = match config.items_store.as_str() {
-            "" => objects::goods(&format!("file://{}", own.display()), false, config.items_free_bytes),
-            url => objects::goods(url, true, config.items_free_bytes),
+        let item_media = match config.items_store.as_str() {
+            "" => objects::open_item_media(&format!("file://{}", own.display()), false, config.items_free_bytes),
+            url => objects::open_item_media(url, true, config.items_free_bytes),
         };
         let archive = archive.context("opening the archive (archive.url)")?;
         let notes = config.node_dir.join("notes");
-        let journal = Journal::start(archive.clone(), &notes, config.archive_backlog as usize);
-        Ok(Beside {
-            goods: goods
+        let outbox = Outbox::start(archive.clone(), &notes, config.archive_backlog as usize);
+        Ok(OptionalServices {
+            item_media: item_media
                 .context("opening items.store")?
-                .with_workshop(&dir.join("workshop"))
+                .with_scratch_dir(&dir.join("workshop"))
                 .context("node.dir")?,
-            commons,
-            journal: journal.with_context(|| notes.display().to_string())?,
+            redis,
+            outbox: outbox.with_context(|| notes.display().to_string())?,
             archive,
         })
     }
 }
 
 /// Graceful shutdown. The caller cancels it after `limit`.
-async fn drain(node: Node, limit: Duration) {
+async fn drain(node: RunningNode, limit: Duration) {
     let began = Instant::now();
     let log_step = |step: &str| tracing::info!(drain_ms = began.elapsed().as_millis() as u64, "drain: {step}");
     tracing::info!("draining");
@@ -197,15 +198,15 @@ async fn drain(node: Node, limit: Duration) {
 }
 
 /// The callback for a leader change: closes the chats that this node no longer leads, and notifies clock subscribers.
-fn another_leads(desks: ChatPort, clocks: Arc<Clocks>) -> impl Fn() + Send {
+fn on_leader_change(chats: ChatAdapter, clocks: Arc<ClockEstimates>) -> impl Fn() + Send {
     move || {
-        desks.retain();
-        clocks.another_leads();
+        chats.close_unled();
+        clocks.notify_leader_change();
     }
 }
 
 /// Builds and wires all components, and starts all of them except the edge's listener.
-async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
+async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let (me, limits) = (NodeId(config.node_id), limits(config));
     let tls = open_tls(config)?;
     let departed = DepartedNodes::default();
@@ -213,68 +214,68 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
     let host = open_host(config, tls.as_ref(), dial.clone()).await?;
     let map = host.map();
     departed.follow(map.clone());
-    let local: Arc<dyn Local> = Arc::new(HostShards(host.clone()));
-    let clocks = Arc::new(Clocks::new(limits.hold));
-    let peers = Peers::start(me, limits, dial, clocks.clone(), map.clone());
-    let roles = Roles::default();
-    let shards = ShardPort {
+    let local: Arc<dyn ShardBackend> = Arc::new(HostBackend(host.clone()));
+    let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
+    let peers = PeerPool::start(me, limits, dial, clocks.clone(), map.clone());
+    let roles = LeaderCache::default();
+    let shards = ShardAdapter {
         me,
         local: local.clone(),
         peers: peers.clone(),
         clocks: clocks.clone(),
-        roles: roles.clone(),
+        leaders: roles.clone(),
     };
 
-    let (events, heard) = mpsc::channel(STREAM_EVENTS_MAX);
-    let (living, living_peers) = watch::channel(Vec::new());
-    let recordings = RecordingPort::open(config)?;
-    let record = recordings.recorder(config, &shards, &map);
-    let media = open_media(media_options(config, record), living_peers, events, tls.clone()).await?;
-    let streams = StreamPort::new(media.clone(), shards.clone(), map.clone());
-    let beside = Beside::open(config)?;
-    let chats = chats(config, &shards, &beside, map.clone());
+    let (events, stream_events) = mpsc::channel(STREAM_EVENTS_MAX);
+    let (relay_peers_tx, relay_peers) = watch::channel(Vec::new());
+    let recordings = RecordingAdapter::open(config)?;
+    let record = recordings.recorder_options(config, &shards, &map);
+    let media = open_media(media_options(config, record), relay_peers, events, tls.clone()).await?;
+    let streams = StreamAdapter::new(media.clone(), shards.clone(), map.clone());
+    let services = OptionalServices::open(config)?;
+    let chats = chats(config, &shards, &services, map.clone());
     let admin = admin_port(config, &host, &media, &shards);
     let settings = admin.settings.clone();
 
-    let mut loops = JoinSet::new();
-    loops.spawn(roles.follow(host.clone(), another_leads(chats.clone(), clocks.clone())));
-    loops.spawn(wiring::follow_own_clocks(me, local.clone(), clocks));
-    loops.spawn(wiring::follow_peers(map.clone(), peers, living));
-    loops.spawn(streams.clone().tell_all(heard));
-    loops.spawn(streams.clone().follow_all());
-    loops.spawn(chats.clone().evict_idle(config.chat_cache_bytes as usize));
-    loops.spawn(wiring::speak_for_orphans(host.clone(), streams.clone()));
-    loops.spawn(Archivist::new(me, host.clone(), beside.archive.clone()).run());
-    loops.spawn(wiring::note_deeds(map.clone(), beside.journal.clone()));
+    let mut tasks = JoinSet::new();
+    tasks.spawn(roles.run(host.clone(), on_leader_change(chats.clone(), clocks.clone())));
+    tasks.spawn(wiring::sample_local_clocks(me, local.clone(), clocks));
+    tasks.spawn(wiring::sync_relay_peers(map.clone(), peers, relay_peers_tx));
+    tasks.spawn(streams.clone().submit_events(stream_events));
+    tasks.spawn(streams.clone().follow_origins());
+    tasks.spawn(chats.clone().evict_idle(config.chat_cache_bytes as usize));
+    tasks.spawn(wiring::run_stream_reaper(host.clone(), streams.clone()));
+    tasks.spawn(Archiver::new(me, host.clone(), services.archive.clone()).run());
+    tasks.spawn(wiring::archive_audit_log(map.clone(), services.outbox.clone()));
 
     let server = grpc_server(&host, &media, local, &chats, admin.clone(), limits, me);
-    upkeep(config, tls.clone(), &recordings, &shards, &map, &mut loops);
-    let grpc_stop = serve_grpc(server, Incoming::of(grpc, tls));
+    spawn_maintenance(config, tls.clone(), &recordings, &shards, &map, &mut tasks);
+    let grpc_stop = serve_grpc(server, Incoming::new(grpc, tls));
     let ports = Ports {
-        commons: beside.commons,
-        archive: Some(beside.archive),
-        journal: beside.journal,
-        goods: Some(beside.goods),
+        redis: services.redis,
+        archive: Some(services.archive),
+        journal: services.outbox,
+        media_store: Some(services.item_media),
         payments: payments(config),
         shards: Arc::new(shards),
-        map: Arc::new(MapPort { me, map }),
+        map: Arc::new(MapAdapter { me, map }),
         chats: Arc::new(chats),
         streams: Arc::new(streams),
         recordings: Arc::new(recordings),
         admin,
     };
-    Ok(Node {
+    Ok(RunningNode {
         host,
         media,
         edge: Edge::new(edge_options(config)?, ports),
         settings,
         grpc_stop,
-        loops,
+        tasks,
     })
 }
 
-fn admin_port(config: &Config, host: &Host, media: &Media, shards: &ShardPort) -> Arc<AdminPort> {
-    Arc::new(AdminPort {
+fn admin_port(config: &Config, host: &Host, media: &Media, shards: &ShardAdapter) -> Arc<NodeAdmin> {
+    Arc::new(NodeAdmin {
         demo: config.demo_enabled,
         host: host.clone(),
         media: media.clone(),
@@ -286,7 +287,7 @@ fn admin_port(config: &Config, host: &Host, media: &Media, shards: &ShardPort) -
 }
 
 /// The normalized words that are banned in all chats.
-fn banned(config: &Config) -> Arc<[String]> {
+fn banned_words(config: &Config) -> Arc<[String]> {
     config
         .chat_words
         .split(',')
@@ -294,16 +295,21 @@ fn banned(config: &Config) -> Arc<[String]> {
         .collect()
 }
 
-fn chats(config: &Config, shards: &ShardPort, beside: &Beside, map: watch::Receiver<Arc<ClusterMap>>) -> ChatPort {
+fn chats(
+    config: &Config,
+    shards: &ShardAdapter,
+    services: &OptionalServices,
+    map: watch::Receiver<Arc<ClusterMap>>,
+) -> ChatAdapter {
     let shards = shards.clone();
-    ChatPort {
+    ChatAdapter {
         me: shards.me,
-        hall: ChatRegistry::new(ChatLimits::default(), beside.commons.clone()),
-        archive: beside.archive.clone(),
-        journal: beside.journal.clone(),
-        banned: banned(config),
+        registry: ChatRegistry::new(ChatLimits::default(), services.redis.clone()),
+        archive: services.archive.clone(),
+        outbox: services.outbox.clone(),
+        banned_words: banned_words(config),
         local: shards.local,
-        roles: shards.roles,
+        leaders: shards.leaders,
         map,
         peers: shards.peers,
     }
@@ -317,25 +323,25 @@ fn payments(config: &Config) -> Arc<dyn Payments> {
 }
 
 /// Spawns the maintenance tasks: address update, certificate reload and recording sweep.
-fn upkeep(
+fn spawn_maintenance(
     config: &Config,
     tls: Option<Tls>,
-    recordings: &RecordingPort,
-    shards: &ShardPort,
+    recordings: &RecordingAdapter,
+    shards: &ShardAdapter,
     map: &watch::Receiver<Arc<ClusterMap>>,
-    loops: &mut JoinSet<()>,
+    tasks: &mut JoinSet<()>,
 ) {
-    if let Some(own) = config.own_row() {
-        loops.spawn(crate::join::tell_address(own, tls.clone(), map.clone()));
+    if let Some(own) = config.own_member() {
+        tasks.spawn(crate::join::update_address(own, tls.clone(), map.clone()));
     }
-    let looks = Duration::from_millis(config.tls_look_ms);
-    tls.map(|tls| loops.spawn(tls.follow(looks)));
+    let reload_interval = Duration::from_millis(config.tls_look_ms);
+    tls.map(|tls| tasks.spawn(tls.watch_files(reload_interval)));
     let recordings = recordings.upkeep(config, shards, map);
-    recordings.map(|upkeep| loops.spawn(upkeep));
+    recordings.map(|upkeep| tasks.spawn(upkeep));
 }
 
-async fn open_host(config: &Config, tls: Option<&Tls>, dial: Dial) -> Result<Host> {
-    let joined = crate::join::joined(config, tls).await?;
+async fn open_host(config: &Config, tls: Option<&Tls>, dial: Connector) -> Result<Host> {
+    let joined = crate::join::ensure_joined(config, tls).await?;
     let host = Host::open(host_options(config, joined, dial)).await;
     let host = host.map_err(|error| crate::reset::with_remedy(error, config));
     host.context("opening node.dir")
@@ -352,7 +358,7 @@ async fn open_media(
 }
 
 /// Serves gRPC until the sender is used or dropped.
-fn serve_grpc(server: Gated, incoming: Incoming) -> oneshot::Sender<()> {
+fn serve_grpc(server: GrpcRouter, incoming: Incoming) -> oneshot::Sender<()> {
     let (stop, stopped) = oneshot::channel::<()>();
     tokio::spawn(async move {
         let stopped = async { stopped.await.unwrap_or_default() };
@@ -366,21 +372,21 @@ fn serve_grpc(server: Gated, incoming: Incoming) -> oneshot::Sender<()> {
 fn grpc_server(
     host: &Host,
     media: &Media,
-    local: Arc<dyn Local>,
-    chats: &ChatPort,
-    admin: Arc<AdminPort>,
-    limits: Limits,
+    local: Arc<dyn ShardBackend>,
+    chats: &ChatAdapter,
+    admin: Arc<NodeAdmin>,
+    limits: GrpcLimits,
     me: NodeId,
-) -> Gated {
+) -> GrpcRouter {
     let max = limits.message_max;
     let shards = ShardsServer::new(ShardsService::new(local, limits)).max_decoding_message_size(max);
     let chats = ChatsServer::new(ChatsService(Arc::new(chats.clone()))).max_decoding_message_size(max);
     let operators = AdminServer::new(AdminService(admin.clone()));
     let cluster = ClusterServer::new(ClusterService { me, node: admin });
     tonic::transport::Server::builder()
-        .layer(GateLayer)
-        .initial_connection_window_size(WINDOW * 4)
-        .initial_stream_window_size(WINDOW)
+        .layer(AuthzLayer)
+        .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
         // Only frees the resources of vanished clients. Clients detect a dead connection with their own keepalive.
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
@@ -408,59 +414,59 @@ fn relay_control(tls: Option<Tls>) -> sfu::TonicControl {
     sfu::TonicControl::with_dialer(move |node, endpoint| tls::channel(tls.as_ref(), Some(node), endpoint))
 }
 
-fn limits(config: &Config) -> Limits {
-    Limits {
+fn limits(config: &Config) -> GrpcLimits {
+    GrpcLimits {
         deadline: Duration::from_millis(config.grpc_deadline_ms),
         message_max: config.grpc_message_max as usize,
         in_flight: config.grpc_in_flight as usize,
-        hold: Duration::from_millis(config.clock_hold_ms),
+        clock_stale_after: Duration::from_millis(config.clock_hold_ms),
     }
 }
 
-fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Dial) -> raft_store::Options {
+fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Connector) -> raft_store::Options {
     let mut options = raft_store::Options {
         node: NodeId(config.node_id),
         dir: config.node_dir.join("raft"),
         shards: config.cluster_shards,
-        founders: if joined.is_some() {
+        initial_members: if joined.is_some() {
             Vec::new()
         } else {
-            config.founders()
+            config.initial_members()
         },
-        joined,
-        dial,
+        joined_replica: joined,
+        connector: dial,
         ..raft_store::Options::default()
     };
     options.moves.dead_after_ms = config.cluster_dead_after_ms;
     options.moves.quiet_wait_ms = config.cluster_quiet_wait_ms;
     options.wal.segment_bytes = config.log_segment_bytes;
     options.wal.low_water_bytes = config.log_low_water_bytes;
-    options.stall.after = Duration::from_millis(config.log_stall_ms);
+    options.disk_stall.after = Duration::from_millis(config.log_stall_ms);
     options.raft.heartbeat = Duration::from_millis(config.raft_heartbeat_ms);
     options.raft.election_min = Duration::from_millis(config.raft_election_min_ms);
     options.raft.election_max = Duration::from_millis(config.raft_election_max_ms);
     options.raft.snapshot_bytes_per_s = config.raft_snapshot_bytes_per_s;
-    options.raft.snapshot_piece = config.raft_snapshot_piece_bytes as usize;
+    options.raft.snapshot_chunk_bytes = config.raft_snapshot_piece_bytes as usize;
     options.raft.snapshot_bytes = config.raft_snapshot_after_bytes;
     options.raft.snapshot_age = Duration::from_secs(config.raft_snapshot_after_s);
     options.raft.cold_after = Duration::from_millis(config.raft_cold_after_ms);
     options.raft.cold_cache_bytes = config.raft_cold_cache_bytes;
     options.raft.log_memory_bytes = config.raft_log_memory_bytes;
-    options.raft.rest_after = Duration::from_millis(config.raft_rest_after_ms);
-    options.clock.hold_ms = config.clock_hold_ms;
-    options.clock.step_ms = config.clock_step_ms;
+    options.raft.quiesce_after = Duration::from_millis(config.raft_rest_after_ms);
+    options.clock.max_lead_ms = config.clock_hold_ms;
+    options.clock.max_step_ms = config.clock_step_ms;
     options.clock.grace_ms = config.clock_grace_ms;
-    options.clock.beat_ms = config.clock_beat_ms;
-    options.lanes.lane_ms = config.lanes_lane_ms;
-    options.lanes.window = config.lanes_window as usize;
-    options.lanes.entry_max = config.lanes_entry_max as usize;
-    options.lanes.pipeline = config.lanes_pipeline as usize;
+    options.clock.tick_ms = config.clock_beat_ms;
+    options.queue.queue_ms = config.lanes_lane_ms;
+    options.queue.max_in_flight = config.lanes_window as usize;
+    options.queue.max_batch = config.lanes_entry_max as usize;
+    options.queue.pipeline_depth = config.lanes_pipeline as usize;
     options
 }
 
 /// The number of SFU workers, which send to viewers. The default leaves half the cores for media ingest (handshakes,
 /// kernel receive, publishers, trunks) and for bids, whose clock must not wait behind video.
-fn media_lanes(wanted: u32, cores: usize) -> usize {
+fn media_send_threads(wanted: u32, cores: usize) -> usize {
     match wanted {
         0 => (cores / 2).clamp(1, 64),
         wanted => wanted as usize,
@@ -482,37 +488,37 @@ fn media_options(config: &Config, record: Option<sfu::record::RecordingOptions>)
         tcp_port: config.media_tcp.then_some(config.media_tcp_port),
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,
-        send_threads: media_lanes(config.media_lanes, cores()),
+        send_threads: media_send_threads(config.media_lanes, cores()),
         record,
         ..sfu::Options::default()
     }
 }
 
 fn edge_options(config: &Config) -> Result<router::Options> {
-    let mut secrets = secrets::of(config)?;
+    let mut secrets = secrets::load(config)?;
     Ok(router::Options {
         region: config.node_region.clone(),
         demo: config.demo_enabled,
         admin: config.demo_enabled || config.admin_http,
         token_secret: secrets.remove(0),
-        token_secrets_old: secrets,
+        previous_token_secrets: secrets,
         proxies: config.http_proxies.clone(),
-        origins: listed(&config.http_origins).map(Into::into).collect(),
-        items_url: config.items_url.clone(),
-        items_sign_h: config.items_sign_h,
+        origins: split_list(&config.http_origins).map(Into::into).collect(),
+        media_cdn_url: config.items_url.clone(),
+        signed_url_hours: config.items_sign_h,
         providers: providers(config),
         public_url: config.auth_url.clone(),
         guest_sellers: config.auth_guest_sellers,
-        operators: operators(&config.auth_operators).unwrap_or_default(),
-        push_services: listed(&config.push_services).map(Into::into).collect(),
+        operators: parse_operators(&config.auth_operators).unwrap_or_default(),
+        push_services: split_list(&config.push_services).map(Into::into).collect(),
         push_contact: config.push_contact.clone(),
-        access_ms: config.auth_token_s * 1_000,
-        session_ms: config.auth_session_days * 86_400_000,
+        access_token_ttl_ms: config.auth_token_s * 1_000,
+        session_ttl_ms: config.auth_session_days * 86_400_000,
         bids_per_s: config.limits_bids_per_s,
         frames_per_s: config.limits_frames_per_s,
         reads_per_s: config.limits_reads_per_s,
         address_sockets_max: config.limits_address_sockets as usize,
-        line_ms: config.limits_line_ms,
+        scheduler_lag_ms: config.limits_line_ms,
         cache_bytes: config.http_cache_bytes as usize,
         ice_servers: router::IceServers {
             urls: config.turn_urls.0.clone(),
@@ -525,11 +531,11 @@ fn edge_options(config: &Config) -> Result<router::Options> {
 
 /// The identity providers that have a client id configured.
 fn providers(config: &Config) -> Vec<ProviderOptions> {
-    let asks = |issuer: &str, scope: &str| LoginProtocol::Oidc {
+    let oidc_with_scope = |issuer: &str, scope: &str| LoginProtocol::Oidc {
         issuer: issuer.into(),
         scope: scope.into(),
     };
-    let oidc = |issuer| asks(issuer, "openid profile");
+    let oidc = |issuer| oidc_with_scope(issuer, "openid profile");
     let naver = LoginProtocol::Naver {
         login: "https://nid.naver.com".into(),
         api: "https://openapi.naver.com".into(),
@@ -545,7 +551,7 @@ fn providers(config: &Config) -> Vec<ProviderOptions> {
         (
             "kakao",
             "Kakao",
-            asks("https://kauth.kakao.com", "openid profile_nickname"),
+            oidc_with_scope("https://kauth.kakao.com", "openid profile_nickname"),
             &config.auth_kakao,
             &config.auth_kakao_secret,
         ),
@@ -560,31 +566,31 @@ fn providers(config: &Config) -> Vec<ProviderOptions> {
     ];
     let offered = table.into_iter().filter(|(.., client, _)| !client.is_empty());
     let provider =
-        |(id, label, speaks, client, secret): (&str, &str, LoginProtocol, &String, &String)| ProviderOptions {
+        |(id, label, protocol, client, secret): (&str, &str, LoginProtocol, &String, &String)| ProviderOptions {
             id: id.into(),
             label: label.into(),
-            speaks,
-            client: client.clone(),
+            protocol,
+            client_id: client.clone(),
             secret: SecretString(secret.clone()),
         };
     offered.map(provider).collect()
 }
 
 /// Listens for SIGTERM and SIGINT. It is created before the first port is bound.
-struct Stop {
+struct ShutdownSignal {
     term: Signal,
     int: Signal,
 }
 
-impl Stop {
-    fn listen() -> Result<Stop> {
-        Ok(Stop {
+impl ShutdownSignal {
+    fn listen() -> Result<ShutdownSignal> {
+        Ok(ShutdownSignal {
             term: signal(SignalKind::terminate())?,
             int: signal(SignalKind::interrupt())?,
         })
     }
 
-    async fn asked(&mut self) {
+    async fn received(&mut self) {
         tokio::select! { _ = self.term.recv() => {}, _ = self.int.recv() => {} }
     }
 }
@@ -596,17 +602,20 @@ mod tests {
     use crate::config::{TomlFile, read};
 
     #[test]
-    fn each_provider_is_asked_where_it_is_and_in_its_words() {
+    fn each_provider_gets_its_endpoints_and_scopes() {
         let settings = "[auth]\ngoogle = 'g1'\ngoogle_secret = 'g2'\nkakao = 'k1'\nkakao_secret = 'k2'\nnaver = 'n1'\nnaver_secret = 'n2'\n\
                         oidc = 'o1'\noidc_secret = 'o2'\noidc_label = 'Ours'\noidc_issuer = 'https://id.example/x'";
         let offered = |settings: &str| -> Vec<String> {
             let config = read(&[&TomlFile::parse("file", settings)]).unwrap();
             let row = |one: ProviderOptions| {
-                let asked = match one.speaks {
+                let asked = match one.protocol {
                     LoginProtocol::Oidc { issuer, scope } => format!("{issuer} for {scope}"),
                     LoginProtocol::Naver { login, api } => format!("{login} and {api}"),
                 };
-                format!("{}, {}, {}, {}: {asked}", one.id, one.label, one.client, one.secret.0)
+                format!(
+                    "{}, {}, {}, {}: {asked}",
+                    one.id, one.label, one.client_id, one.secret.0
+                )
             };
             providers(&config).into_iter().map(row).collect()
         };
@@ -621,7 +630,7 @@ mod tests {
     }
 
     #[test]
-    fn media_lanes_leave_cores_for_the_rest() {
+    fn default_send_threads_use_half_the_cores() {
         for (wanted, cores, expect) in [
             (0, 1, 1),
             (0, 2, 1),
@@ -631,7 +640,7 @@ mod tests {
             (1, 8, 1),
             (5, 2, 5),
         ] {
-            assert_eq!(media_lanes(wanted, cores), expect, "{wanted} of {cores} cores");
+            assert_eq!(media_send_threads(wanted, cores), expect, "{wanted} of {cores} cores");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Decides whether this node should get traffic, for `/readyz` and `rushroom_node_ready`.
 
-use crate::health::State;
+use crate::health::ReadinessState;
 use crate::settings_monitor::SettingsMonitor;
 use parking_lot::Mutex;
 use raft_store::Host;
@@ -60,7 +60,7 @@ impl Readiness {
         }
     }
 
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> ReadinessState {
         let mut state = self.settings.state();
         let all_led = self.host.ready();
         let led = self.grace.lock().observe(all_led, Instant::now());
@@ -74,13 +74,13 @@ impl Readiness {
                 .reasons
                 .push("this node is comparing its settings with its peers".into());
         }
-        for problem in self.host.unfit().borrow().iter() {
-            let list = if problem.is_grave() {
+        for problem in self.host.health_problems().borrow().iter() {
+            let list = if problem.affects_readiness() {
                 &mut state.reasons
             } else {
                 &mut state.warnings
             };
-            list.push(problem.says().to_owned());
+            list.push(problem.description().to_owned());
         }
         state.warnings.extend(self.edge.warnings());
         state

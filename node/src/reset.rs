@@ -43,15 +43,15 @@ pub(crate) fn run(config: &Config) -> Result<String> {
 /// Adds the remedy to an error that means that the node's own Raft data is unusable.
 pub(crate) fn with_remedy(error: OpenError, config: &Config) -> anyhow::Error {
     let remedy = match error {
-        OpenError::Damaged(_) | OpenError::Raft(_) if has_peers(config) => {
+        OpenError::Corrupt(_) | OpenError::Raft(_) if has_peers(config) => {
             "To rebuild this node from the other replicas, run `rushroom node reset` with its config and start it again"
         }
-        OpenError::Damaged(_) => "The config names no other node to rebuild this one from: restore a backup",
+        OpenError::Corrupt(_) => "The config names no other node to rebuild this one from: restore a backup",
         _ => return error.into(),
     };
     anyhow::anyhow!("{error}. {remedy}")
 }
 
 fn has_peers(config: &Config) -> bool {
-    !config.cluster_join.is_empty() || config.founders().len() > 1
+    !config.cluster_join.is_empty() || config.initial_members().len() > 1
 }

@@ -9,7 +9,7 @@
 //!
 //! Only the secrets are reloaded. Other settings take effect at the next start.
 
-use crate::config::{Config, listed};
+use crate::config::{Config, split_list};
 use anyhow::{Context as _, Result};
 use router::Secret;
 use std::{
@@ -24,17 +24,17 @@ use tokio::{
 };
 
 /// The configured secrets. The first one signs, and all are accepted for verification.
-pub(crate) fn of(config: &Config) -> Result<Vec<Secret>> {
+pub(crate) fn load(config: &Config) -> Result<Vec<Secret>> {
     let newest = match config.cluster_secret.as_str() {
-        "" => Secret::of(&own(&config.node_dir)?),
+        "" => Secret::of(&load_or_generate(&config.node_dir)?),
         seed => Secret::of(seed.as_bytes()),
     };
-    let old = listed(&config.cluster_secrets_old).map(|seed| Secret::of(seed.as_bytes()));
+    let old = split_list(&config.cluster_secrets_old).map(|seed| Secret::of(seed.as_bytes()));
     Ok(once(newest).chain(old).collect())
 }
 
 /// Polls `file` and calls `replace` when the secrets change. `read` reloads the whole configuration.
-pub(crate) async fn follow(
+pub(crate) async fn watch_for_changes(
     replace: impl Fn(&[Secret]),
     config: Config,
     file: Option<PathBuf>,
@@ -44,18 +44,18 @@ pub(crate) async fn follow(
     let Some(file) = file.filter(|_| !config.cluster_secret.is_empty()) else {
         return;
     };
-    let (mut used, read) = (of(&config).unwrap_or_default(), Arc::new(read));
-    let (mut seen, mut taken) = (Vec::<u8>::new(), Vec::<u8>::new());
+    let (mut used, read) = (load(&config).unwrap_or_default(), Arc::new(read));
+    let (mut seen, mut applied) = (Vec::<u8>::new(), Vec::<u8>::new());
     let mut every = interval(Duration::from_millis(config.tls_look_ms));
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         every.tick().await;
         let text = tokio::fs::read(&file).await.unwrap_or_default();
         // Require two identical reads in a row, because the file may be partially written.
-        if text == seen && text != taken {
-            taken.clone_from(&text);
+        if text == seen && text != applied {
+            applied.clone_from(&text);
             let read = read.clone();
-            match spawn_blocking(move || named(&read()?)).await {
+            match spawn_blocking(move || load_configured(&read()?)).await {
                 Ok(Ok(found)) if found != used => {
                     replace(&found);
                     tracing::info!(believed = found.len(), "new secrets are in use");
@@ -73,17 +73,17 @@ pub(crate) async fn follow(
 }
 
 /// The secrets of a reloaded configuration. It must set `cluster.secret`, because a running node never generates one.
-fn named(config: &Config) -> Result<Vec<Secret>> {
+fn load_configured(config: &Config) -> Result<Vec<Secret>> {
     anyhow::ensure!(!config.cluster_secret.is_empty(), "cluster.secret is gone");
-    of(config)
+    load(config)
 }
 
 /// Loads or generates the secret of a single-node cluster, in a file that only its owner can read.
-fn own(dir: &Path) -> Result<Vec<u8>> {
+fn load_or_generate(dir: &Path) -> Result<Vec<u8>> {
     use std::io::Write as _;
     use std::os::unix::fs::OpenOptionsExt as _;
     let path = dir.join("secret");
-    let made = || -> std::io::Result<Vec<u8>> {
+    let read_or_create = || -> std::io::Result<Vec<u8>> {
         match std::fs::read(&path) {
             Ok(bytes) if bytes.len() == 32 => return Ok(bytes),
             Ok(_) => std::fs::remove_file(&path)?,
@@ -101,5 +101,5 @@ fn own(dir: &Path) -> Result<Vec<u8>> {
         file.sync_all()?;
         Ok(bytes.to_vec())
     };
-    made().with_context(|| format!("the secret at {}", path.display()))
+    read_or_create().with_context(|| format!("the secret at {}", path.display()))
 }

@@ -5,12 +5,12 @@
 mod fingerprints;
 
 use crate::config::{Config, is_wildcard};
-use crate::grpc::Peers;
-use crate::health::State;
+use crate::grpc::PeerPool;
+use crate::health::ReadinessState;
 use fingerprints::{fingerprint, mismatch};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use placement::{ClusterMap, NodeId, Standing};
+use placement::{ClusterMap, NodeId, NodeState};
 use proto::cluster::v1::SettingsReport;
 use raft_store::Host;
 use router::Secret;
@@ -39,7 +39,7 @@ struct Poll {
 pub(crate) struct SettingsMonitor {
     config: Config,
     map: watch::Receiver<Arc<ClusterMap>>,
-    peers: Arc<Peers>,
+    peers: Arc<PeerPool>,
     fingerprints: Mutex<Vec<u64>>,
     secrets_changed: Notify,
     latest: Mutex<Poll>,
@@ -48,7 +48,7 @@ pub(crate) struct SettingsMonitor {
 
 impl SettingsMonitor {
     /// Call `set_secrets` before `run`.
-    pub(crate) fn new(config: &Config, host: &Host, peers: Arc<Peers>) -> Arc<SettingsMonitor> {
+    pub(crate) fn new(config: &Config, host: &Host, peers: Arc<PeerPool>) -> Arc<SettingsMonitor> {
         Arc::new(SettingsMonitor {
             config: config.clone(),
             map: host.map(),
@@ -84,7 +84,7 @@ impl SettingsMonitor {
             };
             *self.latest.lock() = poll;
             self.has_compared.fetch_or(has_leaders, Ordering::Relaxed);
-            let State { reasons, warnings } = self.state();
+            let ReadinessState { reasons, warnings } = self.state();
             let findings = [reasons, warnings].concat();
             for finding in findings.iter().filter(|finding| !logged.contains(*finding)) {
                 tracing::warn!("{finding}");
@@ -123,10 +123,10 @@ impl SettingsMonitor {
     }
 
     /// The findings for `/readyz`. That route is public, so it omits the config warnings, which can describe a weakness.
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> ReadinessState {
         let map = self.map.borrow().clone();
         let latest = self.latest.lock();
-        let mut state = State {
+        let mut state = ReadinessState {
             reasons: Vec::new(),
             warnings: ignored_settings(&self.config, &map),
         };
@@ -152,7 +152,7 @@ impl SettingsMonitor {
         let map = self.map.borrow().clone();
         let config = self.config.warnings().into_iter();
         let mut warnings: Vec<String> = config
-            .map(|warning| format!("{}: {}", warning.key, warning.what))
+            .map(|warning| format!("{}: {}", warning.key, warning.message))
             .collect();
         warnings.extend(ignored_settings(&self.config, &map));
         warnings.extend(self.latest.lock().mismatch.as_ref().map(ToString::to_string));
@@ -185,12 +185,12 @@ impl SettingsMonitor {
 }
 
 fn is_decommissioned(map: &ClusterMap, node: NodeId) -> bool {
-    map.standing(node) == Standing::Decommissioned
+    map.node_state(node) == NodeState::Decommissioned
 }
 
 /// Settings that were fixed at bootstrap or when the node joined, and have another value in the configuration now.
 fn ignored_settings(config: &Config, map: &ClusterMap) -> Vec<String> {
-    let (Some(configured), Some(stored)) = (config.own_row(), map.nodes.get(&NodeId(config.node_id))) else {
+    let (Some(configured), Some(stored)) = (config.own_member(), map.nodes.get(&NodeId(config.node_id))) else {
         return Vec::new();
     };
     let shards = if config.is_set("cluster.shards") {

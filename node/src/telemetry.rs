@@ -18,7 +18,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, Registry};
 
 /// The crates whose spans are traced.
-const OURS: &[&str] = &["rushroom", "raft_store", "router", "sfu", "client"];
+const TRACED_CRATES: &[&str] = &["rushroom", "raft_store", "router", "sfu", "client"];
 
 /// Owns the trace exporter, which must be flushed at exit.
 pub(crate) struct Telemetry {
@@ -33,8 +33,8 @@ pub(crate) fn start(config: &Config) -> Result<Telemetry> {
     } else {
         Some(provider(config)?)
     };
-    let lines = subscriber(&config.telemetry_log, config.telemetry_format, traces.as_ref())?;
-    lines.try_init().context("starting telemetry twice")?;
+    let logs = subscriber(&config.telemetry_log, config.telemetry_format, traces.as_ref())?;
+    logs.try_init().context("starting telemetry twice")?;
     Ok(Telemetry { traces })
 }
 
@@ -46,44 +46,44 @@ fn subscriber(
 ) -> Result<Box<dyn Subscriber + Send + Sync>> {
     let filter = EnvFilter::try_new(filter).context("telemetry.log")?;
     // Without the level hint, every `trace!` in every library would be checked at run time.
-    let filter = filter.and(filter_fn(is_line).with_max_level_hint(LevelFilter::TRACE));
+    let filter = filter.and(filter_fn(is_logged).with_max_level_hint(LevelFilter::TRACE));
     let plain = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-    let lines = match format {
+    let logs = match format {
         LogFormat::Text => plain.with_ansi(false).with_filter(filter).boxed(),
         LogFormat::Json => plain.json().flatten_event(true).with_filter(filter).boxed(),
     };
-    let lines = Registry::default().with(lines);
+    let logs = Registry::default().with(logs);
     let Some(provider) = traces else {
         // Avoid `with(None)`: an absent layer enables everything that the other layers filter out.
-        return Ok(Box::new(lines));
+        return Ok(Box::new(logs));
     };
-    let ours = filter_fn(|meta| is_ours(meta.target())).with_max_level_hint(LevelFilter::INFO);
+    let ours = filter_fn(|meta| is_traced(meta.target())).with_max_level_hint(LevelFilter::INFO);
     let spans = tracing_opentelemetry::layer().with_tracer(provider.tracer("rushroom"));
-    Ok(Box::new(lines.with(spans.with_filter(ours.and(LevelFilter::INFO)))))
+    Ok(Box::new(logs.with(spans.with_filter(ours.and(LevelFilter::INFO)))))
 }
 
 /// Installs logging without tracing, for commands other than `node`.
-pub(crate) fn lines(filter: &str) -> Result<()> {
+pub(crate) fn init_logging(filter: &str) -> Result<()> {
     let filter = EnvFilter::try_new(filter).context("the log filter")?;
-    let lines = tracing_subscriber::fmt::layer()
+    let logs = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
         .with_ansi(false)
         .with_target(false);
     Registry::default()
-        .with(lines.with_filter(filter))
+        .with(logs.with_filter(filter))
         .try_init()
         .context("starting telemetry twice")
 }
 
 /// Hides spans at INFO and above from the log layer. Otherwise each bid would build four unused spans even without a
 /// collector. DEBUG and TRACE spans stay, as context for debug logs.
-fn is_line(meta: &Metadata<'_>) -> bool {
+fn is_logged(meta: &Metadata<'_>) -> bool {
     !meta.is_span() || *meta.level() > Level::INFO
 }
 
-fn is_ours(target: &str) -> bool {
+fn is_traced(target: &str) -> bool {
     let root = target.split("::").next().unwrap_or(target);
-    OURS.contains(&root)
+    TRACED_CRATES.contains(&root)
 }
 
 fn provider(config: &Config) -> Result<SdkTracerProvider> {
@@ -123,14 +123,14 @@ mod tests {
 
     /// Unused spans and the libraries' `trace` events must be disabled, or they cost about a seventh of the CPU time.
     #[test]
-    fn without_a_collector_spans_cost_nothing_and_lines_go_on() {
-        let lines = subscriber("info", LogFormat::Text, None).unwrap();
+    fn without_a_collector_spans_are_disabled_and_logs_are_not() {
+        let logs = subscriber("info", LogFormat::Text, None).unwrap();
         assert_eq!(
-            lines.max_level_hint(),
+            logs.max_level_hint(),
             Some(LevelFilter::INFO),
             "more is asked for, and thrown away"
         );
-        tracing::subscriber::with_default(lines, || {
+        tracing::subscriber::with_default(logs, || {
             assert!(tracing::info_span!("a bid's way").is_disabled());
             assert!(tracing::enabled!(Level::INFO));
             assert!(!tracing::enabled!(target: "h2", Level::TRACE));
@@ -147,7 +147,7 @@ mod tests {
             ("tonic", false),
         ];
         for (target, expect) in table {
-            assert_eq!(is_ours(target), expect, "{target}");
+            assert_eq!(is_traced(target), expect, "{target}");
         }
     }
 }

@@ -12,23 +12,23 @@ mod tests;
 
 pub(crate) use read::read;
 
-use auction::verify::{Broken, Head, Line, Reserved, Summary};
+use auction::verify::{ExportHeader, ExportedEvent, FailedCheck, ReserveDisclosure, VerifiedSummary};
 
 /// A parsed export.
 #[derive(Clone, Debug)]
 pub(crate) struct Export {
     /// The header: the server's claims about the auction.
-    pub(crate) head: Head,
+    pub(crate) head: ExportHeader,
     /// Where the server reports that a restore truncated the history: (new epoch, version that it continued from).
-    pub(crate) cuts: Vec<(u64, u64)>,
+    pub(crate) truncations: Vec<(u64, u64)>,
     /// The auction's events.
-    pub(crate) events: Vec<Line>,
+    pub(crate) events: Vec<ExportedEvent>,
 }
 
 /// A verification failure.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {what}")]
-pub(crate) struct Refused {
+pub(crate) struct VerifyError {
     /// The part of the export and the failed check, such as `event.hash`.
     pub(crate) code: String,
     /// The human-readable message.
@@ -36,17 +36,23 @@ pub(crate) struct Refused {
 }
 
 /// Verifies the hash chain, the auction rules, the outcome and the header.
-pub(crate) fn verify(export: &Export) -> Result<Summary, Refused> {
-    auction::verify::verify(&export.head, export.events.iter().cloned()).map_err(refused)
+pub(crate) fn verify(export: &Export) -> Result<VerifiedSummary, VerifyError> {
+    auction::verify::verify(&export.head, export.events.iter().cloned()).map_err(verify_error)
 }
 
-fn refused(Broken { seq, code, what }: Broken) -> Refused {
+fn verify_error(
+    FailedCheck {
+        seq,
+        code,
+        detail: what,
+    }: FailedCheck,
+) -> VerifyError {
     match seq {
-        Some(seq) => Refused {
+        Some(seq) => VerifyError {
             code: format!("event.{code}"),
             what: format!("event {seq} does not hold: {what}"),
         },
-        None => Refused {
+        None => VerifyError {
             code: format!("head.{code}"),
             what,
         },
@@ -54,7 +60,7 @@ fn refused(Broken { seq, code, what }: Broken) -> Refused {
 }
 
 /// Formats the result, including what the file cannot prove and, on the last line, what was checked.
-pub(crate) fn told(export: &Export, summary: &Summary) -> String {
+pub(crate) fn report(export: &Export, summary: &VerifiedSummary) -> String {
     let outcome = match (summary.outcome.as_deref(), summary.winner.as_deref()) {
         (None, _) => "not over".to_string(),
         (Some(outcome), None) => outcome.to_string(),
@@ -69,24 +75,24 @@ pub(crate) fn told(export: &Export, summary: &Summary) -> String {
         summary.price,
         head.terms.currency.as_str(),
         hex::encode(summary.hash),
-        unknown(export, summary),
+        unverifiable(export, summary),
         checked(export, summary),
     )
 }
 
 /// Lists what cannot be verified from the file.
-fn unknown(export: &Export, summary: &Summary) -> String {
+fn unverifiable(export: &Export, summary: &VerifiedSummary) -> String {
     let mut all = ["bids that were refused or kept back", "who stands behind an id"]
         .map(str::to_owned)
         .to_vec();
     if !summary.exact {
         all.insert(0, "hidden maxima".into());
     }
-    if summary.reserve == Reserved::Sealed {
+    if summary.reserve == ReserveDisclosure::Committed {
         all.insert(0, "the sealed reserve (and with it whether it is met)".into());
     }
     // Truncations are self-reported. The file alone cannot expose a server that hides a restore.
-    for (epoch, after) in &export.cuts {
+    for (epoch, after) in &export.truncations {
         all.push(format!(
             "what came after version {after} before the history was cut there (epoch {epoch})"
         ));
@@ -95,21 +101,21 @@ fn unknown(export: &Export, summary: &Summary) -> String {
 }
 
 /// Describes what was verified.
-fn checked(export: &Export, summary: &Summary) -> String {
-    let (seq, phase) = (summary.events, export.head.shown.phase.as_str());
+fn checked(export: &Export, summary: &VerifiedSummary) -> String {
+    let (seq, phase) = (summary.events, export.head.claimed.phase.as_str());
     if seq == 0 {
         return format!("checked: nothing but the form; it is {phase}, no event binds terms or seller yet");
     }
-    let terms = if summary.bound {
+    let terms = if summary.terms_committed {
         "terms and seller are those that it was opened with"
     } else {
         "it never was live, so nothing binds terms and seller"
     };
     let reserve = match summary.reserve {
-        Reserved::Opened(amount) => format!("; the outcome fits the opened reserve of {amount}"),
-        Reserved::Sealed | Reserved::None => String::new(),
+        ReserveDisclosure::Revealed(amount) => format!("; the outcome fits the opened reserve of {amount}"),
+        ReserveDisclosure::Committed | ReserveDisclosure::None => String::new(),
     };
-    let maxima = match summary.maxima {
+    let maxima = match summary.proxy_bids {
         0 => String::new(),
         many => format!("; {many} hidden maxima were opened, and every price follows from them"),
     };

@@ -1,6 +1,6 @@
 //! `rushroom admin` against a real cluster: output, refusals, membership changes and rolling restarts.
 
-use crate::common::{Cluster, PATIENCE, SHARDS, auction, run_admin};
+use crate::common::{Cluster, SHARDS, TIMEOUT, auction, run_admin};
 use client::Role;
 use serde_json::Value;
 use std::{
@@ -10,27 +10,27 @@ use std::{
 use testkit::timing;
 
 /// Runs an admin command, split at whitespace. Returns the exit code, stdout and stderr.
-fn admin(cluster: &Cluster, at: usize, words: &str) -> (i32, String, String) {
-    let words: Vec<&str> = words.split_whitespace().collect();
-    said(cluster, at, &words)
+fn admin(cluster: &Cluster, at: usize, args: &str) -> (i32, String, String) {
+    let args: Vec<&str> = args.split_whitespace().collect();
+    admin_args(cluster, at, &args)
 }
 
 /// Like `admin`, for arguments that are empty or contain spaces.
-fn said(cluster: &Cluster, at: usize, words: &[&str]) -> (i32, String, String) {
-    run_admin(&cluster.nodes[at], words)
+fn admin_args(cluster: &Cluster, at: usize, args: &[&str]) -> (i32, String, String) {
+    run_admin(&cluster.nodes[at], args)
 }
 
-fn json(cluster: &Cluster, words: &str) -> Value {
-    let (code, out, err) = admin(cluster, 0, &format!("--json {words}"));
-    assert_eq!(code, 0, "{words}: {err}");
+fn json(cluster: &Cluster, args: &str) -> Value {
+    let (code, out, err) = admin(cluster, 0, &format!("--json {args}"));
+    assert_eq!(code, 0, "{args}: {err}");
     serde_json::from_str(&out).unwrap()
 }
 
 /// The descriptions in the audit log.
-fn audited(cluster: &Cluster) -> Vec<String> {
+fn audit_log(cluster: &Cluster) -> Vec<String> {
     let overview = json(cluster, "ops list");
-    let said = overview["audit"].as_array().unwrap();
-    said.iter().map(|s| s["what"].as_str().unwrap().to_owned()).collect()
+    let entries = overview["audit"].as_array().unwrap();
+    entries.iter().map(|s| s["what"].as_str().unwrap().to_owned()).collect()
 }
 
 /// The `--timeout` of a rolling restart that must succeed.
@@ -44,7 +44,7 @@ async fn stable_cluster() -> Cluster {
 }
 
 /// The number of replicas on a node, according to `status`.
-fn held(cluster: &Cluster, node: u64) -> u64 {
+fn replica_count(cluster: &Cluster, node: u64) -> u64 {
     let overview = json(cluster, "status");
     let nodes = overview["nodes"].as_array().unwrap();
     nodes
@@ -55,50 +55,50 @@ fn held(cluster: &Cluster, node: u64) -> u64 {
 
 /// Weight 0 moves all replicas off a node. While rebalancing is paused, `--wait` times out and the plan can be
 /// cancelled. A cancelled plan must not run when rebalancing resumes.
-fn a_weight_is_waited_for_and_taken_back(cluster: &Cluster) {
-    let (had, come_true) = (held(cluster, 4), "done: the map has come true");
+fn check_weight_changes(cluster: &Cluster) {
+    let (original, converged) = (replica_count(cluster, 4), "done: the map has come true");
     // command | exit code | expected in stderr | replicas on node 4 afterwards
     let table = [
-        ("pause", 0, "", had),
-        ("node weight 4 0 --wait --timeout 0", 4, "gave up waiting", had),
-        ("plan cancel", 0, "", had),
-        ("go --wait --timeout 60", 0, come_true, had),
-        ("node weight 4 0 --wait --timeout 60", 0, come_true, 0),
-        ("node weight 4 1 --wait --timeout 60", 0, come_true, had),
+        ("pause", 0, "", original),
+        ("node weight 4 0 --wait --timeout 0", 4, "gave up waiting", original),
+        ("plan cancel", 0, "", original),
+        ("go --wait --timeout 60", 0, converged, original),
+        ("node weight 4 0 --wait --timeout 60", 0, converged, 0),
+        ("node weight 4 1 --wait --timeout 60", 0, converged, original),
     ];
-    for (words, expected, told, holds) in table {
-        let (code, _, err) = admin(cluster, 2, words);
-        assert!(code == expected && err.contains(told), "{words}: {code} {err}");
-        assert_eq!(held(cluster, 4), holds, "{words}");
+    for (args, expected, message, replicas) in table {
+        let (code, _, err) = admin(cluster, 2, args);
+        assert!(code == expected && err.contains(message), "{args}: {code} {err}");
+        assert_eq!(replica_count(cluster, 4), replicas, "{args}");
     }
 }
 
 /// Grows a cluster from three nodes to four and shrinks it again, sending the commands through different nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_comes_and_goes() {
+async fn a_node_joins_drains_and_is_decommissioned() {
     let mut cluster = Cluster::start("").await;
-    cluster.admit(4, "d").await;
+    cluster.join(4, "d").await;
     let (code, _, err) = admin(&cluster, 1, "rebalance --wait --timeout 60");
     assert_eq!(code, 0, "{err}");
     assert!(
-        held(&cluster, 4) > 0,
+        replica_count(&cluster, 4) > 0,
         "the new node holds nothing: {:#}",
         json(&cluster, "status")
     );
-    a_weight_is_waited_for_and_taken_back(&cluster);
+    check_weight_changes(&cluster);
 
-    let shown = json(&cluster, "node drain 4 --dry-run");
-    assert_eq!(shown["stored"], false);
-    assert!(!shown["moves"].as_array().unwrap().is_empty(), "{shown:#}");
-    assert!(held(&cluster, 4) > 0, "a dry run moved something");
+    let plan = json(&cluster, "node drain 4 --dry-run");
+    assert_eq!(plan["stored"], false);
+    assert!(!plan["moves"].as_array().unwrap().is_empty(), "{plan:#}");
+    assert!(replica_count(&cluster, 4) > 0, "a dry run moved something");
     let (code, _, err) = admin(&cluster, 3, "node drain 4 --wait --timeout 60");
     assert_eq!(code, 0, "{err}");
-    assert_eq!(held(&cluster, 4), 0);
+    assert_eq!(replica_count(&cluster, 4), 0);
     let (code, _, err) = admin(&cluster, 2, "node decommission 4 --wait --timeout 60");
     assert_eq!(code, 0, "{err}");
 
     assert_eq!(
-        audited(&cluster),
+        audit_log(&cluster),
         [
             "node 4 joins",
             "rebalance",
@@ -172,29 +172,32 @@ const REFUSED: &[(&str, i32, &str)] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_done_is_refused_with_its_reason() {
+async fn invalid_commands_are_refused_with_a_reason() {
     let cluster = Cluster::start("").await;
-    for (words, expected, told) in REFUSED {
-        let (code, _, err) = admin(&cluster, 0, words);
-        assert!(code == *expected && err.contains(told), "{words}: {code} {err}");
+    for (args, expected, message) in REFUSED {
+        let (code, _, err) = admin(&cluster, 0, args);
+        assert!(code == *expected && err.contains(message), "{args}: {code} {err}");
         // `--json` reports the same code.
-        if let Some(code) = told.strip_prefix("refused [").and_then(|rest| rest.split(']').next()) {
-            let (_, out, _) = admin(&cluster, 0, &format!("--json {words}"));
+        if let Some(code) = message
+            .strip_prefix("refused [")
+            .and_then(|rest| rest.split(']').next())
+        {
+            let (_, out, _) = admin(&cluster, 0, &format!("--json {args}"));
             let refused: Value = serde_json::from_str(&out).unwrap();
-            assert_eq!(refused["refused"]["code"], code, "{words}: {out}");
+            assert_eq!(refused["refused"]["code"], code, "{args}: {out}");
         }
     }
     let long = "x".repeat(201);
     let decommission = ["node", "decommission", "3", "--force"];
-    for (reason, told) in [(" ", "refused [no_reason]"), (&long, "refused [too_long]")] {
-        let (code, _, err) = said(&cluster, 0, &[&decommission[..], &[reason]].concat());
-        assert!(code == 1 && err.contains(told), "{reason:?}: {code} {err}");
+    for (reason, message) in [(" ", "refused [no_reason]"), (&long, "refused [too_long]")] {
+        let (code, _, err) = admin_args(&cluster, 0, &[&decommission[..], &[reason]].concat());
+        assert!(code == 1 && err.contains(message), "{reason:?}: {code} {err}");
     }
-    let unreached = Command::new(env!("CARGO_BIN_EXE_rushroom"))
+    let unreachable_node = Command::new(env!("CARGO_BIN_EXE_rushroom"))
         .args(["admin", "--node", "127.0.0.1:1", "status"])
         .output()
         .unwrap();
-    assert_eq!(unreached.status.code(), Some(3));
+    assert_eq!(unreachable_node.status.code(), Some(3));
     assert_eq!(json(&cluster, "status")["version"], 0, "something was stored");
     let versions = json(&cluster, "cluster version");
     assert_eq!(versions["cluster_version"], 4);
@@ -207,27 +210,27 @@ async fn what_cannot_be_done_is_refused_with_its_reason() {
 
 /// Placement overrides are stored with their owner, listed and cleared. A manual join is validated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn exceptions_are_kept_shown_and_taken_back() {
+async fn placement_overrides_are_stored_listed_and_cleared() {
     let cluster = Cluster::start("").await;
-    for (words, told) in [("shard pin 1 2 --hours 1", "pin"), ("shard exclude 2 3", "exclude")] {
-        let (code, _, err) = admin(&cluster, 0, words);
-        assert_eq!(code, 0, "{words}: {err}");
-        let shard = words.split(' ').nth(2).unwrap();
+    for (args, message) in [("shard pin 1 2 --hours 1", "pin"), ("shard exclude 2 3", "exclude")] {
+        let (code, _, err) = admin(&cluster, 0, args);
+        assert_eq!(code, 0, "{args}: {err}");
+        let shard = args.split(' ').nth(2).unwrap();
         let (_, out, _) = admin(&cluster, 0, &format!("shard explain {shard}"));
-        assert!(out.contains(told) && out.contains("olga"), "{words}: {out}");
+        assert!(out.contains(message) && out.contains("olga"), "{args}: {out}");
     }
-    for words in ["shard lift 1 2", "shard lift 2 3"] {
-        let (code, _, err) = admin(&cluster, 0, words);
-        assert_eq!(code, 0, "{words}: {err}");
+    for args in ["shard lift 1 2", "shard lift 2 3"] {
+        let (code, _, err) = admin(&cluster, 0, args);
+        assert_eq!(code, 0, "{args}: {err}");
     }
     assert_eq!(json(&cluster, "status")["overrides"], serde_json::json!([]));
     let line = "id=9 zone=d region=seoul grpc=127.0.0.1:9 http=http://127.0.0.1:9 trunk=127.0.0.1:9";
-    let (code, _, err) = said(&cluster, 0, &["node", "join", line, "--dry-run"]);
+    let (code, _, err) = admin_args(&cluster, 0, &["node", "join", line, "--dry-run"]);
     assert_eq!(code, 0, "{err}");
-    let (code, _, err) = said(&cluster, 0, &["node", "join", "id=9 zone=d"]);
+    let (code, _, err) = admin_args(&cluster, 0, &["node", "join", "id=9 zone=d"]);
     assert!(code == 1 && err.contains("has no region"), "{code} {err}");
     assert_eq!(
-        audited(&cluster),
+        audit_log(&cluster),
         [
             "shard 1: pin 2 for olga",
             "shard 2: exclude 3 for olga",
@@ -239,7 +242,7 @@ async fn exceptions_are_kept_shown_and_taken_back() {
 
 /// `shard transfer-leader` moves leadership to the given node, and the read-only commands print their tables.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_goes_where_it_is_sent() {
+async fn transfer_leader_moves_leadership_to_the_given_node() {
     let cluster = stable_cluster().await;
     let overview = json(&cluster, "shard list");
     let shard = &overview["shards"].as_array().unwrap()[1];
@@ -263,7 +266,7 @@ async fn leadership_goes_where_it_is_sent() {
     let audit = json(&cluster, "status")["audit"].to_string();
     let note = format!("shard {id}: leadership away from node {to}");
     assert!(audit.contains(&note) && audit.contains("olga"), "{audit}");
-    for (words, has) in [
+    for (args, has) in [
         ("status", "8 shards: 9 of 9 led"),
         ("node list", "STANDING"),
         ("shard list", "0 (map)"),
@@ -274,15 +277,15 @@ async fn leadership_goes_where_it_is_sent() {
         ("plan history", "OUTCOME"),
         ("completion bash", "rushroom"),
     ] {
-        let (code, out, err) = admin(&cluster, 0, words);
-        assert!(code == 0 && out.contains(has), "{words}: {code}\n{out}\n{err}");
+        let (code, out, err) = admin(&cluster, 0, args);
+        assert!(code == 0 && out.contains(has), "{args}: {code}\n{out}\n{err}");
     }
 }
 
 /// A rolling restart refuses to disturb an auction that closes soon, or to break a shard's quorum. A forced restart is
 /// audited with its reason.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_is_restarted_only_when_nobody_feels_it() {
+async fn a_rolling_restart_protects_closing_auctions_and_quorum() {
     let mut cluster = Cluster::start("").await;
     let api = cluster.api(0);
     let seller = api.guest("seller", Role::Seller).await.unwrap();
@@ -298,7 +301,7 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
     let ran = cluster.nodes[0].home.join("ran");
     let roll = |timeout_s: u64, more: &[&str]| {
         let (command, nodes) = (format!("echo {{node}} >> {}", ran.display()), leader.to_string());
-        let words = [
+        let args = [
             "rolling-restart",
             "--timeout",
             &timeout_s.to_string(),
@@ -307,7 +310,7 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
             "--command",
             &command,
         ];
-        said(&cluster, 1, &[&words[..], more].concat())
+        admin_args(&cluster, 1, &[&args[..], more].concat())
     };
 
     let transfer = format!("shard transfer-leader {shard}");
@@ -330,8 +333,8 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
 
     let (code, out, err) = roll(restart_timeout_s(), &["--json", "--force", "kernel hole"]);
     assert_eq!(code, 0, "{err}");
-    let told: Value = serde_json::from_str(&out).unwrap();
-    assert_eq!(told["restarted"], serde_json::json!([leader]));
+    let message: Value = serde_json::from_str(&out).unwrap();
+    assert_eq!(message["restarted"], serde_json::json!([leader]));
     assert_eq!(std::fs::read_to_string(&ran).unwrap(), format!("{leader}\n"));
     let audit = &json(&cluster, "ops list")["audit"][0];
     assert_eq!(audit["what"], format!("node {leader} is restarted"));
@@ -341,11 +344,11 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
     // With one of three nodes down, restarting another would lose the quorum.
     let third = (leader % 3 + 1) as usize;
     cluster.kill(&[third - 1]);
-    let asked = if third == 1 { 1 } else { 0 };
+    let via = if third == 1 { 1 } else { 0 };
     let roll = format!("rolling-restart --timeout 1 --nodes {leader} --command true");
-    let (code, _, err) = admin(&cluster, asked, &roll);
+    let (code, _, err) = admin(&cluster, via, &roll);
     assert!(code == 1 && err.contains("stopped before node"), "{err}");
-    let (_, _, err) = admin(&cluster, asked, &format!("{roll} --dry-run"));
+    let (_, _, err) = admin(&cluster, via, &format!("{roll} --dry-run"));
     assert!(err.contains("refused [not_whole]"), "{err}");
 }
 
@@ -359,7 +362,7 @@ fn leader(cluster: &Cluster, shard: u32) -> u64 {
 
 /// While one shard's imminent close delays a restart, the node transfers the leadership of its other shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_waits_hands_over_what_is_calm() {
+async fn a_waiting_restart_transfers_leadership_of_idle_shards() {
     let cluster = stable_cluster().await;
     let api = cluster.api(0);
     let seller = api.guest("seller", Role::Seller).await.unwrap();
@@ -368,7 +371,7 @@ async fn a_node_that_waits_hands_over_what_is_calm() {
     let node = leader(&cluster, hot);
     let names = (0..200).map(|n| format!("calm-{n}"));
     let mut shards = names.map(|name| (placement::shard_of(&name, SHARDS).0, name));
-    let (calm, name) = shards
+    let (idle, name) = shards
         .find(|(shard, _)| *shard != hot && leader(&cluster, *shard) == node)
         .unwrap();
     for (id, duration_ms) in [(name.as_str(), 600_000), ("soon", 29_000)] {
@@ -379,22 +382,22 @@ async fn a_node_that_waits_hands_over_what_is_calm() {
     let (code, _, err) = admin(&cluster, 0, &roll(1));
     assert!(code == 1 && err.contains("refused [closes_soon]"), "{err}");
     assert!(
-        err.contains(&format!("node {node}: shard {calm} is led by node")),
+        err.contains(&format!("node {node}: shard {idle} is led by node")),
         "{err}"
     );
     assert_eq!(leader(&cluster, hot), node, "nobody disturbs what closes soon");
-    assert_ne!(leader(&cluster, calm), node);
+    assert_ne!(leader(&cluster, idle), node);
 
     selling.cancel("soon", "enough").await.unwrap();
     let (code, _, err) = admin(&cluster, 0, &roll(restart_timeout_s()));
     assert_eq!(code, 0, "{err}");
-    assert_ne!(leader(&cluster, calm), node, "it stays where it was handed to");
+    assert_ne!(leader(&cluster, idle), node, "it stays where it was handed to");
     cluster.assert_no_panic();
 }
 
 /// A restarted node holds a stale cluster map. It must still report the latest map, or flag its response as stale.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_just_started_shows_the_newest_map() {
+async fn a_restarted_node_reports_the_latest_cluster_map() {
     let mut cluster = Cluster::start("").await;
     for round in 0..2 {
         cluster.kill(&[2]);
@@ -404,41 +407,41 @@ async fn a_node_that_has_just_started_shows_the_newest_map() {
         let wanted = json(&cluster, "status")["version"].as_u64().unwrap();
         let grpc = cluster.nodes[2].grpc.clone();
         // Poll from before the node listens, to catch its very first response.
-        let asking = tokio::task::spawn_blocking(move || {
-            let until = std::time::Instant::now() + crate::common::PATIENCE;
+        let polling = tokio::task::spawn_blocking(move || {
+            let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
             loop {
                 let output = Command::new(env!("CARGO_BIN_EXE_rushroom"))
                     .args(["admin", "--node", &grpc, "--json", "ops", "list"])
                     .output()
                     .unwrap();
-                if output.status.success() || std::time::Instant::now() > until {
+                if output.status.success() || std::time::Instant::now() > deadline {
                     return output.stdout;
                 }
             }
         });
         cluster.start_all().await;
-        let told: Value = serde_json::from_slice(&asking.await.unwrap()).unwrap();
-        let newest = told["version"].as_u64().unwrap() >= wanted;
-        assert!(newest || told["may_be_old"] == true, "{wanted}: {told}");
-        assert!(newest, "the others answer: it can know: {told}");
+        let message: Value = serde_json::from_slice(&polling.await.unwrap()).unwrap();
+        let newest = message["version"].as_u64().unwrap() >= wanted;
+        assert!(newest || message["may_be_old"] == true, "{wanted}: {message}");
+        assert!(newest, "the others answer: it can know: {message}");
     }
     cluster.assert_no_panic();
 }
 
 /// A node that restarts at a new address is found by admin commands and by the shards that need it for a quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_moved_is_found_again() {
+async fn a_node_is_reachable_after_an_address_change() {
     let mut cluster = Cluster::start("").await;
     cluster.kill(&[1]);
     cluster.relocate(1);
     cluster.start_all().await;
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while json(&cluster, "status")["nodes"][1]["http"] != cluster.nodes[1].http {
-        assert!(Instant::now() < until, "{}", cluster.logs());
+        assert!(Instant::now() < deadline, "{}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let moved = format!("node 2 is at {} now", cluster.nodes[1].grpc);
-    assert!(audited(&cluster).contains(&moved), "{moved}");
+    assert!(audit_log(&cluster).contains(&moved), "{moved}");
 
     cluster.kill(&[2]);
     let api = cluster.api(0);

@@ -1,60 +1,60 @@
 //! The HTTP admin API against a real cluster: dry runs of every change, server-sent events, versions, manual joins, and
 //! the backup and restore of a shard after the loss of all disks.
 
-use crate::common::{Cluster, PATIENCE, SECRET, SHARDS, auction, people, stamped};
+use crate::common::{Cluster, SECRET, SHARDS, TIMEOUT, auction, create_users, sample_bid};
 use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// An admin API client with an operator's token.
-struct Olga {
+struct AdminClient {
     http: Client,
     token: String,
 }
 
-impl Olga {
-    fn new() -> Olga {
+impl AdminClient {
+    fn new() -> AdminClient {
         let options = router::Options {
             token_secret: router::Secret::of(SECRET.as_bytes()),
             ..router::Options::default()
         };
         let id = auction::Id::parse("olga").unwrap();
         let tokens = router::auth::Tokens::new(&options);
-        Olga {
+        AdminClient {
             http: Client::builder().no_proxy().build().unwrap(),
             token: tokens.mint(&id, "Olga", auction::Rights::OPERATOR).unwrap().0,
         }
     }
 
-    fn ask(&self, cluster: &Cluster, at: usize, method: Method, path: &str) -> RequestBuilder {
+    fn request(&self, cluster: &Cluster, at: usize, method: Method, path: &str) -> RequestBuilder {
         let url = format!("{}/api/v1/admin/{path}", cluster.nodes[at].http);
         self.http.request(method, url).bearer_auth(&self.token)
     }
 
     async fn get(&self, cluster: &Cluster, path: &str) -> Value {
-        told(self.ask(cluster, 0, Method::GET, path)).await.1
+        fetch(self.request(cluster, 0, Method::GET, path)).await.1
     }
 
     /// The index of the node that considers itself the shard's leader.
     async fn leader(&self, cluster: &Cluster, shard: u32) -> usize {
-        let until = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             for at in 0..cluster.nodes.len() {
                 let path = format!("shards/{shard}/image?dry_run=true");
-                if told(self.ask(cluster, at, Method::GET, &path)).await.0 == 200 {
+                if fetch(self.request(cluster, at, Method::GET, &path)).await.0 == 200 {
                     return at;
                 }
             }
-            assert!(Instant::now() < until, "nobody leads shard {shard}");
+            assert!(Instant::now() < deadline, "nobody leads shard {shard}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
     /// Builds a request that restores `shard` from the backup `image`.
-    fn put(&self, cluster: &Cluster, shard: u32, query: &str, image: &[u8]) -> RequestBuilder {
-        let ask = self.ask(cluster, 0, Method::POST, &format!("shards/{shard}/restore{query}"));
-        ask.header("content-type", "application/octet-stream")
-            .body(image.to_vec())
+    fn restore(&self, cluster: &Cluster, shard: u32, query: &str, backup: &[u8]) -> RequestBuilder {
+        let req = self.request(cluster, 0, Method::POST, &format!("shards/{shard}/restore{query}"));
+        req.header("content-type", "application/octet-stream")
+            .body(backup.to_vec())
     }
 
     async fn audit(&self, cluster: &Cluster) -> String {
@@ -62,13 +62,13 @@ impl Olga {
     }
 }
 
-async fn told(request: RequestBuilder) -> (u16, Value) {
+async fn fetch(request: RequestBuilder) -> (u16, Value) {
     let response = request.send().await.unwrap();
     (response.status().as_u16(), response.json().await.unwrap())
 }
 
 /// Reads a server-sent event stream to its end. Returns the event names and the data of the last event.
-async fn steps(request: RequestBuilder) -> (Vec<String>, Value) {
+async fn collect_events(request: RequestBuilder) -> (Vec<String>, Value) {
     let response = request.header("accept", "text/event-stream").send().await.unwrap();
     let text = response.text().await.unwrap();
     let all = |name: &str| {
@@ -80,10 +80,10 @@ async fn steps(request: RequestBuilder) -> (Vec<String>, Value) {
 }
 
 /// The next event of an open stream, skipping keep-alive comments.
-async fn next(stream: &mut Response, read: &mut Vec<u8>) -> Value {
+async fn next_event(stream: &mut Response, read: &mut Vec<u8>) -> Value {
     loop {
         let Some(end) = read.windows(2).position(|two| two == b"\n\n") else {
-            let more = tokio::time::timeout(PATIENCE, stream.chunk()).await;
+            let more = tokio::time::timeout(TIMEOUT, stream.chunk()).await;
             let more = more.expect("nothing more is told").unwrap();
             read.extend_from_slice(&more.expect("the stream has ended"));
             continue;
@@ -97,8 +97,8 @@ async fn next(stream: &mut Response, read: &mut Vec<u8>) -> Value {
     }
 }
 
-async fn joins_and_versions(olga: &Olga, cluster: &Cluster) {
-    let versions = olga.get(cluster, "versions").await;
+async fn check_joins_and_versions(admin: &AdminClient, cluster: &Cluster) {
+    let versions = admin.get(cluster, "versions").await;
     let newest = versions["cluster_version"].as_u64().unwrap();
     let nodes = versions["nodes"].as_array().unwrap();
     assert!(
@@ -108,28 +108,28 @@ async fn joins_and_versions(olga: &Olga, cluster: &Cluster) {
     let join = |newest: u64, dry_run: bool| {
         let node = json!({"kind": "join", "id": 9, "zone": "z", "region": "x", "grpc": "127.0.0.1:9",
             "http": "http://127.0.0.1:9", "trunk": "127.0.0.1:9", "newest": newest});
-        let ask = json!({"change": node, "dry_run": dry_run});
-        olga.ask(cluster, 1, Method::POST, "changes").json(&ask)
+        let req = json!({"change": node, "dry_run": dry_run});
+        admin.request(cluster, 1, Method::POST, "changes").json(&req)
     };
     // An older build is refused, because it would shut down after joining.
-    let (status, why) = told(join(newest - 1, false)).await;
+    let (status, refusal) = fetch(join(newest - 1, false)).await;
     assert_eq!(
-        (status, &why["refused"]["may_be_forced"]),
+        (status, &refusal["refused"]["may_be_forced"]),
         (409, &json!(false)),
-        "{why}"
+        "{refusal}"
     );
-    let (status, shown) = told(join(newest, true)).await;
-    assert_eq!((status, &shown["stored"]), (200, &json!(false)), "{shown}");
+    let (status, preview) = fetch(join(newest, true)).await;
+    assert_eq!((status, &preview["stored"]), (200, &json!(false)), "{preview}");
     assert!(
-        !olga.audit(cluster).await.contains("olga"),
+        !admin.audit(cluster).await.contains("olga"),
         "a dry run is not written down"
     );
 }
 
 /// A dry-run backup writes no file and no audit entry.
-async fn shown_only(olga: &Olga, cluster: &Cluster) {
-    let folder = cluster.nodes[0].home.join("kept");
-    let shown = std::process::Command::new(env!("CARGO_BIN_EXE_rushroom"))
+async fn check_dry_run_backup(admin: &AdminClient, cluster: &Cluster) {
+    let dir = cluster.nodes[0].home.join("kept");
+    let preview = std::process::Command::new(env!("CARGO_BIN_EXE_rushroom"))
         .args([
             "admin",
             "--node",
@@ -139,39 +139,43 @@ async fn shown_only(olga: &Olga, cluster: &Cluster) {
             "--dry-run",
             "--to",
         ])
-        .arg(format!("file://{}", folder.display()))
+        .arg(format!("file://{}", dir.display()))
         .output()
         .unwrap();
-    let said = String::from_utf8([shown.stdout, shown.stderr].concat()).unwrap();
+    let text = String::from_utf8([preview.stdout, preview.stderr].concat()).unwrap();
     assert_eq!(
-        said.matches("would be kept: index").count(),
+        text.matches("would be kept: index").count(),
         SHARDS as usize + 1,
-        "{said}"
+        "{text}"
     );
     assert!(
-        shown.status.success() && said.contains("nothing was put") && !folder.exists(),
-        "{said}"
+        preview.status.success() && text.contains("nothing was put") && !dir.exists(),
+        "{text}"
     );
-    assert!(!olga.audit(cluster).await.contains("copied"));
+    assert!(!admin.audit(cluster).await.contains("copied"));
 }
 
 /// Downloads a backup from the shard's leader. A follower must refuse and name the leader.
-async fn image(olga: &Olga, cluster: &Cluster, shard: u32) -> Vec<u8> {
+async fn download_backup(admin: &AdminClient, cluster: &Cluster, shard: u32) -> Vec<u8> {
     let path = format!("shards/{shard}/image");
-    let leads = olga.leader(cluster, shard).await;
+    let leads = admin.leader(cluster, shard).await;
     assert!(
-        !olga.audit(cluster).await.contains("copied"),
+        !admin.audit(cluster).await.contains("copied"),
         "what was only shown is no copy"
     );
     let other = (leads + 1) % 3;
-    let (status, why) = told(olga.ask(cluster, other, Method::GET, &path)).await;
-    assert_eq!((status, &why["refused"]["code"]), (409, &json!("not_leader")), "{why}");
+    let (status, refusal) = fetch(admin.request(cluster, other, Method::GET, &path)).await;
     assert_eq!(
-        why["refused"]["leader"]["http"],
-        cluster.nodes[leads].http.as_str(),
-        "{why}"
+        (status, &refusal["refused"]["code"]),
+        (409, &json!("not_leader")),
+        "{refusal}"
     );
-    let response = olga.ask(cluster, leads, Method::GET, &path).send().await.unwrap();
+    assert_eq!(
+        refusal["refused"]["leader"]["http"],
+        cluster.nodes[leads].http.as_str(),
+        "{refusal}"
+    );
+    let response = admin.request(cluster, leads, Method::GET, &path).send().await.unwrap();
     let head = response.headers()["rushroom-image"].to_str().unwrap();
     let head: Value = serde_json::from_str(head).unwrap();
     let body = response.bytes().await.unwrap().to_vec();
@@ -180,74 +184,74 @@ async fn image(olga: &Olga, cluster: &Cluster, shard: u32) -> Vec<u8> {
         (&json!(1), &json!(body.len())),
         "{head}"
     );
-    assert!(olga.audit(cluster).await.contains("copied"), "a copy is written down");
+    assert!(admin.audit(cluster).await.contains("copied"), "a copy is written down");
     body
 }
 
 /// A restore discards existing data only when forced, and never accepts a truncated backup or another shard's.
-async fn what_is_there_is_kept(olga: &Olga, cluster: &Cluster, shard: u32, image: &[u8]) {
+async fn check_restore_refusals(admin: &AdminClient, cluster: &Cluster, shard: u32, backup: &[u8]) {
     let other = shard % SHARDS + 1;
     let refused = async |request: RequestBuilder, code: &str| {
-        let (status, why) = told(request).await;
-        assert_eq!((status, &why["refused"]["code"]), (409, &json!(code)), "{why}");
+        let (status, refusal) = fetch(request).await;
+        assert_eq!((status, &refusal["refused"]["code"]), (409, &json!(code)), "{refusal}");
     };
-    refused(olga.put(cluster, shard, "", image), "gives_up").await;
-    refused(olga.put(cluster, other, "?force=x", image), "other_shard").await;
+    refused(admin.restore(cluster, shard, "", backup), "gives_up").await;
+    refused(admin.restore(cluster, other, "?force=x", backup), "other_shard").await;
     refused(
-        olga.put(cluster, shard, "?force=x", &image[..image.len() / 2]),
+        admin.restore(cluster, shard, "?force=x", &backup[..backup.len() / 2]),
         "image_unsound",
     )
     .await;
-    refused(olga.put(cluster, 0, "?force=x", image), "nothing_here").await;
+    refused(admin.restore(cluster, 0, "?force=x", backup), "nothing_here").await;
     let recover = |dry_run: bool| {
-        let ask = olga.ask(cluster, 0, Method::POST, &format!("shards/{shard}/unsafe-recover"));
-        ask.json(&json!({"force": "a drill", "dry_run": dry_run}))
+        let req = admin.request(cluster, 0, Method::POST, &format!("shards/{shard}/unsafe-recover"));
+        req.json(&json!({"force": "a drill", "dry_run": dry_run}))
     };
     refused(recover(false), "quorum_there").await;
-    let (_, why) = told(recover(true)).await;
-    let left = why["left"].as_array().unwrap();
+    let (_, refusal) = fetch(recover(true)).await;
+    let left = refusal["left"].as_array().unwrap();
     assert!(
         left.len() == 3 && left.iter().all(|one| one["answers"] == true),
-        "{why}"
+        "{refusal}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shard_goes_out_and_comes_back_over_http() {
+async fn a_shard_is_backed_up_and_restored_over_http() {
     let mut cluster = Cluster::start("[admin]\nhttp = true").await;
-    let olga = Olga::new();
-    joins_and_versions(&olga, &cluster).await;
-    shown_only(&olga, &cluster).await;
+    let admin = AdminClient::new();
+    check_joins_and_versions(&admin, &cluster).await;
+    check_dry_run_backup(&admin, &cluster).await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 1).await;
+    let (seller, bidders) = create_users(&api, 1).await;
     let selling = api.with_token(&seller.token);
     selling.create(&auction("kept", 600_000)).await.unwrap();
     let shard = selling.start("kept").await.unwrap().shard;
-    let before = stamped(&api.with_token(&bidders[0].token), "kept", 1_000, "b1").await;
-    let image = image(&olga, &cluster, shard).await;
-    what_is_there_is_kept(&olga, &cluster, shard, &image).await;
+    let before = sample_bid(&api.with_token(&bidders[0].token), "kept", 1_000, "b1").await;
+    let backup = download_backup(&admin, &cluster, shard).await;
+    check_restore_refusals(&admin, &cluster, shard, &backup).await;
 
     cluster.kill(&[0, 1, 2]);
     for node in &cluster.nodes {
         std::fs::remove_dir_all(node.home.join("data")).unwrap();
     }
     cluster.start_all().await;
-    let until = Instant::now() + PATIENCE;
-    let (status, shown) = loop {
-        let answer = told(olga.put(&cluster, shard, "?dry_run=true", &image)).await;
+    let deadline = Instant::now() + TIMEOUT;
+    let (status, preview) = loop {
+        let outcome = fetch(admin.restore(&cluster, shard, "?dry_run=true", &backup)).await;
         // The restore is refused until the shard has a leader that can confirm it is empty.
-        if answer.0 == 200 || Instant::now() > until {
-            break answer;
+        if outcome.0 == 200 || Instant::now() > deadline {
+            break outcome;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
     assert_eq!(
-        (status, &shown["done"], &shown["image"]["auctions"]),
+        (status, &preview["done"], &preview["image"]["auctions"]),
         (200, &json!(false), &json!(1)),
-        "{shown}"
+        "{preview}"
     );
-    assert_eq!(olga.get(&cluster, "overview").await["sealed"], json!([]), "only shown");
-    let (names, done) = steps(olga.put(&cluster, shard, "", &image)).await;
+    assert_eq!(admin.get(&cluster, "overview").await["sealed"], json!([]), "only shown");
+    let (names, done) = collect_events(admin.restore(&cluster, shard, "", &backup)).await;
     assert_eq!(
         (names.first().unwrap().as_str(), names.last().unwrap().as_str()),
         ("progress", "done"),
@@ -261,7 +265,7 @@ async fn a_shard_goes_out_and_comes_back_over_http() {
     let api = cluster.api(0);
     let kept = api.auction("kept").await.unwrap();
     assert_eq!((kept.price, kept.ends_at), (1_000, Some(before.ends_at)), "{kept:?}");
-    let audit = olga.audit(&cluster).await;
+    let audit = admin.audit(&cluster).await;
     assert!(
         audit.contains(&format!("shard {shard}: closed")) && audit.contains("olga"),
         "{audit}"
@@ -389,20 +393,20 @@ const CHANGES: &[(&str, &str, u16, &str)] = &[
 ];
 
 /// Dry-runs every row of `CHANGES`, and checks that nothing is stored or audited.
-async fn changes_are_shown(olga: &Olga, cluster: &Cluster) {
-    for (change, how, expected, said) in CHANGES {
-        let mut ask: Value = serde_json::from_str(how).unwrap();
-        ask["change"] = serde_json::from_str(change).unwrap();
-        ask["dry_run"] = json!(true);
-        let (status, answer) = told(olga.ask(cluster, 1, Method::POST, "changes").json(&ask)).await;
+async fn check_dry_runs(admin: &AdminClient, cluster: &Cluster) {
+    for (change, extra_fields, expected, text) in CHANGES {
+        let mut req: Value = serde_json::from_str(extra_fields).unwrap();
+        req["change"] = serde_json::from_str(change).unwrap();
+        req["dry_run"] = json!(true);
+        let (status, outcome) = fetch(admin.request(cluster, 1, Method::POST, "changes").json(&req)).await;
         let right = match status {
-            200 => answer["stored"] == false && answer.to_string().contains(said),
-            409 => answer["refused"]["code"] == *said,
-            _ => answer["code"] == "invalid" && answer.to_string().contains(said),
+            200 => outcome["stored"] == false && outcome.to_string().contains(text),
+            409 => outcome["refused"]["code"] == *text,
+            _ => outcome["code"] == "invalid" && outcome.to_string().contains(text),
         };
-        assert!(status == *expected && right, "{ask}: {status} {answer}");
+        assert!(status == *expected && right, "{req}: {status} {outcome}");
     }
-    let overview = olga.get(cluster, "overview").await;
+    let overview = admin.get(cluster, "overview").await;
     assert_eq!(
         (&overview["version"], &overview["audit"]),
         (&json!(0), &json!([])),
@@ -411,68 +415,68 @@ async fn changes_are_shown(olga: &Olga, cluster: &Cluster) {
 }
 
 /// A leadership transfer is refused for an unknown node or shard, supports a dry run, and is audited.
-async fn leadership_is_sent(olga: &Olga, cluster: &Cluster) {
-    let shards = olga.get(cluster, "overview").await["shards"].clone();
+async fn check_leader_transfer(admin: &AdminClient, cluster: &Cluster) {
+    let shards = admin.get(cluster, "overview").await["shards"].clone();
     let shards = shards.as_array().unwrap();
     let shard = shards.iter().find(|one| one["id"] == 1).unwrap();
     let replicas = shard["replicas"].as_array().unwrap();
     // Avoid the first replica: it is the preferred leader and may take over by itself.
     let to = replicas.iter().rev().find(|node| **node != shard["leader"]).unwrap();
-    let send = |shard: u32, ask: Value| {
-        let ask = olga
-            .ask(cluster, 0, Method::POST, &format!("shards/{shard}/leader"))
-            .json(&ask);
-        told(ask)
+    let send = |shard: u32, req: Value| {
+        let req = admin
+            .request(cluster, 0, Method::POST, &format!("shards/{shard}/leader"))
+            .json(&req);
+        fetch(req)
     };
     for (shard, to, code) in [(1, json!(9), "unknown_node"), (99, json!(null), "unknown_shard")] {
-        let (status, why) = send(shard, json!({"to": to})).await;
-        assert_eq!((status, &why["refused"]["code"]), (409, &json!(code)), "{why}");
+        let (status, refusal) = send(shard, json!({"to": to})).await;
+        assert_eq!((status, &refusal["refused"]["code"]), (409, &json!(code)), "{refusal}");
     }
     for done in [false, true] {
-        let (status, told) = send(1, json!({"to": to, "dry_run": !done})).await;
+        let (status, transfer) = send(1, json!({"to": to, "dry_run": !done})).await;
         let wanted = json!({"shard": 1, "leader": to, "done": done});
-        assert_eq!((status, &told), (200, &wanted));
+        assert_eq!((status, &transfer), (200, &wanted));
     }
-    let overview = olga.get(cluster, "overview").await;
+    let overview = admin.get(cluster, "overview").await;
     let led = overview["shards"].as_array().unwrap().iter();
     let led: Vec<&Value> = led.filter(|one| one["id"] == 1).map(|one| &one["leader"]).collect();
     assert_eq!(led, [to]);
     let last = overview["audit"].as_array().unwrap().last().unwrap();
-    let said = format!("shard 1: prefer-leader {to} for olga");
-    assert_eq!((&last["who"], &last["what"]), (&json!("olga"), &json!(said)), "{last}");
+    let text = format!("shard 1: prefer-leader {to} for olga");
+    assert_eq!((&last["who"], &last["what"]), (&json!("olga"), &json!(text)), "{last}");
 }
 
 /// The event stream sends the current overview, then a new one after each change, even one made through another node.
-async fn news_are_told(olga: &Olga, cluster: &Cluster) {
-    let mut stream = olga.ask(cluster, 0, Method::GET, "events").send().await.unwrap();
+async fn check_event_stream(admin: &AdminClient, cluster: &Cluster) {
+    let mut stream = admin.request(cluster, 0, Method::GET, "events").send().await.unwrap();
     let kind = stream.headers()["content-type"].to_str().unwrap();
     assert!(kind.starts_with("text/event-stream"), "{kind}");
     let mut read = Vec::new();
-    let mut seen = next(&mut stream, &mut read).await;
+    let mut seen = next_event(&mut stream, &mut read).await;
     assert_eq!(seen["paused"], false, "{seen}");
-    for (kind, paused, said) in [("pause", true, "pause"), ("go", false, "go on")] {
-        let ask = json!({"change": {"kind": kind}});
-        let (status, done) = told(olga.ask(cluster, 1, Method::POST, "changes").json(&ask)).await;
+    for (kind, paused, text) in [("pause", true, "pause"), ("go", false, "go on")] {
+        let req = json!({"change": {"kind": kind}});
+        let (status, done) = fetch(admin.request(cluster, 1, Method::POST, "changes").json(&req)).await;
         assert_eq!((status, &done["stored"]), (200, &json!(true)), "{done}");
         let version = done["version"].as_u64().unwrap() + 1;
         // Unrelated updates, such as leader changes, may arrive first.
         while seen["version"].as_u64() < Some(version) {
-            let now = next(&mut stream, &mut read).await;
+            let now = next_event(&mut stream, &mut read).await;
             assert_ne!(now, seen, "what didn't change is told again");
             seen = now;
         }
         assert_eq!(seen["paused"], paused, "{seen}");
         let last = seen["audit"].as_array().unwrap().last().unwrap();
-        assert_eq!((&last["who"], &last["what"]), (&json!("olga"), &json!(said)), "{last}");
+        assert_eq!((&last["who"], &last["what"]), (&json!("olga"), &json!(text)), "{last}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changes_are_made_and_told_over_http() {
+async fn cluster_changes_are_applied_and_streamed_over_http() {
     let cluster = Cluster::start("[admin]\nhttp = true").await;
-    let olga = Olga::new();
-    changes_are_shown(&olga, &cluster).await;
-    news_are_told(&olga, &cluster).await;
-    leadership_is_sent(&olga, &cluster).await;
+    let admin = AdminClient::new();
+    check_dry_runs(&admin, &cluster).await;
+    check_event_stream(&admin, &cluster).await;
+    check_leader_transfer(&admin, &cluster).await;
     cluster.assert_no_panic();
 }

@@ -1,36 +1,36 @@
 //! A single-node cluster.
 
-use crate::common::{Cluster, PATIENCE, SHARDS, auction, people};
+use crate::common::{Cluster, SHARDS, TIMEOUT, auction, create_users};
 use std::time::{Duration, Instant};
 
 /// A quiesced shard with one replica sends no Raft message that would wake it. Its clock must still be reported as
 /// running once an auction starts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_clock_is_told_as_it_runs_after_a_rest() {
-    let cluster = Cluster::alone("[raft]\nrest_after_ms = 200").await;
+async fn the_clock_advances_after_a_quiesced_shard_wakes() {
+    let cluster = Cluster::single_node("[raft]\nrest_after_ms = 200").await;
     let api = cluster.api(0);
-    let (seller, _) = people(&api, 0).await;
+    let (seller, _) = create_users(&api, 0).await;
     let selling = api.with_token(&seller.token);
     selling.create(&auction("lamp", 600_000)).await.unwrap();
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let all = format!(" {}", SHARDS + 1);
     loop {
         let metrics = reqwest::get(format!("{}/metrics", cluster.nodes[0].http))
             .await
             .unwrap();
         let metrics = metrics.text().await.unwrap();
-        let resting = metrics
+        let quiesced = metrics
             .lines()
             .find(|line| line.starts_with("rushroom_raft_resting_groups"));
-        if resting.is_some_and(|line| line.ends_with(&all)) {
+        if quiesced.is_some_and(|line| line.ends_with(&all)) {
             break;
         }
-        assert!(Instant::now() < until, "no rest: {resting:?}");
+        assert!(Instant::now() < deadline, "no rest: {quiesced:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     selling.start("lamp").await.unwrap();
     while api.auction("lamp").await.unwrap().now < Some(2_000) {
-        assert!(Instant::now() < until, "the clock stands, as it is told");
+        assert!(Instant::now() < deadline, "the clock stands, as it is told");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -1,10 +1,10 @@
 //! The archive: search and history on every node, after restarts, and with a shared Cassandra that hangs and crashes.
 
 use crate::common::{
-    Cluster, PATIENCE, SECRET, SHARDS, auction,
-    browser::{Browser, ask, key, refresh},
+    Cluster, SECRET, SHARDS, TIMEOUT, auction,
+    browser::{Browser, call_api, refresh, refresh_token_of},
+    create_users,
     oidc::Oidc,
-    people,
     service::Service,
 };
 use archive::Archive;
@@ -21,16 +21,16 @@ use std::{
 use testkit::timing;
 
 /// Polls `/api/v1/{path}` until it lists exactly the auctions `wanted`, and returns the page.
-async fn found(cluster: &Cluster, place: usize, path: &str, who: Option<&Session>, wanted: &[&str]) -> Value {
-    let until = Instant::now() + PATIENCE;
+async fn found(cluster: &Cluster, index: usize, path: &str, who: Option<&Session>, wanted: &[&str]) -> Value {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let asked = Client::new().get(format!("{}/api/v1/{path}", cluster.nodes[place].http));
-        let asked = match who {
-            Some(who) => asked.bearer_auth(&who.token),
-            None => asked,
+        let request = Client::new().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
+        let request = match who {
+            Some(who) => request.bearer_auth(&who.token),
+            None => request,
         };
-        let page: Value = match asked.send().await {
-            Ok(answer) => answer.json().await.unwrap(),
+        let page: Value = match request.send().await {
+            Ok(response) => response.json().await.unwrap(),
             Err(_) => Value::Null,
         };
         let items = page["items"].as_array().cloned().unwrap_or_default();
@@ -42,48 +42,48 @@ async fn found(cluster: &Cluster, place: usize, path: &str, who: Option<&Session
             return page;
         }
         assert!(
-            Instant::now() < until,
-            "{path} at {place}: {ids:?}, not {wanted:?}\n{page:#}"
+            Instant::now() < deadline,
+            "{path} at {index}: {ids:?}, not {wanted:?}\n{page:#}"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-async fn sell(api: &Api, id: &str, title: &str, ms: u64) {
+async fn create_auction(api: &Api, id: &str, title: &str, ms: u64) {
     let mut lot = auction(id, ms);
     lot.title = title.into();
     api.create(&lot).await.unwrap();
 }
 
 /// The start times of "lamp" and "jar" and the close time of "jar" in one node's archive, in Unix ms.
-async fn times(cluster: &Cluster, place: usize) -> [u64; 3] {
-    let begun = found(cluster, place, "search", None, &["lamp", "jar"]).await;
-    let over = found(cluster, place, "search?state=closed", None, &["jar"]).await;
-    [&begun["items"][0], &begun["items"][1], &over["items"][0]].map(|item| item["at_ms"].as_u64().unwrap())
+async fn archived_times(cluster: &Cluster, index: usize) -> [u64; 3] {
+    let started = found(cluster, index, "search", None, &["lamp", "jar"]).await;
+    let closed = found(cluster, index, "search?state=closed", None, &["jar"]).await;
+    [&started["items"][0], &started["items"][1], &closed["items"][0]].map(|item| item["at_ms"].as_u64().unwrap())
 }
 
 /// Checks the time filters on either side of the start of "lamp".
-async fn before_and_after(cluster: &Cluster, lamp: u64) {
+async fn check_time_filters(cluster: &Cluster, lamp: u64) {
     for (bound, wanted) in [("from_ms", "lamp"), ("to_ms", "jar")] {
         found(cluster, 1, &format!("search?{bound}={lamp}"), None, &[wanted]).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_over_is_found_at_every_node_and_after_restarts() {
+async fn search_works_on_every_node_and_after_restarts() {
     let mut cluster = Cluster::start("[raft]\ncold_after_ms = 200").await;
-    let (seller, bidders) = people(&cluster.api(0), 2).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 2).await;
     let selling = cluster.api(0).with_token(&seller.token);
-    sell(&selling, "jar", "달항아리 · Moon jar", timing::window_ms(3_000)).await;
-    sell(&selling, "lamp", "Paper lamp", 600_000).await;
-    sell(&selling, "draft", "Moon draft", 600_000).await;
+    create_auction(&selling, "jar", "달항아리 · Moon jar", timing::window_ms(3_000)).await;
+    create_auction(&selling, "lamp", "Paper lamp", 600_000).await;
+    create_auction(&selling, "draft", "Moon draft", 600_000).await;
     // A cancelled draft was never public and must stay hidden.
-    sell(&selling, "given-up", "Moon that never was", 600_000).await;
+    create_auction(&selling, "given-up", "Moon that never was", 600_000).await;
     selling.cancel("given-up", "").await.unwrap();
     cluster.api(1).auction("given-up").await.unwrap_err();
-    let over = cluster.nodes[1].http.clone() + "/api/v1/auctions?state=closed";
-    let over: Value = Client::new().get(over).send().await.unwrap().json().await.unwrap();
-    assert_eq!(over["items"], Value::Array(Vec::new()));
+    let closed = cluster.nodes[1].http.clone() + "/api/v1/auctions?state=closed";
+    let closed: Value = Client::new().get(closed).send().await.unwrap().json().await.unwrap();
+    assert_eq!(closed["items"], Value::Array(Vec::new()));
     selling.start("jar").await.unwrap();
     selling.start("lamp").await.unwrap();
     let first = cluster
@@ -93,16 +93,16 @@ async fn what_is_over_is_found_at_every_node_and_after_restarts() {
         .await
         .unwrap();
     assert!(first.ok, "{first:?}");
-    for place in 0..3 {
-        let over = found(&cluster, place, "search?state=closed", None, &["jar"]).await;
-        assert_eq!(over["items"][0]["auction"]["price"], 2_000, "{over:#}");
-        found(&cluster, place, "search?q=lamp", None, &["lamp"]).await;
-        found(&cluster, place, "search?q=moon", None, &["jar"]).await;
-        found(&cluster, place, "search?q=%ED%95%AD%EC%95%84%EB%A6%AC", None, &["jar"]).await;
-        found(&cluster, place, "search?q=moon&max=1999", None, &[]).await;
+    for index in 0..3 {
+        let closed = found(&cluster, index, "search?state=closed", None, &["jar"]).await;
+        assert_eq!(closed["items"][0]["auction"]["price"], 2_000, "{closed:#}");
+        found(&cluster, index, "search?q=lamp", None, &["lamp"]).await;
+        found(&cluster, index, "search?q=moon", None, &["jar"]).await;
+        found(&cluster, index, "search?q=%ED%95%AD%EC%95%84%EB%A6%AC", None, &["jar"]).await;
+        found(&cluster, index, "search?q=moon&max=1999", None, &[]).await;
         found(
             &cluster,
-            place,
+            index,
             &format!("search?seller={}&limit=1", seller.user.id),
             None,
             &["lamp"],
@@ -118,38 +118,38 @@ async fn what_is_over_is_found_at_every_node_and_after_restarts() {
         .bid("lamp", 7_000, "k2")
         .await
         .unwrap();
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while found(&cluster, 2, "search?q=lamp", None, &["lamp"]).await["items"][0]["auction"]["price"] != 7_000 {
-        assert!(Instant::now() < until);
+        assert!(Instant::now() < deadline);
     }
     // Each node has its own archive, but the timestamps must agree.
-    let known = times(&cluster, 0).await;
+    let known = archived_times(&cluster, 0).await;
     assert!(known[0] > known[1] && known[2] > known[1], "{known:?}");
-    assert_eq!(times(&cluster, 1).await, known);
-    assert_eq!(times(&cluster, 2).await, known);
-    before_and_after(&cluster, known[0]).await;
+    assert_eq!(archived_times(&cluster, 1).await, known);
+    assert_eq!(archived_times(&cluster, 2).await, known);
+    check_time_filters(&cluster, known[0]).await;
     // One node restarts with its archive. The other loses its archive and rebuilds it.
     cluster.kill(&[1, 2]);
     std::fs::remove_dir_all(cluster.nodes[2].home.join("data/archive")).unwrap();
     cluster.start_all().await;
-    for place in [1, 2] {
-        found(&cluster, place, "search?q=moon", None, &["jar"]).await;
-        found(&cluster, place, "search?state=live", None, &["lamp"]).await;
-        assert_eq!(times(&cluster, place).await, known, "{place}");
+    for index in [1, 2] {
+        found(&cluster, index, "search?q=moon", None, &["jar"]).await;
+        found(&cluster, index, "search?state=live", None, &["lamp"]).await;
+        assert_eq!(archived_times(&cluster, index).await, known, "{index}");
     }
     cluster.assert_no_panic();
 }
 
 /// Polls `/api/v1/{path}` with `token` until the items satisfy `wanted`.
-async fn told(cluster: &Cluster, place: usize, path: &str, token: &str, wanted: impl Fn(&[Value]) -> bool) {
-    let until = Instant::now() + PATIENCE;
+async fn wait_for_items(cluster: &Cluster, index: usize, path: &str, token: &str, wanted: impl Fn(&[Value]) -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let asked = Client::new().get(format!("{}/api/v1/{path}", cluster.nodes[place].http));
-        let page: Value = asked.bearer_auth(token).send().await.unwrap().json().await.unwrap();
+        let request = Client::new().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
+        let page: Value = request.bearer_auth(token).send().await.unwrap().json().await.unwrap();
         if page["items"].as_array().is_some_and(|items| wanted(items)) {
             return;
         }
-        assert!(Instant::now() < until, "{path} at {place}: {page:#}");
+        assert!(Instant::now() < deadline, "{path} at {index}: {page:#}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -159,8 +159,8 @@ fn texts(lines: &[Value]) -> Vec<&str> {
 }
 
 /// Sends `lines` to the chat of "jar", and waits for the broadcast of the message `wanted`.
-async fn say(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &str) -> ChatLine {
-    let (socket, mut heard) = Socket::open(SocketOptions {
+async fn send_chat(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &str) -> ChatLine {
+    let (socket, mut notices) = Socket::open(SocketOptions {
         nodes: vec![cluster.nodes[1].http.clone()],
         token: Some(who.token.clone()),
         ..SocketOptions::default()
@@ -170,7 +170,7 @@ async fn say(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &str) -> 
         socket.chat("jar", &text.replace(' ', "-"), text).await;
     }
     loop {
-        if let Notice::Chat { line, .. } = heard.recv().await.unwrap()
+        if let Notice::Chat { line, .. } = notices.recv().await.unwrap()
             && line.text == wanted
         {
             return line;
@@ -179,38 +179,38 @@ async fn say(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &str) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_said_and_done_is_found_at_every_node() {
+async fn chat_and_audit_history_is_served_by_every_node() {
     let cluster = Cluster::start("").await;
-    let (seller, bidders) = people(&cluster.api(0), 1).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 1).await;
     let selling = cluster.api(0).with_token(&seller.token);
-    sell(&selling, "jar", "Moon jar", 600_000).await;
+    create_auction(&selling, "jar", "Moon jar", 600_000).await;
     selling.start("jar").await.unwrap();
-    let line = say(&cluster, &bidders[0], &["line 1", "line 2", "line 3"], "line 2").await;
-    let rude = json!({"kind": "delete", "chat_epoch": line.chat_epoch, "cseq": line.cseq});
+    let line = send_chat(&cluster, &bidders[0], &["line 1", "line 2", "line 3"], "line 2").await;
+    let deletion = json!({"kind": "delete", "chat_epoch": line.chat_epoch, "cseq": line.cseq});
     let post = async |token: &str, path: &str, body: &Value| {
         let url = format!("{}/api/v1/auctions/jar/{path}", cluster.nodes[2].http);
-        let answer = Client::new()
+        let response = Client::new()
             .post(url)
             .json(body)
             .bearer_auth(token)
             .send()
             .await
             .unwrap();
-        assert_eq!(answer.status().as_u16(), 200, "{:?}", answer.text().await);
+        assert_eq!(response.status().as_u16(), 200, "{:?}", response.text().await);
     };
-    post(&seller.token, "chat/orders", &rude).await;
+    post(&seller.token, "chat/orders", &deletion).await;
     let options = router::Options {
         token_secret: router::Secret::of(SECRET.as_bytes()),
         ..router::Options::default()
     };
     let tokens = router::auth::Tokens::new(&options);
-    let (olga, _) = tokens
+    let (operator, _) = tokens
         .mint(&Id::parse("olga").unwrap(), "Olga", Rights::OPERATOR)
         .unwrap();
-    post(&olga, "pause", &json!({})).await;
-    for place in 0..3 {
+    post(&operator, "pause", &json!({})).await;
+    for index in 0..3 {
         let ann = &bidders[0].token;
-        told(&cluster, place, "auctions/jar/chat/history", ann, |lines| {
+        wait_for_items(&cluster, index, "auctions/jar/chat/history", ann, |lines| {
             texts(lines) == ["line 3", "line 1"]
         })
         .await;
@@ -218,25 +218,25 @@ async fn what_was_said_and_done_is_found_at_every_node() {
         let all = |lines: &[Value]| {
             texts(lines) == ["line 3", "line 2", "line 1"] && lines[1]["gone_by"] == seller.user.id.as_str()
         };
-        told(&cluster, place, "auctions/jar/chat/history", &seller.token, all).await;
-        let deeds = |deeds: &[Value]| deeds.len() == 1 && deeds[0]["order"] == rude;
-        told(&cluster, place, "auctions/jar/chat/deeds", &seller.token, deeds).await;
-        let audit = |deeds: &[Value]| {
-            deeds
+        wait_for_items(&cluster, index, "auctions/jar/chat/history", &seller.token, all).await;
+        let entries = |entries: &[Value]| entries.len() == 1 && entries[0]["order"] == deletion;
+        wait_for_items(&cluster, index, "auctions/jar/chat/deeds", &seller.token, entries).await;
+        let audit = |entries: &[Value]| {
+            entries
                 .iter()
-                .any(|deed| deed["who"] == "olga" && deed["what"] == "stop jar")
+                .any(|entry| entry["who"] == "olga" && entry["what"] == "stop jar")
         };
-        told(&cluster, place, "admin/audit", &olga, audit).await;
+        wait_for_items(&cluster, index, "admin/audit", &operator, audit).await;
     }
     cluster.assert_no_panic();
 }
 
 /// Waits until the archive holds at least `many` events of an auction, and checks for gaps and duplicates.
-async fn archived(archive: &Archive, id: &str, many: u64) {
-    let until = Instant::now() + PATIENCE;
+async fn wait_for_archived(archive: &Archive, id: &str, count: u64) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let events = archive.events(id, 0, 10_000).await.unwrap_or_default();
-        if events.len() as u64 >= many {
+        if events.len() as u64 >= count {
             let seqs: Vec<u64> = events
                 .iter()
                 .map(|event| serde_json::from_str::<Value>(event).unwrap()["seq"].as_u64().unwrap())
@@ -245,38 +245,38 @@ async fn archived(archive: &Archive, id: &str, many: u64) {
             assert_eq!(seqs, (1..=events.len() as u64).collect::<Vec<_>>());
             return;
         }
-        assert!(Instant::now() < until, "{} of {many} events", events.len());
+        assert!(Instant::now() < deadline, "{} of {count} events", events.len());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
 /// Whether any node's `/readyz` warns about the archive. Every node must still be ready.
-async fn warned(cluster: &Cluster) -> bool {
-    let mut said = String::new();
+async fn has_archive_warning(cluster: &Cluster) -> bool {
+    let mut warnings = String::new();
     for node in &cluster.nodes {
         let ready = reqwest::get(format!("{}/readyz", node.http)).await.unwrap();
         assert_eq!(ready.status().as_u16(), 200);
-        said += &ready.json::<Value>().await.unwrap()["warnings"].to_string();
+        warnings += &ready.json::<Value>().await.unwrap()["warnings"].to_string();
     }
-    said.contains("archive")
+    warnings.contains("archive")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cassandra_hangs_and_dies_and_misses_nothing() {
+async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
     let home = tempfile::tempdir().unwrap();
     let cassandra = Service::start("cassandra", home.path(), &[]);
     let url = format!("cql://{}/rushroom?replicas=1", cassandra.says("CQL"));
     let mut cluster = Cluster::start(&format!("[archive]\nurl = '{url}'")).await;
-    let (seller, bidders) = people(&cluster.api(0), 1).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 1).await;
     let selling = cluster.api(0).with_token(&seller.token);
-    sell(&selling, "jar", "Moon jar", 600_000).await;
+    create_auction(&selling, "jar", "Moon jar", 600_000).await;
     selling.start("jar").await.unwrap();
     let archive = Archive::cql(&url).unwrap();
     let bidding = cluster.api(1).with_token(&bidders[0].token);
     let mut price = 1_000;
     let mut seq = 1;
-    let mut bid = async |many: u32| {
-        for _ in 0..many {
+    let mut bid = async |count: u32| {
+        for _ in 0..count {
             let verdict = bidding.max_bid("jar", price, &format!("k{price}")).await.unwrap();
             assert!(verdict.ok, "{verdict:?}");
             (price, seq) = (price + 100, verdict.seq);
@@ -284,79 +284,79 @@ async fn cassandra_hangs_and_dies_and_misses_nothing() {
         seq
     };
     let before = bid(5).await;
-    archived(&archive, "jar", before).await;
-    for (ends, begins) in [("STOP", "CONT"), ("KILL", "")] {
-        cassandra.signal(ends);
+    wait_for_archived(&archive, "jar", before).await;
+    for (stop_signal, resume_signal) in [("STOP", "CONT"), ("KILL", "")] {
+        cassandra.signal(stop_signal);
         let meanwhile = bid(20).await;
         // The shard's leader reports the outage, and all nodes stay ready.
-        let until = Instant::now() + PATIENCE;
-        while !warned(&cluster).await {
-            assert!(Instant::now() < until, "{ends}: nobody says so");
+        let deadline = Instant::now() + TIMEOUT;
+        while !has_archive_warning(&cluster).await {
+            assert!(Instant::now() < deadline, "{stop_signal}: nobody says so");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        if begins.is_empty() {
+        if resume_signal.is_empty() {
             cassandra.again();
         } else {
-            cassandra.signal(begins);
+            cassandra.signal(resume_signal);
         }
-        archived(&archive, "jar", meanwhile).await;
+        wait_for_archived(&archive, "jar", meanwhile).await;
     }
     found(&cluster, 2, "search?q=moon", None, &["jar"]).await;
     cassandra.signal("KILL");
-    said_before_all_died(&mut cluster, &bidders[0]).await;
+    chat_then_kill_all(&mut cluster, &bidders[0]).await;
     cassandra.again();
     cluster.start_all().await;
-    let until = Instant::now() + PATIENCE;
-    let kept = async || archive.notes("chat/jar", None, 9).await.unwrap_or_default();
-    while !kept().await.iter().any(|note| note.body.contains(LAST_WORDS)) {
-        assert!(Instant::now() < until, "nobody knows the last words");
+    let deadline = Instant::now() + TIMEOUT;
+    let kept = async || archive.records("chat/jar", None, 9).await.unwrap_or_default();
+    while !kept().await.iter().any(|note| note.body.contains(LAST_MESSAGE)) {
+        assert!(Instant::now() < deadline, "nobody knows the last words");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     cluster.assert_no_panic();
 }
 
-const LAST_WORDS: &str = "is anybody there";
+const LAST_MESSAGE: &str = "is anybody there";
 
 /// Sends a chat message, waits until it is in one node's on-disk outbox, and kills all nodes.
-async fn said_before_all_died(cluster: &mut Cluster, who: &Session) {
-    say(cluster, who, &[LAST_WORDS], LAST_WORDS).await;
+async fn chat_then_kill_all(cluster: &mut Cluster, who: &Session) {
+    send_chat(cluster, who, &[LAST_MESSAGE], LAST_MESSAGE).await;
     let written = |node: &crate::common::Node| {
         let files = std::fs::read_dir(node.home.join("data/notes")).unwrap();
         let mut texts = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap());
-        texts.any(|text| text.contains(LAST_WORDS))
+        texts.any(|text| text.contains(LAST_MESSAGE))
     };
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !cluster.nodes.iter().any(written) {
-        assert!(Instant::now() < until, "nobody writes it down");
+        assert!(Instant::now() < deadline, "nobody writes it down");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     cluster.kill(&[0, 1, 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_over_is_shown_where_one_node_is_left() {
+async fn closed_auctions_are_readable_without_a_quorum() {
     let mut cluster = Cluster::start("").await;
-    let (seller, _) = people(&cluster.api(0), 0).await;
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
     let selling = cluster.api(0).with_token(&seller.token);
     for id in ["jar", "lamp"] {
-        sell(&selling, id, id, 600_000).await;
+        create_auction(&selling, id, id, 600_000).await;
         selling.start(id).await.unwrap();
     }
     selling.cancel("jar", "broken").await.unwrap();
     let left = cluster.nodes[2].http.clone();
-    let asked = async |path: &str| {
-        let answer = reqwest::get(format!("{left}/api/v1/auctions/{path}")).await;
-        answer.unwrap().status().as_u16()
+    let request = async |path: &str| {
+        let response = reqwest::get(format!("{left}/api/v1/auctions/{path}")).await;
+        response.unwrap().status().as_u16()
     };
-    assert_eq!(asked("jar?at_least=2").await, 200, "its own replica has it all");
+    assert_eq!(request("jar?at_least=2").await, 200, "its own replica has it all");
     cluster.kill(&[0, 1]);
     // Without a quorum a live auction is unavailable, but a closed one is immutable and can still be read.
-    let answers = tokio::join!(asked("jar"), asked("jar/events"), asked("lamp"));
-    assert_eq!(answers, (200, 200, 503));
+    let statuses = tokio::join!(request("jar"), request("jar/events"), request("lamp"));
+    assert_eq!(statuses, (200, 200, 503));
 }
 
 /// Starts one short auction on each shard and bids 2,000 on it.
-async fn one_in_each_shard(cluster: &Cluster, seller: &Session, bidder: &Session) -> Vec<String> {
+async fn start_one_auction_per_shard(cluster: &Cluster, seller: &Session, bidder: &Session) -> Vec<String> {
     let of = |shard| {
         let mut names = (0..).map(|n| format!("jar-{n}"));
         names.find(|name| shard_of(name, SHARDS).0 == shard).unwrap()
@@ -366,7 +366,7 @@ async fn one_in_each_shard(cluster: &Cluster, seller: &Session, bidder: &Session
     let selling = cluster.api(0).with_token(&seller.token);
     let bidding = cluster.api(1).with_token(&bidder.token);
     for id in &ids {
-        sell(&selling, id, "Moon jar", timing::window_ms(3_000)).await;
+        create_auction(&selling, id, "Moon jar", timing::window_ms(3_000)).await;
         selling.start(id).await.unwrap();
         assert!(bidding.bid(id, 2_000, id).await.unwrap().ok, "{id}");
     }
@@ -377,8 +377,8 @@ async fn one_in_each_shard(cluster: &Cluster, seller: &Session, bidder: &Session
 async fn all_pages(node: &str, path: &str, token: &str) -> (Vec<String>, BTreeSet<u64>) {
     let (mut ids, mut missing, mut cursor) = (Vec::new(), BTreeSet::new(), String::new());
     loop {
-        let asked = Client::new().get(format!("{node}/api/v1/{path}&limit=3&cursor={cursor}"));
-        let page: Value = asked.bearer_auth(token).send().await.unwrap().json().await.unwrap();
+        let request = Client::new().get(format!("{node}/api/v1/{path}&limit=3&cursor={cursor}"));
+        let page: Value = request.bearer_auth(token).send().await.unwrap().json().await.unwrap();
         let list = |name: &str| page[name].as_array().cloned().unwrap_or_default();
         let id = |item: &Value| item["auction"]["id"].as_str().unwrap().to_owned();
         ids.extend(list("items").iter().map(id));
@@ -393,17 +393,17 @@ async fn all_pages(node: &str, path: &str, token: &str) -> (Vec<String>, BTreeSe
 }
 
 /// Waits until a node lists all `ids` except those on shards it reports missing. It must report none if and only if
-/// `is_whole`.
-async fn finds(node: &str, path: &str, token: &str, ids: &[String], is_whole: bool) {
-    let until = Instant::now() + PATIENCE;
+/// `is_caught_up`.
+async fn wait_for_listing(node: &str, path: &str, token: &str, ids: &[String], is_complete: bool) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let (found, missing) = all_pages(node, path, token).await;
         let is_known = |id: &&String| !missing.contains(&u64::from(shard_of(id, SHARDS).0));
-        if missing.is_empty() == is_whole && found.iter().eq(ids.iter().filter(is_known)) {
+        if missing.is_empty() == is_complete && found.iter().eq(ids.iter().filter(is_known)) {
             return;
         }
         assert!(
-            Instant::now() < until,
+            Instant::now() < deadline,
             "{path} at {node}: {found:?} without {missing:?}, of {ids:?}"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -411,18 +411,18 @@ async fn finds(node: &str, path: &str, token: &str, ids: &[String], is_whole: bo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_is_found_where_no_node_has_every_shard() {
+async fn search_covers_shards_that_a_node_does_not_host() {
     let mut cluster = Cluster::start("").await;
-    cluster.admit(4, "d").await;
+    cluster.join(4, "d").await;
     let moved = Command::new(env!("CARGO_BIN_EXE_rushroom"))
         .args(["admin", "--node", &cluster.nodes[0].grpc, "--who", "olga"])
         .args(["rebalance", "--wait", "--timeout", "60"])
         .output()
         .unwrap();
     assert!(moved.status.success(), "{moved:?}");
-    let (seller, bidders) = people(&cluster.api(0), 1).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 1).await;
     let (ids, token) = (
-        one_in_each_shard(&cluster, &seller, &bidders[0]).await,
+        start_one_auction_per_shard(&cluster, &seller, &bidders[0]).await,
         &bidders[0].token,
     );
     for node in &cluster.nodes {
@@ -432,48 +432,50 @@ async fn all_is_found_where_no_node_has_every_shard() {
             "search?currency=KRW&min=2000",
             "me/history?",
         ] {
-            finds(&node.http, path, token, &ids, true).await;
+            wait_for_listing(&node.http, path, token, &ids, true).await;
         }
     }
     let last = cluster.nodes[3].http.clone();
     // Every shard still has a replica that can serve the search.
     cluster.kill(&[1]);
-    finds(&last, "search?state=closed", token, &ids, true).await;
+    wait_for_listing(&last, "search?state=closed", token, &ids, true).await;
     // The last node reports the shards that it cannot reach.
     cluster.kill(&[0, 2]);
-    finds(&last, "search?state=closed", token, &ids, false).await;
+    wait_for_listing(&last, "search?state=closed", token, &ids, false).await;
     cluster.assert_no_panic();
 }
 
 /// An account's data export contains its orders, bids and chat messages.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_somebody_did_is_in_their_export() {
+async fn an_account_export_contains_orders_bids_and_chat() {
     let home = tempfile::tempdir().unwrap();
     let oidc = Oidc::start(home.path());
-    let cluster = Cluster::start(&oidc.settings()).await;
-    let (seller, _) = people(&cluster.api(0), 0).await;
+    let cluster = Cluster::start(&oidc.config()).await;
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
     let selling = cluster.api(0).with_token(&seller.token);
     let mut jar = auction("jar", 600_000);
     jar.buy_now = Some(5_000);
     selling.create(&jar).await.unwrap();
     selling.start("jar").await.unwrap();
     let node = &cluster.nodes[0].http;
-    let ann = refresh(node, &key(&Browser::new().arrive(node, "ann").await)).await.1;
+    let ann = refresh(node, &refresh_token_of(&Browser::new().sign_in(node, "ann").await))
+        .await
+        .1;
     let ann: Session = serde_json::from_value(ann).unwrap();
-    say(&cluster, &ann, &["lovely"], "lovely").await;
+    send_chat(&cluster, &ann, &["lovely"], "lovely").await;
     let bidding = cluster.api(1).with_token(&ann.token);
     for (amount, key) in [(2_000, "k1"), (5_000, "k2")] {
         assert!(bidding.bid("jar", amount, key).await.unwrap().ok, "{amount}");
     }
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let (node, token) = (&cluster.nodes[2].http, json!(ann.token));
     let all = loop {
-        let (_, all) = ask(node, "GET", "/api/v1/me/export", &token, json!({})).await;
-        let many = |list: &str| all[list].as_array().map_or(0, Vec::len);
-        if ["orders", "said", "bids"].map(many) == [1, 1, 2] {
+        let (_, all) = call_api(node, "GET", "/api/v1/me/export", &token, json!({})).await;
+        let count = |list: &str| all[list].as_array().map_or(0, Vec::len);
+        if ["orders", "said", "bids"].map(count) == [1, 1, 2] {
             break all;
         }
-        assert!(Instant::now() < until, "{all:#}");
+        assert!(Instant::now() < deadline, "{all:#}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let (order, line) = (&all["orders"][0], &all["said"][0]);

@@ -7,10 +7,10 @@
 //! No stream is published, so the media sessions and recordings that are requested do not exist.
 
 use crate::common::{
-    Cluster, PATIENCE, SECRET, auction,
-    browser::{Browser, ask, key, refresh},
+    Cluster, SECRET, TIMEOUT, auction,
+    browser::{Browser, call_api, refresh, refresh_token_of},
+    create_users,
     oidc::Oidc,
-    people,
 };
 use auction::{Id, Rights};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -27,24 +27,24 @@ use tokio_tungstenite::{connect_async, tungstenite::Message};
 
 /// The callers: a guest bidder, another seller, the auction's seller, a member, a moderator, an operator, an auditor,
 /// and a member who may neither bid nor sell.
-const PEOPLE: [(&str, Rights); 8] = [
+const CALLERS: [(&str, Rights); 8] = [
     ("guest-ann", Rights::BIDDER),
-    ("guest-bob", SELLS),
-    ("guest-sue", SELLS),
-    ("mia", SELLS.and(Rights::MEMBER)),
-    ("moe", SELLS.and(Rights::MODERATOR)),
-    ("olga", SELLS.and(Rights::OPERATOR)),
-    ("abe", SELLS.and(Rights::AUDITOR)),
+    ("guest-bob", TRADER),
+    ("guest-sue", TRADER),
+    ("mia", TRADER.and(Rights::MEMBER)),
+    ("moe", TRADER.and(Rights::MODERATOR)),
+    ("olga", TRADER.and(Rights::OPERATOR)),
+    ("abe", TRADER.and(Rights::AUDITOR)),
     ("vic", Rights::MEMBER),
 ];
-const SELLS: Rights = Rights::BIDDER.and(Rights::SELLER);
+const TRADER: Rights = Rights::BIDDER.and(Rights::SELLER);
 
 /// The request body for creating an auction or editing a draft.
 const LOT: &str = r#"{"title":"Tea","currency":"KRW","start_price":1000,"duration_ms":60000,"version":1}"#;
 
-/// operation | phase | body | outcome for an anonymous caller and for each of `PEOPLE`
+/// operation | phase | body | outcome for an anonymous caller and for each of `CALLERS`
 #[rustfmt::skip]
-const CELLS: &[(&str, &str, &str, &str)] = &[
+const HTTP_MATRIX: &[(&str, &str, &str, &str)] = &[
     ("get /.well-known/jwks.json", "", "{}", "+++++++++"),
     ("post /api/v1/admin/changes", "", r#"{"change":{"kind":"rebalance"},"dry_run":true}"#, "133333+33"),
     ("get /api/v1/admin/audit", "", "{}", "133333++3"),
@@ -146,9 +146,9 @@ const CELLS: &[(&str, &str, &str, &str)] = &[
     ("post /whip/{id}", "live", "{}", "133+33333"),
 ];
 
-/// client frame | type of the reply | phase | outcome for an anonymous caller and for each of `PEOPLE`
+/// client frame | type of the reply | phase | outcome for an anonymous caller and for each of `CALLERS`
 #[rustfmt::skip]
-const FRAMES: &[(&str, &str, &str, &str)] = &[
+const WEBSOCKET_MATRIX: &[(&str, &str, &str, &str)] = &[
     (r#"{"t":"join","a":"{id}"}"#, "snap", "live", "+++++++++"),
     (r#"{"t":"join","a":"{id}"}"#, "snap", "draft", "---+--+--"),
     (r#"{"t":"bid","a":"{id}","id":"b","amount":1000}"#, "verdict", "live", "1+++++++3"),
@@ -159,11 +159,11 @@ const FRAMES: &[(&str, &str, &str, &str)] = &[
 const PHOTO: &str = "iVBORw0KGgoAAAANSUhEUgAAAEAAAABACAIAAAAlC+aJAAAAS0lEQVR42u3PQQkAAAgAsetfWiP4FgYrsKZeS0BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEDgsqnc8OJg6Ln3AAAAAElFTkSuQmCC";
 
 const BIDDER: usize = 0;
-const ITS_SELLER: usize = 2;
+const OWNER: usize = 2;
 
-/// The anonymous caller (`None`), then each index into `PEOPLE`.
-fn everybody() -> impl Iterator<Item = Option<usize>> {
-    std::iter::once(None).chain((0..PEOPLE.len()).map(Some))
+/// The anonymous caller (`None`), then each index into `CALLERS`.
+fn all_callers() -> impl Iterator<Item = Option<usize>> {
+    std::iter::once(None).chain((0..CALLERS.len()).map(Some))
 }
 
 /// A token issuer with the cluster's secret.
@@ -174,35 +174,35 @@ fn tokens() -> Tokens {
     })
 }
 
-struct Scene {
+struct Fixture {
     http: Client,
     url: String,
     tokens: Tokens,
 }
 
-impl Scene {
+impl Fixture {
     /// A token for the role `who`. The user id differs for each auction, so no per-user limit is reached.
     fn token(&self, who: usize, lot: &str) -> String {
-        let (name, rights) = PEOPLE[who];
+        let (name, rights) = CALLERS[who];
         let id = Id::parse(&format!("{name}-{lot}")).unwrap();
         self.tokens.mint(&id, name, rights).unwrap().0
     }
 
     /// Creates an auction and advances it to `phase`.
-    async fn lot(&self, id: &str, phase: &str) {
+    async fn create_auction(&self, id: &str, phase: &str) {
         let mut lot = auction(id, 3_600_000);
         lot.buy_now = Some(5_000);
         let steps: &[(&str, Value, usize)] = match phase {
             "draft" => &[],
-            "live" => &[("/start", json!({}), ITS_SELLER)],
-            "paused" => &[("/start", json!({}), ITS_SELLER), ("/pause", json!({}), ITS_SELLER)],
+            "live" => &[("/start", json!({}), OWNER)],
+            "paused" => &[("/start", json!({}), OWNER), ("/pause", json!({}), OWNER)],
             "sold" => &[
-                ("/start", json!({}), ITS_SELLER),
+                ("/start", json!({}), OWNER),
                 ("/bids", json!({"amount": 5_000}), BIDDER),
             ],
             other => panic!("no phase {other}"),
         };
-        let made = (String::new(), serde_json::to_value(lot).unwrap(), ITS_SELLER);
+        let made = (String::new(), serde_json::to_value(lot).unwrap(), OWNER);
         let steps = steps
             .iter()
             .map(|(verb, body, who)| (format!("/{id}{verb}"), body.clone(), *who));
@@ -224,47 +224,47 @@ impl Scene {
     }
 
     /// Returns a fresh auction id. Creates the auction in `phase` unless that is empty.
-    async fn next(&self, lot: &mut usize, phase: &str) -> String {
+    async fn next_auction(&self, lot: &mut usize, phase: &str) -> String {
         *lot += 1;
         let id = format!("lot{lot}");
         if !phase.is_empty() {
-            self.lot(&id, phase).await;
+            self.create_auction(&id, phase).await;
         }
         id
     }
 
     /// Starts an image upload for an auction and returns the upload id.
     async fn upload(&self, lot: &str) -> String {
-        let begun = self.http.post(format!("{}/api/v1/auctions/{lot}/goods", self.url));
-        let begun = begun.bearer_auth(self.token(ITS_SELLER, lot));
+        let created = self.http.post(format!("{}/api/v1/auctions/{lot}/goods", self.url));
+        let created = created.bearer_auth(self.token(OWNER, lot));
         let bytes = STANDARD.decode(PHOTO).unwrap().len();
-        let answer = begun.header("upload-length", bytes).send().await.unwrap();
-        let at = answer.headers()["location"].to_str().unwrap();
+        let reply = created.header("upload-length", bytes).send().await.unwrap();
+        let at = reply.headers()["location"].to_str().unwrap();
         at.rsplit('/').next().unwrap().to_owned()
     }
 
     /// Uploads an image, waits until it is processed, and returns its id.
-    async fn picture(&self, lot: &str) -> String {
+    async fn upload_image(&self, lot: &str) -> String {
         let good = self.upload(lot).await;
         let sent = self.http.patch(format!("{}/api/v1/uploads/{good}", self.url));
-        let sent = sent.header("upload-offset", 0).bearer_auth(self.token(ITS_SELLER, lot));
+        let sent = sent.header("upload-offset", 0).bearer_auth(self.token(OWNER, lot));
         let sent = sent.header("content-type", "application/offset+octet-stream");
-        let answer = sent.body(STANDARD.decode(PHOTO).unwrap()).send().await.unwrap();
-        assert_eq!(answer.status().as_u16(), 204, "{:?}", answer.text().await);
+        let reply = sent.body(STANDARD.decode(PHOTO).unwrap()).send().await.unwrap();
+        assert_eq!(reply.status().as_u16(), 204, "{:?}", reply.text().await);
         let list = format!("{}/api/v1/auctions/{lot}/goods", self.url);
-        let until = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let shown: Value = self.http.get(&list).send().await.unwrap().json().await.unwrap();
             if shown["items"][0]["work"] == "ready" {
                 return good;
             }
-            assert!(Instant::now() < until, "{shown:#}");
+            assert!(Instant::now() < deadline, "{shown:#}");
             sleep(Duration::from_millis(20)).await;
         }
     }
 
     /// Fills in the path parameters, creating the upload or image that the path refers to.
-    async fn at(&self, path: &str, lot: &str) -> String {
+    async fn fill_path(&self, path: &str, lot: &str) -> String {
         let is_admins = path.contains("/admin/");
         let mut at = path
             .replace("{id}", if is_admins { "1" } else { lot })
@@ -274,35 +274,37 @@ impl Scene {
             at = at.replace("{upload}", &self.upload(lot).await);
         }
         if at.contains("{good}") && !is_admins {
-            let good = self.picture(lot).await;
+            let good = self.upload_image(lot).await;
             at = at.replace("{good}", &good).replace("{file}", "w64.webp");
         }
         at.replace("{file}", "all.mp4")
     }
 
     /// Sends a frame as each caller and returns the row of outcomes.
-    async fn told(&self, lot: &mut usize, frame: &str, answer: &str, phase: &str) -> String {
+    async fn frame_row(&self, lot: &mut usize, frame: &str, reply: &str, phase: &str) -> String {
         let url = self.url.replacen("http", "ws", 1) + "/ws";
         let mut row = String::new();
-        for who in everybody() {
-            let id = self.next(lot, phase).await;
+        for who in all_callers() {
+            let id = self.next_auction(lot, phase).await;
             let (mut socket, _) = connect_async(&url).await.unwrap();
             let hello = who.map(|who| json!({"t": "hello", "token": self.token(who, &id)}).to_string());
             let join = json!({"t": "join", "a": id}).to_string();
-            for said in hello.into_iter().chain([join, frame.replace("{id}", &id)]) {
-                socket.send(Message::text(said)).await.unwrap();
+            for outgoing in hello.into_iter().chain([join, frame.replace("{id}", &id)]) {
+                socket.send(Message::text(outgoing)).await.unwrap();
             }
-            let told = loop {
-                let next = timeout(PATIENCE, socket.next()).await.expect("an answer in time");
-                let told = next.expect("an open socket").unwrap();
-                let told: Value = serde_json::from_str(told.to_text().unwrap()).unwrap_or_default();
-                if told["t"] == answer || told["t"] == "problem" {
-                    break told;
+            let received = loop {
+                let next = timeout(TIMEOUT, socket.next()).await.expect("an answer in time");
+                let received = next.expect("an open socket").unwrap();
+                let received: Value = serde_json::from_str(received.to_text().unwrap()).unwrap_or_default();
+                if received["t"] == reply || received["t"] == "problem" {
+                    break received;
                 }
             };
-            let code = told["problem"]["code"].as_str().or(told["verdict"]["code"].as_str());
+            let code = received["problem"]["code"]
+                .as_str()
+                .or(received["verdict"]["code"].as_str());
             row.push(match code {
-                Some("auth") if told["problem"]["status"] == 401 => '1',
+                Some("auth") if received["problem"]["status"] == 401 => '1',
                 Some("auth") => '3',
                 Some("not_open") => '-',
                 _ => '+',
@@ -312,12 +314,12 @@ impl Scene {
     }
 
     /// Sends a request as each caller and returns the row of outcomes.
-    async fn row(&self, lot: &mut usize, operation: &str, phase: &str, body: &str) -> String {
+    async fn http_row(&self, lot: &mut usize, operation: &str, phase: &str, body: &str) -> String {
         let (method, path) = operation.split_once(' ').unwrap();
         let mut row = String::new();
-        for who in everybody() {
-            let id = self.next(lot, phase).await;
-            let at = self.at(path, &id).await;
+        for who in all_callers() {
+            let id = self.next_auction(lot, phase).await;
+            let at = self.fill_path(path, &id).await;
             let kind = if path.starts_with("/wh") {
                 "application/sdp"
             } else if path.ends_with("restore") {
@@ -338,12 +340,12 @@ impl Scene {
             if let Some(who) = who {
                 request = request.bearer_auth(self.token(who, &id));
             }
-            let answer = request.send().await.unwrap();
-            row.push(match answer.status().as_u16() {
+            let reply = request.send().await.unwrap();
+            row.push(match reply.status().as_u16() {
                 401 => '1',
                 403 => '3',
                 404 => '4',
-                409 if answer.text().await.unwrap().contains("\"not_open\"") => '-',
+                409 if reply.text().await.unwrap().contains("\"not_open\"") => '-',
                 _ => '+',
             });
         }
@@ -352,9 +354,9 @@ impl Scene {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everybody_may_what_they_may_and_nothing_else() {
-    let cluster = Cluster::alone("[admin]\nhttp = true\n").await;
-    let scene = Scene {
+async fn every_role_has_exactly_its_permissions() {
+    let cluster = Cluster::single_node("[admin]\nhttp = true\n").await;
+    let fixture = Fixture {
         http: Client::builder()
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
@@ -371,57 +373,62 @@ async fn everybody_may_what_they_may_and_nothing_else() {
             .keys()
             .map(move |method| format!("{method} {path}"))
     });
-    let told: BTreeSet<String> = CELLS.iter().map(|(operation, ..)| (*operation).to_owned()).collect();
-    assert_eq!(all.collect::<BTreeSet<_>>(), told, "each operation has its row");
+    let received: BTreeSet<String> = HTTP_MATRIX
+        .iter()
+        .map(|(operation, ..)| (*operation).to_owned())
+        .collect();
+    assert_eq!(all.collect::<BTreeSet<_>>(), received, "each operation has its row");
 
-    let (mut lot, mut wrong) = (0, Vec::new());
-    for (operation, phase, body, expected) in CELLS {
-        let row = scene.row(&mut lot, operation, phase, body).await;
+    let (mut lot, mut mismatches) = (0, Vec::new());
+    for (operation, phase, body, expected) in HTTP_MATRIX {
+        let row = fixture.http_row(&mut lot, operation, phase, body).await;
         if row != *expected {
-            wrong.push(format!("{operation}, {phase}: {row}, not {expected}"));
+            mismatches.push(format!("{operation}, {phase}: {row}, not {expected}"));
         }
     }
-    for (frame, answer, phase, expected) in FRAMES {
-        let row = scene.told(&mut lot, frame, answer, phase).await;
+    for (frame, reply, phase, expected) in WEBSOCKET_MATRIX {
+        let row = fixture.frame_row(&mut lot, frame, reply, phase).await;
         if row != *expected {
-            wrong.push(format!("{frame}, {phase}: {row}, not {expected}"));
+            mismatches.push(format!("{frame}, {phase}: {row}, not {expected}"));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(mismatches.is_empty(), "{mismatches:#?}");
     cluster.assert_no_panic();
 }
 
 /// An operator revokes and restores the bidder and seller roles. Each change applies from the next token refresh.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_may_neither_bid_nor_sell_is_a_viewer_until_operators_say_otherwise() {
+async fn an_operator_revokes_and_restores_bidder_and_seller_roles() {
     let home = tempfile::tempdir().unwrap();
     let oidc = Oidc::start(home.path());
-    let cluster = Cluster::alone(&oidc.settings()).await;
+    let cluster = Cluster::single_node(&oidc.config()).await;
     let (node, api) = (&cluster.nodes[0].http, cluster.api(0));
-    let olga = tokens().mint(&Id::parse("olga").unwrap(), "Olga", Rights::OPERATOR);
-    let olga = json!(olga.unwrap().0);
-    let selling = api.with_token(&people(&api, 0).await.0.token);
+    let operator = tokens().mint(&Id::parse("olga").unwrap(), "Olga", Rights::OPERATOR);
+    let operator = json!(operator.unwrap().0);
+    let selling = api.with_token(&create_users(&api, 0).await.0.token);
     selling.create(&auction("lot", 600_000)).await.unwrap();
     selling.start("lot").await.unwrap();
-    let mut vic = refresh(node, &key(&Browser::new().arrive(node, "vic").await)).await.1;
+    let mut vic = refresh(node, &refresh_token_of(&Browser::new().sign_in(node, "vic").await))
+        .await
+        .1;
     let as_vic = |session: &Value| api.with_token(session["token"].as_str().unwrap());
     as_vic(&vic).create(&auction("vics", 600_000)).await.unwrap();
     let account = format!("/api/v1/admin/people/{}", vic["user"]["id"].as_str().unwrap());
-    let judge = async |roles: &Value| ask(node, "PUT", &account, &olga, json!({ "roles": roles })).await;
+    let set_roles = async |roles: &Value| call_api(node, "PUT", &account, &operator, json!({ "roles": roles })).await;
     // roles | may bid | may sell
     for (roles, bids, sells) in [
         (json!(["member"]), false, false),
         (json!(["member", "bidder"]), true, false),
         (json!(["member", "bidder", "seller"]), true, true),
     ] {
-        let (status, now) = judge(&roles).await;
+        let (status, now) = set_roles(&roles).await;
         assert_eq!((status, &now["roles"]), (200, &roles), "{now:#}");
         vic = refresh(node, vic["key"].as_str().unwrap()).await.1;
         assert_eq!(vic["user"]["roles"], roles);
         let bid = as_vic(&vic).bid("lot", 1_000, &api.key()).await.unwrap();
         assert_eq!(bid.code.as_deref() != Some("auth"), bids, "{bid:?}");
-        let begun = as_vic(&vic).start("vics").await;
-        assert_eq!(begun.is_ok(), sells, "{begun:?}");
+        let created = as_vic(&vic).start("vics").await;
+        assert_eq!(created.is_ok(), sells, "{created:?}");
     }
-    assert_eq!(judge(&json!(["system"])).await.0, 422);
+    assert_eq!(set_roles(&json!(["system"])).await.0, 422);
 }

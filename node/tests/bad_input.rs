@@ -8,7 +8,7 @@
 //! Only the leader's clock decides whether a bid is late. So bidders keep bidding until they get `closed`, and each
 //! verdict is checked against its own timestamp.
 
-use crate::common::{Cluster, PATIENCE, auction, people};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use client::Api;
 use futures_util::{SinkExt as _, StreamExt as _};
 use router::auth::Tokens;
@@ -32,7 +32,7 @@ fn token(secret: &str, ttl_ms: u64) -> String {
 }
 
 /// The cluster, auctions and users that the tables refer to.
-struct Scene {
+struct Fixture {
     cluster: Cluster,
     api: Api,
     seller: String,
@@ -40,10 +40,10 @@ struct Scene {
     lee: String,
 }
 
-async fn scene() -> Scene {
+async fn fixture() -> Fixture {
     let cluster = Cluster::start("").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 2).await;
+    let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);
     for id in ["live", "draft", "over"] {
         selling
@@ -60,13 +60,13 @@ async fn scene() -> Scene {
         .await
         .unwrap();
     assert!(verdict.ok, "{verdict:?}");
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !api.auction("over").await.unwrap().is_closed() {
-        assert!(Instant::now() < until, "the short auction does not close");
+        assert!(Instant::now() < deadline, "the short auction does not close");
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
     let (kim, lee) = (bidders[0].token.clone(), bidders[1].token.clone());
-    Scene {
+    Fixture {
         cluster,
         // Only the seller can read the draft.
         api: selling,
@@ -76,7 +76,7 @@ async fn scene() -> Scene {
     }
 }
 
-impl Scene {
+impl Fixture {
     fn token(&self, who: &str) -> Option<String> {
         match who {
             "nobody" => None,
@@ -98,9 +98,9 @@ impl Scene {
         who: &str,
         (auction, key): (&str, &str),
         body: String,
-        place: usize,
+        index: usize,
     ) -> (u16, String, Value) {
-        let node = &self.cluster.nodes[place].http;
+        let node = &self.cluster.nodes[index].http;
         let mut request = http
             .post(format!("{node}/api/v1/auctions/{auction}/bids"))
             .header("content-type", "application/json")
@@ -111,9 +111,9 @@ impl Scene {
         if let Some(token) = self.token(who) {
             request = request.header("authorization", format!("Bearer {token}"));
         }
-        let answer = request.send().await.unwrap();
-        let status = answer.status().as_u16();
-        let problem: Value = serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap_or_default();
+        let response = request.send().await.unwrap();
+        let status = response.status().as_u16();
+        let problem: Value = serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or_default();
         (
             status,
             problem["code"].as_str().unwrap_or_default().to_string(),
@@ -131,9 +131,9 @@ impl Scene {
                 a.phase, a.price, a.leader, a.ends_at, a.bids
             ));
             let events = self.api.events(id, 0, 500).await.unwrap().items;
-            let told =
+            let verdicts =
                 |e: &client::wire::Event| format!("{} {} {:?} {:?} {} {}", e.seq, e.ty, e.actor, e.id, e.price, e.h);
-            state.events.push(events.iter().map(told).collect());
+            state.events.push(events.iter().map(verdicts).collect());
         }
         state
     }
@@ -192,19 +192,19 @@ const HTTP: &[(&str, &str, &str, &str, u16, &str)] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_http_each_gets_its_code_and_nothing_changes() {
-    let scene = scene().await;
-    let before = scene.state().await;
+async fn invalid_http_bids_get_their_error_code_and_change_nothing() {
+    let fixture = fixture().await;
+    let before = fixture.state().await;
     let http = reqwest::Client::new();
-    let bid = async |who: &str, auction: &str, key: &str, body: String, place: usize| {
-        scene.post(&http, who, (auction, key), body, place).await
+    let bid = async |who: &str, auction: &str, key: &str, body: String, index: usize| {
+        fixture.post(&http, who, (auction, key), body, index).await
     };
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for (i, (who, auction, key, body, status, code)) in HTTP.iter().enumerate() {
         // Rotate through the nodes, so that two thirds of the bids are forwarded to the leader.
         let (got, named, problem) = bid(who, auction, key, (*body).to_string(), i % 3).await;
         if (got, named.as_str()) != (*status, *code) {
-            wrong.push(format!(
+            mismatches.push(format!(
                 "{who} {auction} {key:?} {body}: {got} {problem} instead of {status} {code}"
             ));
         }
@@ -212,10 +212,10 @@ async fn over_http_each_gets_its_code_and_nothing_changes() {
     let huge = format!("{{\"amount\": 9000, \"more\": \"{}\"}}", "x".repeat(1 << 20));
     let (got, named, problem) = bid("lee", "live", "h99", huge, 0).await;
     if (got, named.as_str()) != (413, "too_large") {
-        wrong.push(format!("a huge body: {got} {problem}"));
+        mismatches.push(format!("a huge body: {got} {problem}"));
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    scene.assert_unchanged_since(&before).await;
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+    fixture.assert_unchanged_since(&before).await;
 }
 
 /// who | frame | code
@@ -244,8 +244,8 @@ const BID: &str = "{\"t\":\"bid\",\"a\":\"live\",\"id\":\"w99\",\"amount\":9000}
 type Socket = tokio_tungstenite::WebSocketStream<tokio_tungstenite::MaybeTlsStream<tokio::net::TcpStream>>;
 
 /// Opens a WebSocket to a node, and sends `hello` if there is a token.
-async fn open(scene: &Scene, place: usize, token: Option<String>) -> Socket {
-    let url = format!("{}/ws", scene.cluster.nodes[place].http.replace("http", "ws"));
+async fn open(fixture: &Fixture, index: usize, token: Option<String>) -> Socket {
+    let url = format!("{}/ws", fixture.cluster.nodes[index].http.replace("http", "ws"));
     let (mut socket, _) = tokio_tungstenite::connect_async(url).await.unwrap();
     if let Some(token) = token {
         let hello = json!({"t": "hello", "token": token}).to_string();
@@ -256,7 +256,7 @@ async fn open(scene: &Scene, place: usize, token: Option<String>) -> Socket {
 
 /// The server's response to a frame.
 #[derive(Debug, PartialEq)]
-enum Answer {
+enum WsResponse {
     /// The code of a problem or of a rejected bid.
     Code(String),
     /// An accepted bid.
@@ -267,33 +267,33 @@ enum Answer {
     Ended,
 }
 
-async fn next(socket: &mut Socket) -> (Answer, Value) {
+async fn next(socket: &mut Socket) -> (WsResponse, Value) {
     let waiting = async {
         while let Some(message) = socket.next().await {
             match message {
                 Ok(Message::Text(text)) => {
-                    let said: Value = serde_json::from_str(text.as_str()).unwrap();
-                    let codes = [&said["problem"]["code"], &said["verdict"]["code"]];
+                    let payload: Value = serde_json::from_str(text.as_str()).unwrap();
+                    let codes = [&payload["problem"]["code"], &payload["verdict"]["code"]];
                     if let Some(code) = codes.iter().find_map(|c| c.as_str()) {
-                        return (Answer::Code(code.to_string()), said);
+                        return (WsResponse::Code(code.to_string()), payload);
                     }
-                    if said["verdict"]["ok"] == true {
-                        return (Answer::Accepted, said);
+                    if payload["verdict"]["ok"] == true {
+                        return (WsResponse::Accepted, payload);
                     }
                 }
-                Ok(Message::Close(Some(close))) => return (Answer::Closed(close.code.into()), Value::Null),
+                Ok(Message::Close(Some(close))) => return (WsResponse::Closed(close.code.into()), Value::Null),
                 Ok(_) => {}
                 Err(_) => break,
             }
         }
-        (Answer::Ended, Value::Null)
+        (WsResponse::Ended, Value::Null)
     };
-    tokio::time::timeout(PATIENCE, waiting).await.expect("an answer")
+    tokio::time::timeout(TIMEOUT, waiting).await.expect("an answer")
 }
 
 /// Connects as `who`, sends one frame, and returns the next `n` responses.
-async fn answers(scene: &Scene, place: usize, who: &str, frame: Message, n: usize) -> Vec<Answer> {
-    let mut socket = open(scene, place, scene.token(who)).await;
+async fn exchange(fixture: &Fixture, index: usize, who: &str, frame: Message, n: usize) -> Vec<WsResponse> {
+    let mut socket = open(fixture, index, fixture.token(who)).await;
     // A rejected token closes the socket, possibly before the frame is sent.
     let _ = socket.send(frame).await;
     let mut all = Vec::new();
@@ -303,79 +303,79 @@ async fn answers(scene: &Scene, place: usize, who: &str, frame: Message, n: usiz
     all
 }
 
-fn code(code: &str) -> Answer {
-    Answer::Code(code.into())
+fn code(code: &str) -> WsResponse {
+    WsResponse::Code(code.into())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_websocket_each_gets_its_code_and_nothing_changes() {
-    let scene = scene().await;
-    let before = scene.state().await;
-    let mut wrong = Vec::new();
-    let mut check = |what: &str, got: Vec<Answer>, expect: Vec<Answer>| {
+async fn invalid_websocket_frames_get_their_error_code_and_change_nothing() {
+    let fixture = fixture().await;
+    let before = fixture.state().await;
+    let mut mismatches = Vec::new();
+    let mut check = |what: &str, got: Vec<WsResponse>, expect: Vec<WsResponse>| {
         if got != expect {
-            wrong.push(format!("{what}: {got:?} instead of {expect:?}"));
+            mismatches.push(format!("{what}: {got:?} instead of {expect:?}"));
         }
     };
     for (i, (who, frame, expect)) in WEBSOCKET.iter().enumerate() {
-        let got = answers(&scene, i % 3, who, Message::text(*frame), 1).await;
+        let got = exchange(&fixture, i % 3, who, Message::text(*frame), 1).await;
         check(&format!("{who} {frame}"), got, vec![code(expect)]);
     }
     // An invalid token gets `auth` and a close frame. The bid that follows it is never processed.
     for (i, who) in ["expired", "foreign", "garbage", "none"].into_iter().enumerate() {
-        let got = answers(&scene, i % 3, who, Message::text(BID), 2).await;
-        check(who, got, vec![code("auth"), Answer::Closed(4401)]);
+        let got = exchange(&fixture, i % 3, who, Message::text(BID), 2).await;
+        check(who, got, vec![code("auth"), WsResponse::Closed(4401)]);
     }
     let chat = |n: usize| json!({"t": "chat", "a": "live", "id": "w90", "text": "x".repeat(n)}).to_string();
-    let got = answers(&scene, 1, "lee", Message::text(chat(5_000)), 2).await;
-    check("over 4 KiB", got, vec![code("too_large"), Answer::Closed(4400)]);
-    let got = answers(&scene, 2, "lee", Message::binary(vec![0xff; 64]), 2).await;
-    check("binary", got, vec![code("bad_request"), Answer::Closed(4400)]);
+    let got = exchange(&fixture, 1, "lee", Message::text(chat(5_000)), 2).await;
+    check("over 4 KiB", got, vec![code("too_large"), WsResponse::Closed(4400)]);
+    let got = exchange(&fixture, 2, "lee", Message::binary(vec![0xff; 64]), 2).await;
+    check("binary", got, vec![code("bad_request"), WsResponse::Closed(4400)]);
     // For a far larger frame the server closes with unread data, so the TCP reset may overtake the close frame.
-    let got = answers(&scene, 1, "lee", Message::text(chat(64 * 1024)), 1).await;
-    let hung_up = matches!(got[..], [Answer::Closed(4400) | Answer::Ended]);
+    let got = exchange(&fixture, 1, "lee", Message::text(chat(64 * 1024)), 1).await;
+    let hung_up = matches!(got[..], [WsResponse::Closed(4400) | WsResponse::Ended]);
     check("far over", if hung_up { vec![] } else { got }, vec![]);
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    scene.assert_unchanged_since(&before).await;
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+    fixture.assert_unchanged_since(&before).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_that_ends_meanwhile_ends_its_socket() {
-    let scene = scene().await;
-    let before = scene.state().await;
-    let (short, ends_ms) = short_lived();
-    let mut idle = open(&scene, 0, Some(short.clone())).await;
-    let mut busy = open(&scene, 1, Some(short)).await;
-    let (mut judged, mut n) = (0, 0);
+async fn a_websocket_is_closed_when_its_token_expires() {
+    let fixture = fixture().await;
+    let before = fixture.state().await;
+    let (short, expires_ms) = short_lived_token();
+    let mut idle = open(&fixture, 0, Some(short.clone())).await;
+    let mut busy = open(&fixture, 1, Some(short)).await;
+    let (mut decided, mut n) = (0, 0);
     let mut pace = pace();
     loop {
         pace.tick().await;
         n += 1;
-        let late = wall_ms() >= ends_ms;
+        let late = wall_ms() >= expires_ms;
         let bid = json!({"t": "bid", "a": "live", "id": format!("short-{n}"), "amount": 5_000}).to_string();
         if busy.send(Message::text(bid)).await.is_err() {
             break;
         }
         match next(&mut busy).await.0 {
-            Answer::Code(code) if code == "low" => {
+            WsResponse::Code(code) if code == "low" => {
                 assert!(!late, "bid {n} was judged though its token had ended");
-                judged += 1;
+                decided += 1;
             }
-            Answer::Code(code) if code == "auth" => assert!(wall_ms() >= ends_ms, "refused before its end"),
-            Answer::Closed(4401) => break,
+            WsResponse::Code(code) if code == "auth" => assert!(wall_ms() >= expires_ms, "refused before its end"),
+            WsResponse::Closed(4401) => break,
             other => panic!("bid {n}: {other:?}"),
         }
     }
     assert!(
-        wall_ms() >= ends_ms && judged > 0,
-        "{judged} bids were judged while the token lived"
+        wall_ms() >= expires_ms && decided > 0,
+        "{decided} bids were judged while the token lived"
     );
     assert_eq!(
         next(&mut idle).await.0,
-        Answer::Closed(4401),
+        WsResponse::Closed(4401),
         "a silent socket is closed as well"
     );
-    scene.assert_unchanged_since(&before).await;
+    fixture.assert_unchanged_since(&before).await;
 }
 
 fn wall_ms() -> u64 {
@@ -384,7 +384,7 @@ fn wall_ms() -> u64 {
 }
 
 /// A bidder's token that expires in a few seconds, and its expiry time in Unix ms.
-fn short_lived() -> (String, u64) {
+fn short_lived_token() -> (String, u64) {
     let options = Options {
         token_secret: Secret::of(crate::common::SECRET.as_bytes()),
         token_ttl_ms: timing::window_ms(4_000),
@@ -399,17 +399,17 @@ fn short_lived() -> (String, u64) {
 
 /// A verdict: the rejection code (`None` if accepted), the shard time and the auction's sequence number.
 #[derive(Debug)]
-struct Told {
+struct BidVerdict {
     code: Option<String>,
     ct: u64,
     seq: u64,
 }
 
-impl Told {
-    fn of(verdict: &Value) -> Told {
+impl BidVerdict {
+    fn of(verdict: &Value) -> BidVerdict {
         let code = verdict["code"].as_str().map(Into::into);
         let number = |key: &str| verdict[key].as_u64().unwrap();
-        Told {
+        BidVerdict {
             code,
             ct: number("ct"),
             seq: number("seq"),
@@ -430,47 +430,53 @@ fn pace() -> tokio::time::Interval {
 }
 
 /// Bids over HTTP until the verdict is `closed`.
-async fn until_closed_http(api: Api, name: &str, price: &AtomicU64) -> Vec<Told> {
-    let (mut told, mut pace) = (Vec::new(), pace());
-    while told.last().is_none_or(|t: &Told| t.code.as_deref() != Some("closed")) {
+async fn until_closed_http(api: Api, name: &str, price: &AtomicU64) -> Vec<BidVerdict> {
+    let (mut verdicts, mut pace) = (Vec::new(), pace());
+    while verdicts
+        .last()
+        .is_none_or(|t: &BidVerdict| t.code.as_deref() != Some("closed"))
+    {
         pace.tick().await;
         let verdict = api
-            .bid("late", more(price), &format!("{name}-{}", told.len()))
+            .bid("late", more(price), &format!("{name}-{}", verdicts.len()))
             .await
             .unwrap();
-        told.push(Told {
+        verdicts.push(BidVerdict {
             code: verdict.code,
             ct: verdict.ct,
             seq: verdict.seq,
         });
     }
-    told
+    verdicts
 }
 
 /// Bids over a WebSocket until the verdict is `closed`.
-async fn until_closed_ws(mut socket: Socket, name: &str, price: &AtomicU64) -> Vec<Told> {
-    let (mut told, mut pace) = (Vec::new(), pace());
-    while told.last().is_none_or(|t: &Told| t.code.as_deref() != Some("closed")) {
+async fn until_closed_ws(mut socket: Socket, name: &str, price: &AtomicU64) -> Vec<BidVerdict> {
+    let (mut verdicts, mut pace) = (Vec::new(), pace());
+    while verdicts
+        .last()
+        .is_none_or(|t: &BidVerdict| t.code.as_deref() != Some("closed"))
+    {
         pace.tick().await;
-        let id = format!("{name}-{}", told.len());
+        let id = format!("{name}-{}", verdicts.len());
         let bid = json!({"t": "bid", "a": "late", "id": id, "amount": more(price)}).to_string();
         socket.send(Message::text(bid)).await.unwrap();
-        let (_, said) = next(&mut socket).await;
-        assert_eq!(said["id"], id, "{said}");
+        let (_, payload) = next(&mut socket).await;
+        assert_eq!(payload["id"], id, "{payload}");
         assert!(
-            said["verdict"]["ct"].is_u64(),
-            "a verdict of the shard has its stamp: {said}"
+            payload["verdict"]["ct"].is_u64(),
+            "a verdict of the shard has its stamp: {payload}"
         );
-        told.push(Told::of(&said["verdict"]));
+        verdicts.push(BidVerdict::of(&payload["verdict"]));
     }
-    told
+    verdicts
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_bid_is_refused_and_one_in_time_is_not() {
+async fn bids_are_accepted_until_the_deadline_and_rejected_after_it() {
     let cluster = Cluster::start("").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 4).await;
+    let (seller, bidders) = create_users(&api, 4).await;
     let selling = api.with_token(&seller.token);
     let duration_ms = timing::window_ms(5_000);
     selling.create(&auction("late", duration_ms)).await.unwrap();
@@ -478,7 +484,7 @@ async fn a_late_bid_is_refused_and_one_in_time_is_not() {
     let ends_at = api.auction("late").await.unwrap().ends_at.unwrap();
     let price = AtomicU64::new(1_000);
     let token = |n: usize| bidders[n].token.clone();
-    let scene = Scene {
+    let fixture = Fixture {
         api: api.clone(),
         seller: seller.token.clone(),
         kim: token(0),
@@ -486,19 +492,19 @@ async fn a_late_bid_is_refused_and_one_in_time_is_not() {
         cluster,
     };
     let (ws_a, ws_b) = (
-        open(&scene, 1, Some(token(2))).await,
-        open(&scene, 2, Some(token(3))).await,
+        open(&fixture, 1, Some(token(2))).await,
+        open(&fixture, 2, Some(token(3))).await,
     );
     let (a, b, c, d) = tokio::join!(
-        until_closed_http(scene.cluster.api(0).with_token(&token(0)), "a", &price),
-        until_closed_http(scene.cluster.api(2).with_token(&token(1)), "b", &price),
+        until_closed_http(fixture.cluster.api(0).with_token(&token(0)), "a", &price),
+        until_closed_http(fixture.cluster.api(2).with_token(&token(1)), "b", &price),
         until_closed_ws(ws_a, "c", &price),
         until_closed_ws(ws_b, "d", &price),
     );
     let all = [a, b, c, d];
     let mut newest = 0;
-    for (n, told) in all.iter().enumerate() {
-        for verdict in told {
+    for (n, verdicts) in all.iter().enumerate() {
+        for verdict in verdicts {
             match verdict.code.as_deref() {
                 None => {
                     assert!(
@@ -526,5 +532,5 @@ async fn a_late_bid_is_refused_and_one_in_time_is_not() {
         .collect();
     assert_eq!(after, ["bid", "close"]);
     assert_eq!(events.last().unwrap().leader, events[0].actor);
-    scene.cluster.assert_no_panic();
+    fixture.cluster.assert_no_panic();
 }

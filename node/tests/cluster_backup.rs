@@ -1,6 +1,6 @@
 //! Backups of a whole cluster: `backup verify` names missing shards, and `restore --all` brings every shard back.
 
-use crate::common::{Cluster, Node, SHARDS, admin_json, auction, people, run_admin};
+use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, run_admin};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -22,7 +22,7 @@ fn assert_lacks(node: &Node, dir: &Path, shards: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn verify_fails_and_names_the_missing_shards() {
-    let cluster = Cluster::alone("").await;
+    let cluster = Cluster::single_node("").await;
     let (node, dir) = (&cluster.nodes[0], tempfile::tempdir().unwrap());
     let (dir, url) = (dir.path(), &url(dir.path()));
 
@@ -48,7 +48,7 @@ async fn verify_fails_and_names_the_missing_shards() {
 async fn restore_all_restores_every_shard_or_none() {
     let mut cluster = Cluster::start("").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 1).await;
+    let (seller, bidders) = create_users(&api, 1).await;
     let (seller, bidder) = (api.with_token(&seller.token), api.with_token(&bidders[0].token));
     let lots: Vec<(String, u64)> = (0..16).map(|n| (format!("lot-{n}"), 1_000 + 100 * n)).collect();
     for (id, price) in &lots {

@@ -1,6 +1,6 @@
 //! State shared through Redis (chat history, viewer counts, rate limits), and the fallbacks while Redis is down.
 
-use crate::common::{Cluster, PATIENCE, auction, misses, people, service::Service};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, service::Service, wait_for_warning};
 use client::{Api, Notice, Notices, Session, Socket, SocketOptions};
 use serde_json::json;
 use std::{
@@ -18,9 +18,9 @@ async fn start(more: &str) -> (Cluster, tempfile::TempDir, Service) {
 }
 
 /// Opens a WebSocket to one node and joins `room`.
-async fn watch(cluster: &Cluster, place: usize, who: &Session, room: &str) -> (Socket, Notices) {
+async fn watch(cluster: &Cluster, index: usize, who: &Session, room: &str) -> (Socket, Notices) {
     let (socket, notices) = Socket::open(SocketOptions {
-        nodes: vec![cluster.nodes[place].http.clone()],
+        nodes: vec![cluster.nodes[index].http.clone()],
         token: Some(who.token.clone()),
         ..SocketOptions::default()
     });
@@ -37,12 +37,12 @@ async fn until<T>(notices: &mut Notices, wanted: impl Fn(Notice) -> Option<T>) -
             }
         }
     };
-    tokio::time::timeout(PATIENCE, found).await.expect("it is told")
+    tokio::time::timeout(TIMEOUT, found).await.expect("it is told")
 }
 
 /// The index of the node that leads `shard`.
 async fn leader(api: &Api, shard: u32) -> usize {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let cluster = api.cluster().await;
         let led = cluster
@@ -60,7 +60,7 @@ async fn leader(api: &Api, shard: u32) -> usize {
 const ADDRESS: &str = "192.0.2.7";
 
 /// Makes one rate-limited request: a bid, or a guest sign-in from `ADDRESS`. Returns false on a 429.
-async fn given(http: &reqwest::Client, node: &str, kind: &str, token: &str) -> bool {
+async fn is_allowed(http: &reqwest::Client, node: &str, kind: &str, token: &str) -> bool {
     let request = match kind {
         "bid" => http
             .post(format!("{node}/api/v1/auctions/tea/bids"))
@@ -77,12 +77,12 @@ async fn given(http: &reqwest::Client, node: &str, kind: &str, token: &str) -> b
 
 /// Calls `take` until it is rate limited and returns the number of successes. Calls after the first `at_once` are
 /// paced.
-async fn storm(at_once: usize, take: impl AsyncFn() -> bool) -> usize {
+async fn count_until_limited(unpaced: usize, take: impl AsyncFn() -> bool) -> usize {
     for n in 0..1_000 {
         if !take().await {
             return n;
         }
-        if n >= at_once {
+        if n >= unpaced {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -90,35 +90,35 @@ async fn storm(at_once: usize, take: impl AsyncFn() -> bool) -> usize {
 }
 
 /// Polls a Redis command until it returns at least `least`.
-async fn answers(redis: &Service, asked: [&str; 2], least: i64) {
-    let until = Instant::now() + PATIENCE;
+async fn wait_for_redis_value(redis: &Service, command: [&str; 2], minimum: i64) {
+    let until = Instant::now() + TIMEOUT;
     loop {
-        let told = Command::new("redis-cli")
+        let result = Command::new("redis-cli")
             .args(["-u", redis.says("REDIS")])
-            .args(asked)
+            .args(command)
             .output();
-        let told = String::from_utf8(told.unwrap().stdout).unwrap();
-        if told.trim().parse().is_ok_and(|number: i64| number >= least) {
+        let result = String::from_utf8(result.unwrap().stdout).unwrap();
+        if result.trim().parse().is_ok_and(|number: i64| number >= minimum) {
             return;
         }
-        assert!(Instant::now() < until, "{asked:?}: {told}");
+        assert!(Instant::now() < until, "{command:?}: {result}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_chat_goes_on_under_its_next_leader_and_viewers_are_counted_together() {
+async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
     let (mut cluster, _home, redis) = start("[demo]\nenabled = true").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 2).await;
+    let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);
     let shard = selling.create(&auction("tea", 600_000)).await.unwrap().shard;
     selling.start("tea").await.unwrap();
     let led = leader(&api, shard).await;
     let (one, two) = ((led + 1) % 3, (led + 2) % 3);
-    let (ann, mut heard) = watch(&cluster, one, &bidders[0], "tea").await;
-    let (_bob, mut other) = watch(&cluster, two, &bidders[1], "tea").await;
-    for notices in [&mut heard, &mut other] {
+    let (ann, mut ann_notices) = watch(&cluster, one, &bidders[0], "tea").await;
+    let (_bob, mut bob_notices) = watch(&cluster, two, &bidders[1], "tea").await;
+    for notices in [&mut ann_notices, &mut bob_notices] {
         until(notices, |notice| match notice {
             Notice::Counts { viewers: 2, .. } => Some(()),
             _ => None,
@@ -130,22 +130,22 @@ async fn a_chat_goes_on_under_its_next_leader_and_viewers_are_counted_together()
     }
     let texts =
         |page: client::wire::Page<client::wire::ChatLine>| page.items.into_iter().map(|l| l.text).collect::<Vec<_>>();
-    until(&mut heard, |notice| match notice {
+    until(&mut ann_notices, |notice| match notice {
         Notice::Chat { line, .. } if line.text == "line 3" => Some(()),
         _ => None,
     })
     .await;
     // Messages reach Redis asynchronously, so killing the leader at once would lose the newest.
-    answers(&redis, ["zcard", "rushroom:{tea}:lines"], 3).await;
+    wait_for_redis_value(&redis, ["zcard", "rushroom:{tea}:lines"], 3).await;
     cluster.kill(&[led]);
     let before = ["line 1", "line 2", "line 3"];
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
-        let told = cluster.api(one).chat("tea").await.map(texts);
-        if told.as_ref().is_ok_and(|told| *told == before) {
+        let result = cluster.api(one).chat("tea").await.map(texts);
+        if result.as_ref().is_ok_and(|result| *result == before) {
             break;
         }
-        assert!(Instant::now() < until, "{told:?}");
+        assert!(Instant::now() < until, "{result:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     cluster.assert_no_panic();
@@ -153,10 +153,10 @@ async fn a_chat_goes_on_under_its_next_leader_and_viewers_are_counted_together()
 
 /// Without Redis, the auction's leader sums the viewer counts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn viewers_are_counted_together_while_redis_hangs() {
+async fn viewer_counts_are_summed_while_redis_hangs() {
     let (cluster, _home, redis) = start("").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 2).await;
+    let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);
     selling.create(&auction("tea", 600_000)).await.unwrap();
     selling.start("tea").await.unwrap();
@@ -175,10 +175,10 @@ async fn viewers_are_counted_together_while_redis_hangs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_went_too_fast_is_known_at_the_next_node_and_bids_go_on_without_redis() {
+async fn rate_limits_are_shared_across_nodes_and_bids_succeed_without_redis() {
     let (mut cluster, _home, redis) = start("[demo]\nenabled = true\n[limits]\nbids_per_s = 10").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 2).await;
+    let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);
     let shard = selling.create(&auction("tea", 600_000)).await.unwrap().shard;
     selling.start("tea").await.unwrap();
@@ -187,34 +187,34 @@ async fn who_went_too_fast_is_known_at_the_next_node_and_bids_go_on_without_redi
     let bob = cluster.api(2).pinned(2).with_token(&bidders[1].token);
     let bid = bob.bid("tea", 1_000, "k").await.unwrap();
     assert!(bid.ok, "{bid:?}");
-    misses(&cluster.nodes[0], "redis", true).await;
+    wait_for_warning(&cluster.nodes[0], "redis", true).await;
     let alive = reqwest::get(format!("{}/healthz", cluster.nodes[0].http))
         .await
         .unwrap();
     assert_eq!(alive.status().as_u16(), 200);
     redis.signal("CONT");
     for node in &cluster.nodes {
-        misses(node, "redis", false).await;
+        wait_for_warning(node, "redis", false).await;
     }
 
     // Use followers, so that killing one causes no election.
     let led = leader(&api, shard).await;
     let (first, next) = ((led + 1) % 3, (led + 2) % 3);
     let (http, ann) = (client::tls::http().build().unwrap(), &bidders[0]);
-    let take = async |node: usize, kind: &str| given(&http, &api.nodes()[node], kind, &ann.token).await;
+    let take = async |node: usize, kind: &str| is_allowed(&http, &api.nodes()[node], kind, &ann.token).await;
     // limit | burst | rate limit key | refill time in ms
     let table = [("guest", 60, ADDRESS, 60_000), ("bid", 40, ann.user.id.as_str(), 4_000)];
-    for (kind, burst, whose, fills_ms) in table {
-        let got = storm(usize::MAX, async || take(first, kind).await).await;
+    for (kind, burst, subject, fills_ms) in table {
+        let got = count_until_limited(usize::MAX, async || take(first, kind).await).await;
         assert!(got >= burst, "{kind}: {got} at once");
         // Wait until the usage is in Redis, or it is lost with the node.
-        let owed = format!("rushroom:limit:{kind}:{whose}");
-        answers(&redis, ["pttl", &owed], fills_ms / 2).await;
+        let redis_key = format!("rushroom:limit:{kind}:{subject}");
+        wait_for_redis_value(&redis, ["pttl", &redis_key], fills_ms / 2).await;
     }
     cluster.kill(&[first]);
     for (kind, burst, ..) in table.into_iter().rev() {
         // A node consults Redis only after a client has used a quarter of its burst.
-        let got = storm(burst / 4, async || take(next, kind).await).await;
+        let got = count_until_limited(burst / 4, async || take(next, kind).await).await;
         // The bid bucket refills in 4 s, so a slow run may find it full again. The guest bucket takes a minute.
         if kind == "guest" || timing::enforced() {
             assert!(got < burst, "{kind}: {got} more at the next node");
@@ -224,12 +224,12 @@ async fn who_went_too_fast_is_known_at_the_next_node_and_bids_go_on_without_redi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_redis_that_speaks_tls_is_believed_by_its_certificate_only() {
+async fn redis_over_tls_requires_a_trusted_certificate() {
     let home = tempfile::tempdir().unwrap();
     let (cert, key) = (home.path().join("redis.crt"), home.path().join("redis.key"));
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    std::fs::write(&cert, made.cert.pem()).unwrap();
-    std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+    let generated = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    std::fs::write(&cert, generated.cert.pem()).unwrap();
+    std::fs::write(&key, generated.signing_key.serialize_pem()).unwrap();
     let port = std::net::TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
@@ -241,23 +241,23 @@ async fn a_redis_that_speaks_tls_is_believed_by_its_certificate_only() {
     );
     let redis = Service::start("redis", home.path(), &[("REDIS_ARGS", &args)]);
     let settings = format!("[redis]\nurl = 'rediss://127.0.0.1:{port}'");
-    let wary = Cluster::start(&settings).await;
-    misses(&wary.nodes[0], "redis", true).await;
-    drop(wary);
+    let untrusting = Cluster::start(&settings).await;
+    wait_for_warning(&untrusting.nodes[0], "redis", true).await;
+    drop(untrusting);
     // With the certificate in the trust store, the nodes connect.
     let cluster = Cluster::start_with(&settings, &[("SSL_CERT_FILE", cert)]).await;
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
-        let told = Command::new("redis-cli")
+        let result = Command::new("redis-cli")
             .args(["-u", redis.says("REDIS"), "client", "list"])
             .output()
             .unwrap();
         // `redis-cli` itself is one of the clients.
-        if String::from_utf8(told.stdout).unwrap().trim().lines().count() > 1 {
+        if String::from_utf8(result.stdout).unwrap().trim().lines().count() > 1 {
             break;
         }
         assert!(Instant::now() < until, "nobody stays connected");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    misses(&cluster.nodes[0], "redis", false).await;
+    wait_for_warning(&cluster.nodes[0], "redis", false).await;
 }

@@ -10,7 +10,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::common::{Cluster, PATIENCE, auction, people};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use client::{Api, wire::NewAuction};
 use serde_json::Value;
 use std::{
@@ -74,55 +74,59 @@ fn shim(dir: &Path) -> PathBuf {
     library
 }
 
-async fn say(http: &str, what: &str) -> (u16, Option<String>, Value) {
-    let answer = reqwest::get(format!("{http}{what}")).await.unwrap();
-    let retry = answer
+async fn get(http: &str, what: &str) -> (u16, Option<String>, Value) {
+    let response = reqwest::get(format!("{http}{what}")).await.unwrap();
+    let retry = response
         .headers()
         .get("retry-after")
         .map(|value| value.to_str().unwrap().to_owned());
-    (answer.status().as_u16(), retry, answer.json().await.unwrap_or_default())
+    (
+        response.status().as_u16(),
+        retry,
+        response.json().await.unwrap_or_default(),
+    )
 }
 
 /// The shard's leader according to the node at index `place`.
-async fn leader(cluster: &Cluster, place: usize, shard: u32) -> Option<u64> {
-    let (_, _, map) = say(&cluster.nodes[place].http, "/api/v1/cluster").await;
+async fn leader(cluster: &Cluster, index: usize, shard: u32) -> Option<u64> {
+    let (_, _, map) = get(&cluster.nodes[index].http, "/api/v1/cluster").await;
     let shards = map["shards"].as_array()?;
     shards.iter().find(|line| line["id"] == shard)?["leader"].as_u64()
 }
 
 /// Polls until the condition holds.
-async fn until<F: Future<Output = bool>>(what: &str, mut so: impl FnMut() -> F) {
-    let deadline = Instant::now() + PATIENCE;
-    while !so().await {
+async fn until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition().await {
         assert!(Instant::now() < deadline, "gave up waiting until {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 /// Starts an auction. Returns its shard and the index of the shard's leader.
-async fn live(cluster: &Cluster, seller: &Api) -> (u32, usize) {
+async fn start_auction(cluster: &Cluster, seller: &Api) -> (u32, usize) {
     seller.create(&auction("lot", 3_600_000)).await.unwrap();
     let shard = seller.start("lot").await.unwrap().shard;
-    let place = loop {
+    let index = loop {
         if let Some(node) = leader(cluster, 0, shard).await {
             break cluster.nodes.iter().position(|n| n.id == node).unwrap();
         }
     };
-    (shard, place)
+    (shard, index)
 }
 
-fn signed(cluster: &Cluster, place: usize, session: &client::Session) -> Api {
-    cluster.api(place).with_token(&session.token)
+fn api_as(cluster: &Cluster, index: usize, session: &client::Session) -> Api {
+    cluster.api(index).with_token(&session.token)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_fsync_stops_the_node_and_loses_nothing() {
+async fn a_failed_fsync_stops_the_node_and_loses_no_bid() {
     let dir = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_on(DEMO, 4_194_304, Some(shim(dir.path()))).await;
-    let (seller, bidders) = people(&cluster.api(0), 2).await;
-    let (_, place) = live(&cluster, &signed(&cluster, 0, &seller)).await;
-    let elsewhere = (place + 1) % 3;
-    let bidders: Vec<Api> = bidders.iter().map(|who| signed(&cluster, elsewhere, who)).collect();
+    let mut cluster = Cluster::start_with_disk(DEMO, 4_194_304, Some(shim(dir.path()))).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 2).await;
+    let (_, index) = start_auction(&cluster, &api_as(&cluster, 0, &seller)).await;
+    let elsewhere = (index + 1) % 3;
+    let bidders: Vec<Api> = bidders.iter().map(|who| api_as(&cluster, elsewhere, who)).collect();
     let bid = |n: usize| {
         let who = &bidders[n % 2];
         async move {
@@ -134,57 +138,57 @@ async fn a_failed_fsync_stops_the_node_and_loses_nothing() {
     for n in 0..5 {
         assert!(bid(n).await.ok);
     }
-    let fails = cluster.nodes[place].home.join("fails");
+    let fails = cluster.nodes[index].home.join("fails");
     std::fs::write(&fails, "").unwrap();
     // Another node takes over while bids continue, and no bid is lost.
     for n in 5..10 {
         assert!(bid(n).await.ok, "bid {n}");
     }
-    let (status, log) = cluster.ended(place).await;
+    let (status, log) = cluster.wait_for_exit(index).await;
     assert!(!status.success(), "{status}");
     assert!(log.contains("the log's disk failed: this node must stop"), "{log}");
     assert!(log.contains("the disk failed: "), "{log}");
     std::fs::remove_file(&fails).unwrap();
     cluster.start_all().await;
     assert!(bid(10).await.ok);
-    let view = cluster.api(place).auction("lot").await.unwrap();
+    let view = cluster.api(index).auction("lot").await.unwrap();
     assert_eq!((view.bids, view.price), (11, 2_000));
     cluster.assert_no_panic();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_hangs_loses_its_leaderships_and_says_so() {
+async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_on(&format!("stall_ms = 300\n{DEMO}"), 4_194_304, Some(shim(dir.path()))).await;
-    let (seller, bidders) = people(&cluster.api(0), 2).await;
-    let (shard, place) = live(&cluster, &signed(&cluster, 0, &seller)).await;
-    let elsewhere = (place + 1) % 3;
-    let hangs = cluster.nodes[place].home.join("hangs");
+    let cluster = Cluster::start_with_disk(&format!("stall_ms = 300\n{DEMO}"), 4_194_304, Some(shim(dir.path()))).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 2).await;
+    let (shard, index) = start_auction(&cluster, &api_as(&cluster, 0, &seller)).await;
+    let elsewhere = (index + 1) % 3;
+    let hangs = cluster.nodes[index].home.join("hangs");
     std::fs::write(&hangs, "").unwrap();
-    let node = cluster.nodes[place].id;
+    let node = cluster.nodes[index].id;
     until("another node leads", || async {
         leader(&cluster, elsewhere, shard)
             .await
             .is_some_and(|leader| leader != node)
     })
     .await;
-    let (status, _, state) = say(&cluster.nodes[place].http, "/readyz").await;
+    let (status, _, state) = get(&cluster.nodes[index].http, "/readyz").await;
     assert_eq!(status, 503, "{state}");
     assert!(state["reasons"].to_string().contains("the log's disk hangs"), "{state}");
-    let who = signed(&cluster, elsewhere, &bidders[0]);
+    let who = api_as(&cluster, elsewhere, &bidders[0]);
     assert!(who.bid("lot", 1_000, "while-it-hangs").await.unwrap().ok);
-    let page = reqwest::get(format!("{}/metrics", cluster.nodes[place].http))
+    let page = reqwest::get(format!("{}/metrics", cluster.nodes[index].http))
         .await
         .unwrap();
     let page = page.text().await.unwrap();
-    let told = |name: &str, label: &str, end: &str| {
+    let has_metric = |name: &str, label: &str, end: &str| {
         page.lines()
             .any(|l| l.starts_with(name) && l.contains(label) && l.ends_with(end))
     };
-    assert!(told("rushroom_raft_unfit{", "disk_stalled", " 1"), "{page}");
+    assert!(has_metric("rushroom_raft_unfit{", "disk_stalled", " 1"), "{page}");
     std::fs::remove_file(&hangs).unwrap();
     until("it is ready again", || async {
-        say(&cluster.nodes[place].http, "/readyz").await.0 == 200
+        get(&cluster.nodes[index].http, "/readyz").await.0 == 200
     })
     .await;
     cluster.assert_no_panic();
@@ -204,15 +208,19 @@ async fn fill(seller: &Api, from: usize, n: usize) {
 }
 
 /// Asserts that a bid is refused with `disk_full` and a `Retry-After` header.
-async fn refused_as_full(cluster: &Cluster, token: &str) {
-    let until = Instant::now() + PATIENCE;
+async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
+    let until = Instant::now() + TIMEOUT;
     let refused = loop {
-        let asked = reqwest::Client::new().post(format!("{}/api/v1/auctions/lot/bids", cluster.nodes[0].http));
-        let asked = asked.bearer_auth(token).header("Idempotency-Key", "while-full");
-        let answer = asked.json(&serde_json::json!({"amount": 1_100})).send().await.unwrap();
+        let request = reqwest::Client::new().post(format!("{}/api/v1/auctions/lot/bids", cluster.nodes[0].http));
+        let request = request.bearer_auth(token).header("Idempotency-Key", "while-full");
+        let response = request
+            .json(&serde_json::json!({"amount": 1_100}))
+            .send()
+            .await
+            .unwrap();
         // Leaderships are moving. A bid in flight during a transfer has an unknown outcome (504), so retry it.
-        if answer.status().as_u16() != 504 {
-            break answer;
+        if response.status().as_u16() != 504 {
+            break response;
         }
         assert!(Instant::now() < until, "no answer");
     };
@@ -223,13 +231,13 @@ async fn refused_as_full(cluster: &Cluster, token: &str) {
 }
 
 /// Asserts that every node's archive recovers from its failed writes.
-async fn archived(cluster: &Cluster, seller: &Api) {
+async fn assert_archives_recover(cluster: &Cluster, seller: &Api) {
     seller.create(&auction("later", 3_600_000)).await.unwrap();
     seller.start("later").await.unwrap();
     until("every archive has what began since", || async {
         let mut all = true;
         for node in &cluster.nodes {
-            let (_, _, found) = say(&node.http, "/api/v1/search?state=live").await;
+            let (_, _, found) = get(&node.http, "/api/v1/search?state=live").await;
             all &= found.to_string().contains("\"later\"");
         }
         all
@@ -238,19 +246,19 @@ async fn archived(cluster: &Cluster, seller: &Api) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_refuses_bids_by_a_code_and_takes_them_again() {
+async fn a_full_disk_refuses_bids_until_space_is_freed() {
     let dir = tempfile::tempdir().unwrap();
     // Small segments, so that a few drafts reach the reserved space.
-    let cluster = Cluster::start_on(DEMO, 524_288, Some(shim(dir.path()))).await;
-    let (seller, bidders) = people(&cluster.api(0), 2).await;
-    let seller = signed(&cluster, 0, &seller);
-    live(&cluster, &seller).await;
-    let who = signed(&cluster, 0, &bidders[0]);
+    let cluster = Cluster::start_with_disk(DEMO, 524_288, Some(shim(dir.path()))).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 2).await;
+    let seller = api_as(&cluster, 0, &seller);
+    start_auction(&cluster, &seller).await;
+    let who = api_as(&cluster, 0, &bidders[0]);
     assert!(who.bid("lot", 1_000, "before").await.unwrap().ok);
-    let full = |is_so: bool| {
+    let full = |is_full: bool| {
         for node in &cluster.nodes {
             let file = node.home.join("full");
-            let done = if is_so {
+            let done = if is_full {
                 std::fs::write(file, "")
             } else {
                 std::fs::remove_file(file)
@@ -267,7 +275,7 @@ async fn a_full_disk_refuses_bids_by_a_code_and_takes_them_again() {
             fill(seller, from, 20).await;
             let mut all = true;
             for node in &cluster.nodes {
-                all &= say(&node.http, "/readyz").await.2["reasons"]
+                all &= get(&node.http, "/readyz").await.2["reasons"]
                     .to_string()
                     .contains("its reserve in use");
             }
@@ -275,7 +283,7 @@ async fn a_full_disk_refuses_bids_by_a_code_and_takes_them_again() {
         }
     })
     .await;
-    refused_as_full(&cluster, &bidders[1].token).await;
+    assert_bid_refused_as_disk_full(&cluster, &bidders[1].token).await;
     // A retried bid still gets its original verdict, and pausing an auction is still allowed.
     let again = who.bid("lot", 1_000, "before").await.unwrap();
     assert!(again.ok && again.dup);
@@ -284,25 +292,25 @@ async fn a_full_disk_refuses_bids_by_a_code_and_takes_them_again() {
     until("all are ready again", || async {
         let mut all = true;
         for node in &cluster.nodes {
-            all &= say(&node.http, "/readyz").await.0 == 200;
+            all &= get(&node.http, "/readyz").await.0 == 200;
         }
         all
     })
     .await;
     seller.resume("lot").await.unwrap();
-    let later = signed(&cluster, 0, &bidders[1]);
+    let later = api_as(&cluster, 0, &bidders[1]);
     assert!(
         later.bid("lot", 1_100, "while-full").await.unwrap().ok,
         "the same id, later"
     );
-    archived(&cluster, &seller).await;
+    assert_archives_recover(&cluster, &seller).await;
     cluster.assert_no_panic();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_is_nearly_full_takes_no_new_auctions() {
+async fn a_nearly_full_disk_refuses_new_auctions() {
     let cluster = Cluster::start("low_water_bytes = 9000000000000000").await;
-    let (seller, _) = people(&cluster.api(0), 0).await;
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
     let refused = reqwest::Client::new()
         .post(format!("{}/api/v1/auctions", cluster.nodes[0].http))
         .bearer_auth(&seller.token)
@@ -315,7 +323,7 @@ async fn a_disk_that_is_nearly_full_takes_no_new_auctions() {
     let problem: Value = refused.json().await.unwrap();
     assert_eq!(problem["code"], "disk_full", "{problem}");
     // No node is healthier than another, so all keep their leaderships and stay ready.
-    let (status, _, state) = say(&cluster.nodes[0].http, "/readyz").await;
+    let (status, _, state) = get(&cluster.nodes[0].http, "/readyz").await;
     assert_eq!(status, 200, "{state}");
     assert!(state["warnings"].to_string().contains("nearly full"), "{state}");
     cluster.assert_no_panic();

@@ -1,6 +1,6 @@
 //! Graceful shutdown (SIGTERM) of the node that a seller publishes to.
 
-use crate::common::{Cluster, Node, PATIENCE, STEADY, auction, people, publish};
+use crate::common::{Cluster, NO_ELECTIONS, Node, TIMEOUT, auction, create_users, publish};
 use client::media::{HttpSignal, Viewer, ViewerOptions};
 use std::process::Command;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 const SLOW_HANDOVER_FRAMES: u64 = 35;
 
 fn send_sigterm(node: &Node) {
-    let log = node.logged();
+    let log = node.read_log();
     let pid = log.split_whitespace().find_map(|field| field.strip_prefix("pid="));
     let pid = pid.expect("the node logs its pid at startup");
     assert!(Command::new("kill").args(["-TERM", pid]).status().unwrap().success());
@@ -19,14 +19,14 @@ fn send_sigterm(node: &Node) {
 async fn receives_frames(viewer: &Viewer, count: u64) -> bool {
     let mut seen = viewer.seen();
     let target = seen.borrow().frames + count;
-    let received = tokio::time::timeout(PATIENCE, seen.wait_for(|seen| seen.frames >= target)).await;
+    let received = tokio::time::timeout(TIMEOUT, seen.wait_for(|seen| seen.frames >= target)).await;
     received.is_ok_and(|seen| seen.is_ok())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_draining_node_keeps_relaying_a_publisher_that_is_slow_to_move() {
-    let mut cluster = Cluster::start(STEADY).await;
-    let (seller, _) = people(&cluster.api(1), 0).await;
+    let mut cluster = Cluster::start(NO_ELECTIONS).await;
+    let (seller, _) = create_users(&cluster.api(1), 0).await;
     let api = cluster.api(1).with_token(&seller.token);
     api.create(&auction("lamp", 600_000)).await.unwrap();
     api.start("lamp").await.unwrap();
@@ -41,7 +41,7 @@ async fn a_draining_node_keeps_relaying_a_publisher_that_is_slow_to_move() {
     assert!(stayed_up, "the stream was cut off early\n{}", cluster.logs());
 
     // A publisher that never moves does not make the drain overrun, and the log says why its stream ended.
-    let (status, log) = cluster.ended(0).await;
+    let (status, log) = cluster.wait_for_exit(0).await;
     assert!(status.success() && log.contains("in_time=true"), "{status}\n{log}");
     let ended = log.lines().find(|line| line.contains("publisher ended"));
     let names_cause = |line: &str| line.contains("node shutdown") && line.contains("drain_ms=");

@@ -1,6 +1,6 @@
 //! The admin API on five nodes, where a node holds no replica of some shards: every node gives the same results.
 
-use crate::common::{Cluster, Node, PATIENCE, SHARDS, admin_json, auction, people, run_admin};
+use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, run_admin};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -9,8 +9,8 @@ async fn five_nodes() -> Cluster {
     // The long election timeout keeps leaders in place on a loaded machine.
     let settings = "[raft]\nelection_max_ms = 2000\n[demo]\nenabled = true";
     let mut cluster = Cluster::start(settings).await;
-    cluster.admit_with(4, "d", settings).await;
-    cluster.admit_with(5, "e", settings).await;
+    cluster.join_with(4, "d", settings).await;
+    cluster.join_with(5, "e", settings).await;
     admin_json(&cluster.nodes[0], &["rebalance", "--wait", "--timeout", "120"]);
     cluster
 }
@@ -27,7 +27,7 @@ fn leaders(report: &Value) -> Vec<Option<u64>> {
 
 /// Waits until the command line and both HTTP routes of every node name the same leader for every shard.
 async fn agreed_leaders(cluster: &Cluster) -> Vec<u64> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let mut views = Vec::new();
         for node in &cluster.nodes {
@@ -93,13 +93,13 @@ async fn every_node_lists_the_auctions_of_every_shard() {
     const AUCTIONS: usize = 24;
     let cluster = five_nodes().await;
     let api = cluster.api(0);
-    let seller = api.with_token(&people(&api, 0).await.0.token);
+    let seller = api.with_token(&create_users(&api, 0).await.0.token);
     for n in 0..AUCTIONS {
         let id = format!("lot-{n}");
         seller.create(&auction(&id, 3_600_000)).await.unwrap();
         seller.start(&id).await.unwrap();
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     for node in &cluster.nodes {
         // Lists and counts come from replicas that may lag, so they converge rather than agree at once.
         loop {

@@ -1,6 +1,6 @@
 //! Real nodes that restart on an empty or corrupt data directory, with their usual config.
 
-use crate::common::{Cluster, Node, PATIENCE, SHARDS, admin_json, auction, people, wait_for_readyz};
+use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, wait_for_readyz};
 use client::{Api, Session};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ struct Bidding {
 
 impl Bidding {
     async fn start(api: &Api) -> Bidding {
-        let (seller, bidders) = people(api, 2).await;
+        let (seller, bidders) = create_users(api, 2).await;
         let on_shard = |shard| {
             let mut ids = (0..).map(|n| format!("lot-{n}"));
             ids.find(|id| placement::shard_of(id, SHARDS).0 == shard).unwrap()
@@ -63,7 +63,7 @@ fn wipe(node: &Node) {
 
 /// Waits until `/readyz` fails for this reason. It must not succeed before that.
 async fn assert_stays_unready(node: &Node, reason: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Ok(response) = reqwest::get(format!("{}/readyz", node.http)).await {
             let (ready, body) = (response.status().is_success(), response.text().await.unwrap());
@@ -80,7 +80,7 @@ async fn assert_stays_unready(node: &Node, reason: &str) {
 /// Waits until the node has taken over all its replicas, and nothing moves any more.
 async fn wait_until_rebuilt(cluster: &mut Cluster) {
     cluster.start_all().await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let status = admin_json(&cluster.nodes[0], &["status"]);
         if status["moves"].as_array().unwrap().is_empty() {
@@ -93,7 +93,7 @@ async fn wait_until_rebuilt(cluster: &mut Cluster) {
 
 fn reset(node: &Node) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
-    command.args(["node", "reset", "--config"]).arg(&node.settings);
+    command.args(["node", "reset", "--config"]).arg(&node.config_file);
     command.output().unwrap()
 }
 
@@ -139,14 +139,14 @@ async fn an_initial_member_on_an_empty_disk_never_forms_a_quorum_with_a_lagging_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_joined_node_on_an_empty_disk_is_rebuilt_under_its_id() {
     let mut cluster = Cluster::start("").await;
-    cluster.admit(4, "d").await;
+    cluster.join(4, "d").await;
     admin_json(&cluster.nodes[0], &["rebalance", "--wait"]);
     let api = cluster.api(0);
     let mut bidding = Bidding::start(&api).await;
 
     // A second machine with the same id is refused while the first runs.
     let mut duplicate = Command::new(env!("CARGO_BIN_EXE_rushroom"));
-    duplicate.args(["node", "--config"]).arg(&cluster.nodes[3].settings);
+    duplicate.args(["node", "--config"]).arg(&cluster.nodes[3].config_file);
     let dir = format!("node.dir={}", cluster.nodes[3].home.join("duplicate").display());
     for setting in [&dir, "http.listen=127.0.0.1:0", "grpc.listen=127.0.0.1:0"] {
         duplicate.args(["--set", setting]);
@@ -176,7 +176,7 @@ async fn a_node_with_a_corrupt_wal_is_rebuilt_after_a_reset() {
     std::fs::write(&segment, bytes).unwrap();
 
     cluster.spawn(2);
-    let (status, log) = cluster.ended(2).await;
+    let (status, log) = cluster.wait_for_exit(2).await;
     assert!(!status.success() && log.contains("run `rushroom node reset`"), "{log}");
     let output = reset(&cluster.nodes[2]);
     assert!(output.status.success(), "{output:?}");
@@ -188,9 +188,9 @@ async fn a_node_with_a_corrupt_wal_is_rebuilt_after_a_reset() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_only_initial_member_stays_out_of_its_old_cluster_until_it_is_told_to_join() {
-    let mut cluster = Cluster::alone("").await;
-    cluster.admit(2, "b").await;
-    cluster.admit(3, "c").await;
+    let mut cluster = Cluster::single_node("").await;
+    cluster.join(2, "b").await;
+    cluster.join(3, "c").await;
     admin_json(&cluster.nodes[0], &["rebalance", "--wait"]);
     let others = cluster.api(1).pinned(1);
     let mut bidding = Bidding::start(&others).await;
@@ -203,7 +203,7 @@ async fn the_only_initial_member_stays_out_of_its_old_cluster_until_it_is_told_t
     cluster.kill(&[0]);
     assert_fails_with(&reset(&cluster.nodes[0]), "set cluster.join");
     let join = format!("[cluster]\njoin = '{}'", cluster.nodes[1].grpc);
-    cluster.rewrite(0, "[cluster]", &join);
+    cluster.edit_config(0, "[cluster]", &join);
     assert!(reset(&cluster.nodes[0]).status.success());
     wait_until_rebuilt(&mut cluster).await;
     cluster.kill(&[2]);

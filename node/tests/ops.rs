@@ -7,7 +7,7 @@
 //!
 //! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
 
-use crate::common::{Cluster, PATIENCE, auction, people};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -72,15 +72,15 @@ fn base(name: &str) -> &str {
 }
 
 #[test]
-fn what_is_watched_is_declared() {
-    let (watched, declared) = (names(&expressions()), declared());
+fn every_monitored_metric_is_declared() {
+    let (monitored, declared) = (names(&expressions()), declared());
     assert!(
-        watched.len() > 40 && declared.len() > 50,
+        monitored.len() > 40 && declared.len() > 50,
         "{} of {}",
-        watched.len(),
+        monitored.len(),
         declared.len()
     );
-    let unknown: Vec<_> = watched.iter().filter(|name| !declared.contains(base(name))).collect();
+    let unknown: Vec<_> = monitored.iter().filter(|name| !declared.contains(base(name))).collect();
     assert!(
         unknown.is_empty(),
         "watched, and declared in no metrics.rs: {unknown:?}"
@@ -92,8 +92,8 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
     let rules = read("docs/ops/alerts.yml");
     let alerts = after(&rules, "- alert:");
     assert!(alerts.len() > 20, "{alerts:?}");
-    let once: BTreeSet<_> = alerts.iter().collect();
-    assert_eq!(once.len(), alerts.len(), "an alert is there twice: {alerts:?}");
+    let unique: BTreeSet<_> = alerts.iter().collect();
+    assert_eq!(unique.len(), alerts.len(), "an alert is there twice: {alerts:?}");
 
     let links = after(&rules, "runbook:");
     let wanted: Vec<_> = alerts
@@ -109,7 +109,7 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
         .collect();
     assert_eq!(
         headings.iter().collect::<BTreeSet<_>>(),
-        once,
+        unique,
         "headings of docs/operations/runbooks.md (left), alerts (right)"
     );
 
@@ -118,7 +118,7 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
         .collect();
     assert_eq!(
         tests.iter().collect::<BTreeSet<_>>(),
-        once,
+        unique,
         "alerts with unit tests (left), alerts (right)"
     );
 }
@@ -128,20 +128,20 @@ const WITH_TLS: &[&str] = &["rushroom_node_tls_left_days", "rushroom_node_tls_fa
 
 /// After one bid and one close, every monitored metric must be exported. An alert on a missing metric would never fire.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_watched_is_on_a_real_page() {
+async fn every_monitored_metric_is_exported() {
     let cluster = Cluster::start("").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 1).await;
+    let (seller, bidders) = create_users(&api, 1).await;
     let (selling, bidding) = (api.with_token(&seller.token), api.with_token(&bidders[0].token));
     let duration_ms = testkit::timing::window_ms(3_000);
     selling.create(&auction("ops", duration_ms)).await.unwrap();
     selling.start("ops").await.unwrap();
     bidding.bid("ops", 1_000, "b1").await.unwrap();
-    let mut watched = names(&expressions());
-    watched.retain(|name| !WITH_TLS.contains(&name.as_str()));
-    let until = Instant::now() + PATIENCE;
+    let mut monitored = names(&expressions());
+    monitored.retain(|name| !WITH_TLS.contains(&name.as_str()));
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let mut shown = BTreeSet::new();
+        let mut exported = BTreeSet::new();
         for node in &cluster.nodes {
             let page = reqwest::get(format!("{}/metrics", node.http))
                 .await
@@ -150,17 +150,17 @@ async fn what_is_watched_is_on_a_real_page() {
                 .await
                 .unwrap();
             let series = page.lines().filter(|line| !line.starts_with('#'));
-            shown.extend(
+            exported.extend(
                 series
                     .filter_map(|line| line.split(['{', ' ']).next())
                     .map(str::to_owned),
             );
         }
-        let missing: Vec<_> = watched.iter().filter(|name| !shown.contains(*name)).collect();
+        let missing: Vec<_> = monitored.iter().filter(|name| !exported.contains(*name)).collect();
         if missing.is_empty() {
             break;
         }
-        assert!(Instant::now() < until, "watched, and on no node's page: {missing:?}");
+        assert!(Instant::now() < deadline, "watched, and on no node's page: {missing:?}");
         // The auction has not closed yet.
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }

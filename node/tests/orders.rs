@@ -1,13 +1,13 @@
 //! The order flow on a real cluster: a declined payment, a second-chance offer, and payment and settlement after a node
 //! crash.
 
-use crate::common::{Cluster, PATIENCE, auction, json_until, people};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, poll_json};
 use reqwest::Client;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// Posts an order action, or reads the order if `step` is null. Returns the status and body.
-async fn take(node: &str, token: &str, step: Value) -> (u16, Value) {
+async fn order_request(node: &str, token: &str, step: Value) -> (u16, Value) {
     let url = format!("{node}/api/v1/auctions/lot/order");
     let client = Client::new();
     let request = if step.is_null() {
@@ -15,26 +15,26 @@ async fn take(node: &str, token: &str, step: Value) -> (u16, Value) {
     } else {
         client.post(url).json(&step)
     };
-    let answer = request.bearer_auth(token).send().await.unwrap();
-    (answer.status().as_u16(), answer.json().await.unwrap())
+    let response = request.bearer_auth(token).send().await.unwrap();
+    (response.status().as_u16(), response.json().await.unwrap())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_does_not_pay_makes_room_for_the_next_bidder() {
+async fn a_declined_order_is_offered_to_the_runner_up() {
     let mut cluster = Cluster::start("[payments]\nprovider = 'fake'").await;
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 3).await;
+    let (seller, bidders) = create_users(&api, 3).await;
     let selling = api.with_token(&seller.token);
     let mut lot = auction("lot", 600_000);
     lot.buy_now = Some(5_000);
     selling.create(&lot).await.unwrap();
     selling.start("lot").await.unwrap();
     let tokens: Vec<&str> = bidders.iter().map(|bidder| bidder.token.as_str()).collect();
-    let check = async |node: usize, token: &str, step: Value, status: u16, told: &str| {
-        let (got, body) = take(&nodes[node], token, step.clone()).await;
-        let said = body["stage"].as_str().or(body["code"].as_str());
-        assert_eq!((got, said), (status, Some(told)), "{step}: {body:#}");
+    let check = async |node: usize, token: &str, step: Value, status: u16, expected: &str| {
+        let (got, body) = order_request(&nodes[node], token, step.clone()).await;
+        let actual = body["stage"].as_str().or(body["code"].as_str());
+        assert_eq!((got, actual), (status, Some(expected)), "{step}: {body:#}");
         body
     };
     check(0, tokens[0], Value::Null, 404, "not_sold").await;
@@ -42,7 +42,7 @@ async fn who_does_not_pay_makes_room_for_the_next_bidder() {
         let verdict = api.with_token(tokens[bidder]).bid("lot", amount, "k").await.unwrap();
         assert!(verdict.ok, "{verdict:?}");
     }
-    json_until(&cluster, 0, "lot", |lot| lot["outcome"] == "sold").await;
+    poll_json(&cluster, 0, "lot", |lot| lot["outcome"] == "sold").await;
 
     // The winner's payment is declined, and then the winner declines the order.
     let order = check(1, tokens[2], Value::Null, 200, "open").await;
@@ -79,22 +79,22 @@ async fn who_does_not_pay_makes_room_for_the_next_bidder() {
     }
     check(1, tokens[1], json!({"step": "what"}), 422, "invalid").await;
 
-    is_archived(&nodes[2], &seller.token, tokens[1], tokens[2]).await;
+    assert_order_archived(&nodes[2], &seller.token, tokens[1], tokens[2]).await;
 }
 
 /// Asserts that the archive lists the order for the seller and the final buyer only.
-async fn is_archived(node: &str, seller: &str, buyer: &str, who_declined: &str) {
+async fn assert_order_archived(node: &str, seller: &str, buyer: &str, who_declined: &str) {
     let sold = async |token: &str, query: &str| {
-        let asked = Client::new().get(format!("{}/api/v1/orders{query}", node));
-        let answer = asked.bearer_auth(token).send().await.unwrap();
+        let request = Client::new().get(format!("{}/api/v1/orders{query}", node));
+        let response = request.bearer_auth(token).send().await.unwrap();
         (
-            answer.status().as_u16(),
-            answer.json::<Value>().await.unwrap()["items"].clone(),
+            response.status().as_u16(),
+            response.json::<Value>().await.unwrap()["items"].clone(),
         )
     };
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while sold(seller, "").await.1[0]["stage"] != "settled" {
-        assert!(Instant::now() < until, "{:#}", sold(seller, "").await.1);
+        assert!(Instant::now() < deadline, "{:#}", sold(seller, "").await.1);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let (_, bought) = sold(buyer, "").await;

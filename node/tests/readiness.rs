@@ -1,6 +1,6 @@
 //! `/readyz` across leadership transfers, quorum loss and decommissioning.
 
-use crate::common::{Cluster, PATIENCE, SHARDS, STEADY, admin_json, run_admin, wait_for_readyz};
+use crate::common::{Cluster, NO_ELECTIONS, SHARDS, TIMEOUT, admin_json, run_admin, wait_for_readyz};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use tokio::{net::TcpListener, time::timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_stay_ready_during_leadership_transfers() {
-    let cluster = Cluster::start(STEADY).await;
+    let cluster = Cluster::start(NO_ELECTIONS).await;
     cluster.wait_for_preferred_leaders().await;
     let done = Arc::new(AtomicBool::new(false));
     let probes = cluster.nodes.iter().map(|node| {
@@ -43,7 +43,7 @@ async fn a_node_without_a_quorum_becomes_unready() {
 async fn cluster_with_a_drained_node() -> Cluster {
     let mut cluster = Cluster::start("").await;
     admin_json(&cluster.nodes[0], &["pause"]);
-    cluster.admit(4, "d").await;
+    cluster.join(4, "d").await;
     admin_json(&cluster.nodes[0], &["node", "drain", "4"]);
     admin_json(&cluster.nodes[0], &["go"]);
     cluster
@@ -66,10 +66,10 @@ async fn a_node_decommissioned_while_down_is_not_dialed_and_restarts_unready() {
     let mut cluster = cluster_with_a_drained_node().await;
     cluster.kill(&[3]);
     let successor = TcpListener::bind(&cluster.nodes[3].grpc).await.unwrap();
-    timeout(PATIENCE, successor.accept()).await.unwrap().unwrap();
+    timeout(TIMEOUT, successor.accept()).await.unwrap().unwrap();
     decommission_node_4(&cluster);
     // Peers redial a member many times a second.
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while timeout(Duration::from_secs(3), successor.accept()).await.is_ok() {
         assert!(Instant::now() < deadline, "peers still dial the decommissioned node");
     }

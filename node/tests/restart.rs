@@ -8,7 +8,7 @@
 //! An edge extrapolates the time it displays, so a time displayed before the kill is not checked. One displayed after
 //! the restart must have reached the last acknowledged timestamp.
 
-use crate::common::{Cluster, PATIENCE, auction, people};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use client::wire::{Auction, Verdict};
 use client::{Api, Session};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// Much longer than any tolerance of the clock.
 const OUTAGE: Duration = Duration::from_secs(3);
 /// The most bidding time that an outage may use up (`clock.hold_ms`).
-const HOLD_MS: u64 = 200;
+const MAX_LEAD_MS: u64 = 200;
 /// Number of auctions. Their ids spread them over the shards.
 const AUCTIONS: usize = 4;
 /// Bids per auction, each from a different bidder.
@@ -24,13 +24,13 @@ const BIDS: usize = 12;
 
 /// Polls an auction until the edge reports the shard clock with it.
 async fn with_clock(api: &Api, id: &str) -> Auction {
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let auction = api.auction(id).await.unwrap();
         if auction.now.is_some() {
             return auction;
         }
-        assert!(Instant::now() < until, "no clock of {id}");
+        assert!(Instant::now() < deadline, "no clock of {id}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -48,9 +48,9 @@ struct Acked {
 /// Starts all auctions and places rising bids on each, rotating through the nodes.
 async fn bid_on_all(cluster: &Cluster, seller: &Session, bidders: &[Session]) -> Vec<Acked> {
     let mut acked = Vec::new();
-    for place in 0..AUCTIONS {
-        let id = format!("restart-{place}");
-        let selling = cluster.api(place % 3).with_token(&seller.token);
+    for index in 0..AUCTIONS {
+        let id = format!("restart-{index}");
+        let selling = cluster.api(index % 3).with_token(&seller.token);
         selling.create(&auction(&id, 600_000)).await.unwrap();
         selling.start(&id).await.unwrap();
         for (n, bidder) in bidders.iter().enumerate() {
@@ -73,10 +73,10 @@ async fn bid_on_all(cluster: &Cluster, seller: &Session, bidders: &[Session]) ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_acknowledged_is_lost_and_no_bidding_time_passes() {
+async fn a_full_restart_loses_no_acknowledged_bid_and_no_bidding_time() {
     let mut cluster = Cluster::start("").await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, BIDS).await;
+    let (seller, bidders) = create_users(&api, BIDS).await;
     let acked = bid_on_all(&cluster, &seller, &bidders).await;
     let last: Vec<&Acked> = acked.chunks(BIDS).filter_map(|of_one| of_one.last()).collect();
     let mut before = Vec::new();
@@ -115,11 +115,11 @@ async fn nothing_acknowledged_is_lost_and_no_bidding_time_passes() {
             .await
             .unwrap();
         assert!(next.ok && next.seq > bid.verdict.seq, "{next:?}");
-        let awake = (killed - bid.sent + started.elapsed()).as_millis() as u64;
-        let went = next.ct.checked_sub(bid.verdict.ct).expect("stamps never go back");
+        let uptime_ms = (killed - bid.sent + started.elapsed()).as_millis() as u64;
+        let elapsed_ms = next.ct.checked_sub(bid.verdict.ct).expect("stamps never go back");
         assert!(
-            went <= awake + HOLD_MS,
-            "{id}: {went} ms of bidding time went in {awake} ms awake"
+            elapsed_ms <= uptime_ms + MAX_LEAD_MS,
+            "{id}: {elapsed_ms} ms of bidding time went in {uptime_ms} ms awake"
         );
     }
     for bid in &acked {

@@ -4,13 +4,13 @@
 //! As a positive control, each searched output must contain a marker that the test put there.
 
 use crate::common::{
-    Cluster, Node, PATIENCE, SECRET, STEADY, auction,
-    browser::{Browser, ask, key, on_air, part, proof, refresh, ticket},
-    misses,
+    Cluster, NO_ELECTIONS, Node, SECRET, TIMEOUT, auction,
+    browser::{Browser, call_api, link_proof, link_ticket, query_param, refresh, refresh_token_of, whip_offer},
+    create_users,
     oidc::Oidc,
-    people,
     s3::S3,
     service::Service,
+    wait_for_warning,
 };
 use axum::{
     Router,
@@ -38,12 +38,12 @@ const SECRET_OLD: &str = "c3a95e17f0b24d686b1f7d2b19e8c635a40f3e8d52c7019bf6a4d8
 /// Each secret with a description.
 type Secrets = Vec<(&'static str, String)>;
 /// An output to search: its name, its marker and its text.
-type Place = (String, String, String);
+type SearchedOutput = (String, String, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_opens_anything_is_told_nowhere() {
+async fn no_secret_appears_in_any_output() {
     let home = tempfile::tempdir().unwrap();
-    let (oidc, s3) = (Oidc::start(home.path()), S3::get(home.path()));
+    let (oidc, s3) = (Oidc::start(home.path()), S3::start(home.path()));
     let locked = format!("--requirepass {REDIS}");
     let locked = [("REDIS_ARGS", locked.as_str()), ("REDISCLI_AUTH", REDIS)];
     let redis = Service::start("redis", home.path(), &locked);
@@ -53,7 +53,7 @@ async fn what_opens_anything_is_told_nowhere() {
     let cluster = Cluster::start_with(&settings(&oidc, &s3, &redis, &push), &environment).await;
     cluster.wait_for_preferred_leaders().await;
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
-    let basic = STANDARD.encode(format!("{}:{}", oidc.client(), oidc.secret()));
+    let basic = STANDARD.encode(format!("{}:{}", oidc.client_id(), oidc.secret()));
     let mut secrets: Secrets = vec![
         ("the cluster's secret", SECRET.into()),
         ("the one before", SECRET_OLD.into()),
@@ -64,37 +64,40 @@ async fn what_opens_anything_is_told_nowhere() {
         ("the TURN servers' secret", TURN.into()),
         ("the bucket's secret", s3.secret().into()),
     ];
-    let ann = signs_in(&nodes, &mut secrets).await;
-    let encoder = sells(&cluster, &nodes, &mut secrets).await;
-    let endpoint = listens(&nodes[2], &ann, &push, &mut secrets).await;
-    is_outbid(&cluster, &ann).await;
-    let vouched = timeout(PATIENCE, posted.recv()).await.unwrap().unwrap();
-    secrets.push(("our word to a push service", vouched));
+    let ann = sign_in_and_link(&nodes, &mut secrets).await;
+    let encoder = start_auction(&cluster, &nodes, &mut secrets).await;
+    let endpoint = subscribe_to_push(&nodes[2], &ann, &push, &mut secrets).await;
+    outbid(&cluster, &ann).await;
+    let vapid_token = timeout(TIMEOUT, posted.recv()).await.unwrap().unwrap();
+    secrets.push(("our word to a push service", vapid_token));
 
-    let mut places = vec![
-        errs(&nodes, &ann, &encoder, &endpoint).await,
-        mistakes(&cluster.nodes[0]),
+    let mut outputs = vec![
+        error_responses(&nodes, &ann, &encoder, &endpoint).await,
+        config_errors(&cluster.nodes[0]),
     ];
     drop(redis);
     for node in &cluster.nodes {
-        places.extend(tells(node).await);
+        outputs.extend(node_outputs(node).await);
     }
     let mut leaks = Vec::new();
-    for (place, put, text) in &places {
-        assert!(found(text, put).is_some(), "{place}: {put} isn't found either");
+    for (place, put, text) in &outputs {
+        assert!(
+            line_containing(text, put).is_some(),
+            "{place}: {put} isn't found either"
+        );
         for (name, secret) in &secrets {
-            leaks.extend(found(text, end(secret)).map(|line| format!("{place}: {name}: {line}")));
+            leaks.extend(line_containing(text, suffix(secret)).map(|line| format!("{place}: {name}: {line}")));
         }
     }
     assert!(leaks.is_empty(), "{}", leaks.join("\n"));
 }
 
-fn found<'a>(text: &'a str, word: &str) -> Option<&'a str> {
+fn line_containing<'a>(text: &'a str, word: &str) -> Option<&'a str> {
     text.lines().find(|line| line.contains(word))
 }
 
 /// The last 16 characters of a secret. Searching for these also finds a copy whose start is cut off or reformatted.
-fn end(secret: &str) -> &str {
+fn suffix(secret: &str) -> &str {
     let secret = secret.trim_end_matches('=');
     &secret[secret.len() - 16..]
 }
@@ -104,17 +107,17 @@ fn settings(oidc: &Oidc, s3: &S3, redis: &Service, push: &str) -> String {
         .says("REDIS")
         .replacen("redis://", &format!("redis://:{REDIS}@"), 1);
     format!(
-        "{}\n{STEADY}\n[telemetry]\nlog = 'debug'\n[items]\nstore = 's3://{}/items'\n[redis]\nurl = '{redis}'\n\
+        "{}\n{NO_ELECTIONS}\n[telemetry]\nlog = 'debug'\n[items]\nstore = 's3://{}/items'\n[redis]\nurl = '{redis}'\n\
          [archive]\nurl = 'cql://us:{ARCHIVE}@{CANARY}/rushroom'\n[push]\nservices = '{push}'\n\
          [turn]\nurls = ['turn:{CANARY}']\nsecret = '{TURN}'",
-        oidc.settings(),
+        oidc.config(),
         s3.bucket()
     )
 }
 
 /// Starts a push service that rejects every request. Returns its origin and the VAPID tokens it receives.
 async fn push_service() -> (String, mpsc::UnboundedReceiver<String>) {
-    let (posted, heard) = mpsc::unbounded_channel();
+    let (posted, received) = mpsc::unbounded_channel();
     let refuse = |State(posted): State<mpsc::UnboundedSender<String>>, headers: HeaderMap| async move {
         let (_, word) = headers["authorization"].to_str().unwrap().split_once("t=").unwrap();
         posted.send(word.split(',').next().unwrap().to_owned()).unwrap();
@@ -124,27 +127,27 @@ async fn push_service() -> (String, mpsc::UnboundedReceiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let origin = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move { axum::serve(listener, app).await });
-    (origin, heard)
+    (origin, received)
 }
 
 /// Signs Ann in and links a second identity. Returns her session.
-async fn signs_in(nodes: &[String], secrets: &mut Secrets) -> Value {
+async fn sign_in_and_link(nodes: &[String], secrets: &mut Secrets) -> Value {
     let mut browser = Browser::new();
     let begin = format!("{}/auth/oidc?back=/a/lamp&login_hint=ann", nodes[0]);
     let back = browser.follow(&begin, |url| url.contains("/callback")).await;
     secrets.extend([
-        ("a code", part(&back, "code").to_owned()),
-        ("a state", part(&back, "state").to_owned()),
+        ("a code", query_param(&back, "code").to_owned()),
+        ("a state", query_param(&back, "state").to_owned()),
         ("an attempt's cookie", browser.cookies["rushroom-signin"].clone()),
     ]);
-    let first = key(&browser.follow(&back, |url| url.contains('#')).await);
+    let first = refresh_token_of(&browser.follow(&back, |url| url.contains('#')).await);
     let (_, session) = refresh(&nodes[1], &first).await;
     let token = &session["token"];
-    let ticket = ticket(&nodes[0], token).await;
-    let proof = proof(&nodes[0], &ticket, "ann2").await;
+    let ticket = link_ticket(&nodes[0], token).await;
+    let proof = link_proof(&nodes[0], &ticket, "ann2").await;
     let path = "/api/v1/me/identities";
-    let (status, told) = ask(&nodes[2], "POST", path, token, json!({ "proof": proof })).await;
-    assert_eq!(status, 200, "{told:#}");
+    let (status, reply) = call_api(&nodes[2], "POST", path, token, json!({ "proof": proof })).await;
+    assert_eq!(status, 200, "{reply:#}");
     secrets.extend([
         ("a used key", first),
         ("a key", session["key"].as_str().unwrap().to_owned()),
@@ -156,16 +159,16 @@ async fn signs_in(nodes: &[String], secrets: &mut Secrets) -> Value {
 }
 
 /// Starts an auction with an upload and a viewer. Returns the stream key response.
-async fn sells(cluster: &Cluster, nodes: &[String], secrets: &mut Secrets) -> Value {
-    let (seller, _) = people(&cluster.api(0), 0).await;
+async fn start_auction(cluster: &Cluster, nodes: &[String], secrets: &mut Secrets) -> Value {
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
     let selling = cluster.api(0).with_token(&seller.token);
     selling.create(&auction("lot", 600_000)).await.unwrap();
     selling.start("lot").await.unwrap();
     let token = Value::from(seller.token.as_str());
     let path = "/api/v1/auctions/lot/stream-key";
-    let (_, encoder) = ask(&nodes[1], "POST", path, &token, json!({})).await;
-    uploads(&nodes[1], &token, secrets).await;
-    watches(&nodes[2], secrets).await;
+    let (_, encoder) = call_api(&nodes[1], "POST", path, &token, json!({})).await;
+    upload_presigned(&nodes[1], &token, secrets).await;
+    open_whep_session(&nodes[2], secrets).await;
     secrets.extend([
         ("a guest's token", seller.token),
         ("a stream key", encoder["token"].as_str().unwrap().to_owned()),
@@ -174,28 +177,28 @@ async fn sells(cluster: &Cluster, nodes: &[String], secrets: &mut Secrets) -> Va
 }
 
 /// Uploads through a presigned URL. The bytes are not an image, so the node responds with 415.
-async fn uploads(node: &str, seller: &Value, secrets: &mut Secrets) {
+async fn upload_presigned(node: &str, seller: &Value, secrets: &mut Secrets) {
     let bytes = "no picture";
     let (http, token) = (client::tls::http().build().unwrap(), seller.as_str().unwrap());
-    let begun = http
+    let created = http
         .post(format!("{node}/api/v1/auctions/lot/goods"))
         .bearer_auth(token);
-    let begun = begun
+    let created = created
         .header("tus-resumable", "1.0.0")
         .header("upload-length", bytes.len());
-    let begun = begun.send().await.unwrap();
-    let at = begun.headers()["location"].to_str().unwrap();
-    let (_, door) = ask(node, "POST", &format!("{at}/door"), seller, json!({"offset": 0})).await;
-    let door = door["url"].as_str().unwrap();
-    let put = http.put(door).body(bytes).send().await.unwrap();
+    let created = created.send().await.unwrap();
+    let at = created.headers()["location"].to_str().unwrap();
+    let (_, presigned) = call_api(node, "POST", &format!("{at}/door"), seller, json!({"offset": 0})).await;
+    let presigned = presigned["url"].as_str().unwrap();
+    let put = http.put(presigned).body(bytes).send().await.unwrap();
     assert_eq!(put.status().as_u16(), 200);
-    let look = http.head(format!("{node}{at}")).bearer_auth(token);
-    assert_eq!(look.send().await.unwrap().status().as_u16(), 415);
-    secrets.push(("a signed address", part(door, "X-Amz-Signature").to_owned()));
+    let head = http.head(format!("{node}{at}")).bearer_auth(token);
+    assert_eq!(head.send().await.unwrap().status().as_u16(), 415);
+    secrets.push(("a signed address", query_param(presigned, "X-Amz-Signature").to_owned()));
 }
 
 /// Opens a WHEP session, which yields TURN and ICE credentials.
-async fn watches(node: &str, secrets: &mut Secrets) {
+async fn open_whep_session(node: &str, secrets: &mut Secrets) {
     let offer = format!(
         "v=0\r\no=- 1 1 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0\r\n\
          m=video 9 UDP/TLS/RTP/SAVPF 96\r\nc=IN IP4 0.0.0.0\r\na=mid:0\r\na=recvonly\r\na=rtcp-mux\r\n\
@@ -203,14 +206,14 @@ async fn watches(node: &str, secrets: &mut Secrets) {
          a=rtpmap:96 VP8/90000\r\n",
         ["3C"; 32].join(":")
     );
-    let asked = client::tls::http().build().unwrap().post(format!("{node}/whep/lot"));
-    let asked = asked.header("content-type", "application/sdp").body(offer);
-    let answer = asked.send().await.unwrap();
-    assert_eq!(answer.status().as_u16(), 201);
-    let header = |name: &str| answer.headers()[name].to_str().unwrap().to_owned();
+    let request = client::tls::http().build().unwrap().post(format!("{node}/whep/lot"));
+    let request = request.header("content-type", "application/sdp").body(offer);
+    let response = request.send().await.unwrap();
+    assert_eq!(response.status().as_u16(), 201);
+    let header = |name: &str| response.headers()[name].to_str().unwrap().to_owned();
     let (session, relay) = (header("location"), header("link"));
     let (_, password) = relay.split_once("credential=\"").unwrap();
-    let sdp = answer.text().await.unwrap();
+    let sdp = response.text().await.unwrap();
     let own = sdp.lines().find_map(|line| line.strip_prefix("a=ice-pwd:"));
     secrets.extend([
         ("a viewer's session", session),
@@ -220,24 +223,24 @@ async fn watches(node: &str, secrets: &mut Secrets) {
 }
 
 /// Registers a push subscription for Ann and returns its endpoint.
-async fn listens(node: &str, ann: &Value, push: &str, secrets: &mut Secrets) -> String {
-    let (_, ours) = ask(node, "GET", "/api/v1/push", &ann["token"], json!({})).await;
+async fn subscribe_to_push(node: &str, ann: &Value, push: &str, secrets: &mut Secrets) -> String {
+    let (_, ours) = call_api(node, "GET", "/api/v1/push", &ann["token"], json!({})).await;
     let pair = agreement::EphemeralPrivateKey::generate(&agreement::ECDH_P256, &SystemRandom::new()).unwrap();
     let public = URL_SAFE_NO_PAD.encode(pair.compute_public_key().unwrap());
     let [place, auth] = [(); 2].map(|()| URL_SAFE_NO_PAD.encode(rand::random::<[u8; 16]>()));
     let endpoint = format!("{push}/{place}");
     let to = json!({"endpoint": endpoint, "p256dh": public, "auth": auth, "server_key": ours["key"]});
-    let wish = json!({"key": ann["key"], "to": to});
-    let (status, told) = ask(node, "PUT", "/api/v1/me/push", &ann["token"], wish).await;
-    assert_eq!(status, 204, "{told:#}");
+    let subscription = json!({"key": ann["key"], "to": to});
+    let (status, reply) = call_api(node, "PUT", "/api/v1/me/push", &ann["token"], subscription).await;
+    assert_eq!(status, 204, "{reply:#}");
     secrets.extend([("a browser's address", place), ("a browser's secret", auth)]);
     endpoint
 }
 
 /// Ann is outbid, which triggers a push notification.
-async fn is_outbid(cluster: &Cluster, ann: &Value) {
+async fn outbid(cluster: &Cluster, ann: &Value) {
     let api = cluster.api(1);
-    let (_, others) = people(&api, 1).await;
+    let (_, others) = create_users(&api, 1).await;
     let (ann, other) = (ann["token"].as_str().unwrap(), others[0].token.as_str());
     for (token, amount, id) in [(ann, 1_000, "ann-1"), (other, 2_000, "other-1")] {
         let verdict = api.with_token(token).bid("lot", amount, id).await.unwrap();
@@ -246,29 +249,29 @@ async fn is_outbid(cluster: &Cluster, ann: &Value) {
 }
 
 /// Collects the error responses to requests that misplace valid credentials.
-async fn errs(nodes: &[String], ann: &Value, encoder: &Value, endpoint: &str) -> Place {
+async fn error_responses(nodes: &[String], ann: &Value, encoder: &Value, endpoint: &str) -> SearchedOutput {
     let (key, token) = (&ann["key"], &ann["token"]);
-    let deaf = json!({"endpoint": endpoint, "p256dh": key, "auth": key, "server_key": key});
+    let invalid = json!({"endpoint": endpoint, "p256dh": key, "auth": key, "server_key": key});
     let refresh = "/api/v1/auth/refresh";
     let wrong = [
         ("POST", refresh, token, json!({"key": key, CANARY: 1})),
         ("POST", refresh, token, json!({"key": token})),
         ("POST", "/api/v1/me/identities", token, json!({"proof": key})),
-        ("PUT", "/api/v1/me/push", token, json!({"key": key, "to": deaf})),
+        ("PUT", "/api/v1/me/push", token, json!({"key": key, "to": invalid})),
         ("GET", "/api/v1/me", &encoder["token"], json!({})),
         ("GET", "/api/v1/me", key, json!({})),
     ];
-    let mut heard = on_air(encoder).await;
+    let mut received = whip_offer(encoder).await;
     for (place, (method, path, token, body)) in wrong.into_iter().enumerate() {
-        let (status, told) = ask(&nodes[place % nodes.len()], method, path, token, body).await;
-        assert!((400..500).contains(&status), "{method} {path}: {status} {told:#}");
-        heard += &format!("\n{told}");
+        let (status, reply) = call_api(&nodes[place % nodes.len()], method, path, token, body).await;
+        assert!((400..500).contains(&status), "{method} {path}: {status} {reply:#}");
+        received += &format!("\n{reply}");
     }
-    ("an answer".into(), CANARY.into(), heard)
+    ("an answer".into(), CANARY.into(), received)
 }
 
 /// The output of `rushroom config check` for invalid settings.
-fn mistakes(node: &Node) -> Place {
+fn config_errors(node: &Node) -> SearchedOutput {
     let sets = [
         format!("{CANARY}=1"),
         // An extra digit, a missing `=`, and a TURN secret without servers.
@@ -277,25 +280,25 @@ fn mistakes(node: &Node) -> Place {
         "turn.urls=".into(),
     ];
     let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
-    command.args(["config", "check", "--config"]).arg(&node.settings);
+    command.args(["config", "check", "--config"]).arg(&node.config_file);
     let command = command.args(sets.iter().flat_map(|set| ["--set", set.as_str()]));
-    let said = command.output().unwrap();
-    assert!(!said.status.success());
-    let said = String::from_utf8([said.stdout, said.stderr].concat()).unwrap();
-    ("rushroom config".into(), CANARY.into(), said)
+    let output = command.output().unwrap();
+    assert!(!output.status.success());
+    let output = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    ("rushroom config".into(), CANARY.into(), output)
 }
 
 /// A node's log, `/readyz` and metrics, after it has reported the unavailable services.
-async fn tells(node: &Node) -> [Place; 3] {
+async fn node_outputs(node: &Node) -> [SearchedOutput; 3] {
     let get = async |path: &str| {
-        let answer = reqwest::get(format!("{}{path}", node.http)).await.unwrap();
-        answer.text().await.unwrap()
+        let response = reqwest::get(format!("{}{path}", node.http)).await.unwrap();
+        response.text().await.unwrap()
     };
     // A search makes the node contact the archive.
     get("/api/v1/search?q=lamp").await;
-    misses(node, CANARY, true).await;
-    misses(node, "redis gives no answer", true).await;
-    let (ready, metrics, log) = (get("/readyz").await, get("/metrics").await, node.logged());
+    wait_for_warning(node, CANARY, true).await;
+    wait_for_warning(node, "redis gives no answer", true).await;
+    let (ready, metrics, log) = (get("/readyz").await, get("/metrics").await, node.read_log());
     assert!(log.contains(" DEBUG "), "it doesn't log all it can");
     let (name, number) = (|what: &str| format!("{what} of node {}", node.id), node.id);
     [

@@ -1,6 +1,6 @@
 //! Mistaken settings get an error or a warning that names the fix, and data on disk is private.
 
-use crate::common::{Cluster, Node, PATIENCE, SECRET, admin_json, run_admin, wait_for_readyz};
+use crate::common::{Cluster, Node, SECRET, TIMEOUT, admin_json, run_admin, wait_for_readyz};
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ fn config_check(settings: &[&str], variables: &[&str]) -> (bool, String) {
 }
 
 async fn wait_for_status_warnings(node: &Node, wanted: impl Fn(&str) -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let warnings = admin_json(node, &["status"])["warnings"].to_string();
         if wanted(&warnings) {
@@ -94,7 +94,7 @@ fn config_check_accepts_valid_certificates_and_service_urls() {
 }
 
 #[test]
-fn config_check_warns_about_settings_that_work_but_hurt() {
+fn config_check_warns_about_risky_settings() {
     let zero_secret = format!("cluster.secret={}", "0".repeat(64));
     let row = "cluster.founders=id=1 zone=z1 region=local grpc=127.0.0.1:1 http=http://127.0.0.1:2";
     let table: [(&[&str], &str); 4] = [
@@ -119,11 +119,11 @@ fn config_check_warns_about_settings_that_work_but_hurt() {
 async fn ignored_settings_are_logged_and_shown_through_other_nodes() {
     let mut cluster = Cluster::start("").await;
     cluster.kill(&[2]);
-    cluster.rewrite(2, "zone = 'c'", "zone = 'x'");
-    cluster.rewrite(2, "shards = 8", "shards = 16");
+    cluster.edit_config(2, "zone = 'c'", "zone = 'x'");
+    cluster.edit_config(2, "shards = 8", "shards = 16");
     cluster.start_all().await;
     let (zone, shards) = ("is `x`, but the cluster uses `zone=c`", "`16`, but the cluster has `8`");
-    assert!(cluster.nodes[2].logged().contains(zone));
+    assert!(cluster.nodes[2].read_log().contains(zone));
     wait_for_readyz(&cluster.nodes[2], 200, shards).await;
     wait_for_status_warnings(&cluster.nodes[0], |text| text.contains(zone) && text.contains(shards)).await;
     let (_, table, _) = run_admin(&cluster.nodes[0], &["status"]);
@@ -134,7 +134,7 @@ async fn ignored_settings_are_logged_and_shown_through_other_nodes() {
 async fn only_the_node_with_another_secret_is_unready() {
     let mut cluster = Cluster::start("[tls]\nlook_ms = 100").await;
     cluster.kill(&[2]);
-    cluster.rewrite(2, SECRET, OTHER_SECRET);
+    cluster.edit_config(2, SECRET, OTHER_SECRET);
     cluster.spawn_all();
     let mismatch = "cluster.secret: differs from that of node 1, node 2";
     wait_for_readyz(&cluster.nodes[2], 503, mismatch).await;
@@ -144,10 +144,10 @@ async fn only_the_node_with_another_secret_is_unready() {
     wait_for_status_warnings(&cluster.nodes[0], |text| text.contains(&format!("node 3: {mismatch}"))).await;
 
     // A rotation in progress: the nodes sign with different secrets, and each accepts both.
-    cluster.rewrite(2, "[cluster]", &format!("[cluster]\nsecrets_old = '{SECRET}'"));
-    for place in 0..2 {
-        cluster.rewrite(
-            place,
+    cluster.edit_config(2, "[cluster]", &format!("[cluster]\nsecrets_old = '{SECRET}'"));
+    for index in 0..2 {
+        cluster.edit_config(
+            index,
             "[cluster]",
             &format!("[cluster]\nsecrets_old = '{OTHER_SECRET}'"),
         );
@@ -158,7 +158,7 @@ async fn only_the_node_with_another_secret_is_unready() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wildcard_address_joins_only_if_it_is_reachable() {
-    let mut cluster = Cluster::alone("").await;
+    let mut cluster = Cluster::single_node("").await;
     // Nothing listens on port 1, and the other port leads to node 1 itself. Both happen to a node on another machine.
     let own_port = cluster.nodes[0].grpc.replace("127.0.0.1", "0.0.0.0");
     for address in ["0.0.0.0:1", &own_port] {
@@ -172,14 +172,14 @@ async fn a_wildcard_address_joins_only_if_it_is_reachable() {
 
     cluster.add(2, "b", &format!("join = '{}'", cluster.nodes[0].grpc), "");
     let wildcard = cluster.nodes[1].grpc.replace("127.0.0.1", "0.0.0.0");
-    cluster.rewrite(1, "[grpc]", &format!("[grpc]\nadvertise = '{wildcard}'"));
+    cluster.edit_config(1, "[grpc]", &format!("[grpc]\nadvertise = '{wildcard}'"));
     cluster.start_all().await;
     wait_for_status_warnings(&cluster.nodes[0], |text| text.contains("node 2: grpc.advertise")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn admin_commands_fail_through_a_node_without_a_cluster_map() {
-    let mut cluster = Cluster::founded("", 4_194_304);
+    let mut cluster = Cluster::prepare("", 4_194_304);
     cluster.nodes.truncate(1);
     cluster.spawn_all();
     let node = &cluster.nodes[0];
@@ -223,7 +223,7 @@ fn expose(directory: &Path) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_and_existing_data_and_backups_are_private() {
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
-    let mut cluster = Cluster::alone("").await;
+    let mut cluster = Cluster::single_node("").await;
     let (data, backups) = (
         cluster.nodes[0].home.join("data"),
         cluster.nodes[0].home.join("backups"),
@@ -253,7 +253,7 @@ async fn a_shared_media_directory_stays_readable() {
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let shared = tempfile::tempdir().unwrap();
     let items = shared.path().join("items");
-    let cluster = Cluster::alone(&format!("[items]\nstore = 'file://{}'", items.display())).await;
+    let cluster = Cluster::single_node(&format!("[items]\nstore = 'file://{}'", items.display())).await;
     assert!(is_exposed(&items));
     for name in ["raft", "archive", "notes", "workshop"] {
         let directory = cluster.nodes[0].home.join("data").join(name);

@@ -1,7 +1,7 @@
 //! A cluster with mutual TLS: certificate rotation under load, refusal of missing or wrong certificates, and auditing
 //! under the certificate's identity.
 
-use crate::common::{Cluster, PATIENCE, auction, people};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ fn rushroom(args: &[&str]) -> Output {
         .unwrap()
 }
 
-fn made(args: &[&str]) {
+fn run_ok(args: &[&str]) {
     let output = rushroom(args);
     assert!(
         output.status.success(),
@@ -26,9 +26,9 @@ fn made(args: &[&str]) {
 }
 
 /// Creates a CA and certificates for three nodes, an operator and an auditor.
-fn papers(dir: &Path) {
+fn create_certificates(dir: &Path) {
     let d = dir.to_str().unwrap();
-    made(&["node", "init-ca", "--out", d]);
+    run_ok(&["node", "init-ca", "--out", d]);
     for id in ["1", "2", "3"] {
         issue(d, &["--node", id]);
     }
@@ -36,8 +36,8 @@ fn papers(dir: &Path) {
     issue(d, &["--auditor", "bob"]);
 }
 
-fn issue(dir: &str, whom: &[&str]) {
-    made(&[&["node", "cert", "--ca", dir, "--out", dir], whom].concat());
+fn issue(dir: &str, identity: &[&str]) {
+    run_ok(&[&["node", "cert", "--ca", dir, "--out", dir], identity].concat());
 }
 
 fn settings(dir: &str) -> String {
@@ -50,39 +50,39 @@ fn settings(dir: &str) -> String {
 fn admin(cluster: &Cluster, dir: &str, who: Option<&str>, args: &[&str]) -> (i32, String) {
     let mut all = vec!["admin".to_owned(), "--node".into(), cluster.nodes[0].grpc.clone()];
     if let Some(who) = who {
-        let paper = |end: &str| format!("{dir}/{who}.{end}");
-        all.extend(["--ca".into(), format!("{dir}/ca.crt"), "--cert".into(), paper("crt")]);
-        all.extend(["--key".into(), paper("key"), "--who".into(), "somebody".into()]);
+        let file = |limit: &str| format!("{dir}/{who}.{limit}");
+        all.extend(["--ca".into(), format!("{dir}/ca.crt"), "--cert".into(), file("crt")]);
+        all.extend(["--key".into(), file("key"), "--who".into(), "somebody".into()]);
     }
     all.extend(args.iter().map(|arg| (*arg).to_owned()));
     let output = rushroom(&all.iter().map(String::as_str).collect::<Vec<_>>());
-    let said = [output.stdout, output.stderr].concat();
+    let expected_text = [output.stdout, output.stderr].concat();
     (
         output.status.code().unwrap(),
-        String::from_utf8_lossy(&said).into_owned(),
+        String::from_utf8_lossy(&expected_text).into_owned(),
     )
 }
 
-async fn metric(cluster: &Cluster, place: usize, line: &str) -> f64 {
-    let url = format!("{}/metrics", cluster.nodes[place].http);
+async fn metric(cluster: &Cluster, index: usize, line: &str) -> f64 {
+    let url = format!("{}/metrics", cluster.nodes[index].http);
     let text = reqwest::get(url).await.unwrap().text().await.unwrap();
     let found = text.lines().find(|l| l.starts_with(line));
     found.map_or(0.0, |l| l.rsplit(' ').next().unwrap().parse().unwrap())
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(Instant::now() < end, "{what}");
+async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let limit = Instant::now() + TIMEOUT;
+    while !condition().await {
+        assert!(Instant::now() < limit, "{what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 /// Installs node 2's certificate on node 1, which must reject it and keep its current one.
-async fn mix_up(cluster: &Cluster, d: &str) {
+async fn install_wrong_certificate(cluster: &Cluster, d: &str) {
     std::fs::copy(format!("{d}/node-2.crt"), format!("{d}/node-1.crt")).unwrap();
     std::fs::copy(format!("{d}/node-2.key"), format!("{d}/node-1.key")).unwrap();
-    until("the wrong files are noticed", async || {
+    wait_until("the wrong files are noticed", async || {
         metric(
             cluster,
             0,
@@ -95,22 +95,22 @@ async fn mix_up(cluster: &Cluster, d: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_are_replaced_under_running_bids() {
+async fn certificates_rotate_without_interrupting_bids() {
     let dir = tempfile::tempdir().unwrap();
     let d = dir.path().to_str().unwrap().to_owned();
-    papers(dir.path());
+    create_certificates(dir.path());
     let mut cluster = Cluster::start(&settings(&d)).await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 2).await;
+    let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);
     let mut bids = Vec::new();
-    let (stop, judged) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let (stop, accepted) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     for n in 0..3 {
         let id = format!("tls-{n}");
         selling.create(&auction(&id, 600_000)).await.unwrap();
         selling.start(&id).await.unwrap();
         let bidding = [0, 1].map(|b: usize| cluster.api(n).with_token(&bidders[b].token));
-        let (stop, judged) = (stop.clone(), judged.clone());
+        let (stop, accepted) = (stop.clone(), accepted.clone());
         bids.push(tokio::spawn(async move {
             for k in 0_u64.. {
                 if stop.load(Ordering::Relaxed) {
@@ -119,22 +119,22 @@ async fn certificates_are_replaced_under_running_bids() {
                 let bidder = &bidding[(k % 2) as usize];
                 let verdict = bidder.bid(&id, 1_000 + 100 * k, &format!("k{k}")).await.unwrap();
                 assert!(verdict.ok, "bid {k} on {id}: {verdict:?}");
-                judged.fetch_add(1, Ordering::Relaxed);
+                accepted.fetch_add(1, Ordering::Relaxed);
             }
         }));
     }
     let more = async |than: u64| {
-        until("bids go on", async || judged.load(Ordering::Relaxed) >= than).await;
-        judged.load(Ordering::Relaxed)
+        wait_until("bids go on", async || accepted.load(Ordering::Relaxed) >= than).await;
+        accepted.load(Ordering::Relaxed)
     };
     let before = more(30).await;
 
     for id in ["1", "2", "3"] {
         issue(&d, &["--node", id]);
     }
-    for place in 0..3 {
-        until("the new files are taken", async || {
-            metric(&cluster, place, "rushroom_node_tls_rotated_total").await >= 1.0
+    for index in 0..3 {
+        wait_until("the new files are taken", async || {
+            metric(&cluster, index, "rushroom_node_tls_rotated_total").await >= 1.0
         })
         .await;
     }
@@ -144,8 +144,8 @@ async fn certificates_are_replaced_under_running_bids() {
     cluster.start_all().await;
     more(after + 30).await;
 
-    mix_up(&cluster, &d).await;
-    more(judged.load(Ordering::Relaxed) + 30).await;
+    install_wrong_certificate(&cluster, &d).await;
+    more(accepted.load(Ordering::Relaxed) + 30).await;
     stop.store(true, Ordering::Relaxed);
     for bid in bids {
         bid.await.unwrap();
@@ -157,10 +157,10 @@ async fn certificates_are_replaced_under_running_bids() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_person_is_what_the_certificate_says() {
+async fn admin_identity_comes_from_the_client_certificate() {
     let dir = tempfile::tempdir().unwrap();
     let d = dir.path().to_str().unwrap();
-    papers(dir.path());
+    create_certificates(dir.path());
     let mut cluster = Cluster::start(&settings(d)).await;
     // certificate | arguments | exit code | expected output
     let table: &[(Option<&str>, &[&str], i32, &str)] = &[
@@ -181,37 +181,37 @@ async fn a_person_is_what_the_certificate_says() {
         (Some("operator-alice"), &["pause"], 0, ""),
         (None, &["status"], 3, "was not reached"),
     ];
-    for (who, args, code, said) in table {
-        let (exit, told) = admin(&cluster, d, *who, args);
-        assert_eq!(exit, *code, "{who:?} {args:?}: {told}");
-        assert!(told.contains(said), "{who:?} {args:?}: {told}");
+    for (who, args, code, expected_text) in table {
+        let (exit, printed) = admin(&cluster, d, *who, args);
+        assert_eq!(exit, *code, "{who:?} {args:?}: {printed}");
+        assert!(printed.contains(expected_text), "{who:?} {args:?}: {printed}");
     }
-    let (_, kept) = admin(&cluster, d, Some("auditor-bob"), &["ops", "list"]);
-    assert!(kept.contains("operator alice (as somebody)"), "{kept}");
+    let (_, audit) = admin(&cluster, d, Some("auditor-bob"), &["ops", "list"]);
+    assert!(audit.contains("operator alice (as somebody)"), "{audit}");
     // An override's owner also comes from the certificate.
     let pin = ["shard", "pin", "1", "1", "--dry-run"];
-    let (exit, told) = admin(&cluster, d, Some("operator-alice"), &pin);
-    assert_eq!(exit, 0, "{told}");
-    let (exit, told) = admin(&cluster, d, Some("operator-alice"), &pin[..4]);
-    assert_eq!(exit, 0, "{told}");
-    let (_, told) = admin(&cluster, d, Some("auditor-bob"), &["shard", "explain", "1"]);
-    assert!(told.contains("operator alice (as somebody)"), "{told}");
+    let (exit, printed) = admin(&cluster, d, Some("operator-alice"), &pin);
+    assert_eq!(exit, 0, "{printed}");
+    let (exit, printed) = admin(&cluster, d, Some("operator-alice"), &pin[..4]);
+    assert_eq!(exit, 0, "{printed}");
+    let (_, printed) = admin(&cluster, d, Some("auditor-bob"), &["shard", "explain", "1"]);
+    assert!(printed.contains("operator alice (as somebody)"), "{printed}");
 
     // A joining node authenticates with its own certificate.
     issue(d, &["--node", "4"]);
-    cluster.admit_with(4, "d", &settings(d)).await;
-    let (_, told) = admin(&cluster, d, Some("operator-alice"), &["status"]);
-    assert!(told.contains("4 nodes: 4 answer"), "{told}");
-    let (_, kept) = admin(&cluster, d, Some("auditor-bob"), &["ops", "list"]);
-    assert!(kept.contains("node 4"), "{kept}");
+    cluster.join_with(4, "d", &settings(d)).await;
+    let (_, printed) = admin(&cluster, d, Some("operator-alice"), &["status"]);
+    assert!(printed.contains("4 nodes: 4 answer"), "{printed}");
+    let (_, audit) = admin(&cluster, d, Some("auditor-bob"), &["ops", "list"]);
+    assert!(audit.contains("node 4"), "{audit}");
     cluster.assert_no_panic();
 }
 
 #[test]
-fn a_node_with_files_that_are_not_good_together_does_not_start() {
+fn a_node_with_invalid_tls_files_does_not_start() {
     let dir = tempfile::tempdir().unwrap();
     let d = dir.path().to_str().unwrap();
-    papers(dir.path());
+    create_certificates(dir.path());
     let start = |sets: &[String]| {
         let mut args = vec!["node".to_owned()];
         args.extend(sets.iter().flat_map(|set| ["--set".to_owned(), set.clone()]));
@@ -234,26 +234,26 @@ fn a_node_with_files_that_are_not_good_together_does_not_start() {
         ];
         start(&[own.to_vec(), tls.to_vec()].concat())
     };
-    let told = with("ca.crt", "node-2.crt", "node-2.key");
+    let printed = with("ca.crt", "node-2.crt", "node-2.key");
     assert!(
-        told.contains("[tls_wrong_name]") && told.contains("is node 2's, not node 1's"),
-        "{told}"
+        printed.contains("[tls_wrong_name]") && printed.contains("is node 2's, not node 1's"),
+        "{printed}"
     );
-    let told = with("ca.crt", "node-1.crt", "node-2.key");
-    assert!(told.contains("[tls_key_mismatch]"), "{told}");
-    let told = with("ca.crt", "operator-alice.crt", "operator-alice.key");
-    assert!(told.contains("[tls_wrong_name]"), "{told}");
-    let told = with("ca.crt", "node-1.crt", "nothing.key");
-    assert!(told.contains("[tls_file]"), "{told}");
+    let printed = with("ca.crt", "node-1.crt", "node-2.key");
+    assert!(printed.contains("[tls_key_mismatch]"), "{printed}");
+    let printed = with("ca.crt", "operator-alice.crt", "operator-alice.key");
+    assert!(printed.contains("[tls_wrong_name]"), "{printed}");
+    let printed = with("ca.crt", "node-1.crt", "nothing.key");
+    assert!(printed.contains("[tls_file]"), "{printed}");
     // Partial TLS settings, or plaintext beyond loopback, are config errors.
-    let told = start(
+    let printed = start(
         &[
             own.to_vec(),
             vec![set("tls.ca", &file("ca.crt")), set("tls.cert", &file("node-1.crt"))],
         ]
         .concat(),
     );
-    assert!(told.contains("all three or none"), "{told}");
-    let told = start(&[set("grpc.listen", "0.0.0.0:0")]);
-    assert!(told.contains("would talk without TLS"), "{told}");
+    assert!(printed.contains("all three or none"), "{printed}");
+    let printed = start(&[set("grpc.listen", "0.0.0.0:0")]);
+    assert!(printed.contains("would talk without TLS"), "{printed}");
 }

@@ -4,14 +4,14 @@
 //! `RUSHROOM_TEST_OTLP_GRPC` and `RUSHROOM_TEST_OTLP_QUERY` select a running `.ci/services/otel`. Without them the test
 //! starts its own, which requires `.ci/services/otel install`.
 
-use crate::common::{Cluster, auction, people};
+use crate::common::{Cluster, auction, create_users};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The spans of a bid, from the edge to the feed.
-const WAY: &[&str] = &[
+const BID_SPANS: &[&str] = &[
     "edge.bid",
     "leader.command",
     "shard.submit",
@@ -19,7 +19,7 @@ const WAY: &[&str] = &[
     "feed.publish",
 ];
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
-const BROWSER: &str = "b7ad6b7169203331";
+const BROWSER_SPAN: &str = "b7ad6b7169203331";
 
 struct Collector {
     grpc: String,
@@ -64,9 +64,9 @@ impl Collector {
     /// Waits for at least `min` spans with this name in the test's trace.
     async fn spans(&self, name: &str, min: usize) -> Vec<Value> {
         let url = format!("{}/spans?trace={TRACE}&name={name}&min={min}&timeout=30", self.query);
-        let answer = reqwest::get(&url).await.unwrap();
-        assert!(answer.status().is_success(), "no {min} spans `{name}` arrived");
-        serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap()
+        let response = reqwest::get(&url).await.unwrap();
+        assert!(response.status().is_success(), "no {min} spans `{name}` arrived");
+        serde_json::from_slice(&response.bytes().await.unwrap()).unwrap()
     }
 }
 
@@ -92,7 +92,7 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
     );
     let cluster = Cluster::start(&more).await;
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 1).await;
+    let (seller, bidders) = create_users(&api, 1).await;
 
     // Node 1 receives the bid and must forward it to a leader on another node.
     let id = led_elsewhere(&cluster).await;
@@ -100,20 +100,20 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
     selling.create(&auction(&id, 600_000)).await.unwrap();
     selling.start(&id).await.unwrap();
 
-    let answer = reqwest::Client::new()
+    let response = reqwest::Client::new()
         .post(format!("{}/api/v1/auctions/{id}/bids", cluster.nodes[0].http))
         .header("authorization", format!("Bearer {}", bidders[0].token))
         .header("idempotency-key", "traced")
-        .header("traceparent", format!("00-{TRACE}-{BROWSER}-01"))
+        .header("traceparent", format!("00-{TRACE}-{BROWSER_SPAN}-01"))
         .header("content-type", "application/json")
         .body(r#"{"amount": 1000}"#)
         .send()
         .await
         .unwrap();
-    assert!(answer.status().is_success(), "{:?}", answer.text().await);
+    assert!(response.status().is_success(), "{:?}", response.text().await);
 
     let mut spans: BTreeMap<String, Value> = BTreeMap::new();
-    for name in WAY {
+    for name in BID_SPANS {
         let min = if *name == "feed.publish" { 3 } else { 1 };
         for span in collector.spans(name, min).await {
             spans.insert(text(&span, "span").to_string(), span);
@@ -123,7 +123,7 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
     for span in spans.values() {
         let mut up = span.clone();
         let mut steps = 0;
-        while text(&up, "parent") != BROWSER {
+        while text(&up, "parent") != BROWSER_SPAN {
             let parent = text(&up, "parent").to_string();
             up = match spans.get(&parent) {
                 Some(known) => known.clone(),
@@ -154,19 +154,19 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
 /// Fetches a span of the test's trace by id.
 async fn ancestor(collector: &Collector, id: &str) -> Value {
     let url = format!("{}/spans?trace={TRACE}&span={id}&min=1&timeout=30", collector.query);
-    let answer = reqwest::get(&url).await.unwrap();
+    let response = reqwest::get(&url).await.unwrap();
     assert!(
-        answer.status().is_success(),
+        response.status().is_success(),
         "span {id} never arrived: the trace is broken there"
     );
-    let spans: Vec<Value> = serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap();
+    let spans: Vec<Value> = serde_json::from_slice(&response.bytes().await.unwrap()).unwrap();
     spans[0].clone()
 }
 
 /// An auction id whose shard is not led by node 1.
 async fn led_elsewhere(cluster: &Cluster) -> String {
     let me = cluster.nodes[0].id;
-    let until = std::time::Instant::now() + crate::common::PATIENCE;
+    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
     loop {
         let known = cluster.api(0).pinned(0).cluster().await.unwrap();
         for n in 0..64 {
@@ -177,7 +177,7 @@ async fn led_elsewhere(cluster: &Cluster) -> String {
                 return id;
             }
         }
-        assert!(std::time::Instant::now() < until, "node {me} leads everything");
+        assert!(std::time::Instant::now() < deadline, "node {me} leads everything");
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 }

@@ -4,7 +4,7 @@
 //!   three nodes --GET export--> text --(unchanged, or one change)--> rushroom verify --> exit code, error code
 //! ```
 
-use crate::common::{Cluster, PATIENCE, auction, people};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use client::wire::{NewAuction, Rush};
 use serde_json::{Value, json};
 use std::process::Command;
@@ -36,7 +36,7 @@ fn lot(id: &str) -> NewAuction {
 
 async fn exports(cluster: &Cluster) -> Exports {
     let api = cluster.api(0);
-    let (seller, bidders) = people(&api, 2).await;
+    let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);
     let bid = async |n: usize, amount, key| {
         let verdict = api.with_token(&bidders[n].token).bid("lot", amount, key).await.unwrap();
@@ -60,14 +60,14 @@ async fn exports(cluster: &Cluster) -> Exports {
     selling.start("off").await.unwrap();
     selling.cancel("off", "cracked").await.unwrap();
     let cancelled = export("off").await;
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     // The local replica may apply the close later than the leader.
     let sold = loop {
         let sold = api.export("lot", true).await.unwrap();
         if sold.contains("\"ty\":\"close\"") {
             break sold;
         }
-        assert!(Instant::now() < until, "it never closes");
+        assert!(Instant::now() < deadline, "it never closes");
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     Exports {
@@ -100,10 +100,10 @@ fn verify(text: &str) -> Result<String, String> {
     }
 }
 
-fn refused(text: &str, code: &str, what: &str) {
+fn assert_rejected(text: &str, code: &str, what: &str) {
     match verify(text) {
         Err(why) => assert!(why.contains(code), "{what}: refused, but not by {code}: {why}"),
-        Ok(said) => panic!("{what} passed: {said}"),
+        Ok(summary) => panic!("{what} passed: {summary}"),
     }
 }
 
@@ -131,7 +131,7 @@ fn text(lines: &[Value]) -> String {
 }
 
 /// The error code expected when this header field is altered.
-fn head_code(field: &str) -> String {
+fn header_error_code(field: &str) -> String {
     let code = match field {
         "id" => "event.hash",
         "seller" => "event.seller",
@@ -153,21 +153,21 @@ fn head_code(field: &str) -> String {
     code.into()
 }
 
-fn no_field_can_be_altered(sold: &str) {
+fn assert_every_alteration_is_detected(sold: &str) {
     let lines: Vec<Value> = sold.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     for (field, value) in lines[0]["auction"].as_object().unwrap() {
         let mut altered = lines.clone();
         altered[0]["auction"][field] = other(value);
-        refused(
+        assert_rejected(
             &text(&altered),
-            &head_code(field),
+            &header_error_code(field),
             &format!("the head with another {field}"),
         );
         altered[0]["auction"].as_object_mut().unwrap().remove(field);
-        refused(&text(&altered), "", &format!("the head without {field}"));
+        assert_rejected(&text(&altered), "", &format!("the head without {field}"));
         altered[0]["auction"] = lines[0]["auction"].clone();
         altered[0]["auction"][format!("{field}2")] = value.clone();
-        refused(&text(&altered), "file.unknown", &format!("the head with a {field}2"));
+        assert_rejected(&text(&altered), "file.unknown", &format!("the head with a {field}2"));
     }
     // The last line is the replica's trailer, not an event.
     let events = 1..lines.len() - 1;
@@ -177,44 +177,44 @@ fn no_field_can_be_altered(sold: &str) {
         for (field, value) in lines[at].as_object().unwrap() {
             let (ty, mut altered) = (&lines[at]["ty"], lines.clone());
             altered[at][field] = other(value);
-            refused(&text(&altered), "event.", &format!("a {ty} with another {field}"));
+            assert_rejected(&text(&altered), "event.", &format!("a {ty} with another {field}"));
             altered[at].as_object_mut().unwrap().remove(field);
-            refused(&text(&altered), "", &format!("a {ty} without {field}"));
+            assert_rejected(&text(&altered), "", &format!("a {ty} without {field}"));
         }
         let mut altered = lines.clone();
         altered[at]["note"] = json!(1);
-        refused(&text(&altered), "file.unknown", "an event with a note");
+        assert_rejected(&text(&altered), "file.unknown", "an event with a note");
         altered = lines.clone();
         altered.remove(at);
-        refused(&text(&altered), "seq", "an event left out");
+        assert_rejected(&text(&altered), "seq", "an event left out");
         altered = lines.clone();
         altered.insert(at, lines[at].clone());
-        refused(&text(&altered), "event.seq", "an event twice");
-        refused(&text(&lines[..at]), "head.seq", "an export cut off");
+        assert_rejected(&text(&altered), "event.seq", "an event twice");
+        assert_rejected(&text(&lines[..at]), "head.seq", "an export cut off");
         if at + 1 < events.end {
             altered = lines.clone();
             altered.swap(at, at + 1);
-            refused(&text(&altered), "event.seq", "two events swapped");
+            assert_rejected(&text(&altered), "event.seq", "two events swapped");
         }
     }
     for (field, value) in lines[0]["maxima"][0].as_object().unwrap() {
         let mut altered = lines.clone();
         altered[0]["maxima"][0][field] = other(value);
-        refused(
+        assert_rejected(
             &text(&altered),
             "event.maximum",
             &format!("a maximum with another {field}"),
         );
     }
-    refused(&format!("{sold}{{}}\n"), "file.", "something after the end");
-    refused(&format!("{sold}\n"), "file.", "an empty line after the end");
-    refused(&sold[..sold.len() - 3], "file.", "an end that is torn");
+    assert_rejected(&format!("{sold}{{}}\n"), "file.", "something after the end");
+    assert_rejected(&format!("{sold}\n"), "file.", "an empty line after the end");
+    assert_rejected(&sold[..sold.len() - 3], "file.", "an end that is torn");
     let twice = sold.replacen("\"seq\":", "\"seq\":1,\"seq\":", 1);
-    refused(&twice, "file.twice", "a field twice");
+    assert_rejected(&twice, "file.twice", "a field twice");
 }
 
 /// Every export verifies, and the summary line states how much it proves.
-fn what_an_export_proves_is_said(exports: &Exports) {
+fn assert_summaries(exports: &Exports) {
     let table = [
         (&exports.draft, "nothing but the form; it is draft"),
         (&exports.live, "live at version N: nothing after it is proved"),
@@ -226,13 +226,13 @@ fn what_an_export_proves_is_said(exports: &Exports) {
         ),
         (&exports.cancelled, "closed at version N, which is the end"),
     ];
-    for (export, says) in table {
-        let said = verify(export).unwrap_or_else(|why| panic!("{why}\n{export}"));
+    for (export, expected) in table {
+        let summary = verify(export).unwrap_or_else(|why| panic!("{why}\n{export}"));
         let events = export.lines().skip(1).filter(|line| line.contains("\"ty\"")).count();
-        let says = says.replace('N', &events.to_string());
+        let expected = expected.replace('N', &events.to_string());
         assert!(
-            said.starts_with("checked: ") && said.contains(&says),
-            "{said}, not {says}"
+            summary.starts_with("checked: ") && summary.contains(&expected),
+            "{summary}, not {expected}"
         );
     }
     for (export, open) in [
@@ -247,10 +247,10 @@ fn what_an_export_proves_is_said(exports: &Exports) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_export_holds_and_nothing_of_it_can_be_altered() {
+async fn exports_verify_and_any_alteration_is_detected() {
     let cluster = Cluster::start("").await;
     let exports = exports(&cluster).await;
-    what_an_export_proves_is_said(&exports);
-    no_field_can_be_altered(&exports.sold);
+    assert_summaries(&exports);
+    assert_every_alteration_is_detected(&exports.sold);
     cluster.assert_no_panic();
 }

@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 
 /// Opens a single-node host with two shards in this process.
 async fn node(dir: &Path) -> Host {
-    let founder = Node {
+    let member = Node {
         id: NodeId(1),
         zone: "z".into(),
         region: "here".into(),
@@ -21,11 +21,11 @@ async fn node(dir: &Path) -> Host {
         node: NodeId(1),
         dir: dir.to_owned(),
         shards: 2,
-        founders: vec![founder],
-        wal: wal::Options {
+        initial_members: vec![member],
+        wal: wal::WalOptions {
             segment_bytes: 1024 * 1024,
             preallocate: false,
-            ..wal::Options::default()
+            ..wal::WalOptions::default()
         },
         ..Options::default()
     };
@@ -51,14 +51,17 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-fn check(args: &[&str], dir: &Path, code: i32, said: &[&str]) -> String {
+fn check(args: &[&str], dir: &Path, code: i32, expected: &[&str]) -> String {
     let out = rushroom(args, dir);
-    let told = text(&out.stdout) + &text(&out.stderr);
-    assert_eq!(out.status.code(), Some(code), "{args:?}: {told}");
-    for said in said {
-        assert!(told.contains(said), "{args:?} doesn't say {said:?}: {told}");
+    let printed = text(&out.stdout) + &text(&out.stderr);
+    assert_eq!(out.status.code(), Some(code), "{args:?}: {printed}");
+    for expected in expected {
+        assert!(
+            printed.contains(expected),
+            "{args:?} doesn't say {expected:?}: {printed}"
+        );
     }
-    told
+    printed
 }
 
 fn segment(dir: &Path) -> PathBuf {
@@ -66,23 +69,23 @@ fn segment(dir: &Path) -> PathBuf {
 }
 
 /// A torn last batch could belong to any shard, so none is reported as sound.
-fn torn_is_told(dir: &Path, whole: &[u8]) {
-    let mut torn = whole.to_vec();
+fn assert_torn_tail_reported(dir: &Path, intact: &[u8]) {
+    let mut torn = intact.to_vec();
     let end = torn.iter().rposition(|byte| *byte != 0).unwrap();
     torn[end] ^= 1;
     std::fs::write(segment(dir), &torn).unwrap();
     check(&["verify"], dir, 3, &["torn: the last batch is in pieces"]);
     for shard in ["0", "1", "2"] {
-        let told = check(&["verify", "--group", shard], dir, 3, &["whose it is can't be told"]);
-        assert!(!told.contains("sound"), "{told}");
+        let printed = check(&["verify", "--group", shard], dir, 3, &["whose it is can't be told"]);
+        assert!(!printed.contains("sound"), "{printed}");
     }
 }
 
 /// A flipped bit in an entry of shard 1 marks only that shard corrupt. A corrupt segment header affects all shards.
-fn damage_is_told(dir: &Path, mut damaged: Vec<u8>, lines: &[Value]) {
+fn assert_corruption_reported(dir: &Path, mut corrupt: Vec<u8>, lines: &[Value]) {
     let entry = lines.iter().find(|line| line["kind"] == "entry").unwrap();
-    damaged[entry["at"].as_u64().unwrap() as usize + 40] ^= 1;
-    std::fs::write(segment(dir), &damaged).unwrap();
+    corrupt[entry["at"].as_u64().unwrap() as usize + 40] ^= 1;
+    std::fs::write(segment(dir), &corrupt).unwrap();
     check(&["verify"], dir, 1, &["can't be read", "shard 1 is hurt"]);
     check(
         &["verify", "--group", "1"],
@@ -100,19 +103,21 @@ fn damage_is_told(dir: &Path, mut damaged: Vec<u8>, lines: &[Value]) {
     // An unknown shard may have been in the lost range, so it is reported as corrupt, not as sound or absent.
     check(&["verify", "--group", "77"], dir, 1, &["damaged"]);
     let json: Value = serde_json::from_str(&check(&["verify", "--json"], dir, 1, &[])).unwrap();
-    let hurt = json["shards"]
+    let corrupt_shards = json["shards"]
         .as_array()
         .unwrap()
         .iter()
         .filter(|shard| !shard["hurt"].is_null());
     assert_eq!(
-        hurt.map(|shard| shard["shard"].as_u64().unwrap()).collect::<Vec<_>>(),
+        corrupt_shards
+            .map(|shard| shard["shard"].as_u64().unwrap())
+            .collect::<Vec<_>>(),
         vec![1]
     );
 
     // A corrupt segment header would stop the node from starting.
-    damaged[20] ^= 1;
-    std::fs::write(segment(dir), &damaged).unwrap();
+    corrupt[20] ^= 1;
+    std::fs::write(segment(dir), &corrupt).unwrap();
     check(&["verify"], dir, 1, &["a node would refuse to start", "damaged header"]);
     check(
         &["verify", "--group", "2"],
@@ -123,7 +128,7 @@ fn damage_is_told(dir: &Path, mut damaged: Vec<u8>, lines: &[Value]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_is_shown_alive_dead_and_damaged() {
+async fn wal_commands_inspect_open_closed_and_corrupt_logs() {
     let home = tempfile::tempdir().unwrap();
     let dir = &home.path().join("raft");
     let host = node(dir).await;
@@ -151,16 +156,16 @@ async fn a_log_is_shown_alive_dead_and_damaged() {
     assert!(lines.iter().all(|line| line["shard"] == 1), "{lines:?}");
     assert_eq!(std::fs::read(segment(dir)).unwrap(), before, "looking changed the log");
     check(&["verify", "--group", "2"], dir, 0, &["sound: shard 2, nothing"]);
-    for asked in ["ls", "dump", "verify"] {
-        check(&[asked, "--group", "77"], dir, 2, &["wal_no_shard: ", "shard 77"]);
+    for command in ["ls", "dump", "verify"] {
+        check(&[command, "--group", "77"], dir, 2, &["wal_no_shard: ", "shard 77"]);
     }
 
-    torn_is_told(dir, &before);
-    damage_is_told(dir, before, &lines);
+    assert_torn_tail_reported(dir, &before);
+    assert_corruption_reported(dir, before, &lines);
 }
 
 #[test]
-fn what_is_no_log_is_said_by_a_code() {
+fn a_missing_wal_is_reported_with_an_error_code() {
     let empty = tempfile::tempdir().unwrap();
     for args in [["ls"], ["dump"], ["verify"]] {
         check(&args, empty.path(), 2, &["wal_missing: ", "holds no log"]);

@@ -143,7 +143,7 @@ mod tests {
         DiskState::{Empty, Member},
         *,
     };
-    use crate::wal::disk::Os;
+    use crate::wal::disk::OsDisk;
 
     fn roster(disk_ids: [u64; 3]) -> Roster {
         nodes(&[1, 2, 3]).into_iter().zip(disk_ids).collect()
@@ -194,17 +194,17 @@ mod tests {
     #[test]
     fn the_disk_id_survives_restarts_until_it_is_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let first = load_or_create_disk_id(&Os, dir.path()).unwrap();
-        assert_eq!(load_or_create_disk_id(&Os, dir.path()).unwrap(), first);
-        remove_disk_id(&Os, dir.path()).unwrap();
-        assert_ne!(load_or_create_disk_id(&Os, dir.path()).unwrap(), first);
+        let first = load_or_create_disk_id(&OsDisk, dir.path()).unwrap();
+        assert_eq!(load_or_create_disk_id(&OsDisk, dir.path()).unwrap(), first);
+        remove_disk_id(&OsDisk, dir.path()).unwrap();
+        assert_ne!(load_or_create_disk_id(&OsDisk, dir.path()).unwrap(), first);
     }
 
     #[test]
     fn the_roster_round_trips() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(load_roster(&Os, dir.path()).unwrap(), Roster::new());
-        store_roster(&Os, dir.path(), &roster([10, 20, u64::MAX])).unwrap();
-        assert_eq!(load_roster(&Os, dir.path()).unwrap(), roster([10, 20, u64::MAX]));
+        assert_eq!(load_roster(&OsDisk, dir.path()).unwrap(), Roster::new());
+        store_roster(&OsDisk, dir.path(), &roster([10, 20, u64::MAX])).unwrap();
+        assert_eq!(load_roster(&OsDisk, dir.path()).unwrap(), roster([10, 20, u64::MAX]));
     }
 }

@@ -1,6 +1,6 @@
 //! Conversions between domain types and their protobuf messages (`proto/rushroom/log/v1`), for disk and network.
 //!
-//! `to_proto` cannot fail. `from_proto` validates every field, and `BadWire` names the invalid one. An unknown kind of
+//! `to_proto` cannot fail. `from_proto` validates every field, and `DecodeError` names the invalid one. An unknown kind of
 //! command, event or payload is an error and is never skipped: a replica that cannot apply an entry must stop, or it
 //! would diverge from those that can.
 //!
@@ -17,17 +17,17 @@ mod map;
 mod order;
 mod parts;
 mod people;
-pub(crate) use parts::cold;
+pub(crate) use parts::decode_cold_summary;
 mod steering;
 #[cfg(test)]
 mod tests;
 mod view;
 
 use crate::{
-    types::{Logged, MetaCommand, Payload, TraceContext},
+    types::{EncodedPayload, MetaCommand, Payload, TraceContext},
     versions,
 };
-use auction::{Actor, Entry, Hold, Id, Office, Stamp, Stamped, Wall};
+use auction::{Actor, ClockStall, Id, LeaderEpoch, ShardEntry, ShardTime, TimedCommand, WallTime};
 use bytes::Bytes;
 use placement::ClusterMap;
 use prost::Message;
@@ -36,7 +36,7 @@ use std::sync::Arc;
 
 /// A decoding error.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum BadWire {
+pub enum DecodeError {
     /// The bytes are not a valid protobuf message of this type.
     #[error("not a message: {0}")]
     Undecodable(String),
@@ -58,14 +58,14 @@ pub enum BadWire {
     },
 }
 
-impl From<prost::DecodeError> for BadWire {
-    fn from(error: prost::DecodeError) -> BadWire {
-        BadWire::Undecodable(error.to_string())
+impl From<prost::DecodeError> for DecodeError {
+    fn from(error: prost::DecodeError) -> DecodeError {
+        DecodeError::Undecodable(error.to_string())
     }
 }
 
 /// A domain type with a protobuf encoding.
-pub trait Wire: Sized {
+pub trait ProtoCodec: Sized {
     /// The protobuf message type.
     type Proto: Message + Default;
 
@@ -76,7 +76,7 @@ pub trait Wire: Sized {
     ///
     /// # Errors
     /// When a field is missing, out of range, or of an unknown kind.
-    fn from_proto(proto: Self::Proto) -> Result<Self, BadWire>;
+    fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError>;
 
     /// Encodes the value.
     fn to_bytes(&self) -> Bytes {
@@ -87,96 +87,100 @@ pub trait Wire: Sized {
     ///
     /// # Errors
     /// As `from_proto`, or if the bytes are not a valid message.
-    fn from_bytes(bytes: Bytes) -> Result<Self, BadWire> {
+    fn from_bytes(bytes: Bytes) -> Result<Self, DecodeError> {
         Self::from_proto(Self::Proto::decode(bytes)?)
     }
 }
 
 /// Decodes an actor from messages that carry its id and rights as separate fields.
-pub fn actor(who: &str, rights: u32) -> Result<Actor, BadWire> {
+pub fn decode_actor(actor_id: &str, rights: u32) -> Result<Actor, DecodeError> {
     Ok(Actor {
-        id: id(who, "actor")?,
+        id: parse_id(actor_id, "actor")?,
         rights: people::rights(rights)?,
     })
 }
 
-fn id(text: &str, field: &'static str) -> Result<Id, BadWire> {
-    Id::parse(text).ok_or(BadWire::Invalid(field))
+fn parse_id(text: &str, field: &'static str) -> Result<Id, DecodeError> {
+    Id::parse(text).ok_or(DecodeError::Invalid(field))
 }
 
 /// Converts a list of messages, stopping at the first error.
-pub(crate) fn all<T: Wire>(protos: Vec<T::Proto>) -> Result<Vec<T>, BadWire> {
+pub(crate) fn decode_all<T: ProtoCodec>(protos: Vec<T::Proto>) -> Result<Vec<T>, DecodeError> {
     protos.into_iter().map(T::from_proto).collect()
 }
 
-fn opt_id(text: Option<String>, field: &'static str) -> Result<Option<Id>, BadWire> {
-    text.map(|text| id(&text, field)).transpose()
+fn optional_id(text: Option<String>, field: &'static str) -> Result<Option<Id>, DecodeError> {
+    text.map(|text| parse_id(&text, field)).transpose()
 }
 
 /// Checks that this build supports version `found`. An absent version (0) means 1.
-fn known(what: &'static str, found: u32, known: u32) -> Result<u32, BadWire> {
+fn check_version(what: &'static str, found: u32, check_version: u32) -> Result<u32, DecodeError> {
     match found.max(1) {
-        found if found <= known => Ok(found),
-        found => Err(BadWire::Newer { what, found, known }),
+        found if found <= check_version => Ok(found),
+        found => Err(DecodeError::Newer {
+            what,
+            found,
+            known: check_version,
+        }),
     }
 }
 
 /// Checks that this build supports a rules version.
-fn rules(found: u32) -> Result<u32, BadWire> {
-    known("the rule set", found, auction::RULES_VERSION)
+fn check_rules(found: u32) -> Result<u32, DecodeError> {
+    check_version("the rule set", found, auction::RULES_VERSION)
 }
 
-fn need<T>(value: Option<T>, field: &'static str) -> Result<T, BadWire> {
-    value.ok_or(BadWire::Missing(field))
+fn required<T>(value: Option<T>, field: &'static str) -> Result<T, DecodeError> {
+    value.ok_or(DecodeError::Missing(field))
 }
 
-fn hash(bytes: &[u8]) -> Result<[u8; 32], BadWire> {
-    bytes.try_into().map_err(|_| BadWire::Invalid("hash"))
+fn parse_hash(bytes: &[u8]) -> Result<[u8; 32], DecodeError> {
+    bytes.try_into().map_err(|_| DecodeError::Invalid("hash"))
 }
 
 fn hash_bytes(hash: &[u8; 32]) -> Bytes {
     Bytes::copy_from_slice(hash)
 }
 
-impl Logged {
+impl EncodedPayload {
     /// Encodes a locally proposed payload in entry format 1.
     #[must_use]
-    pub fn of(payload: Payload) -> Logged {
-        Logged::in_format(payload, 1)
+    pub fn encode(payload: Payload) -> EncodedPayload {
+        EncodedPayload::encode_in_format(payload, 1)
     }
 
     /// Encodes a payload in `format`, which every replica must support (see `versions`).
-    pub(crate) fn in_format(payload: Payload, format: u32) -> Logged {
+    pub(crate) fn encode_in_format(payload: Payload, format: u32) -> EncodedPayload {
         let mut proto = payload.to_proto();
         if format >= 2 {
             proto.format = format;
-            reckon_back(&mut proto);
+            toggle_relative_arrival(&mut proto);
         }
         let bytes = Bytes::from(proto.encode_to_vec());
-        Logged::new(payload, bytes)
+        EncodedPayload::new(payload, bytes)
     }
 
     /// Decodes a payload from the disk or a peer, and keeps its original bytes.
     ///
     /// # Errors
     /// If the bytes are not a payload that this build supports.
-    pub fn read(bytes: Bytes) -> Result<Logged, BadWire> {
-        Ok(Logged::new(Payload::from_bytes(bytes.clone())?, bytes))
+    pub fn decode(bytes: Bytes) -> Result<EncodedPayload, DecodeError> {
+        Ok(EncodedPayload::new(Payload::from_bytes(bytes.clone())?, bytes))
     }
 }
 
-impl Wire for Payload {
+impl ProtoCodec for Payload {
     type Proto = pb::Payload;
 
     fn to_proto(&self) -> pb::Payload {
         let kind = match self {
-            Payload::Entry { entry, traces } => pb::payload::Kind::Entry(entry_to(entry, traces)),
+            Payload::Entry { entry, traces } => pb::payload::Kind::Entry(entry_to_proto(entry, traces)),
             Payload::Meta(command) => pb::payload::Kind::Meta(command.to_proto()),
             Payload::Rules(version) => pb::payload::Kind::Rules(pb::Rules { version: *version }),
-            Payload::Person(ask) => pb::payload::Kind::Person(ask.to_proto()),
-            Payload::House(ask) => pb::payload::Kind::House(ask.to_proto()),
-            Payload::Order(ask) => pb::payload::Kind::Order(ask.to_proto()),
-            Payload::Goods(ask) => pb::payload::Kind::Goods(ask.to_proto()),
+            Payload::Account(command) => pb::payload::Kind::Person(command.to_proto()),
+            Payload::Moderation(command) => pb::payload::Kind::House(command.to_proto()),
+            Payload::Order(command) => pb::payload::Kind::Order(command.to_proto()),
+            Payload::ItemMedia(command) => pb::payload::Kind::Goods(command.to_proto()),
         };
         pb::Payload {
             kind: Some(kind),
@@ -184,30 +188,30 @@ impl Wire for Payload {
         }
     }
 
-    fn from_proto(mut proto: pb::Payload) -> Result<Payload, BadWire> {
-        if known("the form of an entry", proto.format, versions::FORMAT)? >= 2 {
-            reckon_back(&mut proto);
+    fn from_proto(mut proto: pb::Payload) -> Result<Payload, DecodeError> {
+        if check_version("the form of an entry", proto.format, versions::MAX_ENTRY_FORMAT)? >= 2 {
+            toggle_relative_arrival(&mut proto);
         }
-        Ok(match need(proto.kind, "payload.kind")? {
+        Ok(match required(proto.kind, "payload.kind")? {
             pb::payload::Kind::Entry(entry) => {
-                let (entry, traces) = entry_from(entry)?;
+                let (entry, traces) = entry_from_proto(entry)?;
                 Payload::Entry {
                     entry: Arc::new(entry),
                     traces,
                 }
             }
             pb::payload::Kind::Meta(command) => Payload::Meta(MetaCommand::from_proto(command)?),
-            pb::payload::Kind::Rules(new) => Payload::Rules(rules(new.version)?),
-            pb::payload::Kind::Person(ask) => Payload::Person(Wire::from_proto(ask)?),
-            pb::payload::Kind::House(ask) => Payload::House(Wire::from_proto(ask)?),
-            pb::payload::Kind::Order(ask) => Payload::Order(Wire::from_proto(ask)?),
-            pb::payload::Kind::Goods(ask) => Payload::Goods(Wire::from_proto(ask)?),
+            pb::payload::Kind::Rules(new) => Payload::Rules(check_rules(new.version)?),
+            pb::payload::Kind::Person(command) => Payload::Account(ProtoCodec::from_proto(command)?),
+            pb::payload::Kind::House(command) => Payload::Moderation(ProtoCodec::from_proto(command)?),
+            pb::payload::Kind::Order(command) => Payload::Order(ProtoCodec::from_proto(command)?),
+            pb::payload::Kind::Goods(command) => Payload::ItemMedia(ProtoCodec::from_proto(command)?),
         })
     }
 }
 
 /// Format 2 stores a command's arrival time as an offset back from the entry's time. The function is its own inverse.
-fn reckon_back(proto: &mut pb::Payload) {
+fn toggle_relative_arrival(proto: &mut pb::Payload) {
     if let Some(pb::payload::Kind::Entry(entry)) = &mut proto.kind {
         for stamped in &mut entry.commands {
             stamped.arrived = entry.at.wrapping_sub(stamped.arrived);
@@ -215,19 +219,19 @@ fn reckon_back(proto: &mut pb::Payload) {
     }
 }
 
-impl Wire for Entry {
+impl ProtoCodec for ShardEntry {
     type Proto = pb::Entry;
 
     fn to_proto(&self) -> pb::Entry {
-        entry_to(self, &[])
+        entry_to_proto(self, &[])
     }
 
-    fn from_proto(proto: pb::Entry) -> Result<Entry, BadWire> {
-        Ok(entry_from(proto)?.0)
+    fn from_proto(proto: pb::Entry) -> Result<ShardEntry, DecodeError> {
+        Ok(entry_from_proto(proto)?.0)
     }
 }
 
-fn entry_to(entry: &Entry, traces: &[(u32, TraceContext)]) -> pb::Entry {
+fn entry_to_proto(entry: &ShardEntry, traces: &[(u32, TraceContext)]) -> pb::Entry {
     let mut commands: Vec<pb::Stamped> = entry
         .commands
         .iter()
@@ -239,85 +243,85 @@ fn entry_to(entry: &Entry, traces: &[(u32, TraceContext)]) -> pb::Entry {
         .collect();
     for (at, trace) in traces {
         if let Some(command) = commands.get_mut(*at as usize) {
-            command.trace = Some(trace_to(*trace));
+            command.trace = Some(trace_to_proto(*trace));
         }
     }
     pb::Entry {
-        office: Some(office_to(entry.office)),
-        n: entry.n,
+        office: Some(epoch_to_proto(entry.epoch)),
+        n: entry.seq,
         at: entry.at.0,
         behind: entry
-            .behind
+            .backlog
             .iter()
             .map(|(a, s)| pb::Behind {
                 auction: a.into(),
                 stamp: s.0,
             })
             .collect(),
-        holds: entry.holds.iter().map(hold_to).collect(),
+        holds: entry.stalls.iter().map(stall_to_proto).collect(),
         commands,
-        wall: entry.wall.map(|Wall { ms, error_ms }| pb::Wall { ms, error_ms }),
+        wall: entry.wall.map(|WallTime { ms, error_ms }| pb::Wall { ms, error_ms }),
     }
 }
 
-fn entry_from(proto: pb::Entry) -> Result<(Entry, Vec<(u32, TraceContext)>), BadWire> {
+fn entry_from_proto(proto: pb::Entry) -> Result<(ShardEntry, Vec<(u32, TraceContext)>), DecodeError> {
     let mut traces = Vec::new();
     let mut commands = Vec::with_capacity(proto.commands.len());
     for (i, stamped) in proto.commands.into_iter().enumerate() {
         if let Some(trace) = stamped.trace {
-            traces.push((i as u32, trace_from(trace)?));
+            traces.push((i as u32, trace_from_proto(trace)?));
         }
-        let command = auction::Command::from_proto(need(stamped.command, "command")?)?;
-        commands.push(Stamped {
-            arrived: Stamp(stamped.arrived),
+        let command = auction::Command::from_proto(required(stamped.command, "command")?)?;
+        commands.push(TimedCommand {
+            arrived: ShardTime(stamped.arrived),
             command,
         });
     }
     let behind = proto
         .behind
         .iter()
-        .map(|b| Ok((id(&b.auction, "behind.auction")?, Stamp(b.stamp))));
-    let entry = Entry {
-        office: office_from(need(proto.office, "entry.office")?),
-        n: proto.n,
-        at: Stamp(proto.at),
-        behind: behind.collect::<Result<_, BadWire>>()?,
-        holds: proto.holds.iter().map(hold_from).collect(),
+        .map(|b| Ok((parse_id(&b.auction, "behind.auction")?, ShardTime(b.stamp))));
+    let entry = ShardEntry {
+        epoch: epoch_from_proto(required(proto.office, "entry.office")?),
+        seq: proto.n,
+        at: ShardTime(proto.at),
+        backlog: behind.collect::<Result<_, DecodeError>>()?,
+        stalls: proto.holds.iter().map(stall_from_proto).collect(),
         commands,
-        wall: proto.wall.map(|pb::Wall { ms, error_ms }| Wall { ms, error_ms }),
+        wall: proto.wall.map(|pb::Wall { ms, error_ms }| WallTime { ms, error_ms }),
     };
     Ok((entry, traces))
 }
 
-fn office_to(office: Office) -> pb::Office {
+fn epoch_to_proto(epoch: LeaderEpoch) -> pb::Office {
     pb::Office {
-        term: office.term,
-        turn: office.turn,
+        term: epoch.term,
+        turn: epoch.sub_epoch,
     }
 }
 
-fn office_from(office: pb::Office) -> Office {
-    Office {
-        term: office.term,
-        turn: office.turn,
+fn epoch_from_proto(epoch: pb::Office) -> LeaderEpoch {
+    LeaderEpoch {
+        term: epoch.term,
+        sub_epoch: epoch.turn,
     }
 }
 
-fn hold_to(hold: &Hold) -> pb::Hold {
+fn stall_to_proto(stall: &ClockStall) -> pb::Hold {
     pb::Hold {
-        stamp: hold.stamp.0,
-        lost_ms: hold.lost_ms,
+        stamp: stall.at.0,
+        lost_ms: stall.lost_ms,
     }
 }
 
-fn hold_from(hold: &pb::Hold) -> Hold {
-    Hold {
-        stamp: Stamp(hold.stamp),
-        lost_ms: hold.lost_ms,
+fn stall_from_proto(stall: &pb::Hold) -> ClockStall {
+    ClockStall {
+        at: ShardTime(stall.stamp),
+        lost_ms: stall.lost_ms,
     }
 }
 
-fn trace_to(trace: TraceContext) -> pb::TraceContext {
+fn trace_to_proto(trace: TraceContext) -> pb::TraceContext {
     pb::TraceContext {
         trace_hi: (trace.trace >> 64) as u64,
         trace_lo: trace.trace as u64,
@@ -326,11 +330,11 @@ fn trace_to(trace: TraceContext) -> pb::TraceContext {
     }
 }
 
-fn trace_from(trace: pb::TraceContext) -> Result<TraceContext, BadWire> {
+fn trace_from_proto(trace: pb::TraceContext) -> Result<TraceContext, DecodeError> {
     Ok(TraceContext {
         trace: u128::from(trace.trace_hi) << 64 | u128::from(trace.trace_lo),
         span: trace.span,
-        flags: u8::try_from(trace.flags).map_err(|_| BadWire::Invalid("trace.flags"))?,
+        flags: u8::try_from(trace.flags).map_err(|_| DecodeError::Invalid("trace.flags"))?,
     })
 }
 

@@ -1,7 +1,7 @@
 //! Hooks for transport security between nodes.
 //!
-//! This crate has no TLS code. The `node` crate supplies a `Dial` for outgoing connections, and puts the peer's
-//! identity (`Speaker`) in the extensions of each incoming request.
+//! This crate has no TLS code. The `node` crate supplies a `Connector` for outgoing connections, and puts the peer's
+//! identity (`PeerIdentity`) in the extensions of each incoming request.
 
 use placement::NodeId;
 use std::{fmt, sync::Arc};
@@ -9,12 +9,12 @@ use tonic::transport::{Channel, Endpoint};
 
 /// A connector: creates a lazily connected channel to a node's endpoint.
 #[derive(Clone)]
-pub struct Dial(Arc<dyn Fn(NodeId, &Endpoint) -> Channel + Send + Sync>);
+pub struct Connector(Arc<dyn Fn(NodeId, &Endpoint) -> Channel + Send + Sync>);
 
-impl Dial {
+impl Connector {
     /// Wraps a connector function.
-    pub fn by(dial: impl Fn(NodeId, &Endpoint) -> Channel + Send + Sync + 'static) -> Dial {
-        Dial(Arc::new(dial))
+    pub fn new(connect: impl Fn(NodeId, &Endpoint) -> Channel + Send + Sync + 'static) -> Connector {
+        Connector(Arc::new(connect))
     }
 
     /// Creates a channel to `node`.
@@ -25,13 +25,13 @@ impl Dial {
 }
 
 /// Plaintext connections.
-impl Default for Dial {
-    fn default() -> Dial {
-        Dial::by(|_, endpoint| endpoint.connect_lazy())
+impl Default for Connector {
+    fn default() -> Connector {
+        Connector::new(|_, endpoint| endpoint.connect_lazy())
     }
 }
 
-impl fmt::Debug for Dial {
+impl fmt::Debug for Connector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Dial")
     }
@@ -39,4 +39,4 @@ impl fmt::Debug for Dial {
 
 /// The peer's mTLS identity, as a request extension. It is absent if peers are not authenticated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Speaker(pub NodeId);
+pub struct PeerIdentity(pub NodeId);

@@ -11,7 +11,7 @@
 //! Matching property). Those entries are durable, because the vote was written after them.
 //!
 //! openraft counts every response as proof of leadership, which these local ones are not. Writes are safe, because new
-//! entries need real acknowledgements, but `ReadIndex` relies on that proof alone. So the hints expire `GIVEN_FOR`
+//! entries need real acknowledgements, but `ReadIndex` relies on that proof alone. So the hints expire `HINT_LIFETIME`
 //! after the vote, and reads wait until then.
 
 use crate::types::{LogId, TypeConfig, Vote};
@@ -21,38 +21,39 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
 /// Lifetime of a hint. It is many times as long as the search takes.
-const GIVEN_FOR: Duration = Duration::from_millis(50);
+const HINT_LIFETIME: Duration = Duration::from_millis(50);
 
-struct Grant {
+struct LogHint {
     vote: Vote,
     /// The voter's log matches the local one up to this index.
-    upto: u64,
-    until: Instant,
+    match_index: u64,
+    expires_at: Instant,
 }
 
 /// Log hints from the votes that this replica recently received, by voter.
 #[derive(Default)]
-pub(crate) struct Grants(Mutex<BTreeMap<u64, Grant>>);
+pub(crate) struct VoteLogHints(Mutex<BTreeMap<u64, LogHint>>);
 
-impl Grants {
+impl VoteLogHints {
     /// Records a vote response, if it proves that the voter's log is a prefix of the local one.
-    pub(crate) fn note(
+    pub(crate) fn record(
         &self,
         voter: u64,
-        asked: &VoteRequest<TypeConfig>,
-        said: &VoteResponse<TypeConfig>,
+        request: &VoteRequest<TypeConfig>,
+        response: &VoteResponse<TypeConfig>,
         now: Instant,
     ) {
-        let (Some(ours), Some(theirs), true) = (asked.last_log_id, said.last_log_id, said.vote_granted) else {
+        let (Some(ours), Some(theirs), true) = (request.last_log_id, response.last_log_id, response.vote_granted)
+        else {
             return;
         };
         if theirs.leader_id == ours.leader_id && theirs.index <= ours.index {
-            let grant = Grant {
-                vote: asked.vote,
-                upto: theirs.index,
-                until: now + GIVEN_FOR,
+            let hint = LogHint {
+                vote: request.vote,
+                match_index: theirs.index,
+                expires_at: now + HINT_LIFETIME,
             };
-            self.0.lock().insert(voter, grant);
+            self.0.lock().insert(voter, hint);
         }
     }
 
@@ -64,15 +65,16 @@ impl Grants {
         now: Instant,
     ) -> Option<LogId> {
         let last = request.entries.last()?.log_id;
-        let grants = self.0.lock();
-        let grant = grants.get(&voter)?;
-        let holds = grant.vote.leader_id == request.vote.leader_id && last.index <= grant.upto && now < grant.until;
-        holds.then_some(last)
+        let hints = self.0.lock();
+        let hint = hints.get(&voter)?;
+        let applies =
+            hint.vote.leader_id == request.vote.leader_id && last.index <= hint.match_index && now < hint.expires_at;
+        applies.then_some(last)
     }
 
     /// Waits until all hints have expired, after which every response is a real one.
-    pub(crate) async fn over(&self) {
-        let last = self.0.lock().values().map(|grant| grant.until).max();
+    pub(crate) async fn wait_until_expired(&self) {
+        let last = self.0.lock().values().map(|hint| hint.expires_at).max();
         if let Some(last) = last.filter(|until| *until > Instant::now()) {
             tokio::time::sleep_until(last).await;
         }
@@ -95,10 +97,10 @@ mod tests {
     /// Replica 1 campaigns in term 5 with its log ending at `ours`, and replica 2 responds with `theirs`. Checks
     /// whether a probe for index `last`, sent in `term` after `after` ms, is resolved locally.
     fn check(ours: LogId, theirs: LogId, granted: bool, (term, last, after): (u64, u64, u64), known: bool) {
-        let (grants, now) = (Grants::default(), Instant::now());
+        let (hints, now) = (VoteLogHints::default(), Instant::now());
         let vote = |term| Vote::new(term, 1);
-        let said = VoteResponse::new(vote(5), Some(theirs), granted);
-        grants.note(2, &VoteRequest::new(vote(5), Some(ours)), &said, now);
+        let response = VoteResponse::new(vote(5), Some(theirs), granted);
+        hints.record(2, &VoteRequest::new(vote(5), Some(ours)), &response, now);
         let request = AppendEntriesRequest {
             vote: vote(term),
             prev_log_id: None,
@@ -108,13 +110,13 @@ mod tests {
             }],
             leader_commit: None,
         };
-        let got = grants.last_known(2, &request, now + Duration::from_millis(after));
+        let got = hints.last_known(2, &request, now + Duration::from_millis(after));
         assert_eq!(got.is_some(), known, "{ours:?} {theirs:?} {term} {last} {after}");
-        assert_eq!(grants.last_known(3, &request, now), None, "nobody asked replica 3");
+        assert_eq!(hints.last_known(3, &request, now), None, "nobody asked replica 3");
     }
 
     #[test]
-    fn a_voter_has_what_it_said_it_has() {
+    fn granted_vote_resolves_probes_within_the_voters_log() {
         let now = (5, 90, 0);
         check(id(3, 100), id(3, 100), true, now, true);
         check(id(3, 100), id(3, 90), true, now, true);

@@ -26,25 +26,25 @@ mod wake;
 
 use crate::{
     cold::{ColdDir, ColdStore},
-    grants::Grants,
+    grants::VoteLogHints,
     host::ReadError,
-    log_store::{Found, LogStore},
-    membership::Handing,
-    network::Network,
+    log_store::{LogStore, RecoveredLog},
+    membership::LeaderTransfer,
+    network::GroupNetwork,
     options::RaftOptions,
-    peers::Peers,
-    port::{Leadership, Log, ProposeError},
+    peers::PeerConnections,
+    port::{Leadership, ProposeError, ReplicatedLog},
     refound,
-    rest::Rest,
-    server::Handle,
+    rest::Quiescence,
+    server::RaftHandle,
     snapshot::{SnapshotDir, SnapshotFile},
-    state::State,
-    state_machine::{Replica, StateMachine, blocking},
-    types::{Answer, Home, LogId, Payload, TypeConfig},
-    versions::Agreed,
+    state::ReplicatedState,
+    state_machine::{AppliedReplica, StateMachine, run_blocking},
+    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
+    versions::ClusterVersion,
     wal::{Wal, disk::Disk},
 };
-use auction::{Applied, AuctionId, Cold, Limits, Settled};
+use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
 use futures_util::future::BoxFuture;
 use openraft::{
     Config, ServerState, SnapshotPolicy,
@@ -63,127 +63,132 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::{mpsc, oneshot, watch};
-use wake::{Wake, forward};
+use wake::{LeaseKeeper, forward_proposals};
 
 /// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.
 const PROPOSALS_MAX: usize = 1024;
 /// Commit timeout of `decree`. It is shorter than a remote caller's RPC timeout.
-const DECREE_PATIENCE: Duration = Duration::from_secs(5);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Outcome = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
+type WriteReceiver = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 
 struct Proposal {
     term: u64,
     payload: Payload,
     /// Receives the outcome channel once openraft has accepted the proposal. Dropped if it never does.
-    passed: oneshot::Sender<Outcome>,
+    accepted: oneshot::Sender<WriteReceiver>,
 }
 
 /// Resources shared by all groups of a node.
 #[derive(Clone)]
-pub(crate) struct Ground {
+pub(crate) struct GroupContext {
     pub(crate) wal: Wal,
-    pub(crate) peers: Arc<Peers>,
+    pub(crate) peers: Arc<PeerConnections>,
     pub(crate) snapshots: SnapshotDir,
     /// The directory for cold auctions.
     pub(crate) cold: ColdDir,
     /// Free bytes that must remain after receiving a snapshot.
-    pub(crate) low_water: u64,
+    pub(crate) low_water_bytes: u64,
     pub(crate) raft: RaftOptions,
-    pub(crate) limits: Limits,
+    pub(crate) limits: RejectionLimits,
     /// Receives the reason when this node must stop.
     pub(crate) failed: watch::Sender<Option<String>>,
     /// The active cluster version.
-    pub(crate) agreed: Arc<Agreed>,
+    pub(crate) cluster_version: Arc<ClusterVersion>,
     /// The host's start time, and the origin of all replicas' timers.
-    pub(crate) began: tokio::time::Instant,
+    pub(crate) started_at: tokio::time::Instant,
     /// Incremented on each leadership change in any group.
-    pub(crate) led: watch::Sender<u64>,
+    pub(crate) leadership_changes: watch::Sender<u64>,
     /// Incremented whenever a quiesced replica wakes.
-    pub(crate) woken: watch::Sender<u64>,
+    pub(crate) wakeups: watch::Sender<u64>,
     /// Incremented whenever a corrupt cold record stops a replica.
-    pub(crate) hurt: watch::Sender<u64>,
+    pub(crate) corruptions: watch::Sender<u64>,
 }
 
 /// A group's replica on this node.
 pub(crate) struct Group {
     pub(crate) shard: ShardId,
     pub(crate) id: u64,
-    pub(crate) raft: Handle,
+    pub(crate) raft: RaftHandle,
     pub(crate) log: LogStore,
-    pub(crate) replica: Arc<Replica>,
-    pub(crate) rest: Arc<Rest>,
-    file: SnapshotFile,
-    /// The directory for incoming snapshots, which must leave `low_water` bytes free.
+    pub(crate) replica: Arc<AppliedReplica>,
+    pub(crate) quiescence: Arc<Quiescence>,
+    snapshot_file: SnapshotFile,
+    /// The directory for incoming snapshots, which must leave `low_water_bytes` bytes free.
     pub(crate) snapshots: SnapshotDir,
-    pub(crate) low_water: u64,
+    pub(crate) low_water_bytes: u64,
     leadership: watch::Sender<Leadership>,
     proposals: mpsc::Sender<Proposal>,
-    wake: Wake,
+    lease_keeper: LeaseKeeper,
     /// The last leadership transfer that this replica started.
-    pub(crate) handing: Mutex<Option<Handing>>,
+    pub(crate) transfer: Mutex<Option<LeaderTransfer>>,
     /// Log positions from granted votes.
-    grants: Arc<Grants>,
+    vote_hints: Arc<VoteLogHints>,
     /// Set by a deliberate shutdown.
     stopping: OnceLock<()>,
     failed: watch::Sender<Option<String>>,
 }
 
 /// Why a group failed to open.
-pub(crate) enum NotOpened {
+pub(crate) enum GroupOpenError {
     /// The replica is corrupt and stays closed until it is rebuilt from its peers. Carries its recovered WAL state.
-    Hurt(String, Option<Found>),
+    Corrupt(String, Option<RecoveredLog>),
     /// A fatal error for the whole node.
-    Failed(String),
+    Fatal(String),
 }
 
-impl From<String> for NotOpened {
-    fn from(why: String) -> NotOpened {
-        NotOpened::Failed(why)
+impl From<String> for GroupOpenError {
+    fn from(why: String) -> GroupOpenError {
+        GroupOpenError::Fatal(why)
     }
 }
 
 impl Group {
-    /// Recovers and starts the replica. It serves no RPC until the host registers it in `Groups`.
+    /// Recovers and starts the replica. It serves no RPC until the host registers it in `GroupRegistry`.
     ///
     /// The future is boxed, like that of `Host::open_in`. An unboxed future is compiled where it is awaited, which
     /// would instantiate all of openraft again in each binary.
     pub(crate) fn open(
-        ground: &Ground,
+        context: &GroupContext,
         shard: ShardId,
         id: u64,
-        found: Option<Found>,
-    ) -> BoxFuture<'_, Result<Arc<Group>, NotOpened>> {
-        Box::pin(Group::recover(ground, shard, id, found))
+        recovered: Option<RecoveredLog>,
+    ) -> BoxFuture<'_, Result<Arc<Group>, GroupOpenError>> {
+        Box::pin(Group::recover(context, shard, id, recovered))
     }
 
-    async fn recover(ground: &Ground, shard: ShardId, id: u64, found: Option<Found>) -> Result<Arc<Group>, NotOpened> {
-        let file = SnapshotFile::new(&ground.snapshots, shard.0);
-        let (log, cold) = open_storage(ground, shard, id, found).await?;
-        let (limits, machine_log, its_file) = (ground.limits, log.clone(), file.clone());
-        let machine = blocking(move || StateMachine::open(machine_log, its_file, limits, cold)).await;
+    async fn recover(
+        context: &GroupContext,
+        shard: ShardId,
+        id: u64,
+        recovered: Option<RecoveredLog>,
+    ) -> Result<Arc<Group>, GroupOpenError> {
+        let file = SnapshotFile::new(&context.snapshots, shard.0);
+        let (log, cold) = open_storage(context, shard, id, recovered).await?;
+        let (limits, machine_log, machine_file) = (context.limits, log.clone(), file.clone());
+        let machine = run_blocking(move || StateMachine::open(machine_log, machine_file, limits, cold)).await;
         let machine = machine.map_err(|error| error.to_string())?;
         let replica = machine.replica();
-        let config = Arc::new(config(&ground.raft)?);
-        let rest = Arc::new(Rest::new(ground.began, ground.woken.clone()));
-        let grants: Arc<Grants> = Arc::default();
-        let network = Network {
-            peers: ground.peers.clone(),
+        let openraft_config = Arc::new(openraft_config(&context.raft)?);
+        let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
+        let vote_hints: Arc<VoteLogHints> = Arc::default();
+        let network = GroupNetwork {
+            peers: context.peers.clone(),
             group: shard.0,
-            rest: rest.clone(),
+            quiescence: quiescence.clone(),
             cold: replica.cold.clone(),
-            grants: grants.clone(),
+            vote_hints: vote_hints.clone(),
         };
-        let started = Handle::new(id, config, network, log.clone(), machine).await;
-        let raft = started.map_err(|error| not_started(&replica, &log, id, &error))?;
+        let started = RaftHandle::new(id, openraft_config, network, log.clone(), machine).await;
+        let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;
         let (proposals, waiting) = mpsc::channel(PROPOSALS_MAX);
         let leadership = watch::channel(Leadership::default()).0;
         let stopping = OnceLock::new();
-        let wake = Wake {
+        let lease_keeper = LeaseKeeper {
             raft: raft.clone(),
-            rest: rest.clone(),
-            lease: ground.raft.election_max,
-            agreed: ground.agreed.clone(),
+            quiescence: quiescence.clone(),
+            lease: context.raft.election_max,
+            cluster_version: context.cluster_version.clone(),
         };
         let group = Group {
             shard,
@@ -191,24 +196,24 @@ impl Group {
             raft,
             log,
             replica,
-            rest,
-            file,
-            snapshots: ground.snapshots.clone(),
-            low_water: ground.low_water,
+            quiescence,
+            snapshot_file: file,
+            snapshots: context.snapshots.clone(),
+            low_water_bytes: context.low_water_bytes,
             leadership,
             proposals,
-            wake: wake.clone(),
-            handing: Mutex::default(),
-            grants,
+            lease_keeper: lease_keeper.clone(),
+            transfer: Mutex::default(),
+            vote_hints,
             stopping,
-            failed: ground.failed.clone(),
+            failed: context.failed.clone(),
         };
         let group = Arc::new(group);
-        tokio::spawn(forward(wake, id, waiting));
-        tokio::spawn(follow_leadership(
+        tokio::spawn(forward_proposals(lease_keeper, id, waiting));
+        tokio::spawn(publish_leadership(
             group.clone(),
-            ground.led.clone(),
-            ground.hurt.clone(),
+            context.leadership_changes.clone(),
+            context.corruptions.clone(),
         ));
         Ok(group)
     }
@@ -223,10 +228,10 @@ impl Group {
     }
 
     /// Compares another replica's state digest at `index` with the local one. A mismatch is fatal and returns `false`.
-    pub(crate) fn compare(&self, index: u64, digest: &[u8]) -> bool {
+    pub(crate) fn compare_digest(&self, index: u64, digest: &[u8]) -> bool {
         // A digest of another length comes from another build and cannot be compared.
         let Ok(digest) = digest.try_into() else { return true };
-        match self.replica.marks.lock().tell(index, digest) {
+        match self.replica.consistency.lock().record_leader(index, digest) {
             Ok(()) => true,
             Err(diverged) => {
                 tracing::error!(shard = self.shard.0, %diverged, "this replica stops");
@@ -237,20 +242,20 @@ impl Group {
     }
 
     /// The node that hosts `replica`, according to the group's membership.
-    pub(crate) fn home_of(&self, replica: u64) -> Option<NodeId> {
+    pub(crate) fn node_of(&self, replica: u64) -> Option<NodeId> {
         let metrics = self.raft.server_metrics();
         let members = metrics.borrow_watched().membership_config.clone();
-        members.get_node(&replica).map(|home| home.node())
+        members.get_node(&replica).map(|member| member.node())
     }
 
     /// The current leadership, as known to this replica.
-    pub(crate) fn led(&self) -> Leadership {
+    pub(crate) fn current_leadership(&self) -> Leadership {
         *self.leadership.borrow()
     }
 
     /// Sets the initial membership, unless the group has one. Every initial member may call this with the same
     /// `members`.
-    pub(crate) async fn initialize(&self, members: BTreeMap<u64, Home>) -> Result<(), String> {
+    pub(crate) async fn initialize(&self, members: BTreeMap<u64, ReplicaNode>) -> Result<(), String> {
         if self.raft.is_initialized().await.map_err(|error| error.to_string())? {
             return Ok(());
         }
@@ -258,14 +263,22 @@ impl Group {
     }
 
     /// Renews the leader lease if necessary. For writes that bypass `write`.
-    pub(crate) async fn up(&self) {
-        self.wake.up().await;
+    pub(crate) async fn renew_lease(&self) {
+        self.lease_keeper.renew().await;
     }
 
-    /// Proposes one payload; see `port::Log::propose`.
-    pub(crate) fn write(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Answer, ProposeError>> {
-        let (passed, outcome) = oneshot::channel();
-        if self.proposals.try_send(Proposal { term, payload, passed }).is_err() {
+    /// Proposes one payload; see `port::ReplicatedLog::propose`.
+    pub(crate) fn write(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
+        let (accepted, outcome) = oneshot::channel();
+        if self
+            .proposals
+            .try_send(Proposal {
+                term,
+                payload,
+                accepted,
+            })
+            .is_err()
+        {
             let refused = ProposeError::NotLeader {
                 hint: None,
                 term: self.leadership.borrow().term,
@@ -278,7 +291,7 @@ impl Group {
             match outcome.await {
                 Ok(Ok(response)) => Ok(response.data),
                 Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(ProposeError::NotLeader {
-                    hint: forward.leader_node.map(Home::node),
+                    hint: forward.leader_node.map(ReplicaNode::node),
                     term: leadership.borrow().term,
                 }),
                 Ok(Err(_)) | Err(_) => Err(ProposeError::Unknown),
@@ -287,26 +300,26 @@ impl Group {
     }
 
     /// Proposes a payload that is safe to retry, with a timeout: a leader without a quorum would never respond.
-    pub(crate) async fn decree(&self, term: u64, payload: Payload) -> Result<Answer, ProposeError> {
-        let written = tokio::time::timeout(DECREE_PATIENCE, self.write(term, payload));
+    pub(crate) async fn write_with_timeout(&self, term: u64, payload: Payload) -> Result<ApplyResponse, ProposeError> {
+        let written = tokio::time::timeout(WRITE_TIMEOUT, self.write(term, payload));
         written.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
     /// `ReadIndex`: confirms leadership and waits until all entries committed before the call are applied.
-    pub(crate) async fn read_index(&self, patience: Duration) -> Result<(), Option<NodeId>> {
+    pub(crate) async fn read_index(&self, timeout: Duration) -> Result<(), Option<NodeId>> {
         let confirmed = async {
-            self.grants.over().await;
+            self.vote_hints.wait_until_expired().await;
             let read = self
                 .raft
                 .get_read_linearizer(ReadPolicy::ReadIndex)
                 .await
                 .map_err(|_| ())?;
-            read.try_await_ready(&self.raft, Some(patience))
+            read.try_await_ready(&self.raft, Some(timeout))
                 .await
                 .map_err(|_| ())?
                 .map_err(|_| ())
         };
-        match tokio::time::timeout(patience, confirmed).await {
+        match tokio::time::timeout(timeout, confirmed).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(())) | Err(_) => {
                 let known = *self.leadership.borrow();
@@ -321,9 +334,9 @@ impl Group {
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(shard = self.shard.0, %error, "the group ended badly");
         }
-        let file = self.file.clone();
+        let file = self.snapshot_file.clone();
         // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
-        let _ = blocking(move || {
+        let _ = run_blocking(move || {
             file.close();
             Ok(())
         })
@@ -333,26 +346,31 @@ impl Group {
 
 /// Classifies an openraft start failure. openraft applies committed entries during startup, and corruption found then
 /// closes only this replica, as it does at run time.
-fn not_started(replica: &Replica, log: &LogStore, id: u64, error: &impl std::fmt::Display) -> NotOpened {
-    match replica.hurt.get() {
-        Some(why) => NotOpened::Hurt(why.clone(), Some(log.leave(id).hurt_by(why))),
-        None => NotOpened::Failed(error.to_string()),
+fn classify_start_error(
+    replica: &AppliedReplica,
+    log: &LogStore,
+    id: u64,
+    error: &impl std::fmt::Display,
+) -> GroupOpenError {
+    match replica.corruption.get() {
+        Some(why) => GroupOpenError::Corrupt(why.clone(), Some(log.to_recovered(id).mark_corrupt(why))),
+        None => GroupOpenError::Fatal(error.to_string()),
     }
 }
 
-impl Log for Group {
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<Applied>, ProposeError>> {
+impl ReplicatedLog for Group {
+    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
         let written = self.write(term, payload);
         Box::pin(async move {
             match written.await? {
-                Answer::Entry(applied) => Ok(applied),
+                ApplyResponse::Entry(applied) => Ok(applied),
                 // The response does not match the proposal, so its outcome is unknown.
                 _ => Err(ProposeError::Unknown),
             }
         })
     }
 
-    fn state(&self) -> &RwLock<State> {
+    fn state(&self) -> &RwLock<ReplicatedState> {
         &self.replica.state
     }
 
@@ -360,50 +378,55 @@ impl Log for Group {
         self.leadership.subscribe()
     }
 
-    fn heard_top(&self) -> Instant {
-        *self.replica.heard_top.lock()
+    fn top_received_at(&self) -> Instant {
+        *self.replica.top_received_at.lock()
     }
 
-    fn cold(&self, auction: &AuctionId, below: u64) -> Option<u64> {
+    fn find_cold(&self, auction: &AuctionId, below: u64) -> Option<u64> {
         self.replica.cold.find(auction, below)
     }
 
-    fn settled(&self, number: u64) -> BoxFuture<'static, Result<Arc<Settled>, ReadError>> {
+    fn load_cold(&self, number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
         let replica = self.replica.clone();
-        Box::pin(async move { replica.settled(number).await })
+        Box::pin(async move { replica.load_cold(number).await })
     }
 }
 
 /// Opens the replica's log and cold store, both consistent with its snapshot.
 async fn open_storage(
-    ground: &Ground,
+    context: &GroupContext,
     shard: ShardId,
     id: u64,
-    found: Option<Found>,
-) -> Result<(LogStore, ColdStore), NotOpened> {
+    recovered: Option<RecoveredLog>,
+) -> Result<(LogStore, ColdStore), GroupOpenError> {
     let opened = async {
-        let snapshot = prepare(ground, shard, id, found.as_ref()).await?;
-        let file = SnapshotFile::new(&ground.snapshots, shard.0);
-        io::Result::Ok((snapshot, settled(ground, shard, id, file).await?))
+        let snapshot = check_snapshot(context, shard, id, recovered.as_ref()).await?;
+        let file = SnapshotFile::new(&context.snapshots, shard.0);
+        io::Result::Ok((snapshot, open_cold_store(context, shard, id, file).await?))
     };
     let (snapshot, cold) = match opened.await {
         Ok(opened) => opened,
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             let why = error.to_string();
-            return Err(NotOpened::Hurt(why.clone(), found.map(|found| found.hurt_by(&why))));
+            return Err(GroupOpenError::Corrupt(
+                why.clone(),
+                recovered.map(|recovered| recovered.mark_corrupt(&why)),
+            ));
         }
         Err(error) => return Err(error.to_string().into()),
     };
-    let log = LogStore::open(shard.0, id, ground.wal.clone(), found, &ground.raft).await?;
+    let log = LogStore::open(shard.0, id, context.wal.clone(), recovered, &context.raft).await?;
     log.reconcile(snapshot).await.map_err(|error| error.to_string())?;
     Ok((log, cold))
 }
 
 /// Opens the replica's cold store at the extent recorded in its snapshot.
-async fn settled(ground: &Ground, shard: ShardId, id: u64, file: SnapshotFile) -> io::Result<ColdStore> {
-    let place = ground.cold.clone();
-    blocking(move || {
-        let cold = file.read()?.map_or_else(Cold::default, |(_, stored)| stored.cold);
+async fn open_cold_store(context: &GroupContext, shard: ShardId, id: u64, file: SnapshotFile) -> io::Result<ColdStore> {
+    let place = context.cold.clone();
+    run_blocking(move || {
+        let cold = file
+            .read()?
+            .map_or_else(ColdSummary::default, |(_, stored)| stored.cold);
         ColdStore::open(place.disk, &place.dir, shard.0, id, &cold)
     })
     .await
@@ -411,17 +434,22 @@ async fn settled(ground: &Ground, shard: ShardId, id: u64, file: SnapshotFile) -
 
 /// Removes a snapshot file that belongs to another replica, and checks that the snapshot covers the purged log. Returns
 /// the snapshot's last log id. `InvalidData` means that the replica is corrupt.
-async fn prepare(ground: &Ground, shard: ShardId, id: u64, found: Option<&Found>) -> io::Result<Option<LogId>> {
-    let place = ground.clone();
-    let file = SnapshotFile::new(&ground.snapshots, shard.0);
+async fn check_snapshot(
+    context: &GroupContext,
+    shard: ShardId,
+    id: u64,
+    recovered: Option<&RecoveredLog>,
+) -> io::Result<Option<LogId>> {
+    let place = context.clone();
+    let file = SnapshotFile::new(&context.snapshots, shard.0);
     // In that case any snapshot file was left by another replica.
-    let foreign = found.and_then(Found::born) != Some(id);
-    let snapshot = blocking(move || {
+    let foreign = recovered.and_then(RecoveredLog::owner) != Some(id);
+    let snapshot = run_blocking(move || {
         if foreign {
             file.remove()?;
             return Ok(None);
         }
-        refound::adopt_planted(&place, shard, id)?;
+        refound::adopt_staged_snapshot(&place, shard, id)?;
         let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
         if last.is_some() {
             // The previous process may have died between the rename and its fsync. The log is about to be purged up to here.
@@ -430,22 +458,22 @@ async fn prepare(ground: &Ground, shard: ShardId, id: u64, found: Option<&Found>
         Ok(last)
     });
     let snapshot = snapshot.await?;
-    if !foreign && found.and_then(Found::purged) > snapshot {
+    if !foreign && recovered.and_then(RecoveredLog::purged) > snapshot {
         let problem = if snapshot.is_some() { "outdated" } else { "missing" };
         let why = format!(
             "[log_without_snapshot] shard {}: the snapshot in {} is {problem}, and replica {id}'s log no longer has the \
              entries that it covered",
             shard.0,
-            ground.snapshots.dir.display()
+            context.snapshots.dir.display()
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
     Ok(snapshot)
 }
 
-fn config(options: &RaftOptions) -> Result<Config, String> {
+fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let config = Config {
+    let openraft_config = Config {
         cluster_name: "rushroom".into(),
         // `pulse` ticks all groups together, and triggers heartbeats and elections.
         enable_tick: false,
@@ -455,7 +483,7 @@ fn config(options: &RaftOptions) -> Result<Config, String> {
         election_timeout_min: ms(options.election_max) - 1,
         // The leader lease.
         election_timeout_max: ms(options.election_max),
-        install_snapshot_timeout: ms(options.snapshot_rpc),
+        install_snapshot_timeout: ms(options.snapshot_timeout),
         enable_pre_vote: Some(options.pre_vote),
         enable_leader_restore: Some(false),
         max_payload_entries: options.append_entries_max,
@@ -471,11 +499,15 @@ fn config(options: &RaftOptions) -> Result<Config, String> {
         api_batch_capacity: 256,
         ..Config::default()
     };
-    config.validate().map_err(|error| error.to_string())
+    openraft_config.validate().map_err(|error| error.to_string())
 }
 
 /// Publishes leadership changes to the proposer and the host, and reports an unexpected stop to the host.
-async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: watch::Sender<u64>) {
+async fn publish_leadership(
+    group: Arc<Group>,
+    leadership_changes: watch::Sender<u64>,
+    corruptions: watch::Sender<u64>,
+) {
     let mut server = group.raft.server_metrics();
     let mut data = group.raft.data_metrics();
     loop {
@@ -487,7 +519,7 @@ async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: wat
             changed
         });
         if changed {
-            led.send_modify(|count| *count += 1);
+            leadership_changes.send_modify(|count| *count += 1);
         }
         // The applied index changes constantly, so only a newly elected leader watches it.
         let waits = known.elected && !known.leading;
@@ -503,9 +535,9 @@ async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: wat
         (known.elected, known.leading) = (false, false);
         known.leader = None;
     });
-    if group.replica.hurt.get().is_some() && group.shard != ShardId::META {
+    if group.replica.corruption.get().is_some() && group.shard != ShardId::META {
         // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
-        hurt.send_modify(|count| *count += 1);
+        corruptions.send_modify(|count| *count += 1);
     } else if group.stopping.get().is_none() {
         let why = match &group.raft.metrics().borrow_watched().running_state {
             Ok(()) => "stopped".to_owned(),
@@ -522,7 +554,7 @@ async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: wat
 /// leader may already propose, because its entries are ordered after them (`wake` checks that a quorum responds).
 fn leadership(metrics: &RaftServerMetrics<TypeConfig>, applied: Option<LogId>, me: u64) -> Leadership {
     let vote = metrics.vote;
-    let node = |replica| metrics.membership_config.get_node(&replica).map(|home| home.node());
+    let node = |replica| metrics.membership_config.get_node(&replica).map(|member| member.node());
     let elected = metrics.state == ServerState::Leader && vote.committed && vote.leader_id.node_id == me;
     Leadership {
         term: vote.leader_id.term,

@@ -12,9 +12,9 @@
 
 use crate::{
     host::{Host, ReadError},
-    snapshot::{self, Image as Taken},
-    state::State,
-    state_machine::blocking,
+    snapshot::{self, StateSnapshot as Taken},
+    state::ReplicatedState,
+    state_machine::run_blocking,
 };
 use auction::verify;
 use bytes::Bytes;
@@ -22,11 +22,11 @@ use placement::ShardId;
 use std::{io, time::Duration};
 
 /// Timeout for confirming leadership.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The summary of a verified backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Proven {
+pub struct VerifiedBackup {
     /// The last log index that it includes.
     pub index: u64,
     /// The shard clock at that index.
@@ -44,73 +44,73 @@ impl Host {
     ///
     /// # Errors
     /// If this node does not lead the shard, or its state fails verification.
-    pub async fn image(&self, shard: ShardId) -> Result<(Proven, Bytes), ImageError> {
-        let group = self.group(shard).ok_or(ReadError::NotHere)?;
-        group.up().await;
-        group.read_index(PATIENCE).await.map_err(|hint| match hint {
+    pub async fn backup(&self, shard: ShardId) -> Result<(VerifiedBackup, Bytes), BackupError> {
+        let group = self.group(shard).ok_or(ReadError::NoLocalReplica)?;
+        group.renew_lease().await;
+        group.read_index(CONFIRM_TIMEOUT).await.map_err(|hint| match hint {
             Some(hint) => ReadError::NotLeader { hint: Some(hint) },
             None => ReadError::Unavailable,
         })?;
-        let taken = Taken::of(&group.replica.state.read());
+        let captured = Taken::capture(&group.replica.state.read());
         let cold = group.replica.cold.clone();
-        let made = blocking(move || {
-            let body = Bytes::from(taken.whole(&cold)?.encode());
-            prove(body.clone()).map(|proven| (proven, body))
+        let made = run_blocking(move || {
+            let body = Bytes::from(captured.load_cold(&cold)?.encode());
+            verify_backup(body.clone()).map(|verified| (verified, body))
         });
-        made.await.map_err(|error| ImageError::Unsound(error.to_string()))
+        made.await.map_err(|error| BackupError::Invalid(error.to_string()))
     }
 }
 
 /// Why a backup could not be taken.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum ImageError {
+pub enum BackupError {
     /// This node cannot serve a linearizable read of the shard now.
     #[error("{0}")]
     Read(#[from] ReadError),
     /// The state could not be loaded or failed verification.
     #[error("the state is not sound: {0}")]
-    Unsound(String),
+    Invalid(String),
 }
 
 /// Decodes a backup and verifies every auction in it.
 ///
 /// # Errors
 /// The first decoding or verification failure.
-pub fn prove(body: Bytes) -> io::Result<Proven> {
-    read(body).map(|(proven, _)| proven)
+pub fn verify_backup(body: Bytes) -> io::Result<VerifiedBackup> {
+    decode_backup(body).map(|(verified, _)| verified)
 }
 
 /// Like `prove`, but also returns the decoded state.
-pub(crate) fn read(body: Bytes) -> io::Result<(Proven, State)> {
-    let state = snapshot::decode(body, auction::Limits::default())?;
+pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, ReplicatedState)> {
+    let state = snapshot::decode(body, auction::RejectionLimits::default())?;
     if state.shard.cold().count > 0 {
         let what = "the image leaves settled auctions out";
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
-    let mut proven = Proven {
+    let mut verified = VerifiedBackup {
         index: state.applied,
-        top: state.shard.top().0,
+        top: state.shard.time().0,
         auctions: 0,
         events: 0,
         digest: state.digest(),
     };
     for view in state.shard.views() {
-        proven.events += chain(&state, &view)?;
-        proven.auctions += 1;
+        verified.events += verify_auction(&state, &view)?;
+        verified.auctions += 1;
     }
-    Ok((proven, state))
+    Ok((verified, state))
 }
 
-fn chain(state: &State, view: &auction::AuctionView) -> io::Result<u64> {
+fn verify_auction(state: &ReplicatedState, view: &auction::AuctionView) -> io::Result<u64> {
     let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("auction {}: {what}", view.id));
     let events = state.shard.events(&view.id, 0, usize::MAX);
     let lines = events
         .unwrap_or_default()
         .iter()
-        .map(|event| verify::Line::from(&**event));
-    let summary = verify::verify(&verify::Head::from(view), lines).map_err(|broken| match broken.seq {
-        Some(seq) => bad(format!("event {seq}: {}: {}", broken.code, broken.what)),
-        None => bad(format!("{}: {}", broken.code, broken.what)),
+        .map(|event| verify::ExportedEvent::from(&**event));
+    let summary = verify::verify(&verify::ExportHeader::from(view), lines).map_err(|broken| match broken.seq {
+        Some(seq) => bad(format!("event {seq}: {}: {}", broken.code, broken.detail)),
+        None => bad(format!("{}: {}", broken.code, broken.detail)),
     })?;
     Ok(summary.events)
 }

@@ -20,7 +20,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use std::{collections::BTreeMap, sync::Arc, time::Duration, time::Instant};
 
 /// The poll interval.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A log up to this long is rewritten rather than covered by a snapshot.
 const REWRITE_MAX: u64 = 1024 * 1024;
@@ -30,16 +30,16 @@ const TAIL_DIVISOR: u64 = 8;
 
 /// Polls the node's groups until the task is aborted.
 pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec<Arc<Group>> + Send) {
-    let mut last: BTreeMap<u32, Instant> = BTreeMap::new();
-    let mut looks = tokio::time::interval(LOOK);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut last_snapshot: BTreeMap<u32, Instant> = BTreeMap::new();
+    let mut ticker = tokio::time::interval(POLL_INTERVAL);
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
-        let pinned = wal.pinned();
+        ticker.tick().await;
+        let pinned = wal.pinning_groups();
         // Allow one age-triggered snapshot per poll: all groups' timers start together when the node starts.
         let mut one_aged = false;
         let mut groups = groups();
-        groups.sort_by_key(|group| last.get(&group.shard.0).copied());
+        groups.sort_by_key(|group| last_snapshot.get(&group.shard.0).copied());
         let logs: Vec<LogSize> = groups.iter().map(|group| log_size(group)).collect();
         metrics::log_memory(logs.iter().map(LogSize::memory_bytes).sum());
         let snapshot_bytes = |at: usize| SnapshotFile::new(&groups[at].snapshots, groups[at].shard.0).bytes();
@@ -48,10 +48,10 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
             let cache_share = options.cold_cache_bytes / groups.len() as u64;
             group.replica.cold.trim_cache(cache_share);
             let pins = pinned.contains(&group.shard.0);
-            let since = *last.entry(group.shard.0).or_insert_with(Instant::now);
+            let since = *last_snapshot.entry(group.shard.0).or_insert_with(Instant::now);
             let aged = !one_aged && since.elapsed() >= options.snapshot_age;
-            if look_after(group, &options, log, step, pins, aged).await {
-                last.insert(group.shard.0, Instant::now());
+            if compact_group(group, &options, log, step, pins, aged).await {
+                last_snapshot.insert(group.shard.0, Instant::now());
                 one_aged |= aged;
             }
         }
@@ -74,7 +74,7 @@ fn log_size(group: &Group) -> LogSize {
 }
 
 /// Compacts one group's log if that is due. `step` is what the memory budget requires. Returns whether a snapshot began.
-async fn look_after(
+async fn compact_group(
     group: &Group,
     options: &RaftOptions,
     log: LogSize,
@@ -93,11 +93,11 @@ async fn look_after(
         )
     };
     let grown = log.uncovered_bytes >= options.snapshot_bytes || step == Some(Compaction::Snapshot);
-    let news = applied > snapshot;
-    let crowded = pins && group.log.bytes() > REWRITE_MAX;
-    let begins = news && (grown || aged || crowded);
+    let has_new_entries = applied > snapshot;
+    let pins_with_long_log = pins && group.log.bytes() > REWRITE_MAX;
+    let take_snapshot = has_new_entries && (grown || aged || pins_with_long_log);
     // An error means that the group has stopped, which `group` reports to the host.
-    if begins && group.raft.trigger().snapshot().await.is_err() {
+    if take_snapshot && group.raft.trigger().snapshot().await.is_err() {
         return false;
     }
     let keep = match step {
@@ -106,16 +106,16 @@ async fn look_after(
         None => options.keep_bytes,
     };
     if let Some(snapshot) = snapshot
-        && let Some(upto) = group.log.purgeable(snapshot, keep)
+        && let Some(upto) = group.log.purgeable_index(snapshot, keep)
         && Some(upto) > purged
     {
         let _ = group.raft.trigger().purge_log(upto).await;
     }
     if pins
-        && !crowded
+        && !pins_with_long_log
         && let Err(error) = group.log.rewrite().await
     {
         tracing::debug!(shard = group.shard.0, %error, "the log is closed");
     }
-    begins
+    take_snapshot
 }

@@ -54,18 +54,18 @@ pub mod wal;
 mod wire;
 mod world;
 
-pub use behind::Behind;
-pub use dial::{Dial, Speaker};
-pub use fitness::Unfit;
+pub use behind::EpochBacklog;
+pub use dial::{Connector, PeerIdentity};
+pub use fitness::HealthProblem;
 pub use host::{
-    Ask, DIVERGED, Founded, Fresh, GroupStatus, Host, NodeVersion, OpenError, ReadError, Reading, RefoundError, Role,
-    Source, SteerError, Unseen, Weighed,
+    ChangeError, ChangeRequest, ClockReading, DIVERGED, GroupStatus, Host, NodeVersion, OpenError, PendingChanges,
+    ReadConsistency, ReadError, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
 };
-pub use image::{ImageError, Proven, prove};
+pub use image::{BackupError, VerifiedBackup, verify_backup};
 pub use moves::{MovesService, request_rejoin};
 pub use options::{Options, RaftOptions};
-pub use port::{Leadership, Log, ProposeError};
+pub use port::{Leadership, ProposeError, ReplicatedLog};
 pub use server::RaftService;
-pub use state::{Cut, Lost, State};
+pub use state::{HistoryGap, LostAuctions, ReplicatedState};
 pub use types::{MetaCommand, Payload, TraceContext};
-pub use world::World;
+pub use world::IoEnv;

@@ -23,7 +23,7 @@ pub(crate) use disk::describe;
 use crate::{
     options::RaftOptions,
     types::{LogEntry, LogId, TypeConfig, Vote},
-    wal::{Kind, Op, Record, Wal},
+    wal::{RecordKind, Wal, WalRecord, WriteOp},
 };
 use bytes::Bytes;
 use openraft::{
@@ -43,22 +43,22 @@ use std::{
 
 /// An injected bug: the write (vote or truncation) that a test or simulation makes this log skip.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Unwritten {
+enum SkippedWrite {
     Vote,
-    Cut,
+    Truncate,
 }
 
 /// Whether that bug is enabled. Always false in production builds.
 #[inline]
-fn skips(what: Unwritten) -> bool {
+fn mutant_skips(what: SkippedWrite) -> bool {
     #[cfg(test)]
     if tests::SKIPPED.get() == Some(what) {
         return true;
     }
     #[cfg(feature = "sim")]
-    return crate::sim::planted(match what {
-        Unwritten::Vote => crate::sim::Plant::VoteNotPersisted,
-        Unwritten::Cut => crate::sim::Plant::TruncateNotPersisted,
+    return crate::sim::is_enabled(match what {
+        SkippedWrite::Vote => crate::sim::Mutant::VoteNotPersisted,
+        SkippedWrite::Truncate => crate::sim::Mutant::TruncateNotPersisted,
     });
     #[cfg(not(feature = "sim"))]
     {
@@ -69,55 +69,55 @@ fn skips(what: Unwritten) -> bool {
 
 /// One group's log as recovered from the WAL.
 #[derive(Clone, Default)]
-pub(crate) struct Found {
-    born: Option<u64>,
+pub(crate) struct RecoveredLog {
+    owner: Option<u64>,
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     entries: BTreeMap<u64, LogEntry>,
     /// Why the log is corrupt, if it lost records.
-    hurt: Option<String>,
+    corruption: Option<String>,
 }
 
-impl Found {
+impl RecoveredLog {
     /// Replays one record. Records must arrive in WAL order.
-    pub(crate) fn take(&mut self, kind: Kind, payload: Bytes) -> Result<(), String> {
+    pub(crate) fn replay(&mut self, kind: RecordKind, payload: Bytes) -> Result<(), String> {
         match kind {
-            Kind::Entry => {
+            RecordKind::Entry => {
                 let entry = disk::read_entry(payload)?;
                 self.entries.insert(entry.log_id.index, entry);
             }
-            Kind::Vote => self.vote = Some(disk::read_vote(&payload)?),
-            Kind::Truncate => drop(self.entries.split_off(&disk::read_truncate(&payload)?)),
-            Kind::Purge => {
+            RecordKind::Vote => self.vote = Some(disk::read_vote(&payload)?),
+            RecordKind::Truncate => drop(self.entries.split_off(&disk::read_truncate(&payload)?)),
+            RecordKind::Purge => {
                 let id = disk::read_log_id(&payload)?;
                 self.entries = self.entries.split_off(&(id.index + 1));
                 self.purged = Some(id);
             }
-            Kind::Commit => self.committed = Some(disk::read_log_id(&payload)?),
-            Kind::Born => {
-                let born = disk::read_born(&payload)?;
-                // Reset only if the id changes: a format 1 checkpoint puts `Born` after the replica's other records.
-                if self.born.is_some_and(|before| before != born) {
-                    *self = Found::default();
+            RecordKind::Commit => self.committed = Some(disk::read_log_id(&payload)?),
+            RecordKind::ReplicaCreated => {
+                let created = disk::read_replica_id(&payload)?;
+                // Reset only if the id changes: a format 1 checkpoint puts `ReplicaCreated` after the replica's other records.
+                if self.owner.is_some_and(|before| before != created) {
+                    *self = RecoveredLog::default();
                 }
-                self.born = Some(born);
+                self.owner = Some(created);
             }
-            Kind::Hurt => self.hurt = Some(String::from_utf8_lossy(&payload).into_owned()),
-            Kind::Seal | Kind::Cut | Kind::Tally => {}
+            RecordKind::Corrupt => self.corruption = Some(String::from_utf8_lossy(&payload).into_owned()),
+            RecordKind::Footer | RecordKind::TornTail | RecordKind::Tally => {}
         }
         Ok(())
     }
 
     /// Why `replica` must not use this log: corruption destroyed records that it may have acknowledged. Corruption in
     /// another replica's log does not count.
-    pub(crate) fn hurt(&self, replica: u64) -> Option<&str> {
-        self.hurt.as_deref().filter(|_| self.born == Some(replica))
+    pub(crate) fn corruption(&self, replica: u64) -> Option<&str> {
+        self.corruption.as_deref().filter(|_| self.owner == Some(replica))
     }
 
     /// Marks the log as corrupt, keeping any earlier reason.
-    pub(crate) fn hurt_by(mut self, why: &str) -> Found {
-        self.hurt.get_or_insert_with(|| why.to_owned());
+    pub(crate) fn mark_corrupt(mut self, reason: &str) -> RecoveredLog {
+        self.corruption.get_or_insert_with(|| reason.to_owned());
         self
     }
 
@@ -133,7 +133,7 @@ impl Found {
 
     /// Term and index of the last entry before any gap, counting purged entries. Unsafe recovery cannot use entries
     /// after a gap.
-    pub(crate) fn tail(&self) -> (u64, u64) {
+    pub(crate) fn last_term_and_index(&self) -> (u64, u64) {
         let mut last = self.purged;
         for entry in self.entries() {
             if last.is_some_and(|id| entry.log_id.index != id.index + 1) {
@@ -152,50 +152,54 @@ impl Found {
     }
 
     /// Whether the log has no owner: its replica was removed or never created. A corrupt log may have one.
-    pub(crate) fn is_nobodys(&self) -> bool {
-        self.born().is_none() && self.hurt.is_none()
+    pub(crate) fn is_unowned(&self) -> bool {
+        self.owner().is_none() && self.corruption.is_none()
     }
 
     /// The id of the replica that owns this log, unless it was removed.
-    pub(crate) fn born(&self) -> Option<u64> {
-        self.born.filter(|replica| *replica > 0)
+    pub(crate) fn owner(&self) -> Option<u64> {
+        self.owner.filter(|replica| *replica > 0)
     }
 }
 
-struct Cached {
+struct CachedEntry {
     entry: LogEntry,
     bytes: usize,
-    heard: Instant,
+    appended_at: Instant,
 }
 
-impl Cached {
-    fn new(entry: LogEntry, heard: Instant) -> Cached {
-        let bytes = disk::size(&entry);
-        Cached { entry, bytes, heard }
+impl CachedEntry {
+    fn new(entry: LogEntry, appended_at: Instant) -> CachedEntry {
+        let bytes = disk::entry_size(&entry);
+        CachedEntry {
+            entry,
+            bytes,
+            appended_at,
+        }
     }
 }
 
-struct Memory {
+struct InMemoryLog {
     vote: Option<Vote>,
     /// `vote` is not in the WAL yet. It is written with the next append.
-    vote_waits: bool,
+    vote_deferred: bool,
     committed: Option<LogId>,
     purged: Option<LogId>,
     /// Index of the first of `entries`, or of the next entry if there is none.
     first: u64,
     /// Contiguous from `first`.
-    entries: VecDeque<Cached>,
+    entries: VecDeque<CachedEntry>,
     /// The total size of `entries`.
     bytes: u64,
 }
 
-impl Memory {
+impl InMemoryLog {
     fn end(&self) -> u64 {
         self.first + self.entries.len() as u64
     }
 
     /// Whether the log never had an entry. Raft then starts at index 0, but openraft's test suite at 1.
-    fn is_virgin(&self) -> bool {
+    fn never_had_entries(&self) -> bool {
         self.entries.is_empty() && self.purged.is_none()
     }
 
@@ -203,11 +207,11 @@ impl Memory {
         self.entries.back().map(|cached| cached.entry.log_id).or(self.purged)
     }
 
-    fn at(&self, index: u64) -> Option<&Cached> {
+    fn get(&self, index: u64) -> Option<&CachedEntry> {
         self.entries.get(usize::try_from(index.checked_sub(self.first)?).ok()?)
     }
 
-    fn push(&mut self, cached: Cached) {
+    fn push(&mut self, cached: CachedEntry) {
         self.bytes += cached.bytes as u64;
         self.entries.push_back(cached);
     }
@@ -239,7 +243,7 @@ impl Memory {
 pub(crate) struct LogStore {
     group: u32,
     wal: Wal,
-    memory: Arc<Mutex<Memory>>,
+    memory: Arc<Mutex<InMemoryLog>>,
     append_bytes_max: usize,
 }
 
@@ -249,33 +253,38 @@ impl LogStore {
         group: u32,
         replica: u64,
         wal: Wal,
-        found: Option<Found>,
+        recovered: Option<RecoveredLog>,
         options: &RaftOptions,
     ) -> Result<LogStore, String> {
-        if let Some(why) = found.as_ref().and_then(|found| found.hurt(replica)) {
+        if let Some(reason) = recovered.as_ref().and_then(|recovered| recovered.corruption(replica)) {
             return Err(format!(
-                "group {group}: damage in the log hurt replica {replica} ({why}): it must come back under a fresh id"
+                "group {group}: damage in the log hurt replica {replica} ({reason}): it must come back under a fresh id"
             ));
         }
-        let found = match found {
-            Some(found) if found.born == Some(replica) => found,
+        let recovered = match recovered {
+            Some(recovered) if recovered.owner == Some(replica) => recovered,
             _ => {
-                let born = Record::new(group, Kind::Born, disk::write_born(replica), Bytes::new());
-                wal.write(vec![born]).await.map_err(|error| error.to_string())?;
-                Found::default()
+                let created = WalRecord::new(
+                    group,
+                    RecordKind::ReplicaCreated,
+                    disk::write_replica_id(replica),
+                    Bytes::new(),
+                );
+                wal.write(vec![created]).await.map_err(|error| error.to_string())?;
+                RecoveredLog::default()
             }
         };
         let now = Instant::now();
-        let Found {
+        let RecoveredLog {
             vote,
             committed,
             purged,
             entries,
             ..
-        } = found;
-        let mut memory = Memory {
+        } = recovered;
+        let mut memory = InMemoryLog {
             vote,
-            vote_waits: false,
+            vote_deferred: false,
             committed,
             purged,
             first: purged.map_or(0, |id| id.index + 1),
@@ -289,7 +298,7 @@ impl LogStore {
                     memory.end()
                 ));
             }
-            memory.push(Cached::new(entry, now));
+            memory.push(CachedEntry::new(entry, now));
         }
         let memory = Arc::new(Mutex::new(memory));
         Ok(LogStore {
@@ -302,52 +311,63 @@ impl LogStore {
 
     /// Initializes the log of a restored replica: its id, a vote for itself, and a purge up to `last`, which a durable
     /// snapshot must already cover. This is a single, idempotent write.
-    pub(crate) async fn found_as(group: u32, wal: &Wal, replica: u64, vote: Vote, last: LogId) -> io::Result<Found> {
-        let record = |kind, payload| Record::new(group, kind, payload, Bytes::new());
+    pub(crate) async fn init_restored(
+        group: u32,
+        wal: &Wal,
+        replica: u64,
+        vote: Vote,
+        last: LogId,
+    ) -> io::Result<RecoveredLog> {
+        let record = |kind, payload| WalRecord::new(group, kind, payload, Bytes::new());
         wal.write(vec![
-            record(Kind::Born, disk::write_born(replica)),
-            record(Kind::Vote, disk::write_vote(&vote)),
-            record(Kind::Purge, disk::write_log_id(&last)),
+            record(RecordKind::ReplicaCreated, disk::write_replica_id(replica)),
+            record(RecordKind::Vote, disk::write_vote(&vote)),
+            record(RecordKind::Purge, disk::write_log_id(&last)),
         ])
         .await?;
-        Ok(Found {
-            born: Some(replica),
+        Ok(RecoveredLog {
+            owner: Some(replica),
             vote: Some(vote),
             purged: Some(last),
-            ..Found::default()
+            ..RecoveredLog::default()
         })
     }
 
     /// Term and index of its newest entry.
-    pub(crate) fn tail(&self) -> (u64, u64) {
+    pub(crate) fn last_term_and_index(&self) -> (u64, u64) {
         let last = self.memory.lock().last_log_id();
         last.map_or((0, 0), |id| (id.leader_id.term, id.index))
     }
 
     /// Copies the log into the form that recovery would return for `replica`. The group must have stopped.
-    pub(crate) fn leave(&self, replica: u64) -> Found {
+    pub(crate) fn to_recovered(&self, replica: u64) -> RecoveredLog {
         let memory = self.memory.lock();
         let entries = memory.entries.iter().map(|cached| &cached.entry);
-        Found {
-            born: Some(replica),
+        RecoveredLog {
+            owner: Some(replica),
             vote: memory.vote,
             committed: memory.committed,
             purged: memory.purged,
             entries: entries.map(|entry| (entry.log_id.index, entry.clone())).collect(),
-            hurt: None,
+            corruption: None,
         }
     }
 
     /// Durably discards a group's log, which must be closed. The group has no replica here until one with a new id
     /// opens.
-    pub(crate) async fn disown(group: u32, wal: &Wal) -> io::Result<()> {
-        let nobody = Record::new(group, Kind::Born, disk::write_born(0), Bytes::new());
-        wal.write(vec![nobody]).await
+    pub(crate) async fn discard(group: u32, wal: &Wal) -> io::Result<()> {
+        let tombstone = WalRecord::new(
+            group,
+            RecordKind::ReplicaCreated,
+            disk::write_replica_id(0),
+            Bytes::new(),
+        );
+        wal.write(vec![tombstone]).await
     }
 
     /// When the entry at `index` was appended on this node. `None` if it is no longer in the log.
-    pub(crate) fn heard(&self, index: u64) -> Option<Instant> {
-        self.memory.lock().at(index).map(|cached| cached.heard)
+    pub(crate) fn appended_at(&self, index: u64) -> Option<Instant> {
+        self.memory.lock().get(index).map(|cached| cached.appended_at)
     }
 
     /// Bytes of entries above `index`.
@@ -367,7 +387,7 @@ impl LogStore {
     }
 
     /// The highest index, at most `upto`, that can be purged while retaining `keep` bytes of entries.
-    pub(crate) fn purgeable(&self, upto: u64, keep: u64) -> Option<u64> {
+    pub(crate) fn purgeable_index(&self, upto: u64, keep: u64) -> Option<u64> {
         let memory = self.memory.lock();
         let mut kept = 0;
         let mut entries = memory.entries.iter().rev();
@@ -381,23 +401,23 @@ impl LogStore {
 
     /// Rewrites all live entries at the tail of the WAL, so that they no longer pin old segments.
     pub(crate) async fn rewrite(&self) -> io::Result<()> {
-        let room = self.wal.room().await?;
+        let permit = self.wal.reserve().await?;
         let memory = self.memory.lock();
         let records = memory
             .entries
             .iter()
-            .map(|cached| disk::entry(self.group, &cached.entry));
-        let op = Op {
+            .map(|cached| disk::entry_record(self.group, &cached.entry));
+        let op = WriteOp {
             records: records.collect(),
-            rewrite: Some(self.group),
-            done: None,
+            rewrites_group: Some(self.group),
+            callback: None,
         };
-        self.wal.push(room, op);
+        self.wal.push(permit, op);
         Ok(())
     }
 
-    fn record(&self, kind: Kind, payload: Vec<u8>) -> Record {
-        Record::new(self.group, kind, payload, Bytes::new())
+    fn record(&self, kind: RecordKind, payload: Vec<u8>) -> WalRecord {
+        WalRecord::new(self.group, kind, payload, Bytes::new())
     }
 
     fn range(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Vec<LogEntry> {
@@ -414,7 +434,7 @@ impl LogStore {
         };
         let (mut out, mut bytes) = (Vec::new(), 0);
         for index in start.max(memory.first)..end.min(memory.end()) {
-            let Some(cached) = memory.at(index) else { break };
+            let Some(cached) = memory.get(index) else { break };
             bytes += cached.bytes;
             if bytes > bytes_max && !out.is_empty() {
                 break;
@@ -464,21 +484,22 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// and no older leader can reach a quorum. Any replica that acknowledged an entry has also persisted the committed
     /// vote.
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let waits = vote.committed;
-        if !waits && !skips(Unwritten::Vote) {
+        let deferred = vote.committed;
+        if !deferred && !mutant_skips(SkippedWrite::Vote) {
             self.wal
-                .write(vec![self.record(Kind::Vote, disk::write_vote(vote))])
+                .write(vec![self.record(RecordKind::Vote, disk::write_vote(vote))])
                 .await?;
         }
         let mut memory = self.memory.lock();
-        (memory.vote, memory.vote_waits) = (Some(*vote), waits);
+        (memory.vote, memory.vote_deferred) = (Some(*vote), deferred);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         if let Some(id) = committed {
             self.memory.lock().committed = Some(id);
-            self.wal.push_lazy(self.record(Kind::Commit, disk::write_log_id(&id)));
+            self.wal
+                .push_lazy(self.record(RecordKind::Commit, disk::write_log_id(&id)));
         }
         Ok(())
     }
@@ -494,29 +515,29 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let room = self.wal.room().await?;
+        let permit = self.wal.reserve().await?;
         let now = Instant::now();
         let mut records = Vec::new();
         let mut memory = self.memory.lock();
         if let Some(vote) = memory
             .vote
-            .filter(|_| std::mem::take(&mut memory.vote_waits) && !skips(Unwritten::Vote))
+            .filter(|_| std::mem::take(&mut memory.vote_deferred) && !mutant_skips(SkippedWrite::Vote))
         {
-            records.push(self.record(Kind::Vote, disk::write_vote(&vote)));
+            records.push(self.record(RecordKind::Vote, disk::write_vote(&vote)));
         }
         for entry in entries {
-            if memory.is_virgin() {
+            if memory.never_had_entries() {
                 memory.first = entry.index();
             }
             if entry.index() != memory.end() {
                 let text = format!("append of {} to a log that ends before {}", entry.index(), memory.end());
                 return Err(io::Error::other(text));
             }
-            records.push(disk::entry(self.group, &entry));
-            memory.push(Cached::new(entry, now));
+            records.push(disk::entry_record(self.group, &entry));
+            memory.push(CachedEntry::new(entry, now));
         }
         let done = Box::new(move |result| callback.io_completed(result));
-        self.wal.push(room, Op::new(records, Some(done)));
+        self.wal.push(permit, WriteOp::new(records, Some(done)));
         Ok(())
     }
 
@@ -526,21 +547,21 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let from = last.map_or(0, |id| id.index + 1);
         // Memory first, so that a concurrent `rewrite` cannot queue the removed entries behind the truncation.
         self.memory.lock().truncate(from);
-        if skips(Unwritten::Cut) {
+        if mutant_skips(SkippedWrite::Truncate) {
             return Ok(());
         }
-        let record = self.record(Kind::Truncate, disk::write_truncate(from));
+        let record = self.record(RecordKind::Truncate, disk::write_truncate(from));
         self.wal.write(vec![record]).await
     }
 
     async fn purge(&mut self, id: LogId) -> Result<(), io::Error> {
-        let room = self.wal.room().await?;
+        let permit = self.wal.reserve().await?;
         let mut memory = self.memory.lock();
         memory.purge(id);
         // No need to wait: losing the purge only brings back entries that a durable snapshot covers.
         self.wal.push(
-            room,
-            Op::new(vec![self.record(Kind::Purge, disk::write_log_id(&id))], None),
+            permit,
+            WriteOp::new(vec![self.record(RecordKind::Purge, disk::write_log_id(&id))], None),
         );
         Ok(())
     }

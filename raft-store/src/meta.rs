@@ -17,8 +17,8 @@
 
 use crate::{
     group::Group,
-    port::Log,
-    types::{Answer, Home, MetaCommand, Payload},
+    port::ReplicatedLog,
+    types::{ApplyResponse, MetaCommand, Payload, ReplicaNode},
     versions,
 };
 use placement::{ClusterMap, Node, NodeId, Placement, ReplicaId, ShardId, place};
@@ -28,36 +28,36 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 pub(crate) const VOTERS_MAX: usize = 7;
 
 /// The initial membership of shard 0. Replica ids follow node id order, so every node derives the same ones.
-pub(crate) fn members(founders: &[Node]) -> BTreeMap<u64, Home> {
-    let mut nodes: Vec<NodeId> = founders.iter().map(|node| node.id).collect();
+pub(crate) fn members(initial_members: &[Node]) -> BTreeMap<u64, ReplicaNode> {
+    let mut nodes: Vec<NodeId> = initial_members.iter().map(|node| node.id).collect();
     nodes.sort_unstable();
-    (1..).zip(nodes.into_iter().map(|node| Home(node.0))).collect()
+    (1..).zip(nodes.into_iter().map(|node| ReplicaNode(node.0))).collect()
 }
 
 /// The first cluster map: the initial members and the placement of every shard.
-pub(crate) fn first_map(founders: &[Node], shards: u32) -> ClusterMap {
-    let members = members(founders);
+pub(crate) fn initial_map(initial_members: &[Node], shards: u32) -> ClusterMap {
+    let members = members(initial_members);
     let replicas = members
         .iter()
-        .map(|(replica, home)| (home.node(), ReplicaId(*replica)))
+        .map(|(replica, member)| (member.node(), ReplicaId(*replica)))
         .collect();
     let bare = ClusterMap {
         epoch: 0,
         shards,
-        nodes: founders.iter().map(|node| (node.id, node.clone())).collect(),
+        nodes: initial_members.iter().map(|node| (node.id, node.clone())).collect(),
         placement: BTreeMap::from([(ShardId::META, Placement { replicas })]),
-        replica_ids: members.len() as u64,
+        last_replica_id: members.len() as u64,
         ..ClusterMap::default()
     };
-    let mut map = place::place(&bare, place::Rules::default());
+    let mut map = place::place(&bare, place::PlacementRules::default());
     map.epoch = 1;
     // A new cluster has no old data, and an initial member with an older build stops itself.
-    map.steering.cluster_version = versions::NEWEST;
+    map.rebalance.cluster_version = versions::MAX_CLUSTER_VERSION;
     map
 }
 
 /// Proposes the first map whenever this node leads shard 0. Returns once a map exists.
-pub(crate) async fn bear(meta: Arc<Group>, founders: Vec<Node>, shards: u32) {
+pub(crate) async fn store_initial_map(meta: Arc<Group>, initial_members: Vec<Node>, shards: u32) {
     let mut leadership = meta.leadership();
     let mut map = meta.replica.map.subscribe();
     loop {
@@ -66,13 +66,13 @@ pub(crate) async fn bear(meta: Arc<Group>, founders: Vec<Node>, shards: u32) {
         }
         let known = *leadership.borrow_and_update();
         if known.leading {
-            let first = Box::new(first_map(&founders, shards));
+            let first = Box::new(initial_map(&initial_members, shards));
             let command = MetaCommand::StoreMap {
                 expected: 0,
                 map: first,
             };
-            match meta.decree(known.term, Payload::Meta(command)).await {
-                Ok(Answer::Meta { epoch, stored: true }) => tracing::info!(epoch, shards, "the cluster is born"),
+            match meta.write_with_timeout(known.term, Payload::Meta(command)).await {
+                Ok(ApplyResponse::Meta { epoch, stored: true }) => tracing::info!(epoch, shards, "the cluster is born"),
                 Ok(_) => {}
                 Err(error) => tracing::debug!(%error, "the first map was not stored"),
             }

@@ -5,8 +5,8 @@
 //!
 //! The node installs the recorder and serves `/metrics`.
 
-use crate::fitness::Unfit;
-use auction::{Reply, goods::Stage};
+use crate::fitness::HealthProblem;
+use auction::{Reply, goods::JobStatus};
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
@@ -156,13 +156,13 @@ fn show() {
     for unlabelled in [STOOD, HEARTBEATS, HOME, RESYNCS, CUTS] {
         counter!(unlabelled).increment(0);
     }
-    for reason in Unfit::ALL {
-        unfit(reason, false);
+    for reason in HealthProblem::ALL {
+        degraded(reason, false);
     }
     counter!(GIVEN_UP).increment(0);
     counter!(JUMPS).increment(0);
-    followers(0);
-    moving(0, 0);
+    feed_subscribers(0);
+    moves_in_progress(0, 0);
 }
 
 fn describe_pulse() {
@@ -342,21 +342,21 @@ fn describe_wal() {
 }
 
 /// Counts a command's reply by outcome.
-pub fn judged(reply: &Reply) {
+pub fn command_reply(reply: &Reply) {
     let outcome = match reply {
         Reply::Verdict(verdict) => verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted"),
         Reply::NotLeader { .. } => "not_leader",
         Reply::WrongEpoch { .. } => "wrong_epoch",
         Reply::Busy { .. } => "busy",
-        Reply::NoRoom { .. } => "disk_full",
-        Reply::NotJudged => "not_judged",
+        Reply::DiskFull { .. } => "disk_full",
+        Reply::NotExecuted => "not_judged",
         Reply::Unknown => "unknown",
     };
     counter!(BIDS, "outcome" => outcome).increment(1);
 }
 
 /// Metric handles of one leader epoch, cached because the leader updates them on every tick.
-pub struct OfOffice {
+pub struct EpochMetrics {
     lane: Gauge,
     flying: Gauge,
     trip: Histogram,
@@ -371,9 +371,9 @@ pub struct OfOffice {
     holds: Counter,
 }
 
-impl OfOffice {
+impl EpochMetrics {
     /// Counts a new leader epoch in `shard`. `after` is why the previous one ended.
-    pub fn taken(shard: ShardId, after: &'static str) -> Self {
+    pub fn start(shard: ShardId, after: &'static str) -> Self {
         let shard = shard.0.to_string();
         // Initialize the series, so that an alert sees the first increase.
         for other in ["deposed", "failed"] {
@@ -397,14 +397,14 @@ impl OfOffice {
     }
 
     /// Records the queued and in-flight commands, and the shard's total of clamped timestamps.
-    pub fn look(&self, waiting: usize, flying: usize, clamped: u64) {
+    pub fn record_queue(&self, waiting: usize, flying: usize, clamped: u64) {
         self.lane.set(waiting as f64);
         self.flying.set(flying as f64);
         self.clamped.absolute(clamped);
     }
 
     /// Records the epoch's total stall time, and whether the stall ratio is over its limit.
-    pub fn clock(&self, held_ms: u64, strained: bool) {
+    pub fn record_stall(&self, held_ms: u64, strained: bool) {
         let told = self.held_told.swap(held_ms, Ordering::Relaxed);
         self.held.increment(held_ms.saturating_sub(told));
         self.strained.set(f64::from(u8::from(strained)));
@@ -420,12 +420,12 @@ impl OfOffice {
     }
 
     /// Records how late a tick entry was proposed.
-    pub fn beat_late(&self, ms: u64) {
+    pub fn tick_delay(&self, ms: u64) {
         self.beat_late.record(ms as f64);
     }
 
     /// Counts the clock stalls logged in an entry.
-    pub fn holds(&self, count: usize) {
+    pub fn stalls_logged(&self, count: usize) {
         self.holds.increment(count as u64);
     }
 
@@ -440,7 +440,7 @@ impl OfOffice {
     }
 }
 
-impl Drop for OfOffice {
+impl Drop for EpochMetrics {
     fn drop(&mut self) {
         self.lane.set(0.0);
         self.flying.set(0.0);
@@ -449,34 +449,34 @@ impl Drop for OfOffice {
 }
 
 /// Records a peer's monotonic clock rate relative to the local one.
-pub fn rate(node: NodeId, ppm: i64) {
+pub fn peer_clock_rate(node: NodeId, ppm: i64) {
     gauge!(RATE, "node" => node.0.to_string()).set(ppm as f64);
 }
 
 /// Records the local wall clock's offset from the median, and the median's error.
-pub fn wall(off_us: i64, error_us: u64) {
+pub fn wall_clock_offset(off_us: i64, error_us: u64) {
     gauge!(WALL_OFF).set(off_us as f64 / 1e3);
     gauge!(WALL_ERROR).set(error_us as f64 / 1e3);
 }
 
 /// Counts a jump of the local monotonic clock.
-pub fn jumped() {
+pub fn clock_jumped() {
     counter!(JUMPS).increment(1);
 }
 
 /// Counts a leadership transferred because of clock stalls.
-pub fn given_up() {
+pub fn stall_transfer() {
     counter!(GIVEN_UP).increment(1);
 }
 
 /// Records the moves in progress, and the shards that are not yet at their target placement.
-pub fn moving(moves: usize, goals: usize) {
+pub fn moves_in_progress(moves: usize, goals: usize) {
     gauge!(MOVES).set(moves as f64);
     gauge!(GOALS).set(goals as f64);
 }
 
 /// Records a step that the mover requested from a group's leader.
-pub fn move_work(kind: &'static str, done: bool, took: std::time::Duration) {
+pub fn move_step(kind: &'static str, done: bool, took: std::time::Duration) {
     counter!(WORK, "kind" => kind, "outcome" => if done { "done" } else { "refused" }).increment(1);
     histogram!(WORK_TIME, "kind" => kind).record(took.as_secs_f64());
 }
@@ -487,17 +487,17 @@ pub fn leads(shard: ShardId, leads: bool) {
 }
 
 /// Records the number of unfinished media jobs in `stage`.
-pub fn undone(stage: Stage, count: usize) {
-    gauge!(GOODS, "work" => stage.word()).set(count as f64);
+pub fn pending_media_jobs(stage: JobStatus, count: usize) {
+    gauge!(GOODS, "work" => stage.as_str()).set(count as f64);
 }
 
 /// Records the number of assigned replicas that are not open.
-pub fn shut(count: usize) {
+pub fn offline_replicas(count: usize) {
     gauge!(SHUT).set(count as f64);
 }
 
 /// Records a node's maximum replication lag over the groups led here.
-pub fn lag(node: NodeId, entries: u64) {
+pub fn replication_lag(node: NodeId, entries: u64) {
     gauge!(LAG, "node" => node.0.to_string()).set(entries as f64);
 }
 
@@ -508,34 +508,34 @@ pub fn versions(cluster: u32, newest: u32) {
 }
 
 /// Records the cluster map's version, its peer count, and whether moves are paused.
-pub fn map(version: u64, peers: usize, paused: bool) {
+pub fn cluster_map(version: u64, peers: usize, paused: bool) {
     gauge!(MAP_VERSION).set(version as f64);
     gauge!(MAP_PEERS).set(peers as f64);
     gauge!(PAUSED).set(f64::from(u8::from(paused)));
 }
 
 /// Records a feed subscription starting (+1) or ending (-1).
-pub fn followers(change: i32) {
+pub fn feed_subscribers(change: i32) {
     gauge!(FOLLOWERS).increment(f64::from(change));
 }
 
 /// Counts a feed subscriber that had to catch up from the event log.
-pub fn resync() {
+pub fn feed_resync() {
     counter!(RESYNCS).increment(1);
 }
 
 /// Records the number of quiesced replicas.
-pub fn resting(count: u64) {
+pub fn quiesced_groups(count: u64) {
     gauge!(RESTING).set(count as f64);
 }
 
 /// Counts the wake-up of a quiesced replica, by cause.
-pub fn woken(by: &'static str) {
+pub fn wakeup(by: &'static str) {
     counter!(WOKEN, "by" => by).increment(1);
 }
 
 /// Counts a campaign.
-pub fn stood() {
+pub fn campaign() {
     counter!(STOOD).increment(1);
 }
 
@@ -545,7 +545,7 @@ pub fn heartbeat() {
 }
 
 /// Counts a leadership transfer to the preferred leader.
-pub fn sent_home() {
+pub fn preferred_leader_transfer() {
     counter!(HOME).increment(1);
 }
 
@@ -555,17 +555,17 @@ pub fn peers_alive(count: usize) {
 }
 
 /// Records whether a health problem is present.
-pub fn unfit(reason: Unfit, is_so: bool) {
+pub fn degraded(reason: HealthProblem, is_so: bool) {
     gauge!(UNFIT, "reason" => reason.code()).set(f64::from(u8::from(is_so)));
 }
 
 /// Counts an unhealthy node's attempt to transfer a leadership.
-pub fn given_away(done: bool) {
+pub fn degraded_transfer(done: bool) {
     counter!(GIVEN, "outcome" => if done { "done" } else { "stayed" }).increment(1);
 }
 
 /// Counts a failure to prepare a WAL segment.
-pub fn unprepared() {
+pub fn wal_preallocation_failed() {
     counter!(UNPREPARED).increment(1);
 }
 
@@ -585,7 +585,7 @@ pub fn snapshot_resumed() {
 }
 
 /// Counts a failed snapshot transfer.
-pub fn snapshot_broken() {
+pub fn snapshot_failed() {
     counter!(BROKEN).increment(1);
 }
 
@@ -595,7 +595,7 @@ pub fn log_memory(bytes: u64) {
 }
 
 /// Records the number and total size of this node's cold auctions.
-pub fn cold(auctions: u64, bytes: u64) {
+pub fn cold_size(auctions: u64, bytes: u64) {
     gauge!(COLD).set(auctions as f64);
     gauge!(COLD_BYTES).set(bytes as f64);
     // Initialize the counters, so that dashboards show zero instead of no data.
@@ -620,7 +620,7 @@ pub fn cold_failed() {
 }
 
 /// Counts a corrupt cold record.
-pub fn cold_damaged() {
+pub fn cold_corrupt() {
     counter!(COLD_DAMAGED).increment(1);
 }
 
@@ -632,27 +632,27 @@ pub fn fsync(seconds: f64, records: usize, bytes: u64) {
 }
 
 /// Records the age of the WAL batch in progress.
-pub fn stalled(seconds: f64) {
+pub fn wal_stalled(seconds: f64) {
     gauge!(STALLED).set(seconds);
 }
 
 /// Records the number of WAL segments.
-pub fn segments(count: usize) {
+pub fn wal_segments(count: usize) {
     gauge!(SEGMENTS).set(count as f64);
 }
 
-/// Records the WAL disk's free bytes and its `wal::Pressure` level.
-pub fn disk(free: u64, pressure: u8) {
+/// Records the WAL disk's free bytes and its `wal::DiskPressure` level.
+pub fn wal_disk(free: u64, pressure: u8) {
     gauge!(FREE).set(free as f64);
     gauge!(PRESSURE).set(f64::from(pressure));
 }
 
 /// Counts a torn WAL tail that recovery truncated.
-pub fn cut() {
+pub fn wal_torn_tail() {
     counter!(CUTS).increment(1);
 }
 
 /// Records the number of groups with corrupt WAL records.
-pub fn hurt(count: usize) {
+pub fn wal_corrupt_shards(count: usize) {
     gauge!(HURT).set(count as f64);
 }

@@ -17,14 +17,15 @@
 use crate::{
     group::Group,
     metrics,
-    moves::{Crew, Looked},
-    port::Log,
-    types::{Answer, LogId, MetaCommand, Payload},
+    moves::{MoveClient, NodeReport},
+    port::ReplicatedLog,
+    types::{ApplyResponse, LogId, MetaCommand, Payload},
 };
 use futures_util::future::join_all;
 use placement::{
-    ClusterMap, Facts, NodeId, ShardId, decide,
-    mover::{Limits, QuietWaits},
+    ClusterMap, NodeId, ObservedCluster, ShardId,
+    mover::{MoveLimits, QuietWaits},
+    reconcile_once,
 };
 use std::{
     collections::BTreeMap,
@@ -35,16 +36,16 @@ use tokio::sync::watch;
 
 /// The mover's poll intervals.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub struct PollIntervals {
     /// While moves are pending or in progress.
     pub busy: Duration,
     /// At all other times.
     pub idle: Duration,
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
-        Pace {
+impl Default for PollIntervals {
+    fn default() -> PollIntervals {
+        PollIntervals {
             busy: Duration::from_millis(50),
             idle: Duration::from_secs(1),
         }
@@ -52,22 +53,28 @@ impl Default for Pace {
 }
 
 /// What blocked each shard move at the last poll.
-pub(crate) type Waits = BTreeMap<ShardId, String>;
+pub(crate) type MoveBlockers = BTreeMap<ShardId, String>;
 
 /// Timeout for confirming the leadership of shard 0 with a quorum.
-const CONFIRM_PATIENCE: Duration = Duration::from_secs(1);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the mover measures across polls while it leads.
 #[derive(Default)]
 struct Timers {
     /// When each node last responded.
-    heard: BTreeMap<NodeId, Instant>,
+    last_response: BTreeMap<NodeId, Instant>,
     quiet_waits: QuietWaits,
     last_poll: Option<Instant>,
 }
 
 /// Runs until it is aborted.
-pub(crate) async fn run(meta: Arc<Group>, crew: Crew, limits: Limits, pace: Pace, waits: watch::Sender<Waits>) {
+pub(crate) async fn run(
+    meta: Arc<Group>,
+    client: MoveClient,
+    limits: MoveLimits,
+    intervals: PollIntervals,
+    blockers: watch::Sender<MoveBlockers>,
+) {
     let mut leadership = meta.leadership();
     let mut maps = meta.replica.map.subscribe();
     let mut timers = Timers::default();
@@ -76,8 +83,8 @@ pub(crate) async fn run(meta: Arc<Group>, crew: Crew, limits: Limits, pace: Pace
         let map = maps.borrow_and_update().clone();
         let (Some(map), true) = (map, known.leading) else {
             timers = Timers::default();
-            metrics::moving(0, 0);
-            let _ = waits.send_if_modified(|waits| !std::mem::take(waits).is_empty());
+            metrics::moves_in_progress(0, 0);
+            let _ = blockers.send_if_modified(|blockers| !std::mem::take(blockers).is_empty());
             let changed = tokio::select! {
                 changed = leadership.changed() => changed,
                 changed = maps.changed() => changed,
@@ -87,10 +94,10 @@ pub(crate) async fn run(meta: Arc<Group>, crew: Crew, limits: Limits, pace: Pace
                 Err(_) => return,
             }
         };
-        let acted = step(&meta, &crew, &limits, known.term, &map, &mut timers, &waits).await;
-        let busy = acted || !map.steering.moves.is_empty() || !map.steering.goal.is_empty();
+        let acted = reconcile(&meta, &client, &limits, known.term, &map, &mut timers, &blockers).await;
+        let busy = acted || !map.rebalance.moves.is_empty() || !map.rebalance.target.is_empty();
         tokio::select! {
-            () = tokio::time::sleep(if busy { pace.busy } else { pace.idle }) => {}
+            () = tokio::time::sleep(if busy { intervals.busy } else { intervals.idle }) => {}
             _ = maps.changed() => {}
             changed = leadership.changed() => if changed.is_err() { return },
         }
@@ -98,60 +105,66 @@ pub(crate) async fn run(meta: Arc<Group>, crew: Crew, limits: Limits, pace: Pace
 }
 
 /// One reconciliation pass. Returns whether it attempted any change.
-async fn step(
+async fn reconcile(
     meta: &Group,
-    crew: &Crew,
-    limits: &Limits,
+    client: &MoveClient,
+    limits: &MoveLimits,
     term: u64,
     map: &ClusterMap,
     timers: &mut Timers,
-    waits: &watch::Sender<Waits>,
+    blockers: &watch::Sender<MoveBlockers>,
 ) -> bool {
-    let looks = crew.looks(map.nodes.keys().copied()).await;
-    let (mut facts, members) = facts(looks, &mut timers.heard);
+    let reports = client.poll_all(map.nodes.keys().copied()).await;
+    let (mut facts, members) = facts(reports, &mut timers.last_response);
     facts.quiet_waits.clone_from(&timers.quiet_waits);
-    let decision = decide(map, &facts, limits);
+    let decision = reconcile_once(map, &facts, limits);
     let last_poll = timers.last_poll.replace(Instant::now());
     let elapsed_ms = last_poll.map_or(0, |at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
     timers.quiet_waits.record(map, &facts, &decision, limits, elapsed_ms);
-    metrics::moving(map.steering.moves.len(), map.steering.goal.len());
-    waits.send_if_modified(|present| {
+    metrics::moves_in_progress(map.rebalance.moves.len(), map.rebalance.target.len());
+    blockers.send_if_modified(|present| {
         let changed = *present != decision.waits;
         present.clone_from(&decision.waits);
         changed
     });
     let mut acted = false;
     if let Some(next) = decision.map {
-        let command = MetaCommand::Steer {
-            expected: map.steering.version,
+        let command = MetaCommand::UpdateMap {
+            expected: map.rebalance.version,
             map: Box::new(next),
         };
-        match meta.decree(term, Payload::Meta(command)).await {
-            Ok(Answer::Meta { stored: true, .. }) => {}
+        match meta.write_with_timeout(term, Payload::Meta(command)).await {
+            Ok(ApplyResponse::Meta { stored: true, .. }) => {}
             // The map or the leader changed, so the decision is stale.
             Ok(_) | Err(_) => return true,
         }
         decision
-            .news
+            .changes
             .iter()
             .for_each(|line| tracing::info!(target: "rushroom::moves", "{line}"));
         acted = true;
-    } else if !decision.work.is_empty() && !is_newest(meta, map).await {
+    } else if !decision.ops.is_empty() && !confirm_map_is_current(meta, map).await {
         tracing::info!(
-            version = map.steering.version,
+            version = map.rebalance.version,
             "what was to be done was decided by a map that may be out of date: nothing is done"
         );
         return false;
     }
-    acted |= !decision.work.is_empty();
-    let work = decision.work.into_iter().map(|(shard, node, work)| {
-        let seen = members.get(&shard).copied().flatten();
+    acted |= !decision.ops.is_empty();
+    let work = decision.ops.into_iter().map(|(shard, node, work)| {
+        let expected_membership = members.get(&shard).copied().flatten();
         async move {
-            let begun = Instant::now();
-            let done = crew.work(node, shard, work, seen).await;
-            metrics::move_work(work.word(), done.is_ok(), begun.elapsed());
+            let started = Instant::now();
+            let done = client.execute(node, shard, work, expected_membership).await;
+            metrics::move_step(work.as_str(), done.is_ok(), started.elapsed());
             if let Err(why) = done {
-                tracing::debug!(shard = shard.0, node = node.0, work = work.word(), why, "not done yet");
+                tracing::debug!(
+                    shard = shard.0,
+                    node = node.0,
+                    work = work.as_str(),
+                    why,
+                    "not done yet"
+                );
             }
         }
     });
@@ -160,41 +173,43 @@ async fn step(
 }
 
 /// Confirms with `ReadIndex` that this node leads shard 0 and that `map` is current.
-async fn is_newest(meta: &Group, map: &ClusterMap) -> bool {
-    meta.up().await;
-    if meta.read_index(CONFIRM_PATIENCE).await.is_err() {
+async fn confirm_map_is_current(meta: &Group, map: &ClusterMap) -> bool {
+    meta.renew_lease().await;
+    if meta.read_index(CONFIRM_TIMEOUT).await.is_err() {
         return false;
     }
     let now = meta.replica.map.borrow();
     now.as_ref()
-        .is_some_and(|now| now.steering.version == map.steering.version)
+        .is_some_and(|now| now.rebalance.version == map.rebalance.version)
 }
 
 fn facts(
-    looks: BTreeMap<NodeId, Option<Looked>>,
-    heard: &mut BTreeMap<NodeId, Instant>,
-) -> (Facts, BTreeMap<ShardId, Option<LogId>>) {
+    reports: BTreeMap<NodeId, Option<NodeReport>>,
+    last_response: &mut BTreeMap<NodeId, Instant>,
+) -> (ObservedCluster, BTreeMap<ShardId, Option<LogId>>) {
     let now = Instant::now();
-    let mut facts = Facts {
+    let mut facts = ObservedCluster {
         now_ms: wall_ms(),
-        ..Facts::default()
+        ..ObservedCluster::default()
     };
     let mut members = BTreeMap::new();
-    heard.retain(|node, _| looks.contains_key(node));
-    for (node, looked) in looks {
-        let last = heard.entry(node).or_insert(now);
-        if let Some(looked) = looked {
+    last_response.retain(|node, _| reports.contains_key(node));
+    for (node, report) in reports {
+        let last = last_response.entry(node).or_insert(now);
+        if let Some(report) = report {
             *last = now;
-            facts.knows.insert(node, looked.version);
-            facts.seats.insert(node, looked.seats);
-            for (shard, led) in looked.led {
+            facts.applied_versions.insert(node, report.map_version);
+            facts.open_replicas.insert(node, report.replicas);
+            for (shard, led) in report.led {
                 // Two nodes may briefly both claim to lead. The group rejects steps sent to the stale one.
-                members.insert(shard, led.members);
+                members.insert(shard, led.membership_log_id);
                 facts.groups.insert(shard, led.facts);
             }
         }
         let silent = now.saturating_duration_since(*last).as_millis();
-        facts.silent_ms.insert(node, u64::try_from(silent).unwrap_or(u64::MAX));
+        facts
+            .unreachable_ms
+            .insert(node, u64::try_from(silent).unwrap_or(u64::MAX));
     }
     (facts, members)
 }

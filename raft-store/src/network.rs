@@ -5,25 +5,25 @@
 //! follower does not mix in late requests of an older one.
 //!
 //! openraft announces each commit at once in an empty append. Under load the next entry follows closely with the same
-//! commit index. So an empty append is delayed by `COMMIT_REST`, and dropped if an entry comes first. That halves the
+//! commit index. So an empty append is delayed by `COMMIT_NOTIFY_DELAY`, and dropped if an entry comes first. That halves the
 //! requests, responses and group wake-ups on three nodes.
 //!
-//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit (`snapshot::pace`).
+//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit (`snapshot::snapshot_limiter`).
 //! The sender first queries how much the peer already has, so an interrupted transfer resumes.
 //!
 //! Every transport error maps to `Unreachable`, which makes openraft back off. In particular, a pre-vote that cannot be
 //! delivered is not granted.
 
 use crate::{
-    codec::BadWire,
+    codec::DecodeError,
     cold::ColdStore,
-    grants::Grants,
+    grants::VoteLogHints,
     metrics,
-    peers::{CallError, Calling, Class, Peers},
-    rest::{Log, Rest},
-    snapshot::Stored,
-    state_machine::blocking,
-    types::{Home, LogId, SnapshotData, SnapshotMeta, TypeConfig, Vote},
+    peers::{CallError, PeerConnections, PendingCall, TrafficClass},
+    rest::{LogComparison, Quiescence},
+    snapshot::VerifiedSnapshot,
+    state_machine::run_blocking,
+    types::{LogId, ReplicaNode, SnapshotData, SnapshotMeta, TypeConfig, Vote},
     wire,
 };
 use futures_util::{
@@ -59,29 +59,29 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 /// How long a commit notification waits to piggyback on an entry. Without one, a follower's feed lags by this much.
-const COMMIT_REST: Duration = Duration::from_millis(2);
+const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(2);
 
 /// Creates the clients from one group to its other replicas.
 #[derive(Clone)]
-pub(crate) struct Network {
-    pub(crate) peers: Arc<Peers>,
+pub(crate) struct GroupNetwork {
+    pub(crate) peers: Arc<PeerConnections>,
     pub(crate) group: u32,
     /// Every outgoing message wakes the group.
-    pub(crate) rest: Arc<Rest>,
+    pub(crate) quiescence: Arc<Quiescence>,
     /// Cold records, which are sent along with a snapshot because it does not contain them.
     pub(crate) cold: Arc<ColdStore>,
     /// Log positions from granted votes.
-    pub(crate) grants: Arc<Grants>,
+    pub(crate) vote_hints: Arc<VoteLogHints>,
 }
 
-impl Network {
-    fn way(&self, target: u64, home: &Home, class: Class) -> Way {
-        Way {
+impl GroupNetwork {
+    fn client(&self, target: u64, home: &ReplicaNode, class: TrafficClass) -> ReplicaClient {
+        ReplicaClient {
             peers: self.peers.clone(),
             group: self.group,
-            rest: self.rest.clone(),
+            quiescence: self.quiescence.clone(),
             cold: self.cold.clone(),
-            grants: self.grants.clone(),
+            vote_hints: self.vote_hints.clone(),
             target,
             node: home.node(),
             class,
@@ -89,45 +89,45 @@ impl Network {
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Way;
+impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
+    type Network = ReplicaClient;
 
-    async fn new_client(&mut self, target: u64, node: &Home) -> Way {
-        self.way(target, node, Class::Append)
+    async fn new_client(&mut self, target: u64, node: &ReplicaNode) -> ReplicaClient {
+        self.client(target, node, TrafficClass::Append)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &Home) -> Way {
-        self.way(target, node, Class::Control)
+    async fn new_heartbeat_client(&mut self, target: u64, node: &ReplicaNode) -> ReplicaClient {
+        self.client(target, node, TrafficClass::Control)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, node: &Home) -> Way {
-        self.way(target, node, Class::Snapshot)
+    async fn new_snapshot_client(&mut self, target: u64, node: &ReplicaNode) -> ReplicaClient {
+        self.client(target, node, TrafficClass::Snapshot)
     }
 }
 
 /// The RPC client for one remote replica.
-pub(crate) struct Way {
-    peers: Arc<Peers>,
+pub(crate) struct ReplicaClient {
+    peers: Arc<PeerConnections>,
     group: u32,
-    rest: Arc<Rest>,
+    quiescence: Arc<Quiescence>,
     cold: Arc<ColdStore>,
-    grants: Arc<Grants>,
+    vote_hints: Arc<VoteLogHints>,
     target: u64,
     node: NodeId,
-    class: Class,
+    class: TrafficClass,
 }
 
-type Rpc<T> = Result<T, RPCError<TypeConfig>>;
+type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 
 fn unreachable(error: impl ToString) -> Unreachable<TypeConfig> {
     Unreachable::from_string(error)
 }
 
-fn bad(error: BadWire) -> RPCError<TypeConfig> {
+fn decode_error(error: DecodeError) -> RPCError<TypeConfig> {
     unreachable(error).into()
 }
 
-fn odd() -> RPCError<TypeConfig> {
+fn unexpected_response() -> RPCError<TypeConfig> {
     unreachable("an answer to another question").into()
 }
 
@@ -140,52 +140,58 @@ impl From<CallError> for RPCError<TypeConfig> {
 /// The next append session number, shared by all groups.
 static SESSION: AtomicU64 = AtomicU64::new(1);
 
-impl Way {
+impl ReplicaClient {
     /// Wakes the group, unless the message is for a lost node. openraft keeps retrying a replica that lacks entries,
     /// which would prevent quiescence until that node returns.
-    fn stir(&self) {
-        if !self.peers.is_gone(self.node) {
-            self.rest.stir();
+    fn wake_group(&self) {
+        if !self.peers.is_lost(self.node) {
+            self.quiescence.wake();
         }
     }
 
-    fn start(&self, class: Class, body: request::Body, ttl: Duration) -> Result<Calling, CallError> {
-        self.stir();
+    fn start_call(&self, class: TrafficClass, body: request::Body, ttl: Duration) -> Result<PendingCall, CallError> {
+        self.wake_group();
         self.peers.call(self.node, class, self.group, self.target, body, ttl)
     }
 
     async fn control(&self, body: request::Body) -> Result<response::Body, CallError> {
-        self.start(Class::Control, body, self.peers.options().rpc)?
-            .answer()
+        self.start_call(TrafficClass::Control, body, self.peers.options().rpc_timeout)?
+            .response()
             .await
     }
 
     /// Records how the logs compare, from a rejected vote.
-    fn learn(&self, asked: &VoteRequest<TypeConfig>, response: &VoteResponse<TypeConfig>) {
+    fn record_log_comparison(&self, sent_request: &VoteRequest<TypeConfig>, response: &VoteResponse<TypeConfig>) {
         if response.vote_granted {
             return;
         }
-        if response.last_log_id > asked.last_log_id {
-            self.rest.found(Log::Shorter);
-        } else if response.last_log_id < asked.last_log_id && response.vote.leader_id.term >= asked.vote.leader_id.term
+        if response.last_log_id > sent_request.last_log_id {
+            self.quiescence.set_log_comparison(LogComparison::Shorter);
+        } else if response.last_log_id < sent_request.last_log_id
+            && response.vote.leader_id.term >= sent_request.vote.leader_id.term
         {
             // The rejection is due to a vote for a candidate that cannot win, not to a leader lease.
-            self.rest.found(Log::Longer);
-            self.peers.news().notify_one();
+            self.quiescence.set_log_comparison(LogComparison::Longer);
+            self.peers.ticker_wakeup().notify_one();
         }
     }
 
     /// The request's last entry, if the peer's vote showed that it has them all. This short-circuits a new leader's
     /// probes.
-    fn known(&self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
-        self.grants.last_known(self.target, request, Instant::now())
+    fn known_match(&self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+        self.vote_hints.last_known(self.target, request, Instant::now())
     }
 
     /// Sends the part of a snapshot that the peer lacks, and waits until it is installed.
-    async fn send_snapshot(&self, vote: Vote, meta: &SnapshotMeta, stored: Arc<Stored>) -> Result<Vote, CallError> {
-        self.stir();
-        let patience = self.peers.options().snapshot_rpc;
-        let mut client = RaftClient::new(self.peers.channel(self.node, Class::Snapshot)?);
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        meta: &SnapshotMeta,
+        stored: Arc<VerifiedSnapshot>,
+    ) -> Result<Vote, CallError> {
+        self.wake_group();
+        let stall_timeout = self.peers.options().snapshot_timeout;
+        let mut client = RaftClient::new(self.peers.channel(self.node, TrafficClass::Snapshot)?);
         let head = pb::SnapshotHead {
             group: self.group,
             to: self.target,
@@ -195,12 +201,12 @@ impl Way {
             crc32c: stored.crc32c,
             cold_bytes: self.cold.bytes(),
         };
-        let here = timeout(patience, client.snapshot_have(head.clone())).await;
-        let here = here
-            .map_err(|_| CallError::Late(patience))?
-            .map_err(failed)?
+        let progress = timeout(stall_timeout, client.snapshot_have(head.clone())).await;
+        let progress = progress
+            .map_err(|_| CallError::Timeout(stall_timeout))?
+            .map_err(status_error)?
             .into_inner();
-        let have = here.have;
+        let have = progress.have;
         if have > 0 {
             metrics::snapshot_resumed();
             tracing::info!(
@@ -210,46 +216,53 @@ impl Way {
                 "a snapshot goes on where it was"
             );
         }
-        let (pieces, stream) = mpsc::channel(1);
+        let (chunks, stream) = mpsc::channel(1);
         let answer = std::pin::pin!(client.snapshot(ReceiverStream::new(stream)));
-        let fed = std::pin::pin!(self.feed(head, stored, here, pieces));
-        let reply = match select(answer, fed).await {
+        let streamed = std::pin::pin!(self.stream_chunks(head, stored, progress, chunks));
+        let reply = match select(answer, streamed).await {
             Either::Left((reply, _)) => reply,
-            Either::Right((fed, answer)) => {
-                fed?;
-                timeout(patience, answer).await.map_err(|_| CallError::Late(patience))?
+            Either::Right((streamed, answer)) => {
+                streamed?;
+                timeout(stall_timeout, answer)
+                    .await
+                    .map_err(|_| CallError::Timeout(stall_timeout))?
             }
         };
-        let reply = reply.map_err(failed)?.into_inner();
+        let reply = reply.map_err(status_error)?.into_inner();
         wire::vote_from(reply.vote).map_err(|error| CallError::Refused(error.to_string()))
     }
 
     /// Streams the missing cold records and then the snapshot file, under the rate limit shared by all transfers.
-    async fn feed(
+    async fn stream_chunks(
         &self,
         head: pb::SnapshotHead,
-        stored: Arc<Stored>,
-        here: pb::SnapshotHere,
-        pieces: mpsc::Sender<pb::SnapshotChunk>,
+        stored: Arc<VerifiedSnapshot>,
+        progress: pb::SnapshotHere,
+        chunks: mpsc::Sender<pb::SnapshotChunk>,
     ) -> Result<(), CallError> {
         use pb::snapshot_chunk::Part;
-        let (patience, len) = (self.peers.options().snapshot_rpc, self.peers.options().snapshot_piece);
-        let pieces = &pieces;
-        let say = |part| async move {
-            let said = pieces
-                .send_timeout(pb::SnapshotChunk { part: Some(part) }, patience)
+        let (stall_timeout, len) = (
+            self.peers.options().snapshot_timeout,
+            self.peers.options().snapshot_chunk_bytes,
+        );
+        let chunks = &chunks;
+        let send_chunk = |part| async move {
+            let sent = chunks
+                .send_timeout(pb::SnapshotChunk { part: Some(part) }, stall_timeout)
                 .await;
-            said.map_err(|_| CallError::Unreachable("the snapshot is taken in no further".into()))
+            sent.map_err(|_| CallError::Unreachable("the snapshot is taken in no further".into()))
         };
-        let (size, mut at) = (head.size, here.have);
-        say(Part::Head(head)).await?;
-        for number in here.cold..stored.cold.count {
+        let (size, mut at) = (head.size, progress.have);
+        send_chunk(Part::Head(head)).await?;
+        for number in progress.cold..stored.cold.count {
             let store = self.cold.clone();
-            let record = blocking(move || store.record(number)).await.map_err(unread)?;
+            let record = run_blocking(move || store.read_encoded(number))
+                .await
+                .map_err(read_error)?;
             let (mut from, size) = (0, record.len() as u64);
             while from < size {
                 let data = record.slice(from as usize..record.len().min(from as usize + len));
-                self.peers.pace.take(data.len()).await;
+                self.peers.snapshot_limiter.acquire(data.len()).await;
                 metrics::snapshot_sent(data.len());
                 let piece = pb::ColdPiece {
                     number,
@@ -259,14 +272,14 @@ impl Way {
                     data,
                 };
                 from += piece.data.len() as u64;
-                say(Part::Cold(piece)).await?;
+                send_chunk(Part::Cold(piece)).await?;
             }
         }
         while at < size {
             let file = stored.clone();
-            let read = blocking(move || file.piece(at, len)).await;
-            let data = read.map_err(unread)?;
-            self.peers.pace.take(data.len()).await;
+            let read = run_blocking(move || file.read_chunk(at, len)).await;
+            let data = read.map_err(read_error)?;
+            self.peers.snapshot_limiter.acquire(data.len()).await;
             metrics::snapshot_sent(data.len());
             let piece = pb::SnapshotPiece {
                 at,
@@ -274,35 +287,38 @@ impl Way {
                 data,
             };
             at += piece.data.len() as u64;
-            say(Part::Piece(piece)).await?;
+            send_chunk(Part::Piece(piece)).await?;
         }
         Ok(())
     }
 }
 
-fn unread(error: std::io::Error) -> CallError {
+fn read_error(error: std::io::Error) -> CallError {
     CallError::Refused(format!("reading the snapshot: {error}"))
 }
 
-fn failed(status: tonic::Status) -> CallError {
+fn status_error(status: tonic::Status) -> CallError {
     CallError::Unreachable(format!("{}: {}", status.code(), status.message()))
 }
 
-impl RaftNetworkV2<TypeConfig> for Way {
+impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+    ) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
         let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let body = request::Body::Append(wire::append_to(&rpc, 0));
-        let answer = self.start(self.class, body, self.peers.options().rpc)?.answer().await?;
+        let answer = self
+            .start_call(self.class, body, self.peers.options().rpc_timeout)?
+            .response()
+            .await?;
         let response::Body::Append(appended) = answer else {
-            return Err(odd());
+            return Err(unexpected_response());
         };
-        Ok(match wire::appended_from(appended).map_err(bad)? {
+        Ok(match wire::appended_from(appended).map_err(decode_error)? {
             Ok(matched) if matched == last => AppendEntriesResponse::Success,
             Ok(matched) => AppendEntriesResponse::PartialSuccess(matched),
             Err(error) => AppendEntriesResponse::from(Err(error)),
@@ -313,51 +329,55 @@ impl RaftNetworkV2<TypeConfig> for Way {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        if self.class == Class::Control {
+        if self.class == TrafficClass::Control {
             // Heartbeats are not pipelined.
             return openraft::network::stream_append_sequential(self, input, option);
         }
         let pipeline = Pipeline {
             session: SESSION.fetch_add(1, Ordering::Relaxed),
-            way: self,
+            client: self,
             input: Some(input),
-            flying: VecDeque::new(),
-            resting: Resting::default(),
+            in_flight: VecDeque::new(),
+            delayed: DelayedCommit::default(),
         };
         let answers = stream::unfold(Some(pipeline), |pipeline| async move {
             let mut pipeline = pipeline?;
             let answer = pipeline.next().await?;
             // After an error or a conflict, openraft starts a new session.
-            let goes_on = matches!(answer, Ok(Ok(_)));
-            Some((answer, goes_on.then_some(pipeline)))
+            let continues = matches!(answer, Ok(Ok(_)));
+            Some((answer, continues.then_some(pipeline)))
         });
         let answers: BoxStream<'s, _> = answers.boxed();
         Box::pin(async move { Ok(answers) })
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, _option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
+    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, _option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {
         match self.control(request::Body::Vote(wire::vote_request_to(&rpc))).await? {
             response::Body::Vote(response) => {
-                let response = wire::vote_response_from(response).map_err(bad)?;
-                self.learn(&rpc, &response);
-                self.grants.note(self.target, &rpc, &response, Instant::now());
+                let response = wire::vote_response_from(response).map_err(decode_error)?;
+                self.record_log_comparison(&rpc, &response);
+                self.vote_hints.record(self.target, &rpc, &response, Instant::now());
                 Ok(response)
             }
-            _ => Err(odd()),
+            _ => Err(unexpected_response()),
         }
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<TypeConfig>, _option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        _option: RPCOption,
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
         match self
             .control(request::Body::PreVote(wire::vote_request_to(&rpc)))
             .await?
         {
-            response::Body::PreVote(response) => wire::vote_response_from(response).map_err(bad),
-            _ => Err(odd()),
+            response::Body::PreVote(response) => wire::vote_response_from(response).map_err(decode_error),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -374,7 +394,7 @@ impl RaftNetworkV2<TypeConfig> for Way {
             sent = sent => match sent {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(error) => {
-                    metrics::snapshot_broken();
+                    metrics::snapshot_failed();
                     tracing::info!(group = self.group, node = self.node.0, %error, "a snapshot wasn't sent whole");
                     Err(StreamingError::Unreachable(unreachable(error)))
                 }
@@ -386,10 +406,10 @@ impl RaftNetworkV2<TypeConfig> for Way {
         &mut self,
         req: TransferLeaderRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
+    ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
         match self.control(request::Body::Transfer(wire::transfer_to(&req))).await? {
-            response::Body::Transfer(response) => wire::transferred_from(response).map_err(bad),
-            _ => Err(odd()),
+            response::Body::Transfer(response) => wire::transferred_from(response).map_err(decode_error),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -397,8 +417,8 @@ impl RaftNetworkV2<TypeConfig> for Way {
         let options = self.peers.options();
         // A longer backoff avoids offering a snapshot thirty times a second to a peer without space for it.
         let pause = match self.class {
-            Class::Snapshot => options.snapshot_backoff,
-            Class::Control | Class::Append => options.backoff,
+            TrafficClass::Snapshot => options.snapshot_backoff,
+            TrafficClass::Control | TrafficClass::Append => options.backoff,
         };
         Some(Backoff::new(std::iter::repeat(pause)))
     }
@@ -406,21 +426,21 @@ impl RaftNetworkV2<TypeConfig> for Way {
 
 /// One session of pipelined appends.
 struct Pipeline<'s, S> {
-    way: &'s Way,
+    client: &'s ReplicaClient,
     session: u64,
     /// `None` once the request stream has ended.
     input: Option<S>,
-    flying: VecDeque<Calling>,
-    resting: Resting,
+    in_flight: VecDeque<PendingCall>,
+    delayed: DelayedCommit,
 }
 
 /// A delayed commit notification (an empty append), and the time to send it unless an entry replaces it.
 #[derive(Default)]
-struct Resting(Option<(AppendEntriesRequest<TypeConfig>, Instant)>);
+struct DelayedCommit(Option<(AppendEntriesRequest<TypeConfig>, Instant)>);
 
-impl Resting {
+impl DelayedCommit {
     /// Returns the request if it must be sent now, and otherwise holds it back.
-    fn take_in(
+    fn offer(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         now: Instant,
@@ -431,7 +451,7 @@ impl Resting {
             return Some(request);
         }
         // A newer notification keeps the deadline of the one that it replaces.
-        let until = self.until().unwrap_or(now + COMMIT_REST);
+        let until = self.until().unwrap_or(now + COMMIT_NOTIFY_DELAY);
         self.0 = Some((request, until));
         None
     }
@@ -440,7 +460,7 @@ impl Resting {
         self.0.as_ref().map(|(_, until)| *until)
     }
 
-    fn leave(&mut self) -> Option<AppendEntriesRequest<TypeConfig>> {
+    fn flush(&mut self) -> Option<AppendEntriesRequest<TypeConfig>> {
         self.0.take().map(|(request, _)| request)
     }
 }
@@ -450,38 +470,38 @@ where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
     /// Returns the next response in order, and sends requests while it waits.
-    async fn next(&mut self) -> Option<Rpc<StreamAppendResult<TypeConfig>>> {
+    async fn next(&mut self) -> Option<RpcResult<StreamAppendResult<TypeConfig>>> {
         loop {
             let Pipeline {
-                way,
+                client,
                 input,
-                flying,
-                resting,
+                in_flight,
+                delayed,
                 ..
             } = self;
             let more = input.is_some();
-            let room = flying.len() < way.peers.options().append_window;
-            let until = resting.until();
-            let go = tokio::select! {
+            let has_capacity = in_flight.len() < client.peers.options().append_window;
+            let until = delayed.until();
+            let to_send = tokio::select! {
                 biased;
-                Some(answer) = answered(flying) => {
-                    flying.pop_front();
-                    return Some(read(answer));
+                Some(answer) = oldest_response(in_flight) => {
+                    in_flight.pop_front();
+                    return Some(decode_append_response(answer));
                 }
-                request = asked(input), if room && more => match request {
-                    Some(request) if flying.is_empty() && let Some(last) = way.known(&request) => {
+                request = next_request(input), if has_capacity && more => match request {
+                    Some(request) if in_flight.is_empty() && let Some(last) = client.known_match(&request) => {
                         return Some(Ok(Ok(Some(last))));
                     }
-                    Some(request) => resting.take_in(request, Instant::now()),
+                    Some(request) => delayed.offer(request, Instant::now()),
                     None => {
                         self.input = None;
-                        self.resting.leave()
+                        self.delayed.flush()
                     }
                 },
-                () = sleep_until(until), if until.is_some() => resting.leave(),
+                () = sleep_until(until), if until.is_some() => delayed.flush(),
                 else => return None,
             };
-            if let Some(Err(error)) = go.map(|request| self.send(&request)) {
+            if let Some(Err(error)) = to_send.map(|request| self.send(&request)) {
                 return Some(Err(error.into()));
             }
         }
@@ -489,10 +509,10 @@ where
 
     fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), CallError> {
         let body = request::Body::Append(wire::append_to(request, self.session));
-        let calling = self
-            .way
-            .start(Class::Append, body, self.way.peers.options().append_rpc)?;
-        self.flying.push_back(calling);
+        let call = self
+            .client
+            .start_call(TrafficClass::Append, body, self.client.peers.options().append_timeout)?;
+        self.in_flight.push_back(call);
         Ok(())
     }
 }
@@ -505,18 +525,18 @@ async fn sleep_until(when: Option<Instant>) {
 }
 
 /// The response to the oldest request, or `None` at once if none is in flight.
-async fn answered(flying: &mut VecDeque<Calling>) -> Option<Result<response::Body, CallError>> {
-    Some(flying.front_mut()?.answer().await)
+async fn oldest_response(in_flight: &mut VecDeque<PendingCall>) -> Option<Result<response::Body, CallError>> {
+    Some(in_flight.front_mut()?.response().await)
 }
 
-async fn asked<S: Stream + Unpin>(input: &mut Option<S>) -> Option<S::Item> {
+async fn next_request<S: Stream + Unpin>(input: &mut Option<S>) -> Option<S::Item> {
     input.as_mut()?.next().await
 }
 
-fn read(answer: Result<response::Body, CallError>) -> Rpc<StreamAppendResult<TypeConfig>> {
+fn decode_append_response(answer: Result<response::Body, CallError>) -> RpcResult<StreamAppendResult<TypeConfig>> {
     match answer? {
-        response::Body::Append(appended) => wire::appended_from(appended).map_err(bad),
-        _ => Err(odd()),
+        response::Body::Append(appended) => wire::appended_from(appended).map_err(decode_error),
+        _ => Err(unexpected_response()),
     }
 }
 
@@ -531,20 +551,20 @@ mod tests {
     use openraft::vote::RaftLeaderId as _;
 
     /// The network of group 1.
-    fn network(peers: Arc<Peers>) -> Network {
+    fn network(peers: Arc<PeerConnections>) -> GroupNetwork {
         let woken = tokio::sync::watch::Sender::new(0);
-        Network {
+        GroupNetwork {
             peers,
             group: 1,
-            rest: Arc::new(Rest::new(Instant::now(), woken)),
-            cold: Arc::new(ColdStore::none()),
-            grants: Arc::default(),
+            quiescence: Arc::new(Quiescence::new(Instant::now(), woken)),
+            cold: Arc::new(ColdStore::empty()),
+            vote_hints: Arc::default(),
         }
     }
 
     /// Entries are sent at once. A commit notification is delayed, and dropped if a later request supersedes it.
     #[test]
-    fn word_of_a_commit_waits_for_company() {
+    fn commit_notification_waits_to_piggyback_on_an_entry() {
         let leader_id = LeaderId::new(1, 1);
         let id = |index| LogId { leader_id, index };
         let request = |commit, entry: Option<u64>| AppendEntriesRequest::<TypeConfig> {
@@ -560,29 +580,32 @@ mod tests {
             leader_commit: Some(id(commit)),
         };
         let commit = |request: AppendEntriesRequest<TypeConfig>| request.leader_commit.map(|id| id.index);
-        let (mut resting, began) = (Resting::default(), Instant::now());
+        let (mut delayed, began) = (DelayedCommit::default(), Instant::now());
         let ms = |ms| began + Duration::from_millis(ms);
-        assert_eq!(resting.take_in(request(1, Some(1)), began).and_then(commit), Some(1));
-        assert_eq!(resting.until(), None, "entries wait for nothing");
-        assert!(resting.take_in(request(2, None), began).is_none());
-        assert!(resting.take_in(request(3, None), ms(1)).is_none());
+        assert_eq!(delayed.offer(request(1, Some(1)), began).and_then(commit), Some(1));
+        assert_eq!(delayed.until(), None, "entries wait for nothing");
+        assert!(delayed.offer(request(2, None), began).is_none());
+        assert!(delayed.offer(request(3, None), ms(1)).is_none());
         assert_eq!(
-            resting.until(),
-            Some(began + COMMIT_REST),
+            delayed.until(),
+            Some(began + COMMIT_NOTIFY_DELAY),
             "newer word goes when the older would have"
         );
-        assert_eq!(resting.leave().and_then(commit), Some(3));
-        assert_eq!(resting.until(), None);
-        assert!(resting.take_in(request(4, None), ms(5)).is_none());
-        assert_eq!(resting.take_in(request(5, Some(2)), ms(6)).and_then(commit), Some(5));
-        assert!(resting.leave().is_none(), "what rested was said by what came");
+        assert_eq!(delayed.flush().and_then(commit), Some(3));
+        assert_eq!(delayed.until(), None);
+        assert!(delayed.offer(request(4, None), ms(5)).is_none());
+        assert_eq!(delayed.offer(request(5, Some(2)), ms(6)).and_then(commit), Some(5));
+        assert!(delayed.flush().is_none(), "what rested was said by what came");
     }
 
     /// openraft's default grants a pre-vote without sending it. A partitioned node would then campaign repeatedly, and
     /// depose a healthy leader on its return.
     #[tokio::test]
-    async fn what_cannot_be_asked_is_not_granted() {
-        let peers = Arc::new(Peers::new(RaftOptions::default(), crate::Dial::default()));
+    async fn undeliverable_vote_requests_are_not_granted() {
+        let peers = Arc::new(PeerConnections::new(
+            RaftOptions::default(),
+            crate::Connector::default(),
+        ));
         // A port that was just released, so nothing listens on it.
         let free = std::net::TcpListener::bind("127.0.0.1:0")
             .unwrap()
@@ -593,13 +616,13 @@ mod tests {
         let option = || RPCOption::new(Duration::from_millis(50));
         let request = || VoteRequest::new(Vote::new(2, 1), None);
         for node in [2, 3] {
-            let mut way = network.new_client(5, &Home(node)).await;
-            let pre_vote = way.pre_vote(request(), option()).await;
+            let mut client = network.new_client(5, &ReplicaNode(node)).await;
+            let pre_vote = client.pre_vote(request(), option()).await;
             assert!(
                 matches!(pre_vote, Err(RPCError::Unreachable(_))),
                 "node {node}: {pre_vote:?}"
             );
-            let vote = way.vote(request(), option()).await;
+            let vote = client.vote(request(), option()).await;
             assert!(matches!(vote, Err(RPCError::Unreachable(_))), "node {node}: {vote:?}");
         }
     }
@@ -623,14 +646,14 @@ mod tests {
     }
 
     /// A response that acknowledges the request's last entry.
-    fn matched(asked: &pb::Request) -> pb::Response {
-        let Some(request::Body::Append(append)) = asked.body.clone() else {
-            panic!("no append: {asked:?}")
+    fn matched(sent: &pb::Request) -> pb::Response {
+        let Some(request::Body::Append(append)) = sent.body.clone() else {
+            panic!("no append: {sent:?}")
         };
         let last = append.entries.last().and_then(|entry| entry.log_id);
         let result = Ok(last.map(|id| wire::log_id_from(id).unwrap()));
         pb::Response {
-            call: asked.call,
+            call: sent.call,
             body: Some(response::Body::Append(wire::appended_to(&result))),
         }
     }
@@ -641,37 +664,40 @@ mod tests {
         let what = format!("{appends} appends, a window of {window}");
         let options = RaftOptions {
             append_window: window,
-            ..fake::patient()
+            ..fake::options_without_timeouts()
         };
-        let peers = Arc::new(Peers::new(options, crate::Dial::default()));
+        let peers = Arc::new(PeerConnections::new(options, crate::Connector::default()));
         let mut frames = fake::listen(&peers, NodeId(2)).await;
-        let mut way = network(peers).new_client(5, &Home(2)).await;
+        let mut client = network(peers).new_client(5, &ReplicaNode(2)).await;
         let follower = async {
-            let (mut seen, mut flying, mut left) = (Vec::new(), Vec::new(), appends as usize);
+            let (mut seen, mut in_flight, mut left) = (Vec::new(), Vec::new(), appends as usize);
             while left > 0 {
                 let frame = frames.next().await;
                 seen.push(frame.requests.len());
-                flying.extend(frame.requests.iter().map(matched));
-                if flying.len() >= window.min(left) {
-                    left -= flying.len();
-                    frame.answer(flying.drain(..).rev().collect());
+                in_flight.extend(frame.requests.iter().map(matched));
+                if in_flight.len() >= window.min(left) {
+                    left -= in_flight.len();
+                    frame.respond(in_flight.drain(..).rev().collect());
                 }
             }
             seen
         };
         let leader = async {
             let input = stream::iter((1..=appends).map(append));
-            let answers = way.stream_append(input, RPCOption::new(fake::PATIENCE)).await.unwrap();
-            let index = |answer: Rpc<StreamAppendResult<TypeConfig>>| answer.unwrap().unwrap().unwrap().index;
+            let answers = client
+                .stream_append(input, RPCOption::new(fake::HANG_TIMEOUT))
+                .await
+                .unwrap();
+            let index = |answer: RpcResult<StreamAppendResult<TypeConfig>>| answer.unwrap().unwrap().unwrap().index;
             answers.map(index).collect::<Vec<u64>>().await
         };
-        let (seen, told) = tokio::join!(follower, leader);
+        let (seen, acked) = tokio::join!(follower, leader);
         assert_eq!(seen, sizes, "{what}");
-        assert_eq!(told, Vec::from_iter(1..=appends), "{what}");
+        assert_eq!(acked, Vec::from_iter(1..=appends), "{what}");
     }
 
     #[tokio::test]
-    async fn appends_to_a_slow_follower_fly_together_and_are_answered_in_order() {
+    async fn appends_are_pipelined_and_acknowledged_in_order() {
         // The call that opens the link is sent alone.
         check(1, 3, &[1, 1, 1]).await;
         check(2, 3, &[1, 1, 1]).await;

@@ -2,11 +2,11 @@
 
 use crate::{
     clock::{self, lanes},
-    dial::Dial,
-    fitness::StallOptions,
+    dial::Connector,
+    fitness::DiskStallOptions,
     wal,
 };
-use auction::Limits;
+use auction::RejectionLimits;
 use placement::{Node, NodeId};
 use std::{path::PathBuf, time::Duration};
 
@@ -20,31 +20,31 @@ pub struct Options {
     /// Number of auction shards, fixed at bootstrap.
     pub shards: u32,
     /// The cluster's initial members. The list is the same on each of them, and empty on a node that joins later.
-    pub founders: Vec<Node>,
+    pub initial_members: Vec<Node>,
     /// The write-ahead log.
-    pub wal: wal::Options,
+    pub wal: wal::WalOptions,
     /// Thresholds for detecting a stalled WAL disk.
-    pub stall: StallOptions,
+    pub disk_stall: DiskStallOptions,
     /// Elections, heartbeats, compaction.
     pub raft: RaftOptions,
     /// The shards' clocks.
     pub clock: clock::Options,
     /// This node's monotonic and wall clocks.
-    pub time: clock::Time,
+    pub time: clock::NodeTime,
     /// Clock skew detection.
-    pub compare: clock::compare::Options,
+    pub skew: clock::compare::Options,
     /// The shards' command queues.
-    pub lanes: lanes::Options,
+    pub queue: lanes::Options,
     /// Limits of the state machine.
-    pub limits: Limits,
+    pub limits: RejectionLimits,
     /// Limits on replica moves.
-    pub moves: placement::mover::Limits,
+    pub moves: placement::mover::MoveLimits,
     /// The mover's poll intervals.
-    pub pace: crate::mover::Pace,
+    pub reconcile_intervals: crate::mover::PollIntervals,
     /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
-    pub joined: Option<placement::ReplicaId>,
+    pub joined_replica: Option<placement::ReplicaId>,
     /// The connector for peer connections.
-    pub dial: Dial,
+    pub connector: Connector,
 }
 
 impl Default for Options {
@@ -53,19 +53,19 @@ impl Default for Options {
             node: NodeId(1),
             dir: PathBuf::from("data"),
             shards: 128,
-            founders: Vec::new(),
-            wal: wal::Options::default(),
-            stall: StallOptions::default(),
+            initial_members: Vec::new(),
+            wal: wal::WalOptions::default(),
+            disk_stall: DiskStallOptions::default(),
             raft: RaftOptions::default(),
             clock: clock::Options::default(),
-            time: clock::Time::default(),
-            compare: clock::compare::Options::default(),
-            lanes: lanes::Options::default(),
-            limits: Limits::default(),
-            moves: placement::mover::Limits::default(),
-            pace: crate::mover::Pace::default(),
-            joined: None,
-            dial: Dial::default(),
+            time: clock::NodeTime::default(),
+            skew: clock::compare::Options::default(),
+            queue: lanes::Options::default(),
+            limits: RejectionLimits::default(),
+            moves: placement::mover::MoveLimits::default(),
+            reconcile_intervals: crate::mover::PollIntervals::default(),
+            joined_replica: None,
+            connector: Connector::default(),
         }
     }
 }
@@ -80,30 +80,30 @@ pub struct RaftOptions {
     /// The election timeout. Also the duration of leader leases and node leases.
     pub election_max: Duration,
     /// Idle time after which a shard quiesces. Zero disables quiescence.
-    pub rest_after: Duration,
+    pub quiesce_after: Duration,
     /// How long the preferred node must have been alive before an idle shard's leadership returns to it.
-    pub home_after: Duration,
+    pub leader_return_after: Duration,
     /// How long before a scheduled start a quiesced shard wakes.
     pub wake_ahead: Duration,
     /// Maximum elections, and maximum heartbeats to returning nodes, that a node starts per tick (half a `heartbeat`).
     /// With 128 shards on three nodes a survivor takes over about 21, all in one tick. The default of 64 spreads out
     /// a failover only if the failed node led hundreds.
-    pub at_once: usize,
+    pub max_elections_per_tick: usize,
     /// Enables Pre-Vote, so that a node returning from a partition does not depose a healthy leader.
     pub pre_vote: bool,
     /// Timeout for connecting, votes and heartbeats.
-    pub rpc: Duration,
+    pub rpc_timeout: Duration,
     /// Timeout for one response to a pipelined append. It includes the follower's fsync, so it must exceed `rpc`, or a
     /// slow fsync causes the whole window to be resent.
-    pub append_rpc: Duration,
+    pub append_timeout: Duration,
     /// A snapshot transfer fails after this long without progress. The next attempt resumes it.
-    pub snapshot_rpc: Duration,
+    pub snapshot_timeout: Duration,
     /// Backoff after a failed snapshot transfer.
     pub snapshot_backoff: Duration,
     /// Rate limit for all outgoing snapshots together. 0 disables it.
     pub snapshot_bytes_per_s: u64,
     /// Snapshot chunk size in bytes.
-    pub snapshot_piece: usize,
+    pub snapshot_chunk_bytes: usize,
     /// Backoff before retrying an unreachable peer.
     pub backoff: Duration,
     /// Log growth since the last snapshot that triggers a new one.
@@ -127,7 +127,7 @@ pub struct RaftOptions {
     /// Capacity in frames of each outgoing stream to a peer.
     pub link_queue: usize,
     /// Idle timeout of a replication connection. It closes after one to two of these periods.
-    pub link_rest: Duration,
+    pub link_idle_timeout: Duration,
     /// Capacity of each group's openraft request queue.
     pub group_queue: u64,
 }
@@ -137,13 +137,15 @@ impl RaftOptions {
     /// more until the next tick, and one lease. The lease covers a node that a peer's detection wakes just before its
     /// own, because waking restarts the timeout.
     #[must_use]
-    pub fn lost_at_rest(&self) -> Duration {
-        crate::pulse::calm_pause(self) + crate::pulse::lives::patience_at_rest(self) + self.election_max
+    pub fn quiesced_detection_time(&self) -> Duration {
+        crate::pulse::quiesced_heartbeat_interval(self)
+            + crate::pulse::lives::quiesced_timeout(self)
+            + self.election_max
     }
 
     /// Worst-case detection time from the first request for a shard that the failed node led: one lease and one tick.
     #[must_use]
-    pub fn lost_when_wanted(&self) -> Duration {
+    pub fn on_demand_detection_time(&self) -> Duration {
         self.election_max + self.heartbeat / 2
     }
 }
@@ -154,17 +156,17 @@ impl Default for RaftOptions {
             heartbeat: Duration::from_millis(50),
             election_min: Duration::from_millis(150),
             election_max: Duration::from_millis(300),
-            rest_after: Duration::from_secs(2),
-            home_after: Duration::from_secs(10),
+            quiesce_after: Duration::from_secs(2),
+            leader_return_after: Duration::from_secs(10),
             wake_ahead: Duration::from_secs(5),
-            at_once: 64,
+            max_elections_per_tick: 64,
             pre_vote: true,
-            rpc: Duration::from_millis(300),
-            append_rpc: Duration::from_secs(1),
-            snapshot_rpc: Duration::from_secs(20),
+            rpc_timeout: Duration::from_millis(300),
+            append_timeout: Duration::from_secs(1),
+            snapshot_timeout: Duration::from_secs(20),
             snapshot_backoff: Duration::from_millis(500),
             snapshot_bytes_per_s: 64 * 1024 * 1024,
-            snapshot_piece: 256 * 1024,
+            snapshot_chunk_bytes: 256 * 1024,
             backoff: Duration::from_millis(30),
             snapshot_bytes: 16 * 1024 * 1024,
             snapshot_age: Duration::from_secs(3600),
@@ -176,7 +178,7 @@ impl Default for RaftOptions {
             append_bytes_max: 1024 * 1024,
             append_window: 32,
             link_queue: 1024,
-            link_rest: Duration::from_secs(10),
+            link_idle_timeout: Duration::from_secs(10),
             group_queue: 1024,
         }
     }

@@ -8,7 +8,7 @@
 //!
 //! A link connects on its first call. While it is down, calls fail fast as unreachable and openraft backs off, so
 //! nothing accumulates for a dead peer. Queued calls are batched into one message, so all groups' heartbeats to a node
-//! cost about one frame. The append link closes after `link_rest` without traffic, because its keepalives would be a
+//! cost about one frame. The append link closes after `link_idle_timeout` without traffic, because its keepalives would be a
 //! third of a quiesced cluster's network cost.
 //!
 //! Node heartbeats (`pulse`) use a separate one-way stream. They are dropped if they cannot be sent, because only the
@@ -19,7 +19,7 @@
 //! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `dial` the
 //! encryption.
 
-use crate::{dial::Dial, options::RaftOptions, snapshot::pace::Pace};
+use crate::{dial::Connector, options::RaftOptions, snapshot::pace::SnapshotRateLimiter};
 use parking_lot::{Mutex, RwLock};
 use placement::NodeId;
 use proto::raft::v1::{NodePulse, Request, Requests, Response, Responses, raft_client::RaftClient, request, response};
@@ -34,13 +34,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
 
 /// Capacity of a peer's heartbeat queue. Older heartbeats would be stale.
-const PULSES_MAX: usize = 8;
+const HEARTBEAT_QUEUE: usize = 8;
 /// Initial reconnect backoff, which doubles on each attempt.
-const REDIAL_MIN: Duration = Duration::from_millis(2);
+const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(2);
 
 /// A traffic class. Each has its own connection to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(crate) enum Class {
+pub(crate) enum TrafficClass {
     /// Votes, heartbeats and leadership transfers, which are small and urgent.
     Control,
     /// Log replication.
@@ -57,67 +57,67 @@ pub(crate) enum CallError {
     Unreachable(String),
     /// The call timed out.
     #[error("no answer within {0:?}")]
-    Late(Duration),
+    Timeout(Duration),
     /// The node rejected the call, for example because it does not host the replica.
     #[error("refused: {0}")]
     Refused(String),
 }
 
-type Answer = Result<response::Body, CallError>;
+type CallResult = Result<response::Body, CallError>;
 
-struct Call {
+struct QueuedCall {
     request: Request,
-    answer: oneshot::Sender<Answer>,
+    responder: oneshot::Sender<CallResult>,
 }
 
 /// A call in flight.
-pub(crate) struct Calling {
-    answer: oneshot::Receiver<Answer>,
+pub(crate) struct PendingCall {
+    response: oneshot::Receiver<CallResult>,
     deadline: tokio::time::Instant,
-    ttl: Duration,
+    timeout: Duration,
 }
 
-impl Calling {
+impl PendingCall {
     /// Waits for the response until the deadline. Cancel-safe.
-    pub(crate) async fn answer(&mut self) -> Answer {
-        match tokio::time::timeout_at(self.deadline, &mut self.answer).await {
+    pub(crate) async fn response(&mut self) -> CallResult {
+        match tokio::time::timeout_at(self.deadline, &mut self.response).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(CallError::Unreachable("the link has ended".into())),
-            Err(_) => Err(CallError::Late(self.ttl)),
+            Err(_) => Err(CallError::Timeout(self.timeout)),
         }
     }
 }
 
 /// This node's connections to all peers.
-pub(crate) struct Peers {
+pub(crate) struct PeerConnections {
     options: RaftOptions,
-    dial: Dial,
+    connector: Connector,
     /// The rate limiter for all outgoing snapshots.
-    pub(crate) pace: Pace,
+    pub(crate) snapshot_limiter: SnapshotRateLimiter,
     addresses: RwLock<BTreeMap<NodeId, String>>,
-    links: Mutex<BTreeMap<(NodeId, Class), mpsc::Sender<Call>>>,
-    pulses: Mutex<BTreeMap<NodeId, mpsc::Sender<NodePulse>>>,
-    channels: Mutex<HashMap<(NodeId, Class), (String, Channel)>>,
+    links: Mutex<BTreeMap<(NodeId, TrafficClass), mpsc::Sender<QueuedCall>>>,
+    heartbeats: Mutex<BTreeMap<NodeId, mpsc::Sender<NodePulse>>>,
+    channels: Mutex<HashMap<(NodeId, TrafficClass), (String, Channel)>>,
     /// Nodes that refused a connection since the last `take_refused`.
     refused: Mutex<BTreeSet<NodeId>>,
     /// Nodes that the failure detector considers lost.
-    gone: RwLock<BTreeSet<NodeId>>,
-    news: Notify,
+    lost: RwLock<BTreeSet<NodeId>>,
+    ticker_wakeup: Notify,
 }
 
-impl Peers {
-    pub(crate) fn new(options: RaftOptions, dial: Dial) -> Peers {
-        Peers {
-            pace: Pace::new(options.snapshot_bytes_per_s),
+impl PeerConnections {
+    pub(crate) fn new(options: RaftOptions, connector: Connector) -> PeerConnections {
+        PeerConnections {
+            snapshot_limiter: SnapshotRateLimiter::new(options.snapshot_bytes_per_s),
             options,
-            dial,
+            connector,
             addresses: RwLock::default(),
             links: Mutex::default(),
-            pulses: Mutex::default(),
+            heartbeats: Mutex::default(),
             channels: Mutex::default(),
             refused: Mutex::default(),
-            gone: RwLock::default(),
-            news: Notify::new(),
+            lost: RwLock::default(),
+            ticker_wakeup: Notify::new(),
         }
     }
 
@@ -134,16 +134,16 @@ impl Peers {
         self.addresses.read().get(&node).cloned()
     }
 
-    /// Queues a request. `Calling` yields the response.
+    /// Queues a request. `PendingCall` yields the response.
     pub(crate) fn call(
         self: &std::sync::Arc<Self>,
         node: NodeId,
-        class: Class,
+        class: TrafficClass,
         group: u32,
         to: u64,
         body: request::Body,
-        ttl: Duration,
-    ) -> Result<Calling, CallError> {
+        timeout: Duration,
+    ) -> Result<PendingCall, CallError> {
         let request = Request {
             call: 0,
             group,
@@ -151,12 +151,12 @@ impl Peers {
             body: Some(body),
         };
         let (tx, rx) = oneshot::channel();
-        let sent = self.link(node, class).try_send(Call { request, answer: tx });
+        let sent = self.link(node, class).try_send(QueuedCall { request, responder: tx });
         sent.map_err(|error| CallError::Unreachable(format!("the link's queue: {error}")))?;
-        Ok(Calling {
-            answer: rx,
-            deadline: tokio::time::Instant::now() + ttl,
-            ttl,
+        Ok(PendingCall {
+            response: rx,
+            deadline: tokio::time::Instant::now() + timeout,
+            timeout,
         })
     }
 
@@ -166,25 +166,25 @@ impl Peers {
     }
 
     /// Replaces the set of lost nodes. Called on each tick of the failure detector.
-    pub(crate) fn lose(&self, nodes: BTreeSet<NodeId>) {
-        if *self.gone.read() != nodes {
-            *self.gone.write() = nodes;
+    pub(crate) fn set_lost(&self, nodes: BTreeSet<NodeId>) {
+        if *self.lost.read() != nodes {
+            *self.lost.write() = nodes;
         }
     }
 
     /// Marks a node as alive without waiting for the next tick.
-    pub(crate) fn find(&self, node: NodeId) {
-        self.gone.write().remove(&node);
+    pub(crate) fn mark_alive(&self, node: NodeId) {
+        self.lost.write().remove(&node);
     }
 
     /// Whether a node is considered lost.
-    pub(crate) fn is_gone(&self, node: NodeId) -> bool {
-        self.gone.read().contains(&node)
+    pub(crate) fn is_lost(&self, node: NodeId) -> bool {
+        self.lost.read().contains(&node)
     }
 
     /// Wakes the ticker, after a refused connection or another event that cannot wait for the next tick.
-    pub(crate) fn news(&self) -> &Notify {
-        &self.news
+    pub(crate) fn ticker_wakeup(&self) -> &Notify {
+        &self.ticker_wakeup
     }
 
     /// All nodes that have an address.
@@ -193,21 +193,21 @@ impl Peers {
     }
 
     /// Sends a node heartbeat, best effort. The next one supersedes it.
-    pub(crate) fn pulse(self: &std::sync::Arc<Self>, node: NodeId, pulse: NodePulse) {
-        let mut pulses = self.pulses.lock();
-        let link = pulses.entry(node).or_insert_with(|| {
-            let (tx, rx) = mpsc::channel(PULSES_MAX);
-            tokio::spawn(run_pulses(std::sync::Arc::downgrade(self), node, rx));
+    pub(crate) fn send_heartbeat(self: &std::sync::Arc<Self>, node: NodeId, heartbeat: NodePulse) {
+        let mut heartbeats = self.heartbeats.lock();
+        let link = heartbeats.entry(node).or_insert_with(|| {
+            let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
+            tokio::spawn(run_heartbeat_stream(std::sync::Arc::downgrade(self), node, rx));
             tx
         });
-        let _ = link.try_send(pulse);
+        let _ = link.try_send(heartbeat);
     }
 
-    fn link(self: &std::sync::Arc<Self>, node: NodeId, class: Class) -> mpsc::Sender<Call> {
+    fn link(self: &std::sync::Arc<Self>, node: NodeId, class: TrafficClass) -> mpsc::Sender<QueuedCall> {
         let mut links = self.links.lock();
         let link = links.entry((node, class)).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(self.options.link_queue.max(1));
-            // The task holds a weak reference, so it ends when the host drops `Peers`.
+            // The task holds a weak reference, so it ends when the host drops `PeerConnections`.
             tokio::spawn(run_link(std::sync::Arc::downgrade(self), node, class, rx));
             tx
         });
@@ -215,7 +215,7 @@ impl Peers {
     }
 
     /// A lazily connected channel to a node, cached until its address changes.
-    pub(crate) fn channel(&self, node: NodeId, class: Class) -> Result<Channel, CallError> {
+    pub(crate) fn channel(&self, node: NodeId, class: TrafficClass) -> Result<Channel, CallError> {
         let address = self.addresses.read().get(&node).cloned();
         let address = address.ok_or_else(|| CallError::Unreachable(format!("node {} has no address", node.0)))?;
         let mut channels = self.channels.lock();
@@ -226,17 +226,17 @@ impl Peers {
         }
         let endpoint = Channel::from_shared(format!("http://{address}"))
             .map_err(|error| CallError::Unreachable(error.to_string()))?
-            .connect_timeout(self.options.rpc)
+            .connect_timeout(self.options.rpc_timeout)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(Duration::from_secs(1))
             .keep_alive_timeout(Duration::from_secs(1))
             .keep_alive_while_idle(true);
-        let channel = self.dial.channel(node, &endpoint);
+        let channel = self.connector.channel(node, &endpoint);
         channels.insert((node, class), (address, channel.clone()));
         Ok(channel)
     }
 
-    async fn open(&self, node: NodeId, class: Class) -> Result<Stream, CallError> {
+    async fn open(&self, node: NodeId, class: TrafficClass) -> Result<LinkStream, CallError> {
         let channel = self.channel(node, class)?;
         let unreachable = |error: Status| CallError::Unreachable(error.message().to_owned());
         let mut client = RaftClient::new(channel)
@@ -246,12 +246,12 @@ impl Peers {
         let requests = ReceiverStream::new(rx);
         let opened = async {
             match class {
-                Class::Control => client.control(requests).await,
-                Class::Append | Class::Snapshot => client.append(requests).await,
+                TrafficClass::Control => client.control(requests).await,
+                TrafficClass::Append | TrafficClass::Snapshot => client.append(requests).await,
             }
         };
-        match tokio::time::timeout(self.options.rpc, opened).await {
-            Ok(response) => Ok(Stream {
+        match tokio::time::timeout(self.options.rpc_timeout, opened).await {
+            Ok(response) => Ok(LinkStream {
                 tx,
                 rx: response.map_err(unreachable)?.into_inner(),
             }),
@@ -261,56 +261,60 @@ impl Peers {
 }
 
 /// Streams node heartbeats to one peer, and reconnects with backoff.
-async fn run_pulses(peers: std::sync::Weak<Peers>, node: NodeId, mut pulses: mpsc::Receiver<NodePulse>) {
-    let mut pause = REDIAL_MIN;
+async fn run_heartbeat_stream(
+    peers: std::sync::Weak<PeerConnections>,
+    node: NodeId,
+    mut heartbeats: mpsc::Receiver<NodePulse>,
+) {
+    let mut backoff = RECONNECT_BACKOFF_MIN;
     loop {
         let Some(strong) = peers.upgrade() else { return };
-        let pause_max = strong.options.heartbeat * 2;
-        let channel = strong.channel(node, Class::Control);
+        let backoff_max = strong.options.heartbeat * 2;
+        let channel = strong.channel(node, TrafficClass::Control);
         drop(strong);
         if let Ok(channel) = channel {
-            let (tx, rx) = mpsc::channel(PULSES_MAX);
+            let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
             let mut client = RaftClient::new(channel);
-            let dialled = Instant::now();
-            let mut said = std::pin::pin!(client.pulse(ReceiverStream::new(rx)));
-            let over = loop {
+            let connected_at = Instant::now();
+            let mut sent = std::pin::pin!(client.pulse(ReceiverStream::new(rx)));
+            let closed = loop {
                 tokio::select! {
-                    ended = &mut said => {
+                    ended = &mut sent => {
                         let why = ended.err();
                         tracing::debug!(node = node.0, ?why, "the pulse to a peer ended");
-                        if why.is_some_and(|why| nobody_listens(&why))
+                        if why.is_some_and(|why| is_connection_refused(&why))
                             && let Some(peers) = peers.upgrade()
                         {
                             peers.refused.lock().insert(node);
-                            peers.news.notify_one();
+                            peers.ticker_wakeup.notify_one();
                         }
                         break false;
                     }
-                    pulse = pulses.recv() => match pulse {
+                    heartbeat = heartbeats.recv() => match heartbeat {
                         // A blocked stream drops heartbeats, like a broken one.
-                        Some(pulse) => drop(tx.try_send(pulse)),
+                        Some(heartbeat) => drop(tx.try_send(heartbeat)),
                         None => break true,
                     },
                 }
             };
-            if over {
+            if closed {
                 return;
             }
             // Reconnect at once after a working stream ends: a refusal proves that the process exited.
-            if dialled.elapsed() >= pause_max {
-                pause = REDIAL_MIN;
+            if connected_at.elapsed() >= backoff_max {
+                backoff = RECONNECT_BACKOFF_MIN;
                 continue;
             }
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(pause_max);
+        tokio::time::sleep(backoff).await;
+        backoff = (backoff * 2).min(backoff_max);
         // Discard heartbeats that went stale during the backoff.
-        while pulses.try_recv().is_ok() {}
+        while heartbeats.try_recv().is_ok() {}
     }
 }
 
 /// Whether the error was caused by a refused connection.
-fn nobody_listens(status: &Status) -> bool {
+fn is_connection_refused(status: &Status) -> bool {
     let mut cause: Option<&(dyn Error + 'static)> = Some(status);
     while let Some(error) = cause {
         if error
@@ -324,35 +328,35 @@ fn nobody_listens(status: &Status) -> bool {
     false
 }
 
-struct Stream {
+struct LinkStream {
     tx: mpsc::Sender<Requests>,
     rx: Streaming<Responses>,
 }
 
 /// Calls that were sent and await their response.
 #[derive(Default)]
-struct Waiting {
+struct PendingCalls {
     next: u64,
-    calls: HashMap<u64, oneshot::Sender<Answer>>,
+    calls: HashMap<u64, oneshot::Sender<CallResult>>,
 }
 
 /// Number of pending calls at which the abandoned ones are purged.
-const WAITING_SWEEP: usize = 4096;
+const PENDING_SWEEP: usize = 4096;
 
-impl Waiting {
-    fn take(&mut self, call: Call) -> Request {
-        if self.calls.len() >= WAITING_SWEEP {
+impl PendingCalls {
+    fn register(&mut self, call: QueuedCall) -> Request {
+        if self.calls.len() >= PENDING_SWEEP {
             self.calls.retain(|_, answer| !answer.is_closed());
         }
         self.next += 1;
-        self.calls.insert(self.next, call.answer);
+        self.calls.insert(self.next, call.responder);
         Request {
             call: self.next,
             ..call.request
         }
     }
 
-    fn give(&mut self, response: Response) {
+    fn complete(&mut self, response: Response) {
         // A late response has no receiver, and is dropped.
         if let Some(answer) = self.calls.remove(&response.call) {
             let _ = answer.send(match response.body {
@@ -370,18 +374,23 @@ impl Waiting {
     }
 }
 
-async fn run_link(peers: std::sync::Weak<Peers>, node: NodeId, class: Class, mut calls: mpsc::Receiver<Call>) {
+async fn run_link(
+    peers: std::sync::Weak<PeerConnections>,
+    node: NodeId,
+    class: TrafficClass,
+    mut calls: mpsc::Receiver<QueuedCall>,
+) {
     while let Some(first) = calls.recv().await {
         let Some(strong) = peers.upgrade() else { return };
         let opened = strong.open(node, class).await;
-        let link_rest = strong.options.link_rest;
+        let link_idle_timeout = strong.options.link_idle_timeout;
         drop(strong);
-        let mut waiting = Waiting::default();
-        let first = waiting.take(first);
+        let mut pending = PendingCalls::default();
+        let first = pending.register(first);
         // The control connection also carries node heartbeats, so it is never idle.
-        let rests = (class == Class::Append).then_some(link_rest);
+        let idle_timeout = (class == TrafficClass::Append).then_some(link_idle_timeout);
         let error = match opened {
-            Ok(stream) => match talk(stream, first, &mut calls, &mut waiting, rests).await {
+            Ok(stream) => match run_stream(stream, first, &mut calls, &mut pending, idle_timeout).await {
                 Some(error) => {
                     tracing::debug!(node = node.0, ?class, %error, "the stream to a peer ended");
                     error
@@ -395,10 +404,10 @@ async fn run_link(peers: std::sync::Weak<Peers>, node: NodeId, class: Class, mut
             },
             Err(error) => error,
         };
-        waiting.fail(&error);
+        pending.fail(&error);
         // Fail the queued calls too, because the peer is unreachable.
         while let Ok(call) = calls.try_recv() {
-            let _ = call.answer.send(Err(error.clone()));
+            let _ = call.responder.send(Err(error.clone()));
         }
     }
 }
@@ -409,43 +418,43 @@ const FOREVER: Duration = Duration::from_secs(24 * 3600);
 const FRAME_CALLS: usize = 64;
 
 /// Runs a link until its stream ends, and returns the error. Returns `None` after the idle timeout `rests`.
-async fn talk(
-    mut stream: Stream,
+async fn run_stream(
+    mut stream: LinkStream,
     first: Request,
-    calls: &mut mpsc::Receiver<Call>,
-    waiting: &mut Waiting,
-    rests: Option<Duration>,
+    calls: &mut mpsc::Receiver<QueuedCall>,
+    pending: &mut PendingCalls,
+    idle_timeout: Option<Duration>,
 ) -> Option<CallError> {
     let ended = |what: &str| Some(CallError::Unreachable(what.to_owned()));
     if stream.tx.send(Requests { requests: vec![first] }).await.is_err() {
         return ended("the stream ended");
     }
-    let (mut looks, mut said) = (tokio::time::interval(rests.unwrap_or(FOREVER)), false);
-    looks.reset();
+    let (mut idle_checks, mut sent) = (tokio::time::interval(idle_timeout.unwrap_or(FOREVER)), false);
+    idle_checks.reset();
     loop {
         let next = async {
             // Reserve first, so that a call is dequeued only when it can be sent.
-            let room = stream.tx.reserve().await.ok()?;
+            let permit = stream.tx.reserve().await.ok()?;
             let call = calls.recv().await?;
-            Some((room, call))
+            Some((permit, call))
         };
         tokio::select! {
             next = next => {
-                let Some((room, call)) = next else { return ended("the stream ended") };
-                let mut requests = vec![waiting.take(call)];
+                let Some((permit, call)) = next else { return ended("the stream ended") };
+                let mut requests = vec![pending.register(call)];
                 // Yield, so that other groups' calls share this frame and its write.
                 tokio::task::yield_now().await;
                 while requests.len() < FRAME_CALLS && let Ok(call) = calls.try_recv() {
-                    requests.push(waiting.take(call));
+                    requests.push(pending.register(call));
                 }
-                room.send(Requests { requests });
-                said = true;
+                permit.send(Requests { requests });
+                sent = true;
             }
-            _ = looks.tick() => if !std::mem::take(&mut said) && rests.is_some() {
+            _ = idle_checks.tick() => if !std::mem::take(&mut sent) && idle_timeout.is_some() {
                 return None;
             },
-            answers = stream.rx.message() => match answers {
-                Ok(Some(answers)) => answers.responses.into_iter().for_each(|response| waiting.give(response)),
+            message = stream.rx.message() => match message {
+                Ok(Some(message)) => message.responses.into_iter().for_each(|response| pending.complete(response)),
                 Ok(None) => return ended("the peer closed the stream"),
                 Err(status) => return ended(status.message()),
             },

@@ -10,8 +10,8 @@
 //!
 //! Reads, feeds and membership go through `group` directly.
 
-use crate::{host::ReadError, state::State, types::Payload};
-use auction::{Applied, AuctionId, Settled};
+use crate::{host::ReadError, state::ReplicatedState, types::Payload};
+use auction::{ApplyResult, AuctionId, FinalizedAuction};
 use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 use placement::NodeId;
@@ -48,28 +48,28 @@ pub enum ProposeError {
 }
 
 /// A shard's replicated log, as its proposer uses it.
-pub trait Log: Send + Sync + 'static {
+pub trait ReplicatedLog: Send + Sync + 'static {
     /// Proposes a payload as the leader of `term`, and resolves when it is applied locally. Calls from one task are
     /// pipelined and logged in call order. Dropping the future does not cancel the proposal.
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<Applied>, ProposeError>>;
+    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>>;
 
     /// The locally applied state.
-    fn state(&self) -> &RwLock<State>;
+    fn state(&self) -> &RwLock<ReplicatedState>;
 
     /// Watches the group's leadership.
     fn leadership(&self) -> watch::Receiver<Leadership>;
 
     /// When this replica received the entry that set the current `top`, the latest applied timestamp.
-    fn heard_top(&self) -> Instant;
+    fn top_received_at(&self) -> Instant;
 
     /// The record number of a cold auction, among the first `below` records. Must not block, because the caller may
     /// hold the state lock.
-    fn cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
+    fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
         None
     }
 
     /// Loads a cold auction by record number.
-    fn settled(&self, _number: u64) -> BoxFuture<'static, Result<Arc<Settled>, ReadError>> {
+    fn load_cold(&self, _number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
         Box::pin(std::future::ready(Err(ReadError::NotFound)))
     }
 }

@@ -38,17 +38,17 @@ mod view;
 pub(crate) mod watch;
 
 use crate::{
-    clock::{fleet::Fleet, proposer::ProposerHandle},
-    group::{Ground, Group},
-    host::Seat,
+    clock::{fleet::ClusterTime, proposer::ProposerHandle},
+    group::{Group, GroupContext},
+    host::LocalReplica,
     metrics,
     options::RaftOptions,
-    peers::Peers,
-    server::Groups,
-    versions::{self, Agreed},
+    peers::PeerConnections,
+    server::GroupRegistry,
+    versions::{self, ClusterVersion},
     wire,
 };
-use lives::Lives;
+use lives::FailureDetector;
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
@@ -61,77 +61,82 @@ use std::{
 };
 use tokio::{sync::watch as news, time::Instant};
 
-pub(crate) use rounds::{Now, calm_pause, run};
+pub(crate) use rounds::{HostView, quiesced_heartbeat_interval, run};
 
 /// Quiesce requests and state digests to send with the next heartbeat to each node.
-type Out = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
+type Outbox = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
 
 /// Sends this node's heartbeats and processes those of its peers.
-pub(crate) struct Pulse {
+pub(crate) struct NodeLiveness {
     me: NodeId,
-    began: Instant,
+    started_at: Instant,
     options: watch::Options,
     /// In milliseconds.
     wake_ahead: u64,
-    home: balance::Options,
+    balancer_options: balance::Options,
     raft: RaftOptions,
-    peers: Arc<Peers>,
-    groups: Groups,
-    agreed: Arc<Agreed>,
-    lives: Mutex<Lives>,
-    fleet: Fleet,
+    peers: Arc<PeerConnections>,
+    groups: GroupRegistry,
+    cluster_version: Arc<ClusterVersion>,
+    detector: Mutex<FailureDetector>,
+    cluster_time: ClusterTime,
     /// Nodes that appeared, returned or restarted since the last tick.
-    anew: Mutex<BTreeSet<NodeId>>,
+    newly_alive: Mutex<BTreeSet<NodeId>>,
     /// Responses to quiesce requests since the last tick.
-    answers: Mutex<Vec<pb::RestAnswer>>,
+    quiesce_responses: Mutex<Vec<pb::RestAnswer>>,
     leaving: AtomicBool,
     /// Maximum interval until the next heartbeat while all local replicas are quiesced, and otherwise 0.
     next_ms: AtomicU32,
-    woken: news::Sender<u64>,
+    wakeups: news::Sender<u64>,
 }
 
-impl Pulse {
-    pub(crate) fn new(me: NodeId, ground: &Ground, groups: Groups, fleet: Fleet) -> Pulse {
-        let raft = &ground.raft;
+impl NodeLiveness {
+    pub(crate) fn new(
+        me: NodeId,
+        context: &GroupContext,
+        groups: GroupRegistry,
+        cluster_time: ClusterTime,
+    ) -> NodeLiveness {
+        let raft = &context.raft;
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let options = watch::Options {
-            pace: ms(raft.heartbeat).max(2),
-            fresh: ms(raft.election_max) / 2,
-            silence: ms(raft.election_max),
-            step: ms(raft.election_min) / 2,
-            rest_after: ms(raft.rest_after),
+            heartbeat_ms: ms(raft.heartbeat).max(2),
+            fresh_ack_ms: ms(raft.election_max) / 2,
+            lease_ms: ms(raft.election_max),
+            stagger_ms: ms(raft.election_min) / 2,
+            quiesce_after_ms: ms(raft.quiesce_after),
         };
-        Pulse {
+        NodeLiveness {
             me,
-            began: ground.began,
+            started_at: context.started_at,
             options,
             wake_ahead: ms(raft.wake_ahead),
-            home: balance::Options {
-                settled: ms(raft.home_after),
+            balancer_options: balance::Options {
+                min_uptime_idle: ms(raft.leader_return_after),
                 ..balance::Options::default()
             },
             raft: raft.clone(),
-            peers: ground.peers.clone(),
+            peers: context.peers.clone(),
             groups,
-            agreed: ground.agreed.clone(),
-            lives: Mutex::new(Lives::new(options.pace, options.silence, 0)),
-            fleet,
-            anew: Mutex::default(),
-            answers: Mutex::default(),
+            cluster_version: context.cluster_version.clone(),
+            detector: Mutex::new(FailureDetector::new(options.heartbeat_ms, options.lease_ms, 0)),
+            cluster_time,
+            newly_alive: Mutex::default(),
+            quiesce_responses: Mutex::default(),
             leaving: AtomicBool::new(false),
             next_ms: AtomicU32::new(0),
-            woken: ground.woken.clone(),
+            wakeups: context.wakeups.clone(),
         }
     }
 
     fn now(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Announces to all peers that this node is shutting down.
-    pub(crate) fn leave(&self) {
+    pub(crate) fn announce_shutdown(&self) {
         self.leaving.store(true, Ordering::Relaxed);
-        self.say(BTreeMap::new());
+        self.broadcast(BTreeMap::new());
     }
 
     /// Whether this node is about to stop.
@@ -140,162 +145,174 @@ impl Pulse {
     }
 
     /// Sets the announced heartbeat interval of a fully quiesced node. `None` means that a replica is active.
-    fn rests(&self, next: Option<u64>) {
+    fn set_announced_interval(&self, next: Option<u64>) {
         let ms = next.map_or(0, |ms| u32::try_from(ms).unwrap_or(u32::MAX));
         self.next_ms.store(ms, Ordering::Relaxed);
     }
 
     /// Whether this node is healthy enough to lead.
-    pub(crate) fn is_fit(&self) -> bool {
-        self.fleet.fitness().is_fit()
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.cluster_time.health().is_healthy()
     }
 
     /// Cluster time and clock skew detection.
-    pub(crate) fn fleet(&self) -> &Fleet {
-        &self.fleet
+    pub(crate) fn cluster_time(&self) -> &ClusterTime {
+        &self.cluster_time
     }
 
     /// Whether a peer is eligible to lead: alive, not shutting down, and with a healthy clock and disk.
     pub(crate) fn can_lead(&self, node: NodeId) -> bool {
-        let lives = self.lives.lock();
-        !lives.leaves(node)
-            && !lives.is_unfit(node)
-            && !self.fleet.strays(node)
-            && matches!(lives.known(self.now(), node), lives::Known::Alive { .. })
+        let detector = self.detector.lock();
+        !detector.is_leaving(node)
+            && !detector.is_unhealthy(node)
+            && !self.cluster_time.is_faulty(node)
+            && matches!(detector.liveness(self.now(), node), lives::PeerLiveness::Alive { .. })
     }
 
     /// Whether the failure detector considers `node` alive.
-    pub(crate) fn lives(&self, node: NodeId) -> bool {
-        matches!(self.lives.lock().known(self.now(), node), lives::Known::Alive { .. })
+    pub(crate) fn is_alive(&self, node: NodeId) -> bool {
+        matches!(
+            self.detector.lock().liveness(self.now(), node),
+            lives::PeerLiveness::Alive { .. }
+        )
     }
 
-    fn pulse(&self) -> pb::NodePulse {
+    fn heartbeat(&self) -> pb::NodePulse {
         pb::NodePulse {
             node: self.me.0,
-            life: self.fleet.life(),
+            life: self.cluster_time.incarnation(),
             leaving: self.is_leaving(),
-            cluster_version: self.agreed.version(),
-            newest: versions::NEWEST,
-            unfit: !self.is_fit(),
+            cluster_version: self.cluster_version.current(),
+            newest: versions::MAX_CLUSTER_VERSION,
+            unfit: !self.is_healthy(),
             next_ms: self.next_ms.load(Ordering::Relaxed),
             ..pb::NodePulse::default()
         }
     }
 
     /// Sends a heartbeat to every peer, with its part of `out`.
-    fn say(&self, mut out: Out) {
+    fn broadcast(&self, mut out: Outbox) {
         for node in self.peers.nodes() {
             if node != self.me {
                 let (asks, marks) = out.remove(&node).unwrap_or_default();
-                let pulse = pb::NodePulse {
+                let heartbeat = pb::NodePulse {
                     asks,
                     marks,
-                    ..self.pulse()
+                    ..self.heartbeat()
                 };
-                self.send(node, pulse);
+                self.send(node, heartbeat);
             }
         }
     }
 
     /// Records that a peer opened a heartbeat stream.
-    pub(crate) fn way(&self, node: NodeId) {
-        self.lives.lock().way(node);
+    pub(crate) fn stream_opened(&self, node: NodeId) {
+        self.detector.lock().stream_opened(node);
     }
 
     /// Records that a peer's heartbeat stream closed.
-    pub(crate) fn way_ended(&self, node: NodeId) {
-        let ended = self.lives.lock().way_ended(self.now(), node);
-        if ended {
-            self.ended(node);
+    pub(crate) fn stream_closed(&self, node: NodeId) {
+        let exited = self.detector.lock().stream_closed(self.now(), node);
+        if exited {
+            self.on_peer_exit(node);
         }
     }
 
     /// Records that a connection to a peer was refused.
-    fn refused(&self, node: NodeId) {
-        let ended = self.lives.lock().refused(self.now(), node);
-        if ended {
-            self.ended(node);
+    fn connection_refused(&self, node: NodeId) {
+        let exited = self.detector.lock().connection_refused(self.now(), node);
+        if exited {
+            self.on_peer_exit(node);
         }
     }
 
-    fn ended(&self, node: NodeId) {
+    fn on_peer_exit(&self, node: NodeId) {
         tracing::info!(node = node.0, "a node's process has ended");
-        self.look_now();
+        self.tick_now();
     }
 
     /// Triggers a tick immediately.
-    pub(crate) fn look_now(&self) {
-        self.peers.news().notify_one();
+    pub(crate) fn tick_now(&self) {
+        self.peers.ticker_wakeup().notify_one();
     }
 
     /// Sends a heartbeat to one node, with a fresh clock sample.
-    fn send(&self, node: NodeId, pulse: pb::NodePulse) {
-        let clock = Some(self.fleet.word(node));
-        self.peers.pulse(node, pb::NodePulse { clock, ..pulse });
+    fn send(&self, node: NodeId, heartbeat: pb::NodePulse) {
+        let clock = Some(self.cluster_time.sample_for(node));
+        self.peers.send_heartbeat(node, pb::NodePulse { clock, ..heartbeat });
     }
 
     /// Handles a peer's heartbeat.
-    pub(crate) fn take(&self, pulse: pb::NodePulse) {
-        let node = NodeId(pulse.node);
-        if !self.agreed.hears(node, pulse.cluster_version, pulse.newest) {
+    pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodePulse) {
+        let node = NodeId(heartbeat.node);
+        if !self
+            .cluster_version
+            .accepts_peer(node, heartbeat.cluster_version, heartbeat.newest)
+        {
             return;
         }
         // Do this first, because any delay counts as round-trip time.
-        self.fleet.hear(node, pulse.life, pulse.clock);
-        let lives = lives::Said {
-            life: pulse.life,
-            leaving: pulse.leaving,
-            unfit: pulse.unfit,
-            next: pulse.next_ms.into(),
+        self.cluster_time.record_sample(node, heartbeat.life, heartbeat.clock);
+        let status = lives::HeartbeatStatus {
+            incarnation: heartbeat.life,
+            leaving: heartbeat.leaving,
+            unhealthy: heartbeat.unfit,
+            next_interval_ms: heartbeat.next_ms.into(),
         };
-        let heard = self.lives.lock().hear(self.now(), node, lives);
-        if heard.anew {
+        let effect = self.detector.lock().record_heartbeat(self.now(), node, status);
+        if effect.newly_alive {
             tracing::debug!(node = node.0, "a node is here");
-            self.peers.find(node);
-            self.anew.lock().insert(node);
+            self.peers.mark_alive(node);
+            self.newly_alive.lock().insert(node);
         }
-        if heard.stirs {
-            self.look_now();
+        if effect.cluster_woke {
+            self.tick_now();
         }
-        for shard in &pulse.wake {
-            if let Some(group) = self.groups.of(*shard) {
-                self.speak(&group, "asked");
+        for shard in &heartbeat.wake {
+            if let Some(group) = self.groups.get(*shard) {
+                self.wake_group(&group, "asked");
             }
         }
-        for mark in &pulse.marks {
+        for mark in &heartbeat.marks {
             if let Ok(group) = self.groups.find(mark.group, mark.to) {
-                group.compare(mark.index, &mark.digest);
+                group.compare_digest(mark.index, &mark.digest);
             }
         }
-        if !pulse.answers.is_empty() {
-            self.answers.lock().extend(pulse.answers);
+        if !heartbeat.answers.is_empty() {
+            self.quiesce_responses.lock().extend(heartbeat.answers);
         }
-        if !pulse.asks.is_empty() {
-            let answers = pulse.asks.into_iter().map(|ask| self.answer(node, ask)).collect();
+        if !heartbeat.asks.is_empty() {
+            let answers = heartbeat
+                .asks
+                .into_iter()
+                .map(|request| self.handle_quiesce_request(node, request))
+                .collect();
             self.send(
                 node,
                 pb::NodePulse {
                     answers,
-                    ..self.pulse()
+                    ..self.heartbeat()
                 },
             );
         }
     }
 
     /// Handles a leader's request to quiesce a local replica.
-    fn answer(&self, from: NodeId, ask: pb::RestAsk) -> pb::RestAnswer {
-        let rests = self.groups.find(ask.group, ask.to).is_ok_and(|group| {
-            let seen = group.rest.stirs();
-            let at_leaders = wire::vote_from(ask.vote).is_ok_and(|vote| {
-                let last = ask.last.map(wire::log_id_from).transpose();
-                last.is_ok_and(|last| view::is_at(&group, from, &vote, last))
+    fn handle_quiesce_request(&self, from: NodeId, request: pb::RestAsk) -> pb::RestAnswer {
+        let quiesced = self.groups.find(request.group, request.to).is_ok_and(|group| {
+            let seen = group.quiescence.activity_count();
+            let is_caught_up = wire::vote_from(request.vote).is_ok_and(|vote| {
+                let last = request.last.map(wire::log_id_from).transpose();
+                last.is_ok_and(|last| view::is_caught_up_with(&group, from, &vote, last))
             });
-            at_leaders && view::agrees(&group, &ask) && group.rest.rest(seen, self.wake_at(&group))
+            is_caught_up
+                && view::digest_matches(&group, &request)
+                && group.quiescence.try_quiesce(seen, self.wake_at(&group))
         });
         pb::RestAnswer {
-            group: ask.group,
-            ask: ask.ask,
-            rests,
+            group: request.group,
+            ask: request.ask,
+            rests: quiesced,
         }
     }
 
@@ -307,20 +324,20 @@ impl Pulse {
     }
 
     /// Whether the shard is idle: nothing queued or in flight, no pending timer, and no imminent start.
-    fn is_still(&self, seat: &Seat, wall: u64) -> bool {
-        let state = seat.group.replica.state.read();
+    fn is_idle(&self, local: &LocalReplica, wall: u64) -> bool {
+        let state = local.group.replica.state.read();
         let next = state.shard.scheduled().next();
         let near = next.is_some_and(|(_, start, _)| start <= wall.saturating_add(2 * self.wake_ahead));
-        !near && !state.shard.has_timers() && seat.proposer.as_ref().is_none_or(ProposerHandle::is_still)
+        !near && !state.shard.has_timers() && local.proposer.as_ref().is_none_or(ProposerHandle::is_idle)
     }
 
     /// Wakes a local replica whose leader is alive. If it is the leader, it sends a Raft heartbeat.
-    fn speak(&self, group: &Arc<Group>, why: &'static str) {
-        if group.rest.stir_led() {
-            metrics::woken(why);
+    fn wake_group(&self, group: &Arc<Group>, why: &'static str) {
+        if group.quiescence.wake_with_live_leader() {
+            metrics::wakeup(why);
         }
-        if group.led().leading {
-            group.rest.shield(self.options.silence);
+        if group.current_leadership().leading {
+            group.quiescence.reject_votes_for(self.options.lease_ms);
             let group = group.clone();
             // An error means that the group has stopped, which `group` reports to the host.
             tokio::spawn(async move { drop(group.raft.trigger().heartbeat().await) });
@@ -329,46 +346,63 @@ impl Pulse {
 
     /// Called when a command is forwarded to a remote leader. A quiesced replica wakes and requests a heartbeat. It
     /// then detects a dead leader within one lease, instead of at the slow heartbeat rate of a quiesced node.
-    pub(crate) fn want(&self, group: &Group) {
+    pub(crate) fn probe_leader(&self, group: &Group) {
         // This runs for every forwarded command, so an active shard only checks one flag.
-        if !group.rest.is_resting() {
+        if !group.quiescence.is_quiesced() {
             return;
         }
-        let leader = group.led();
+        let leader = group.current_leadership();
         let Some(node) = leader.leader.filter(|_| !leader.leading) else {
             return;
         };
-        if group.rest.stir_led() {
-            metrics::woken("wanted");
+        if group.quiescence.wake_with_live_leader() {
+            metrics::wakeup("wanted");
             let wake = vec![group.shard.0];
-            self.send(node, pb::NodePulse { wake, ..self.pulse() });
+            self.send(
+                node,
+                pb::NodePulse {
+                    wake,
+                    ..self.heartbeat()
+                },
+            );
         }
     }
 
     /// Leader stickiness for quiesced groups. Returns `true` if a vote request must be rejected because the leader is
     /// alive, and prompts that leader to send a heartbeat.
-    pub(crate) fn protects(&self, group: &Arc<Group>) -> bool {
-        let leader = group.led();
-        let fresh = |node| self.lives.lock().is_fresh(self.now(), node, self.options.fresh);
-        let lives = group.rest.is_resting() && leader.leader.is_some_and(|node| leader.leading || fresh(node));
-        let rested = if lives {
-            group.rest.stir_led()
-        } else {
-            group.rest.stir()
+    pub(crate) fn rejects_vote(&self, group: &Arc<Group>) -> bool {
+        let leader = group.current_leadership();
+        let fresh = |node| {
+            self.detector
+                .lock()
+                .is_fresh(self.now(), node, self.options.fresh_ack_ms)
         };
-        if !rested {
-            return group.rest.is_shielded();
+        let leader_is_alive =
+            group.quiescence.is_quiesced() && leader.leader.is_some_and(|node| leader.leading || fresh(node));
+        let was_quiesced = if leader_is_alive {
+            group.quiescence.wake_with_live_leader()
+        } else {
+            group.quiescence.wake()
+        };
+        if !was_quiesced {
+            return group.quiescence.rejects_votes();
         }
-        metrics::woken("vote");
+        metrics::wakeup("vote");
         if leader.leading {
-            self.speak(group, "vote");
+            self.wake_group(group, "vote");
             return true;
         }
-        if let Some(node) = leader.leader.filter(|_| lives) {
-            group.rest.shield(self.options.silence);
+        if let Some(node) = leader.leader.filter(|_| leader_is_alive) {
+            group.quiescence.reject_votes_for(self.options.lease_ms);
             let wake = vec![group.shard.0];
-            self.send(node, pb::NodePulse { wake, ..self.pulse() });
+            self.send(
+                node,
+                pb::NodePulse {
+                    wake,
+                    ..self.heartbeat()
+                },
+            );
         }
-        lives
+        leader_is_alive
     }
 }

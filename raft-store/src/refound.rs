@@ -17,15 +17,17 @@
 //! `host::refound` and the operator decide whether a recovery is appropriate.
 
 use crate::{
-    cold::salvage::{Gap, salvage},
-    group::Ground,
-    log_store::{Found, LogStore},
-    snapshot::{self, Image, SnapshotFile},
-    state::{Lost, State},
-    state_machine::blocking,
-    types::{Home, LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, SnapshotMeta, StoredMembership, Vote},
+    cold::salvage::{UnreadableAuction, salvage},
+    group::GroupContext,
+    log_store::{LogStore, RecoveredLog},
+    snapshot::{self, SnapshotFile, StateSnapshot},
+    state::{LostAuctions, ReplicatedState},
+    state_machine::run_blocking,
+    types::{
+        LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote,
+    },
 };
-use auction::{Cold, Entry, Settled};
+use auction::{ColdSummary, FinalizedAuction, ShardEntry};
 use openraft::vote::RaftLeaderId;
 use placement::{NodeId, ReplicaId, ShardId};
 use std::{
@@ -34,51 +36,61 @@ use std::{
 };
 
 /// Rebuilds the state of a closed replica from its snapshot, its readable cold records and its entire log. Unreadable
-/// auctions are added to the state's `Lost` and also returned. Changes nothing on disk.
-pub(crate) async fn leftover(ground: &Ground, shard: ShardId, found: Found) -> io::Result<(State, Found, Lost)> {
-    let (file, limits) = (SnapshotFile::new(&ground.snapshots, shard.0), ground.limits);
-    let place = ground.cold.clone();
-    blocking(move || {
+/// auctions are added to the state's `LostAuctions` and also returned. Changes nothing on disk.
+pub(crate) async fn load_survivor(
+    context: &GroupContext,
+    shard: ShardId,
+    log: RecoveredLog,
+) -> io::Result<(ReplicatedState, RecoveredLog, LostAuctions)> {
+    let (file, limits) = (SnapshotFile::new(&context.snapshots, shard.0), context.limits);
+    let cold_dir = context.cold.clone();
+    run_blocking(move || {
         let mut state = match file.read()? {
             Some((_, stored)) => snapshot::decode(stored.body()?, limits)?,
-            None => State::new(limits),
+            None => ReplicatedState::new(limits),
         };
-        let (cold, mut lost) = (state.shard.cold(), Lost::default());
+        let (cold, mut lost) = (state.shard.cold(), LostAuctions::default());
         if cold.count > 0 {
             // All cold auctions stay in memory until the new replica pages them out again.
             let mut parts = Vec::new();
-            let each = |settled: Settled| {
-                parts.push(settled.parts());
+            let each = |settled: FinalizedAuction| {
+                parts.push(settled.snapshot());
                 Ok(())
             };
-            let gaps = salvage(&place, shard.0, found.born().unwrap_or(0), &cold, each)?;
-            let image = Image::of(&state).with(parts);
+            let gaps = salvage(&cold_dir, shard.0, log.owner().unwrap_or(0), &cold, each)?;
+            let image = StateSnapshot::capture(&state).with_cold(parts);
             state = image.into_state(limits)?;
-            lose(&mut lost, &gaps);
-            lose(&mut state.lost, &gaps);
+            record_lost(&mut lost, &gaps);
+            record_lost(&mut state.lost_auctions, &gaps);
         }
-        for entry in found.entries() {
+        for entry in log.entries() {
             replay(&mut state, entry)?;
         }
-        Ok((state, found, lost))
+        Ok((state, log, lost))
     })
     .await
 }
 
 /// Lists the unreadable cold auctions of an open or closed replica. Those paged out since its snapshot are in its log.
-pub(crate) async fn lacks(ground: &Ground, shard: ShardId, replica: u64) -> io::Result<Lost> {
-    let (file, place) = (SnapshotFile::new(&ground.snapshots, shard.0), ground.cold.clone());
-    blocking(move || {
-        let cold = file.read()?.map_or_else(Cold::default, |(_, stored)| stored.cold);
-        let mut lost = Lost::default();
-        lose(&mut lost, &salvage(&place, shard.0, replica, &cold, |_| Ok(()))?);
+pub(crate) async fn unreadable_auctions(
+    context: &GroupContext,
+    shard: ShardId,
+    replica: u64,
+) -> io::Result<LostAuctions> {
+    let (file, cold_dir) = (SnapshotFile::new(&context.snapshots, shard.0), context.cold.clone());
+    run_blocking(move || {
+        let cold = file
+            .read()?
+            .map_or_else(ColdSummary::default, |(_, stored)| stored.cold);
+        let mut lost = LostAuctions::default();
+        record_lost(&mut lost, &salvage(&cold_dir, shard.0, replica, &cold, |_| Ok(()))?);
         Ok(lost)
     })
     .await
 }
 
-fn lose(lost: &mut Lost, gaps: &[Gap]) {
-    for Gap { auction, what } in gaps {
+fn record_lost(lost: &mut LostAuctions, gaps: &[UnreadableAuction]) {
+    for UnreadableAuction { auction, reason: what } in gaps {
         match auction {
             Some(auction) => drop(lost.auctions.insert(auction.clone(), what.clone())),
             None => lost.unnamed += 1,
@@ -86,7 +98,7 @@ fn lose(lost: &mut Lost, gaps: &[Gap]) {
     }
 }
 
-fn replay(state: &mut State, entry: &LogEntry) -> io::Result<()> {
+fn replay(state: &mut ReplicatedState, entry: &LogEntry) -> io::Result<()> {
     let index = entry.log_id.index;
     if index <= state.applied && state.applied > 0 {
         return Ok(());
@@ -99,12 +111,12 @@ fn replay(state: &mut State, entry: &LogEntry) -> io::Result<()> {
     }
     match &entry.payload {
         // Drop commands on lost auctions: a settled auction would have ignored them, and they must not recreate it.
-        LogPayload::Normal(logged) => match logged.payload() {
-            Payload::Entry { entry, .. } if names(entry, &state.lost) => {
+        LogPayload::Normal(encoded) => match encoded.payload() {
+            Payload::Entry { entry, .. } if refers_to_lost(entry, &state.lost_auctions) => {
                 let mut entry = (**entry).clone();
                 entry
                     .commands
-                    .retain(|stamped| !state.lost.auctions.contains_key(&stamped.command.auction));
+                    .retain(|stamped| !state.lost_auctions.auctions.contains_key(&stamped.command.auction));
                 state.apply(&Payload::entry(entry));
             }
             payload => drop(state.apply(payload)),
@@ -115,21 +127,21 @@ fn replay(state: &mut State, entry: &LogEntry) -> io::Result<()> {
     Ok(())
 }
 
-fn names(entry: &Entry, lost: &Lost) -> bool {
+fn refers_to_lost(entry: &ShardEntry, lost: &LostAuctions) -> bool {
     let mut commands = entry.commands.iter();
     commands.any(|stamped| lost.auctions.contains_key(&stamped.command.auction))
 }
 
 /// Writes `state` to this node's disk as the only replica of its group, and returns the new log.
-pub(crate) async fn plant(
-    ground: &Ground,
+pub(crate) async fn write_single_voter_replica(
+    context: &GroupContext,
     shard: ShardId,
     (node, replica): (NodeId, ReplicaId),
-    state: State,
-    before: Option<&Found>,
-) -> io::Result<Found> {
+    state: ReplicatedState,
+    before: Option<&RecoveredLog>,
+) -> io::Result<RecoveredLog> {
     // Exceed every term seen on this node, because the shard's leader epochs must never go back.
-    let term = state.shard.office().term.max(before.map_or(0, Found::term)) + 1;
+    let term = state.shard.epoch().term.max(before.map_or(0, RecoveredLog::term)) + 1;
     let leader_id = LeaderId::new(term, replica.0);
     let last = LogId {
         leader_id,
@@ -137,52 +149,52 @@ pub(crate) async fn plant(
     };
     let members = Membership::new(
         vec![BTreeSet::from([replica.0])],
-        BTreeMap::from([(replica.0, Home(node.0))]),
+        BTreeMap::from([(replica.0, ReplicaNode(node.0))]),
     );
     let members = members.map_err(|error| io::Error::other(error.to_string()))?;
     let meta = SnapshotMeta {
         last_log_id: Some(last),
         last_membership: StoredMembership::new(Some(last), members),
     };
-    let (planted, file) = files(ground, shard, replica.0);
-    blocking(move || {
+    let (staged, file) = snapshot_files(context, shard, replica.0);
+    run_blocking(move || {
         let mut state = state;
         state.applied = last.index;
-        let image = Image::of(&state);
-        planted.write(&meta, &image.cold(), &image.encode(), || ()).map(drop)
+        let image = StateSnapshot::capture(&state);
+        staged.write(&meta, &image.cold(), &image.encode(), || ()).map(drop)
     })
     .await?;
     let vote = Vote {
         leader_id,
         committed: true,
     };
-    let found = LogStore::found_as(shard.0, &ground.wal, replica.0, vote, last).await?;
-    let (planted, _) = files(ground, shard, replica.0);
-    blocking(move || adopt(&planted, &file)).await?;
-    Ok(found)
+    let log = LogStore::init_restored(shard.0, &context.wal, replica.0, vote, last).await?;
+    let (staged, _) = snapshot_files(context, shard, replica.0);
+    run_blocking(move || adopt(&staged, &file)).await?;
+    Ok(log)
 }
 
 /// Renames a replica's staged snapshot to the group's snapshot file, if that has not happened yet.
-pub(crate) fn adopt_planted(ground: &Ground, shard: ShardId, replica: u64) -> io::Result<()> {
-    let (planted, file) = files(ground, shard, replica);
-    adopt(&planted, &file)
+pub(crate) fn adopt_staged_snapshot(context: &GroupContext, shard: ShardId, replica: u64) -> io::Result<()> {
+    let (staged, file) = snapshot_files(context, shard, replica);
+    adopt(&staged, &file)
 }
 
 /// Whether the log shows that `replica` was restored on this node.
-pub(crate) fn is_planted(found: Option<&Found>, replica: ReplicaId) -> bool {
-    found.is_some_and(|found| found.born() == Some(replica.0) && found.purged().is_some() && found.term() > 0)
+pub(crate) fn is_restored(log: Option<&RecoveredLog>, replica: ReplicaId) -> bool {
+    log.is_some_and(|log| log.owner() == Some(replica.0) && log.purged().is_some() && log.term() > 0)
 }
 
-fn files(ground: &Ground, shard: ShardId, replica: u64) -> (SnapshotFile, SnapshotFile) {
+fn snapshot_files(context: &GroupContext, shard: ShardId, replica: u64) -> (SnapshotFile, SnapshotFile) {
     (
-        SnapshotFile::planted(&ground.snapshots, shard.0, replica),
-        SnapshotFile::new(&ground.snapshots, shard.0),
+        SnapshotFile::staged(&context.snapshots, shard.0, replica),
+        SnapshotFile::new(&context.snapshots, shard.0),
     )
 }
 
-fn adopt(planted: &SnapshotFile, file: &SnapshotFile) -> io::Result<()> {
-    match planted.read()? {
-        Some((meta, stored)) => file.adopt(&stored, meta.last_log_id, || ()),
+fn adopt(staged: &SnapshotFile, file: &SnapshotFile) -> io::Result<()> {
+    match staged.read()? {
+        Some((meta, stored)) => file.install(&stored, meta.last_log_id, || ()),
         None => Ok(()),
     }
 }

@@ -31,7 +31,7 @@ use tokio::{sync::watch, time::Instant};
 /// How this replica's log compares with another's, as learned in an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[repr(u8)]
-pub(crate) enum Log {
+pub(crate) enum LogComparison {
     /// No election since the last leader message.
     #[default]
     Unknown,
@@ -43,40 +43,40 @@ pub(crate) enum Log {
 
 /// A replica's quiescence state, shared by the network layer and the ticker. Times are milliseconds since host start.
 #[derive(Debug)]
-pub(crate) struct Rest {
-    began: Instant,
-    resting: AtomicBool,
-    stirs: AtomicU64,
-    heard: AtomicU64,
-    shield: AtomicU64,
-    /// A `Log`.
-    log: AtomicU8,
+pub(crate) struct Quiescence {
+    started_at: Instant,
+    quiesced: AtomicBool,
+    activity_count: AtomicU64,
+    last_contact: AtomicU64,
+    reject_votes_until: AtomicU64,
+    /// A `LogComparison`.
+    log_comparison: AtomicU8,
     /// Unix time in milliseconds at which the replica must wake, or `u64::MAX` for never.
-    until_wall: AtomicU64,
+    wake_at_wall_ms: AtomicU64,
     /// Incremented whenever any replica of the host wakes.
-    woken: watch::Sender<u64>,
+    wakeups: watch::Sender<u64>,
 }
 
-impl Rest {
+impl Quiescence {
     /// Starts in the active state.
-    pub(crate) fn new(began: Instant, woken: watch::Sender<u64>) -> Rest {
-        let rest = Rest {
-            began,
-            resting: AtomicBool::new(false),
-            stirs: AtomicU64::new(0),
-            heard: AtomicU64::new(0),
-            shield: AtomicU64::new(0),
-            log: AtomicU8::new(Log::Unknown as u8),
-            until_wall: AtomicU64::new(u64::MAX),
-            woken,
+    pub(crate) fn new(started_at: Instant, wakeups: watch::Sender<u64>) -> Quiescence {
+        let quiescence = Quiescence {
+            started_at,
+            quiesced: AtomicBool::new(false),
+            activity_count: AtomicU64::new(0),
+            last_contact: AtomicU64::new(0),
+            reject_votes_until: AtomicU64::new(0),
+            log_comparison: AtomicU8::new(LogComparison::Unknown as u8),
+            wake_at_wall_ms: AtomicU64::new(u64::MAX),
+            wakeups,
         };
-        rest.hear();
-        rest
+        quiescence.reset_election_timer();
+        quiescence
     }
 
     /// Milliseconds since host start.
     pub(crate) fn now(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// The time `ago` before now, in milliseconds since host start.
@@ -85,90 +85,90 @@ impl Rest {
         self.now().saturating_sub(ago)
     }
 
-    pub(crate) fn is_resting(&self) -> bool {
-        self.resting.load(SeqCst)
+    pub(crate) fn is_quiesced(&self) -> bool {
+        self.quiesced.load(SeqCst)
     }
 
     /// The activity counter, to pass to `rest`.
-    pub(crate) fn stirs(&self) -> u64 {
-        self.stirs.load(SeqCst)
+    pub(crate) fn activity_count(&self) -> u64 {
+        self.activity_count.load(SeqCst)
     }
 
     /// Records activity and wakes the replica. Returns whether it was quiesced.
-    pub(crate) fn stir(&self) -> bool {
-        self.stirs.fetch_add(1, SeqCst);
+    pub(crate) fn wake(&self) -> bool {
+        self.activity_count.fetch_add(1, SeqCst);
         // Load before swapping, because this runs for every message.
-        let rested = self.resting.load(SeqCst) && self.resting.swap(false, SeqCst);
-        if rested {
-            self.woken.send_modify(|count| *count += 1);
+        let was_quiesced = self.quiesced.load(SeqCst) && self.quiesced.swap(false, SeqCst);
+        if was_quiesced {
+            self.wakeups.send_modify(|count| *count += 1);
         }
-        rested
+        was_quiesced
     }
 
     /// Like `stir`, when the leader is known to be alive. It also resets the election timer of a quiesced replica,
     /// which would otherwise campaign at once, even against the target of a leadership transfer.
-    pub(crate) fn stir_led(&self) -> bool {
+    pub(crate) fn wake_with_live_leader(&self) -> bool {
         // Reset before clearing the flag, because the ticker checks the timer from then on.
-        if self.is_resting() {
-            self.hear();
+        if self.is_quiesced() {
+            self.reset_election_timer();
         }
-        self.stir()
+        self.wake()
     }
 
-    /// Quiesces until `until_wall` at the latest, unless there was activity since `seen`. Returns whether it did.
-    pub(crate) fn rest(&self, seen: u64, until_wall: u64) -> bool {
-        self.until_wall.store(until_wall, SeqCst);
-        self.hear();
-        self.resting.store(true, SeqCst);
-        if self.stirs() != seen {
-            self.resting.store(false, SeqCst);
+    /// Quiesces until `wake_at_wall_ms` at the latest, unless there was activity since `seen`. Returns whether it did.
+    pub(crate) fn try_quiesce(&self, seen: u64, wake_at_wall_ms: u64) -> bool {
+        self.wake_at_wall_ms.store(wake_at_wall_ms, SeqCst);
+        self.reset_election_timer();
+        self.quiesced.store(true, SeqCst);
+        if self.activity_count() != seen {
+            self.quiesced.store(false, SeqCst);
         }
-        self.is_resting()
+        self.is_quiesced()
     }
 
     /// Whether the replica is still quiesced past its wake-up time.
-    pub(crate) fn overslept(&self, wall_ms: u64) -> bool {
-        self.is_resting() && wall_ms >= self.until_wall.load(SeqCst)
+    pub(crate) fn is_wake_due(&self, wall_ms: u64) -> bool {
+        self.is_quiesced() && wall_ms >= self.wake_at_wall_ms.load(SeqCst)
     }
 
     /// Resets the election timer, after accepting a leader's message or granting a vote.
-    pub(crate) fn hear(&self) {
-        self.heard.fetch_max(self.now(), SeqCst);
-        self.found(Log::Unknown);
+    pub(crate) fn reset_election_timer(&self) {
+        self.last_contact.fetch_max(self.now(), SeqCst);
+        self.set_log_comparison(LogComparison::Unknown);
     }
 
     /// Records a log comparison from an election.
-    pub(crate) fn found(&self, log: Log) {
-        self.log.store(log as u8, SeqCst);
+    pub(crate) fn set_log_comparison(&self, log_comparison: LogComparison) {
+        self.log_comparison.store(log_comparison as u8, SeqCst);
     }
 
     /// The latest log comparison.
-    pub(crate) fn log(&self) -> Log {
-        match self.log.load(SeqCst) {
-            1 => Log::Shorter,
-            2 => Log::Longer,
-            _ => Log::Unknown,
+    pub(crate) fn log_comparison(&self) -> LogComparison {
+        match self.log_comparison.load(SeqCst) {
+            1 => LogComparison::Shorter,
+            2 => LogComparison::Longer,
+            _ => LogComparison::Unknown,
         }
     }
 
     /// When the election timer was last reset.
-    pub(crate) fn heard(&self) -> u64 {
-        self.heard.load(SeqCst)
+    pub(crate) fn last_contact(&self) -> u64 {
+        self.last_contact.load(SeqCst)
     }
 
     /// Rejects votes for the next `ms`.
-    pub(crate) fn shield(&self, ms: u64) {
-        self.shield.fetch_max(self.now() + ms, SeqCst);
+    pub(crate) fn reject_votes_for(&self, ms: u64) {
+        self.reject_votes_until.fetch_max(self.now() + ms, SeqCst);
     }
 
     /// Whether a vote must be refused now.
-    pub(crate) fn is_shielded(&self) -> bool {
-        self.now() < self.shield.load(SeqCst)
+    pub(crate) fn rejects_votes(&self) -> bool {
+        self.now() < self.reject_votes_until.load(SeqCst)
     }
 
     /// Allows votes again, because the leader is lost.
-    pub(crate) fn unshield(&self) {
-        self.shield.store(0, SeqCst);
+    pub(crate) fn allow_votes(&self) {
+        self.reject_votes_until.store(0, SeqCst);
     }
 }
 
@@ -177,69 +177,69 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_rests_only_if_nothing_stirred_since() {
-        let woken = watch::Sender::new(0);
-        let rest = Rest::new(Instant::now(), woken.clone());
-        let seen = rest.stirs();
-        assert!(!rest.stir(), "it was awake");
-        assert!(!rest.rest(seen, u64::MAX), "it stirred since");
-        assert!(rest.rest(rest.stirs(), 1_000));
-        assert!(!rest.overslept(999) && rest.overslept(1_000));
-        assert_eq!(*woken.borrow(), 0, "nobody was woken yet");
-        assert!(rest.stir(), "it rested");
-        assert_eq!(*woken.borrow(), 1);
-        assert!(!rest.is_resting() && !rest.overslept(2_000));
+    fn quiesces_only_without_intervening_activity() {
+        let wakeups = watch::Sender::new(0);
+        let quiescence = Quiescence::new(Instant::now(), wakeups.clone());
+        let seen = quiescence.activity_count();
+        assert!(!quiescence.wake(), "it was awake");
+        assert!(!quiescence.try_quiesce(seen, u64::MAX), "it stirred since");
+        assert!(quiescence.try_quiesce(quiescence.activity_count(), 1_000));
+        assert!(!quiescence.is_wake_due(999) && quiescence.is_wake_due(1_000));
+        assert_eq!(*wakeups.borrow(), 0, "nobody was woken yet");
+        assert!(quiescence.wake(), "it rested");
+        assert_eq!(*wakeups.borrow(), 1);
+        assert!(!quiescence.is_quiesced() && !quiescence.is_wake_due(2_000));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_wakes_was_led_until_now_if_the_leader_lives() {
-        let rest = Rest::new(Instant::now(), watch::Sender::new(0));
+    async fn waking_with_a_live_leader_resets_the_election_timer() {
+        let quiescence = Quiescence::new(Instant::now(), watch::Sender::new(0));
         let sleep = async || {
-            assert!(rest.rest(rest.stirs(), u64::MAX));
+            assert!(quiescence.try_quiesce(quiescence.activity_count(), u64::MAX));
             tokio::time::advance(Duration::from_secs(2)).await;
         };
         sleep().await;
-        assert!(rest.stir_led());
-        assert_eq!(rest.heard(), 2_000);
+        assert!(quiescence.wake_with_live_leader());
+        assert_eq!(quiescence.last_contact(), 2_000);
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert!(!rest.stir_led());
+        assert!(!quiescence.wake_with_live_leader());
         assert_eq!(
-            rest.heard(),
+            quiescence.last_contact(),
             2_000,
             "one that is awake hears the leader itself, or doesn't"
         );
         sleep().await;
-        assert!(rest.stir());
+        assert!(quiescence.wake());
         assert_eq!(
-            rest.heard(),
+            quiescence.last_contact(),
             3_000,
             "nobody knows whether the leader lives: it was heard when it went to rest"
         );
     }
 
     #[test]
-    fn what_an_election_showed_is_forgotten_when_a_leader_is_heard() {
-        let rest = Rest::new(Instant::now(), watch::Sender::new(0));
-        for log in [Log::Shorter, Log::Longer] {
-            rest.found(log);
-            assert_eq!(rest.log(), log);
-            rest.hear();
-            assert_eq!(rest.log(), Log::Unknown);
+    fn leader_message_clears_the_log_comparison() {
+        let quiescence = Quiescence::new(Instant::now(), watch::Sender::new(0));
+        for log_comparison in [LogComparison::Shorter, LogComparison::Longer] {
+            quiescence.set_log_comparison(log_comparison);
+            assert_eq!(quiescence.log_comparison(), log_comparison);
+            quiescence.reset_election_timer();
+            assert_eq!(quiescence.log_comparison(), LogComparison::Unknown);
         }
     }
 
     /// Races `rest` against `stir` on two threads. The wake-up must never be lost.
     #[test]
-    fn a_stir_is_never_lost() {
+    fn concurrent_wake_is_never_lost() {
         for _ in 0..2_000 {
-            let rest = Rest::new(Instant::now(), watch::Sender::new(0));
-            let seen = rest.stirs();
+            let quiescence = Quiescence::new(Instant::now(), watch::Sender::new(0));
+            let seen = quiescence.activity_count();
             std::thread::scope(|scope| {
-                scope.spawn(|| rest.rest(seen, u64::MAX));
-                scope.spawn(|| rest.stir());
+                scope.spawn(|| quiescence.try_quiesce(seen, u64::MAX));
+                scope.spawn(|| quiescence.wake());
             });
             // In either order, `stir` woke the replica or `rest` saw the counter change.
-            assert!(!rest.is_resting());
+            assert!(!quiescence.is_quiesced());
         }
     }
 }

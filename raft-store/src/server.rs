@@ -12,7 +12,7 @@
 //! A request names its target replica. A node with a different replica of that group, for example after a disk
 //! replacement, rejects it. A vote cast under another replica's id could count twice.
 //!
-//! If the listener supplies the peer's identity (`dial::Speaker`), a replica's messages are accepted only from the node
+//! If the listener supplies the peer's identity (`dial::PeerIdentity`), a replica's messages are accepted only from the node
 //! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
 //! who may connect.
 
@@ -20,7 +20,8 @@ mod arrive;
 mod fence;
 
 use crate::{
-    dial::Speaker, group::Group, pulse::Pulse, rest::Log, state_machine::StateMachine, types::TypeConfig, wire,
+    dial::PeerIdentity, group::Group, pulse::NodeLiveness, rest::LogComparison, state_machine::StateMachine,
+    types::TypeConfig, wire,
 };
 use futures_util::{StreamExt, stream::BoxStream};
 use openraft::{
@@ -44,25 +45,25 @@ pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
 /// Maximum concurrent control requests per stream.
 const CONTROL_MAX: usize = 256;
 /// Capacity of each stream's response queue.
-const ANSWERS_MAX: usize = 1024;
+const RESPONSES_MAX: usize = 1024;
 /// Capacity of each append session's request queue.
 const SESSION_MAX: usize = 64;
 /// Maximum responses per message.
-const FRAME_ANSWERS: usize = 64;
+const FRAME_RESPONSES: usize = 64;
 
 /// A group's openraft handle.
-pub(crate) type Handle = OpenRaft<TypeConfig, StateMachine>;
+pub(crate) type RaftHandle = OpenRaft<TypeConfig, StateMachine>;
 
 /// The server's registry of local replicas.
 #[derive(Clone, Default)]
-pub(crate) struct Groups {
+pub(crate) struct GroupRegistry {
     open: Arc<RwLock<HashMap<u32, Arc<Group>>>>,
     closed: CancellationToken,
-    arrivals: Arc<arrive::Arrivals>,
+    snapshot_transfers: Arc<arrive::InboundTransfers>,
     fence: Arc<fence::Fence>,
 }
 
-impl Groups {
+impl GroupRegistry {
     /// Ends all peer streams and rejects new ones.
     pub(crate) fn close(&self) {
         self.closed.cancel();
@@ -79,46 +80,46 @@ impl Groups {
     }
 
     /// The local replica of a group, whatever its id.
-    pub(crate) fn of(&self, group: u32) -> Option<Arc<Group>> {
+    pub(crate) fn get(&self, group: u32) -> Option<Arc<Group>> {
         self.open.read().get(&group).cloned()
     }
 
     /// Checks that the peer hosts the replica named in `vote`. A replica that neither the membership nor the map knows
     /// is accepted: both may be stale, and the peer is at least a member of this cluster.
-    fn allow(&self, speaker: Option<Speaker>, group: &Group, vote: Option<&pb::Vote>) -> Result<(), String> {
-        let (Some(Speaker(node)), Some(vote)) = (speaker, vote) else {
+    fn authorize(&self, peer: Option<PeerIdentity>, group: &Group, vote: Option<&pb::Vote>) -> Result<(), String> {
+        let (Some(PeerIdentity(node)), Some(vote)) = (peer, vote) else {
             return Ok(());
         };
         let replica = vote.leader.as_ref().map_or(0, |leader| leader.replica);
-        let home = group.home_of(replica).or_else(|| self.home_by_map(group, replica));
-        match home {
-            Some(home) if home != node => {
+        let owner = group.node_of(replica).or_else(|| self.owner_in_map(group, replica));
+        match owner {
+            Some(owner) if owner != node => {
                 tracing::warn!(
                     shard = group.shard.0,
                     replica,
                     node = node.0,
-                    of = home.0,
+                    of = owner.0,
                     "a node spoke as another"
                 );
                 Err(format!(
                     "[not_yours] replica {replica} of shard {} is node {}'s, and node {} speaks",
-                    group.shard.0, home.0, node.0
+                    group.shard.0, owner.0, node.0
                 ))
             }
             _ => Ok(()),
         }
     }
 
-    fn home_by_map(&self, group: &Group, replica: u64) -> Option<NodeId> {
-        let map = self.of(ShardId::META.0)?.replica.map.borrow().clone()?;
-        let seats = map.replicas_of(group.shard).iter();
-        seats.clone().find(|(_, id)| id.0 == replica).map(|(node, _)| *node)
+    fn owner_in_map(&self, group: &Group, replica: u64) -> Option<NodeId> {
+        let map = self.get(ShardId::META.0)?.replica.map.borrow().clone()?;
+        let replicas = map.replicas_of(group.shard).iter();
+        replicas.clone().find(|(_, id)| id.0 == replica).map(|(node, _)| *node)
     }
 
     /// The local replica of `group`, provided that its id is `replica`.
     pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, String> {
         self.check_fence()?;
-        match self.of(group) {
+        match self.get(group) {
             Some(here) if here.id == replica => Ok(here),
             Some(here) => Err(format!("group {group}: replica {} is here, not {replica}", here.id)),
             None => Err(format!("group {group} is not here")),
@@ -129,11 +130,11 @@ impl Groups {
 /// The Raft gRPC service, mounted by `node`.
 #[derive(Clone)]
 pub struct RaftService {
-    pub(crate) groups: Groups,
-    pub(crate) pulse: Arc<Pulse>,
+    pub(crate) groups: GroupRegistry,
+    pub(crate) liveness: Arc<NodeLiveness>,
 }
 
-type Answers = mpsc::Sender<pb::Response>;
+type ResponseSender = mpsc::Sender<pb::Response>;
 
 #[tonic::async_trait]
 impl Raft for RaftService {
@@ -144,17 +145,17 @@ impl Raft for RaftService {
         &self,
         requests: Request<Streaming<pb::Requests>>,
     ) -> Result<Response<Self::ControlStream>, Status> {
-        let (answers, out) = answers();
-        let speaker = speaker(&requests);
-        let work = control(self.clone(), speaker, requests.into_inner(), answers);
+        let (responses, out) = response_channel();
+        let peer = peer_identity(&requests);
+        let work = control(self.clone(), peer, requests.into_inner(), responses);
         tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
         Ok(Response::new(out))
     }
 
     async fn append(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<Self::AppendStream>, Status> {
-        let (answers, out) = answers();
-        let speaker = speaker(&requests);
-        let work = append(self.groups.clone(), speaker, requests.into_inner(), answers);
+        let (responses, out) = response_channel();
+        let peer = peer_identity(&requests);
+        let work = append(self.groups.clone(), peer, requests.into_inner(), responses);
         tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
         Ok(Response::new(out))
     }
@@ -163,8 +164,8 @@ impl Raft for RaftService {
         &self,
         chunks: Request<Streaming<pb::SnapshotChunk>>,
     ) -> Result<Response<pb::SnapshotReply>, Status> {
-        let speaker = speaker(&chunks);
-        let work = arrive::install(&self.groups, speaker, chunks.into_inner());
+        let peer = peer_identity(&chunks);
+        let work = arrive::install(&self.groups, peer, chunks.into_inner());
         // Chunks received so far stay on disk, so the transfer resumes after a restart.
         let done = self.groups.closed.run_until_cancelled(work).await;
         let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))?;
@@ -172,26 +173,26 @@ impl Raft for RaftService {
     }
 
     async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotHere>, Status> {
-        let speaker = speaker(&head);
-        let here = arrive::have(&self.groups, speaker, &head.into_inner()).await?;
+        let peer = peer_identity(&head);
+        let here = arrive::received(&self.groups, peer, &head.into_inner()).await?;
         Ok(Response::new(here))
     }
 
-    async fn pulse(&self, pulses: Request<Streaming<pb::NodePulse>>) -> Result<Response<pb::PulseEnd>, Status> {
-        let speaker = speaker(&pulses);
-        let mut pulses = pulses.into_inner();
+    async fn pulse(&self, heartbeats: Request<Streaming<pb::NodePulse>>) -> Result<Response<pb::PulseEnd>, Status> {
+        let peer = peer_identity(&pulses);
+        let mut heartbeats = pulses.into_inner();
         let work = async {
-            let mut way: Option<Way> = None;
-            while let Some(pulse) = pulses.message().await? {
+            let mut stream_guard: Option<HeartbeatStreamGuard> = None;
+            while let Some(pulse) = heartbeats.message().await? {
                 let node = NodeId(pulse.node);
-                if speaker.is_some_and(|Speaker(node)| node.0 != pulse.node) {
+                if peer.is_some_and(|PeerIdentity(node)| node.0 != pulse.node) {
                     return Err(Status::permission_denied("[not_yours] the pulse of another node"));
                 }
                 self.groups.check_fence().map_err(Status::failed_precondition)?;
-                self.pulse.take(pulse);
-                if way.as_ref().is_none_or(|way| way.1 != node) {
-                    self.pulse.way(node);
-                    way = Some(Way(&self.pulse, node));
+                self.liveness.handle_heartbeat(pulse);
+                if stream_guard.as_ref().is_none_or(|stream_guard| stream_guard.1 != node) {
+                    self.liveness.stream_opened(node);
+                    stream_guard = Some(HeartbeatStreamGuard(&self.liveness, node));
                 }
             }
             Ok(Response::new(pb::PulseEnd {}))
@@ -202,44 +203,44 @@ impl Raft for RaftService {
 }
 
 /// Guard for an open heartbeat stream. Dropping it notifies the failure detector.
-struct Way<'a>(&'a Pulse, NodeId);
+struct HeartbeatStreamGuard<'a>(&'a NodeLiveness, NodeId);
 
-impl Drop for Way<'_> {
+impl Drop for HeartbeatStreamGuard<'_> {
     fn drop(&mut self) {
-        self.0.way_ended(self.1);
+        self.0.stream_closed(self.1);
     }
 }
 
-fn speaker<T>(request: &Request<T>) -> Option<Speaker> {
-    request.extensions().get::<Speaker>().copied()
+fn peer_identity<T>(request: &Request<T>) -> Option<PeerIdentity> {
+    request.extensions().get::<PeerIdentity>().copied()
 }
 
-fn answers() -> (Answers, BoxStream<'static, Result<pb::Responses, Status>>) {
-    let (tx, rx) = mpsc::channel(ANSWERS_MAX);
-    let out = ReceiverStream::new(rx).ready_chunks(FRAME_ANSWERS);
+fn response_channel() -> (ResponseSender, BoxStream<'static, Result<pb::Responses, Status>>) {
+    let (tx, rx) = mpsc::channel(RESPONSES_MAX);
+    let out = ReceiverStream::new(rx).ready_chunks(FRAME_RESPONSES);
     (tx, out.map(|responses| Ok(pb::Responses { responses })).boxed())
 }
 
 async fn control(
     service: RaftService,
-    speaker: Option<Speaker>,
+    peer: Option<PeerIdentity>,
     mut requests: Streaming<pb::Requests>,
-    answers: Answers,
+    responses: ResponseSender,
 ) {
-    let working = Arc::new(Semaphore::new(CONTROL_MAX));
+    let permits = Arc::new(Semaphore::new(CONTROL_MAX));
     while let Ok(Some(message)) = requests.message().await {
         for request in message.requests {
-            let Ok(permit) = working.clone().acquire_owned().await else {
+            let Ok(permit) = permits.clone().acquire_owned().await else {
                 return;
             };
-            let (service, answers) = (service.clone(), answers.clone());
+            let (service, responses) = (service.clone(), responses.clone());
             tokio::spawn(async move {
                 let call = request.call;
-                let body = serve(&service, speaker, request)
+                let body = serve(&service, peer, request)
                     .await
                     .unwrap_or_else(response::Body::Refused);
                 // The send fails only if the peer has disconnected.
-                let _ = answers.send(pb::Response { call, body: Some(body) }).await;
+                let _ = responses.send(pb::Response { call, body: Some(body) }).await;
                 drop(permit);
             });
         }
@@ -248,24 +249,24 @@ async fn control(
 
 async fn serve(
     service: &RaftService,
-    speaker: Option<Speaker>,
+    peer: Option<PeerIdentity>,
     request: pb::Request,
 ) -> Result<response::Body, String> {
     let group = service.groups.find(request.group, request.to)?;
-    service.groups.allow(speaker, &group, vote_of(request.body.as_ref()))?;
+    service.groups.authorize(peer, &group, vote_of(request.body.as_ref()))?;
     let raft = &group.raft;
-    guard(service, &group, request.body.as_ref())?;
+    wake_or_reject(service, &group, request.body.as_ref())?;
     Ok(match request.body.ok_or("a request without content")? {
         request::Body::Vote(vote) => {
-            let vote = wire::vote_request_from(vote).map_err(|bad| bad.to_string())?;
+            let vote = wire::vote_request_from(vote).map_err(|error| error.to_string())?;
             let last = vote.last_log_id;
             let response = raft.vote(vote).await.map_err(|error| error.to_string())?;
             if response.vote_granted {
-                group.rest.hear();
+                group.quiescence.reset_election_timer();
             } else if last < response.last_log_id {
                 // The candidate's log is shorter, so this replica should campaign.
-                group.rest.found(Log::Longer);
-                service.pulse.look_now();
+                group.quiescence.set_log_comparison(LogComparison::Longer);
+                service.liveness.tick_now();
             }
             response::Body::Vote(wire::vote_response_to(&response))
         }
@@ -275,7 +276,7 @@ async fn serve(
             response::Body::PreVote(wire::vote_response_to(&response))
         }
         request::Body::Append(append) => {
-            let append = wire::append_from(append).map_err(|bad| bad.to_string())?;
+            let append = wire::append_from(append).map_err(|error| error.to_string())?;
             let prev = append.prev_log_id;
             let last = append.entries.last().map(|entry| entry.log_id).or(prev);
             let response = raft.append_entries(append).await.map_err(|error| error.to_string())?;
@@ -283,11 +284,11 @@ async fn serve(
                 return Err("a conflict before the first entry".into());
             }
             let result = response.into_stream_result(prev, last);
-            hear(&group, &result);
+            note_leader_contact(&group, &result);
             response::Body::Append(wire::appended_to(&result))
         }
         request::Body::Transfer(transfer) => {
-            let transfer = wire::transfer_from(transfer).map_err(|bad| bad.to_string())?;
+            let transfer = wire::transfer_from(transfer).map_err(|error| error.to_string())?;
             let response = raft
                 .handle_transfer_leader(transfer)
                 .await
@@ -307,37 +308,37 @@ fn vote_of(body: Option<&request::Body>) -> Option<&pb::Vote> {
 }
 
 /// Wakes the group, or rejects the request before it reaches openraft.
-fn guard(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>) -> Result<(), String> {
+fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>) -> Result<(), String> {
     match body {
         Some(request::Body::Vote(vote) | request::Body::PreVote(vote)) if !vote.leadership_transfer => {
-            if service.pulse.protects(group) {
+            if service.liveness.rejects_vote(group) {
                 return Err("the leader lives".into());
             }
         }
         // A replica that is shutting down must not accept a leadership transfer.
-        Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.pulse.is_leaving() => {
+        Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.liveness.is_leaving() => {
             return Err("this node is about to stop".into());
         }
-        Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.pulse.is_fit() => {
+        Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.liveness.is_healthy() => {
             return Err("this node had better not lead now".into());
         }
         // A message from the leader, or a campaign that it requested.
         _ => {
-            group.rest.stir_led();
+            group.quiescence.wake_with_live_leader();
         }
     }
     Ok(())
 }
 
 /// Resets the election timer, unless the append came from a stale leader.
-fn hear(group: &Group, result: &StreamAppendResult<TypeConfig>) {
+fn note_leader_contact(group: &Group, result: &StreamAppendResult<TypeConfig>) {
     if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
-        group.rest.hear();
+        group.quiescence.reset_election_timer();
     }
 }
 
 /// One group's session of pipelined appends.
-struct Session {
+struct AppendSession {
     number: u64,
     requests: mpsc::Sender<(u64, pb::AppendRequest)>,
     group: Arc<Group>,
@@ -345,13 +346,18 @@ struct Session {
     vote: Option<pb::Vote>,
 }
 
-async fn append(groups: Groups, speaker: Option<Speaker>, mut requests: Streaming<pb::Requests>, answers: Answers) {
-    let mut sessions: HashMap<u32, Session> = HashMap::new();
+async fn append(
+    groups: GroupRegistry,
+    peer: Option<PeerIdentity>,
+    mut requests: Streaming<pb::Requests>,
+    responses: ResponseSender,
+) {
+    let mut sessions: HashMap<u32, AppendSession> = HashMap::new();
     while let Ok(Some(message)) = requests.message().await {
         for request in message.requests {
             let (call, group) = (request.call, request.group);
-            if let Err(why) = pass_on(&groups, speaker, &mut sessions, request, &answers).await
-                && answers
+            if let Err(why) = dispatch_append(&groups, peer, &mut sessions, request, &responses).await
+                && responses
                     .send(pb::Response {
                         call,
                         body: Some(response::Body::Refused(why)),
@@ -366,12 +372,12 @@ async fn append(groups: Groups, speaker: Option<Speaker>, mut requests: Streamin
     }
 }
 
-async fn pass_on(
-    groups: &Groups,
-    speaker: Option<Speaker>,
-    sessions: &mut HashMap<u32, Session>,
+async fn dispatch_append(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
+    sessions: &mut HashMap<u32, AppendSession>,
     request: pb::Request,
-    answers: &Answers,
+    responses: &ResponseSender,
 ) -> Result<(), String> {
     let Some(request::Body::Append(append)) = request.body else {
         return Err("not an append".into());
@@ -381,23 +387,23 @@ async fn pass_on(
         .is_some_and(|session| session.number == append.session && session.vote == append.vote);
     if !known {
         let group = groups.find(request.group, request.to)?;
-        groups.allow(speaker, &group, append.vote.as_ref())?;
+        groups.authorize(peer, &group, append.vote.as_ref())?;
         let (tx, rx) = mpsc::channel(SESSION_MAX);
         // Replacing the old session closes its channel, so it ends after responding to its queued requests.
         sessions.insert(
             request.group,
-            Session {
+            AppendSession {
                 number: append.session,
                 requests: tx,
                 group: group.clone(),
                 vote: append.vote,
             },
         );
-        tokio::spawn(run_session(group, rx, answers.clone()));
+        tokio::spawn(run_session(group, rx, responses.clone()));
     }
     match sessions.get(&request.group) {
         Some(session) => {
-            session.group.rest.stir_led();
+            session.group.quiescence.wake_with_live_leader();
             let sent = session.requests.send((request.call, append)).await;
             sent.map_err(|_| "the session has ended".into())
         }
@@ -405,7 +411,7 @@ async fn pass_on(
     }
 }
 
-async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::AppendRequest)>, answers: Answers) {
+async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::AppendRequest)>, responses: ResponseSender) {
     let calls: Arc<Mutex<VecDeque<u64>>> = Arc::default();
     let input = ReceiverStream::new(requests).map({
         let calls = calls.clone();
@@ -423,19 +429,19 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
         let Some(call) = calls.lock().pop_front() else { break };
         let body = match result {
             Ok(result) => {
-                hear(&group, &result);
+                note_leader_contact(&group, &result);
                 response::Body::Append(wire::appended_to(&result))
             }
             Err(fatal) => response::Body::Refused(fatal.to_string()),
         };
-        if answers.send(pb::Response { call, body: Some(body) }).await.is_err() {
+        if responses.send(pb::Response { call, body: Some(body) }).await.is_err() {
             return;
         }
     }
     let left: Vec<u64> = calls.lock().drain(..).collect();
     for call in left {
         let body = Some(response::Body::Refused("the run of appends has ended".into()));
-        if answers.send(pb::Response { call, body }).await.is_err() {
+        if responses.send(pb::Response { call, body }).await.is_err() {
             return;
         }
     }

@@ -14,9 +14,9 @@
 //!
 //! A snapshot is written to a temporary file, fsynced and renamed, and then the directory is fsynced. A crash leaves
 //! the old or the new one, and the log is purged only afterwards. A checksum failure stops the replica. An older
-//! snapshot never replaces a newer one (`Kept`).
+//! snapshot never replaces a newer one (`WriterState`).
 //!
-//! openraft and the transport pass around an open file (`Stored`) instead of bytes. The sender reads it in chunks and
+//! openraft and the transport pass around an open file (`VerifiedSnapshot`) instead of bytes. The sender reads it in chunks and
 //! is unaffected if a newer snapshot takes its name. The receiver writes the same file in chunks (`incoming`) and
 //! installs it by renaming. Only decoding needs the whole body in memory.
 //!
@@ -29,19 +29,19 @@ pub(crate) mod incoming;
 pub(crate) mod pace;
 
 use crate::{
-    codec::{self, Wire},
+    codec::{self, ProtoCodec},
     cold::ColdStore,
-    state::{Cut, FIRST_EPOCH, Lost, State},
+    state::{FIRST_FEED_EPOCH, HistoryGap, LostAuctions, ReplicatedState},
     types::{LogId, SnapshotMeta},
-    wal::disk::{AnyDisk, AnyFile, Disk, DiskFile, exactly},
+    wal::disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
     wire,
 };
 use auction::{
-    AuctionParts, Cold, Limits, Parts, Shard,
+    AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot,
     goods::Galleries,
-    house::Houses,
+    house::ChatModerations,
     order::Orders,
-    people::{People, Person},
+    people::{Account, Accounts},
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -56,126 +56,129 @@ use std::{
 
 const MAGIC: [u8; 8] = *b"RUSHSNAP";
 const VERSION: u32 = 2;
-const HEAD: usize = 32;
+const HEADER_LEN: usize = 32;
 /// Read buffer size for checksum verification.
-const PIECE: usize = 256 * 1024;
+const READ_BUFFER_LEN: usize = 256 * 1024;
 /// Size limit of the meta part, which holds the membership and a log id.
-const META_MAX: u32 = 1024 * 1024;
+const MAX_META_LEN: u32 = 1024 * 1024;
 
 /// A point-in-time copy of the state, so that encoding does not hold the state lock.
-pub(crate) struct Image {
-    parts: Parts,
+pub(crate) struct StateSnapshot {
+    parts: ShardSnapshot,
     map: Option<Arc<ClusterMap>>,
     applied: u64,
     feed_epoch: u64,
-    cuts: Vec<Cut>,
-    lost: Lost,
-    people: People,
-    houses: Houses,
+    history_gaps: Vec<HistoryGap>,
+    lost_auctions: LostAuctions,
+    accounts: Accounts,
+    moderation: ChatModerations,
     orders: Orders,
-    galleries: Galleries,
+    item_media: Galleries,
 }
 
-impl Image {
-    pub(crate) fn of(state: &State) -> Image {
+impl StateSnapshot {
+    pub(crate) fn capture(state: &ReplicatedState) -> StateSnapshot {
         #[cfg(feature = "sim")]
-        if crate::sim::planted(crate::sim::Plant::SnapshotForgets) {
-            return Image::forgetful(state);
+        if crate::sim::is_enabled(crate::sim::Mutant::SnapshotOmitsIds) {
+            return StateSnapshot::capture_without_ids(state);
         }
-        Image {
-            parts: state.shard.loose_parts(),
+        StateSnapshot {
+            parts: state.shard.unsorted_snapshot(),
             map: state.map.clone(),
             applied: state.applied,
             feed_epoch: state.feed_epoch,
-            cuts: state.cuts.clone(),
-            lost: state.lost.clone(),
-            people: state.people.clone(),
-            houses: state.houses.clone(),
+            history_gaps: state.history_gaps.clone(),
+            lost_auctions: state.lost_auctions.clone(),
+            accounts: state.accounts.clone(),
+            moderation: state.moderation.clone(),
             orders: state.orders.clone(),
-            galleries: state.galleries.clone(),
+            item_media: state.item_media.clone(),
         }
     }
 
     #[cfg(feature = "sim")]
-    fn forgetful(state: &State) -> Image {
-        let mut parts = state.shard.parts();
-        parts.auctions.iter_mut().for_each(|auction| auction.once.clear());
-        Image {
+    fn capture_without_ids(state: &ReplicatedState) -> StateSnapshot {
+        let mut parts = state.shard.snapshot();
+        parts
+            .auctions
+            .iter_mut()
+            .for_each(|auction| auction.idempotency.clear());
+        StateSnapshot {
             parts,
             map: state.map.clone(),
             applied: state.applied,
             feed_epoch: state.feed_epoch,
-            cuts: state.cuts.clone(),
-            lost: state.lost.clone(),
-            people: state.people.clone(),
-            houses: state.houses.clone(),
+            history_gaps: state.history_gaps.clone(),
+            lost_auctions: state.lost_auctions.clone(),
+            accounts: state.accounts.clone(),
+            moderation: state.moderation.clone(),
             orders: state.orders.clone(),
-            galleries: state.galleries.clone(),
+            item_media: state.item_media.clone(),
         }
     }
 
     /// Count and digest sum of the cold auctions, which the copy omits.
-    pub(crate) fn cold(&self) -> Cold {
+    pub(crate) fn cold(&self) -> ColdSummary {
         self.parts.cold
     }
 
     /// Loads all cold auctions from `store`, which makes the copy self-contained. Blocks.
-    pub(crate) fn whole(self, store: &ColdStore) -> io::Result<Image> {
+    pub(crate) fn load_cold(self, store: &ColdStore) -> io::Result<StateSnapshot> {
         let count = self.parts.cold.count;
         let cold = (0..count).map(|number| store.parts(number));
-        let cold: Vec<AuctionParts> = cold.collect::<io::Result<_>>()?;
-        Ok(self.with(cold))
+        let cold: Vec<AuctionSnapshot> = cold.collect::<io::Result<_>>()?;
+        Ok(self.with_cold(cold))
     }
 
     /// Inlines `cold` as the paged-out auctions. Settled auctions are renumbered, because some may have been lost.
-    pub(crate) fn with(mut self, cold: Vec<AuctionParts>) -> Image {
+    pub(crate) fn with_cold(mut self, cold: Vec<AuctionSnapshot>) -> StateSnapshot {
         let auctions = &mut self.parts.auctions;
-        let first = auctions.iter().position(|parts| parts.settled.is_some());
+        let first = auctions.iter().position(|parts| parts.finalized.is_some());
         let first = first.unwrap_or(auctions.len());
         auctions.splice(first..first, cold);
         for (number, parts) in (0..).zip(&mut auctions[first..]) {
-            parts.settled = Some(number);
+            parts.finalized = Some(number);
         }
-        self.parts.cold = Cold::default();
+        self.parts.cold = ColdSummary::default();
         self
     }
 
     /// Converts the copy back into a state without encoding it.
-    pub(crate) fn into_state(self, limits: Limits) -> io::Result<State> {
-        let bad = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error:?}"));
-        Ok(State {
-            shard: Shard::from_parts(limits, self.parts).map_err(bad)?,
+    pub(crate) fn into_state(self, limits: RejectionLimits) -> io::Result<ReplicatedState> {
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error:?}"));
+        Ok(ReplicatedState {
+            shard: Shard::from_snapshot(limits, self.parts).map_err(invalid)?,
             map: self.map,
             applied: self.applied,
             feed_epoch: self.feed_epoch,
-            cuts: self.cuts,
-            lost: self.lost,
-            people: self.people,
-            houses: self.houses,
+            history_gaps: self.history_gaps,
+            lost_auctions: self.lost_auctions,
+            accounts: self.accounts,
+            moderation: self.moderation,
             orders: self.orders,
-            galleries: self.galleries,
+            item_media: self.item_media,
         })
     }
 
     pub(crate) fn encode(mut self) -> Vec<u8> {
-        self.parts.arrange();
+        self.parts.sort();
         let proto = log_pb::State {
             shard: Some(self.parts.to_proto()),
             map: self.map.as_ref().map(|map| map.to_proto()),
             applied: self.applied,
             // The first epoch is omitted, so that the encoding matches that of builds without epochs.
-            feed_epoch: if self.feed_epoch == FIRST_EPOCH {
+            feed_epoch: if self.feed_epoch == FIRST_FEED_EPOCH {
                 0
             } else {
                 self.feed_epoch
             },
-            cuts: self.cuts.iter().map(Wire::to_proto).collect(),
-            lost: (!self.lost.is_empty()).then(|| self.lost.to_proto()),
-            people: self.people.iter().map(|person| person.to_proto()).collect(),
+            cuts: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
+            lost: (!self.lost_auctions.is_empty()).then(|| self.lost_auctions.to_proto()),
+            people: self.accounts.iter().map(|account| account.to_proto()).collect(),
             houses: self
-                .houses
+                .moderation
                 .iter()
-                .map(|(auction, house)| (auction.clone(), house.clone()).to_proto())
+                .map(|(auction, settings)| (auction.clone(), settings.clone()).to_proto())
                 .collect(),
             orders: self
                 .orders
@@ -183,7 +186,7 @@ impl Image {
                 .map(|(auction, order)| (auction.clone(), order.clone()).to_proto())
                 .collect(),
             galleries: self
-                .galleries
+                .item_media
                 .iter()
                 .map(|(auction, gallery)| (auction.clone(), gallery.clone()).to_proto())
                 .collect(),
@@ -193,54 +196,54 @@ impl Image {
 }
 
 /// Decodes and validates a snapshot body.
-pub(crate) fn decode(body: Bytes, limits: Limits) -> io::Result<State> {
-    let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
-    let proto = log_pb::State::decode(body).map_err(|error| bad(error.to_string()))?;
-    let parts = proto.shard.ok_or_else(|| bad("the snapshot has no shard".into()))?;
-    let parts = Parts::from_proto(parts).map_err(|error| bad(error.to_string()))?;
-    let shard = Shard::from_parts(limits, parts).map_err(|error| bad(format!("{error:?}")))?;
+pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<ReplicatedState> {
+    let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
+    let proto = log_pb::State::decode(body).map_err(|error| invalid(error.to_string()))?;
+    let parts = proto.shard.ok_or_else(|| invalid("the snapshot has no shard".into()))?;
+    let parts = ShardSnapshot::from_proto(parts).map_err(|error| invalid(error.to_string()))?;
+    let shard = Shard::from_snapshot(limits, parts).map_err(|error| invalid(format!("{error:?}")))?;
     let map = proto
         .map
         .map(ClusterMap::from_proto)
         .transpose()
-        .map_err(|error| bad(error.to_string()))?;
-    Ok(State {
+        .map_err(|error| invalid(error.to_string()))?;
+    Ok(ReplicatedState {
         shard,
         map: map.map(Arc::new),
         applied: proto.applied,
-        feed_epoch: proto.feed_epoch.max(FIRST_EPOCH),
-        cuts: proto
+        feed_epoch: proto.feed_epoch.max(FIRST_FEED_EPOCH),
+        history_gaps: proto
             .cuts
             .into_iter()
-            .map(Cut::from_proto)
+            .map(HistoryGap::from_proto)
             .collect::<Result<_, _>>()
-            .map_err(|error| bad(error.to_string()))?,
-        lost: proto
+            .map_err(|error| invalid(error.to_string()))?,
+        lost_auctions: proto
             .lost
-            .map(Lost::from_proto)
+            .map(LostAuctions::from_proto)
             .transpose()
-            .map_err(|error| bad(error.to_string()))?
+            .map_err(|error| invalid(error.to_string()))?
             .unwrap_or_default(),
-        people: proto
+        accounts: proto
             .people
             .into_iter()
-            .map(Person::from_proto)
+            .map(Account::from_proto)
             .collect::<Result<_, _>>()
-            .map(People::of)
-            .map_err(|error| bad(error.to_string()))?,
-        houses: proto
+            .map(Accounts::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        moderation: proto
             .houses
             .into_iter()
-            .map(Wire::from_proto)
+            .map(ProtoCodec::from_proto)
             .collect::<Result<_, _>>()
-            .map(Houses::of)
-            .map_err(|error| bad(error.to_string()))?,
-        orders: codec::all(proto.orders)
-            .map(Orders::of)
-            .map_err(|error| bad(error.to_string()))?,
-        galleries: codec::all(proto.galleries)
-            .map(Galleries::of)
-            .map_err(|error| bad(error.to_string()))?,
+            .map(ChatModerations::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        orders: codec::decode_all(proto.orders)
+            .map(Orders::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        item_media: codec::decode_all(proto.galleries)
+            .map(Galleries::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
     })
 }
 
@@ -252,7 +255,7 @@ pub(crate) struct SnapshotDir {
 }
 
 /// An open, verified snapshot file.
-pub(crate) struct Stored<F = AnyFile> {
+pub(crate) struct VerifiedSnapshot<F = AnyFile> {
     file: F,
     /// The path at which it was opened.
     path: PathBuf,
@@ -261,51 +264,51 @@ pub(crate) struct Stored<F = AnyFile> {
     /// The checksum from its header.
     pub(crate) crc32c: u32,
     /// Count and digest sum of the cold auctions that it refers to.
-    pub(crate) cold: Cold,
-    body_from: u64,
+    pub(crate) cold: ColdSummary,
+    body_offset: u64,
 }
 
-impl<F> fmt::Debug for Stored<F> {
+impl<F> fmt::Debug for VerifiedSnapshot<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({} bytes)", self.path.display(), self.size)
     }
 }
 
-impl<F: DiskFile> Stored<F> {
+impl<F: DiskFile> VerifiedSnapshot<F> {
     /// Opens a snapshot file and verifies its checksum, reading in chunks.
-    pub(crate) fn open(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, Stored<F>)> {
-        let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {what}", path.display()));
+    pub(crate) fn open(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, VerifiedSnapshot<F>)> {
+        let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {what}", path.display()));
         let file = disk.open(path)?;
         let size = file.len()?;
-        let mut head = [0; HEAD];
-        exactly(&file, &mut head, 0).map_err(|_| bad("is shorter than a header".into()))?;
-        let parts = Head::read(&head, size).map_err(bad)?;
+        let mut head = [0; HEADER_LEN];
+        read_exact_at(&file, &mut head, 0).map_err(|_| invalid("is shorter than a header".into()))?;
+        let parts = FileHeader::parse(&head, size).map_err(invalid)?;
         let mut meta = vec![0; parts.meta as usize];
-        exactly(&file, &mut meta, HEAD as u64)?;
+        read_exact_at(&file, &mut meta, HEADER_LEN as u64)?;
         let mut crc = crc32c::crc32c_append(crc32c::crc32c(&head[..24]), &meta);
-        let body_from = HEAD as u64 + u64::from(parts.meta);
-        let (mut at, mut piece) = (body_from, vec![0; PIECE]);
+        let body_offset = HEADER_LEN as u64 + u64::from(parts.meta);
+        let (mut at, mut chunk) = (body_offset, vec![0; READ_BUFFER_LEN]);
         while at < size {
-            let n = (size - at).min(PIECE as u64) as usize;
-            exactly(&file, &mut piece[..n], at)?;
-            crc = crc32c::crc32c_append(crc, &piece[..n]);
+            let n = (size - at).min(READ_BUFFER_LEN as u64) as usize;
+            read_exact_at(&file, &mut chunk[..n], at)?;
+            crc = crc32c::crc32c_append(crc, &chunk[..n]);
             at += n as u64;
         }
         if crc != parts.crc32c {
-            return Err(bad("fails its checksum".into()));
+            return Err(invalid("fails its checksum".into()));
         }
-        let meta = raft_pb::SnapshotMeta::decode(&meta[..]).map_err(|error| bad(error.to_string()))?;
-        let cold = codec::cold(meta.cold, &meta.cold_sum).map_err(|error| bad(error.to_string()))?;
-        let meta = wire::snapshot_meta_from(meta).map_err(|error| bad(error.to_string()))?;
-        let stored = Stored {
+        let meta = raft_pb::SnapshotMeta::decode(&meta[..]).map_err(|error| invalid(error.to_string()))?;
+        let cold = codec::decode_cold_summary(meta.cold, &meta.cold_sum).map_err(|error| invalid(error.to_string()))?;
+        let meta = wire::snapshot_meta_from(meta).map_err(|error| invalid(error.to_string()))?;
+        let snapshot = VerifiedSnapshot {
             file,
             path: path.to_owned(),
             size,
             crc32c: parts.crc32c,
             cold,
-            body_from,
+            body_offset,
         };
-        Ok((meta, stored))
+        Ok((meta, snapshot))
     }
 
     /// The path at which it was opened.
@@ -314,17 +317,17 @@ impl<F: DiskFile> Stored<F> {
     }
 
     /// Reads up to `len` bytes at offset `at`. Blocks.
-    pub(crate) fn piece(&self, at: u64, len: usize) -> io::Result<Bytes> {
+    pub(crate) fn read_chunk(&self, at: u64, len: usize) -> io::Result<Bytes> {
         let len = self.size.saturating_sub(at).min(len as u64) as usize;
-        let mut piece = vec![0; len];
-        exactly(&self.file, &mut piece, at)?;
-        Ok(Bytes::from(piece))
+        let mut chunk = vec![0; len];
+        read_exact_at(&self.file, &mut chunk, at)?;
+        Ok(Bytes::from(chunk))
     }
 
     /// Reads the whole body. Blocks.
     pub(crate) fn body(&self) -> io::Result<Bytes> {
-        let len = usize::try_from(self.size - self.body_from).map_err(io::Error::other)?;
-        self.piece(self.body_from, len)
+        let len = usize::try_from(self.size - self.body_offset).map_err(io::Error::other)?;
+        self.read_chunk(self.body_offset, len)
     }
 }
 
@@ -334,21 +337,21 @@ pub(crate) struct SnapshotFile {
     disk: AnyDisk,
     dir: PathBuf,
     path: PathBuf,
-    kept: Arc<Mutex<Kept>>,
+    writer: Arc<Mutex<WriterState>>,
 }
 
 /// State shared by a file's writers. Snapshots are built in the background, and openraft does not wait for a build
 /// before it installs a received snapshot or stops the replica.
 #[derive(Default)]
-struct Kept {
+struct WriterState {
     /// The last log id of the newest snapshot written or installed through this handle.
     newest: Option<LogId>,
     /// The replica has stopped, so the file may already belong to its replacement.
     closed: bool,
 }
 
-impl Kept {
-    fn open(&self) -> io::Result<()> {
+impl WriterState {
+    fn ensure_open(&self) -> io::Result<()> {
         if self.closed {
             return Err(io::Error::other("the replica has stopped"));
         }
@@ -357,22 +360,22 @@ impl Kept {
 }
 
 impl SnapshotFile {
-    pub(crate) fn new(place: &SnapshotDir, group: u32) -> SnapshotFile {
+    pub(crate) fn new(dir: &SnapshotDir, group: u32) -> SnapshotFile {
         SnapshotFile {
-            disk: place.disk.clone(),
-            dir: place.dir.clone(),
-            path: place.dir.join(format!("shard-{group:04}.snap")),
-            kept: Arc::default(),
+            disk: dir.disk.clone(),
+            dir: dir.dir.clone(),
+            path: dir.dir.join(format!("shard-{group:04}.snap")),
+            writer: Arc::default(),
         }
     }
 
     /// The staging file for a restored replica's snapshot, written before the WAL records the replica.
-    pub(crate) fn planted(place: &SnapshotDir, group: u32, replica: u64) -> SnapshotFile {
+    pub(crate) fn staged(dir: &SnapshotDir, group: u32, replica: u64) -> SnapshotFile {
         SnapshotFile {
-            disk: place.disk.clone(),
-            dir: place.dir.clone(),
-            path: place.dir.join(format!("shard-{group:04}.plant-{replica}")),
-            kept: Arc::default(),
+            disk: dir.disk.clone(),
+            dir: dir.dir.clone(),
+            path: dir.dir.join(format!("shard-{group:04}.plant-{replica}")),
+            writer: Arc::default(),
         }
     }
 
@@ -381,29 +384,29 @@ impl SnapshotFile {
     pub(crate) fn write(
         &self,
         meta: &SnapshotMeta,
-        cold: &Cold,
+        cold: &ColdSummary,
         body: &[u8],
-        then: impl FnOnce(),
-    ) -> io::Result<(SnapshotMeta, Stored)> {
-        let mut kept = self.kept.lock();
-        kept.open()?;
-        if kept.newest <= meta.last_log_id {
+        on_success: impl FnOnce(),
+    ) -> io::Result<(SnapshotMeta, VerifiedSnapshot)> {
+        let mut writer = self.writer.lock();
+        writer.ensure_open()?;
+        if writer.newest <= meta.last_log_id {
             let bytes = wire::snapshot_meta_to(meta, cold).encode_to_vec();
-            self.replace(&self.disk, &[&head(&bytes, body), &bytes, body])?;
-            kept.newest = meta.last_log_id;
-            then();
+            self.replace(&self.disk, &[&encode_header(&bytes, body), &bytes, body])?;
+            writer.newest = meta.last_log_id;
+            on_success();
         }
-        Stored::open(&self.disk, &self.path)
+        VerifiedSnapshot::open(&self.disk, &self.path)
     }
 
     /// Rejects further writes by this replica, and blocks until a write in progress has finished.
     pub(crate) fn close(&self) {
-        self.kept.lock().closed = true;
+        self.writer.lock().closed = true;
     }
 
     fn replace(&self, disk: &impl Disk, parts: &[&[u8]]) -> io::Result<()> {
         let temporary = self.path.with_extension("tmp");
-        let written = fill(disk, &temporary, parts).and_then(|()| disk.rename(&temporary, &self.path));
+        let written = write_and_sync(disk, &temporary, parts).and_then(|()| disk.rename(&temporary, &self.path));
         if let Err(error) = written {
             // Free the temporary file's space, if it exists. The old snapshot is untouched.
             let _ = disk.remove(&temporary);
@@ -414,16 +417,21 @@ impl SnapshotFile {
 
     /// Installs an already synced file that covers the log up to `last`, by renaming it durably. `then` runs under the
     /// lock, as in `write`.
-    pub(crate) fn adopt(&self, stored: &Stored, last: Option<LogId>, then: impl FnOnce()) -> io::Result<()> {
-        let mut kept = self.kept.lock();
-        kept.open()?;
-        self.adopt_on(&self.disk, &stored.path)?;
-        kept.newest = kept.newest.max(last);
-        then();
+    pub(crate) fn install(
+        &self,
+        snapshot: &VerifiedSnapshot,
+        last: Option<LogId>,
+        on_success: impl FnOnce(),
+    ) -> io::Result<()> {
+        let mut writer = self.writer.lock();
+        writer.ensure_open()?;
+        self.install_on(&self.disk, &snapshot.path)?;
+        writer.newest = writer.newest.max(last);
+        on_success();
         Ok(())
     }
 
-    fn adopt_on(&self, disk: &impl Disk, path: &Path) -> io::Result<()> {
+    fn install_on(&self, disk: &impl Disk, path: &Path) -> io::Result<()> {
         if *path != self.path {
             disk.rename(path, &self.path)?;
         }
@@ -431,12 +439,12 @@ impl SnapshotFile {
     }
 
     /// Opens and verifies the file, if it exists. Blocks.
-    pub(crate) fn read(&self) -> io::Result<Option<(SnapshotMeta, Stored)>> {
+    pub(crate) fn read(&self) -> io::Result<Option<(SnapshotMeta, VerifiedSnapshot)>> {
         self.read_from(&self.disk)
     }
 
-    fn read_from<D: Disk>(&self, disk: &D) -> io::Result<Option<(SnapshotMeta, Stored<D::File>)>> {
-        match Stored::open(disk, &self.path) {
+    fn read_from<D: Disk>(&self, disk: &D) -> io::Result<Option<(SnapshotMeta, VerifiedSnapshot<D::File>)>> {
+        match VerifiedSnapshot::open(disk, &self.path) {
             Ok(found) => Ok(Some(found)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
@@ -449,8 +457,8 @@ impl SnapshotFile {
     }
 
     /// Free bytes on the snapshot's disk.
-    pub(crate) fn free(&self) -> io::Result<u64> {
-        self.disk.free(&self.dir)
+    pub(crate) fn free_space(&self) -> io::Result<u64> {
+        self.disk.free_space(&self.dir)
     }
 
     /// Deletes a removed replica's snapshot. The deletion is synced, because the next replica must never find the file.
@@ -463,7 +471,7 @@ impl SnapshotFile {
     }
 }
 
-fn fill(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
+fn write_and_sync(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
     let file = disk.create(path)?;
     let mut at = 0;
     for part in parts {
@@ -473,8 +481,8 @@ fn fill(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
     file.sync()
 }
 
-fn head(meta: &[u8], body: &[u8]) -> Vec<u8> {
-    let mut head = Vec::with_capacity(HEAD);
+fn encode_header(meta: &[u8], body: &[u8]) -> Vec<u8> {
+    let mut head = Vec::with_capacity(HEADER_LEN);
     head.extend_from_slice(&MAGIC);
     head.extend_from_slice(&VERSION.to_le_bytes());
     head.extend_from_slice(&(meta.len() as u32).to_le_bytes());
@@ -486,14 +494,14 @@ fn head(meta: &[u8], body: &[u8]) -> Vec<u8> {
 }
 
 /// The parsed file header.
-struct Head {
+struct FileHeader {
     meta: u32,
     crc32c: u32,
 }
 
-impl Head {
+impl FileHeader {
     /// Reads the header of a file of `size` bytes.
-    fn read(head: &[u8; HEAD], size: u64) -> Result<Head, String> {
+    fn parse(head: &[u8; HEADER_LEN], size: u64) -> Result<FileHeader, String> {
         let word = |at: usize| {
             head[at..]
                 .first_chunk::<4>()
@@ -509,11 +517,11 @@ impl Head {
         let body = head[16..]
             .first_chunk::<8>()
             .map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        let whole = (HEAD as u64 + u64::from(meta)).checked_add(body);
-        if meta > META_MAX || whole != Some(size) {
+        let expected = (HEADER_LEN as u64 + u64::from(meta)).checked_add(body);
+        if meta > MAX_META_LEN || expected != Some(size) {
             return Err("is not of the length that it names".into());
         }
-        Ok(Head { meta, crc32c })
+        Ok(FileHeader { meta, crc32c })
     }
 }
 
@@ -526,10 +534,10 @@ mod tests {
     //! Snapshot replacement is atomic under any fault, and corruption is always detected.
     #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-    use super::{AnyDisk, Cold, HEAD, SnapshotDir, SnapshotFile, head};
+    use super::{AnyDisk, ColdSummary, HEADER_LEN, SnapshotDir, SnapshotFile, encode_header};
     use crate::{
         types::{LeaderId, LogId, SnapshotMeta},
-        wal::sim_disk::{Faults, SimDisk},
+        wal::sim_disk::{DiskFaults, FaultyDisk},
         wire,
     };
     use openraft::vote::RaftLeaderId;
@@ -537,11 +545,11 @@ mod tests {
     use rand::{SeedableRng, rngs::StdRng};
 
     fn file() -> SnapshotFile {
-        let place = SnapshotDir {
+        let dir = SnapshotDir {
             disk: AnyDisk::Os,
             dir: "/snapshots".into(),
         };
-        SnapshotFile::new(&place, 7)
+        SnapshotFile::new(&dir, 7)
     }
 
     /// Header, meta part and body of a snapshot at `index`. The body identifies the index.
@@ -553,19 +561,19 @@ mod tests {
             }),
             ..SnapshotMeta::default()
         };
-        let meta = wire::snapshot_meta_to(&meta, &Cold::default()).encode_to_vec();
+        let meta = wire::snapshot_meta_to(&meta, &ColdSummary::default()).encode_to_vec();
         let body = vec![index as u8; len];
-        [head(&meta, &body), meta, body]
+        [encode_header(&meta, &body), meta, body]
     }
 
-    fn put(disk: &SimDisk, parts: &[Vec<u8>; 3]) -> std::io::Result<()> {
+    fn put(disk: &FaultyDisk, parts: &[Vec<u8>; 3]) -> std::io::Result<()> {
         file().replace(disk, &[&parts[0], &parts[1], &parts[2]])
     }
 
-    fn index(disk: &SimDisk) -> Option<u64> {
+    fn index(disk: &FaultyDisk) -> Option<u64> {
         let read = file().read_from(disk).unwrap();
-        read.map(|(meta, stored)| {
-            let body = stored.body().unwrap();
+        read.map(|(meta, snapshot)| {
+            let body = snapshot.body().unwrap();
             let index = meta.last_log_id.unwrap().index;
             assert!(
                 body.iter().all(|byte| u64::from(*byte) == index),
@@ -576,19 +584,19 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_at_any_byte_leaves_the_old_one_or_the_new_one() {
+    fn crash_at_any_byte_leaves_old_or_new_snapshot() {
         let (old, new) = (parts(1, 700), parts(2, 1500));
         let all: usize = new.iter().map(Vec::len).sum();
-        for dies_after in 0..=all as u64 + 1 {
-            let disk = SimDisk::default();
+        for power_loss_after in 0..=all as u64 + 1 {
+            let disk = FaultyDisk::default();
             put(&disk, &old).unwrap();
-            disk.set(Faults {
-                dies_after: Some(dies_after),
-                ..Faults::default()
+            disk.set_faults(DiskFaults {
+                power_loss_after: Some(power_loss_after),
+                ..DiskFaults::default()
             });
             let written = put(&disk, &new).is_ok();
             for seed in 0..4 {
-                let left = disk.crash(&mut StdRng::seed_from_u64(seed));
+                let left = disk.after_power_loss(&mut StdRng::seed_from_u64(seed));
                 let found = index(&left);
                 let right = if written {
                     found == Some(2)
@@ -597,54 +605,58 @@ mod tests {
                 };
                 assert!(
                     right,
-                    "died after {dies_after} bytes, seed {seed}: found {found:?}, written: {written}"
+                    "died after {power_loss_after} bytes, seed {seed}: found {found:?}, written: {written}"
                 );
             }
         }
     }
 
     #[test]
-    fn a_failed_fsync_or_a_full_disk_leaves_the_old_one() {
+    fn failed_fsync_or_full_disk_keeps_old_snapshot() {
         let (old, new) = (parts(1, 700), parts(2, 1500));
         let (sync, full) = (
-            Faults {
+            DiskFaults {
                 sync_fails_at: Some(1),
-                ..Faults::default()
+                ..DiskFaults::default()
             },
-            Faults {
+            DiskFaults {
                 capacity: Some(1500),
-                ..Faults::default()
+                ..DiskFaults::default()
             },
         );
         for faults in [sync, full] {
-            let disk = SimDisk::default();
+            let disk = FaultyDisk::default();
             put(&disk, &old).unwrap();
-            disk.set(faults);
+            disk.set_faults(faults);
             assert!(put(&disk, &new).is_err());
             assert_eq!(index(&disk), Some(1), "{faults:?}");
-            assert_eq!(index(&disk.crash(&mut StdRng::seed_from_u64(0))), Some(1), "{faults:?}");
-            assert_eq!(disk.files(), 1, "{faults:?}: nothing is left of the attempt");
+            assert_eq!(
+                index(&disk.after_power_loss(&mut StdRng::seed_from_u64(0))),
+                Some(1),
+                "{faults:?}"
+            );
+            assert_eq!(disk.file_count(), 1, "{faults:?}: nothing is left of the attempt");
         }
     }
 
     #[test]
-    fn every_cut_and_every_flip_is_noticed() {
-        let whole = parts(3, 300).concat();
+    fn every_truncation_and_bit_flip_is_detected() {
+        let expected = parts(3, 300).concat();
         let path = file().path;
         let check = |bytes: Vec<u8>, what: &str| {
-            let disk = SimDisk::default();
-            disk.spoil(&path, bytes);
+            let disk = FaultyDisk::default();
+            disk.overwrite(&path, bytes);
             assert!(file().read_from(&disk).is_err(), "{what}");
         };
-        for at in 0..whole.len() {
-            check(whole[..at].to_vec(), &format!("cut at {at}"));
+        for at in 0..expected.len() {
+            check(expected[..at].to_vec(), &format!("cut at {at}"));
             // The four padding bytes after the checksum are not covered.
-            if !(HEAD - 4..HEAD).contains(&at) {
-                let mut flipped = whole.clone();
+            if !(HEADER_LEN - 4..HEADER_LEN).contains(&at) {
+                let mut flipped = expected.clone();
                 flipped[at] ^= 1 << (at % 8);
                 check(flipped, &format!("flip at {at}"));
             }
         }
-        check([&whole[..], &[0]].concat(), "a byte more");
+        check([&expected[..], &[0]].concat(), "a byte more");
     }
 }

@@ -1,30 +1,30 @@
 //! A Raft group's replicated state: auctions, accounts, chat moderation, orders, item media and the cluster map.
 //!
-//! Log entries change it only through `State::apply`, which is deterministic. The same log gives the same state on
-//! every replica, and `State::digest` lets replicas verify that.
+//! Log entries change it only through `ReplicatedState::apply`, which is deterministic. The same log gives the same state on
+//! every replica, and `ReplicatedState::digest` lets replicas verify that.
 //!
 //! This module does no I/O. `state_machine` connects it to openraft, and `feed` publishes its events.
 
-use crate::types::{Answer, MetaCommand, Payload};
+use crate::types::{ApplyResponse, MetaCommand, Payload};
 use auction::{
-    Action, Applied, AuctionId, AuctionView, Entry, Phase, Shard, Stamped, goods::Galleries, house::Houses,
-    order::Orders, people::People, phase::Door,
+    Action, ApplyResult, AuctionId, AuctionView, Phase, Shard, ShardEntry, TimedCommand, goods::Galleries,
+    house::ChatModerations, order::Orders, people::Accounts, phase::Access,
 };
-use placement::{ClusterMap, Origin};
+use placement::{ClusterMap, RecoverySource};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// The number of history gaps retained.
-const CUTS_MAX: usize = 64;
+const MAX_HISTORY_GAPS: usize = 64;
 /// The number of lost auctions that `Display` lists by id.
-const TOLD_MAX: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// A history gap from a restore or unsafe recovery. Any events after these versions were lost.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Cut {
+pub struct HistoryGap {
     /// The feed epoch that starts at the gap: wall time in milliseconds.
     pub epoch: u64,
     /// The source from which the shard was recovered.
-    pub from: Origin,
+    pub from: RecoverySource,
     /// The auctions that had not closed, with their versions at the gap.
     pub auctions: BTreeMap<AuctionId, u64>,
 }
@@ -32,14 +32,14 @@ pub struct Cut {
 /// Settled auctions whose cold records were unreadable during an unsafe recovery. Requests for them fail as lost, and
 /// they cannot be created again.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Lost {
+pub struct LostAuctions {
     /// The lost auctions, each with its read error.
     pub auctions: BTreeMap<AuctionId, String>,
     /// The number of further lost auctions, whose ids are unknown.
     pub unnamed: u64,
 }
 
-impl Lost {
+impl LostAuctions {
     /// Whether no auction was lost.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -54,18 +54,18 @@ impl Lost {
 
     /// Whether these losses are a subset of `other`, ignoring the reasons.
     #[must_use]
-    pub(crate) fn is_within(&self, other: &Lost) -> bool {
+    pub(crate) fn is_subset_of(&self, other: &LostAuctions) -> bool {
         self.unnamed <= other.unnamed && self.auctions.keys().all(|auction| other.auctions.contains_key(auction))
     }
 }
 
-impl fmt::Display for Lost {
+impl fmt::Display for LostAuctions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} auctions", self.count())?;
-        for (n, (auction, what)) in self.auctions.iter().take(TOLD_MAX).enumerate() {
+        for (n, (auction, what)) in self.auctions.iter().take(MAX_LISTED).enumerate() {
             write!(f, "{} {auction} ({what})", if n == 0 { ":" } else { "," })?;
         }
-        match self.count() - self.auctions.len().min(TOLD_MAX) as u64 {
+        match self.count() - self.auctions.len().min(MAX_LISTED) as u64 {
             0 => Ok(()),
             more => write!(f, ", {more} more"),
         }
@@ -74,7 +74,7 @@ impl fmt::Display for Lost {
 
 /// The replicated state of one group.
 #[derive(Debug)]
-pub struct State {
+pub struct ReplicatedState {
     /// The auctions, with their clock and their stored verdicts. Empty in shard 0.
     pub shard: Shard,
     /// The cluster map. Present only in shard 0, after bootstrap.
@@ -84,113 +84,122 @@ pub struct State {
     /// The feed epoch, which changes only at a restore or unsafe recovery.
     pub feed_epoch: u64,
     /// History gaps, oldest first.
-    pub cuts: Vec<Cut>,
+    pub history_gaps: Vec<HistoryGap>,
     /// Auctions dropped by an unsafe recovery.
-    pub lost: Lost,
+    pub lost_auctions: LostAuctions,
     /// Accounts.
-    pub people: People,
+    pub accounts: Accounts,
     /// Chat moderation settings of the auction rooms.
-    pub houses: Houses,
+    pub moderation: ChatModerations,
     /// The orders of sold auctions. An order is stored from its first command on.
     pub orders: Orders,
     /// Item images and videos.
-    pub galleries: Galleries,
+    pub item_media: Galleries,
 }
 
 /// The feed epoch of a shard that was never restored.
-pub const FIRST_EPOCH: u64 = 1;
+pub const FIRST_FEED_EPOCH: u64 = 1;
 
-impl State {
+impl ReplicatedState {
     /// The empty state, before the first entry.
     #[must_use]
-    pub fn new(limits: auction::Limits) -> State {
-        State {
+    pub fn new(limits: auction::RejectionLimits) -> ReplicatedState {
+        ReplicatedState {
             shard: Shard::new(limits),
             map: None,
             applied: 0,
-            feed_epoch: FIRST_EPOCH,
-            cuts: Vec::new(),
-            lost: Lost::default(),
-            people: People::default(),
-            houses: Houses::default(),
+            feed_epoch: FIRST_FEED_EPOCH,
+            history_gaps: Vec::new(),
+            lost_auctions: LostAuctions::default(),
+            accounts: Accounts::default(),
+            moderation: ChatModerations::default(),
             orders: Orders::default(),
-            galleries: Galleries::default(),
+            item_media: Galleries::default(),
         }
     }
 
     /// Records a history gap and starts a new feed epoch, which invalidates earlier offsets. `at_ms` is wall time, so
     /// that two restores from the same backup get different epochs.
-    pub fn cut(&mut self, from: Origin, at_ms: u64) {
+    pub fn record_history_gap(&mut self, from: RecoverySource, at_ms: u64) {
         self.feed_epoch = at_ms.max(self.feed_epoch + 1);
-        let going_on = self
+        let unclosed = self
             .shard
             .views()
             .filter(|view| !matches!(view.phase, Phase::Closed(_)));
-        let cut = Cut {
+        let gap = HistoryGap {
             epoch: self.feed_epoch,
             from,
-            auctions: going_on.map(|view| (view.id.clone(), view.seq)).collect(),
+            auctions: unclosed.map(|view| (view.id.clone(), view.seq)).collect(),
         };
-        if self.cuts.len() >= CUTS_MAX {
-            self.cuts.remove(0);
+        if self.history_gaps.len() >= MAX_HISTORY_GAPS {
+            self.history_gaps.remove(0);
         }
-        self.cuts.push(cut);
+        self.history_gaps.push(gap);
     }
 
     /// Adds the history gaps that affect an auction to its view, as pairs of epoch and version.
-    pub(crate) fn with_cuts(&self, view: AuctionView) -> AuctionView {
-        let cut = |cut: &Cut| Some((cut.epoch, *cut.auctions.get(&view.id)?));
-        let cuts = self.cuts.iter().filter_map(cut).collect();
-        AuctionView { cuts, ..view }
+    pub(crate) fn with_history_gaps(&self, view: AuctionView) -> AuctionView {
+        let gap = |gap: &HistoryGap| Some((gap.epoch, *gap.auctions.get(&view.id)?));
+        let history_gaps = self.history_gaps.iter().filter_map(gap).collect();
+        AuctionView {
+            truncations: history_gaps,
+            ..view
+        }
     }
 
     /// Applies one payload.
-    pub fn apply(&mut self, payload: &Payload) -> Answer {
+    pub fn apply(&mut self, payload: &Payload) -> ApplyResponse {
         match payload {
             Payload::Entry { entry, .. } => {
                 let applied = self.shard.apply(entry);
-                self.abandon_goods(entry, &applied);
-                Answer::Entry(Arc::new(applied))
+                self.abandon_item_media(entry, &applied);
+                ApplyResponse::Entry(Arc::new(applied))
             }
             Payload::Meta(command) => self.apply_meta(command),
             Payload::Rules(version) => {
                 self.shard.raise_rules(*version);
-                Answer::Nothing
+                ApplyResponse::Empty
             }
-            Payload::Person(ask) => Answer::Person(self.people.apply(ask)),
-            Payload::House(ask) => {
+            Payload::Account(command) => ApplyResponse::Account(self.accounts.apply(command)),
+            Payload::Moderation(command) => {
                 let shard = &self.shard;
-                Answer::House(self.houses.apply(ask, |auction| shard.seller(auction, Door::House)))
+                ApplyResponse::Moderation(
+                    self.moderation
+                        .apply(command, |auction| shard.seller(auction, Access::Moderation)),
+                )
             }
-            Payload::Order(ask) => {
+            Payload::Order(command) => {
                 let shard = &self.shard;
-                Answer::Order(self.orders.apply(ask, |auction| shard.sale(auction)))
+                ApplyResponse::Order(self.orders.apply(command, |auction| shard.sale(auction)))
             }
-            Payload::Goods(ask) => {
+            Payload::ItemMedia(command) => {
                 let shard = &self.shard;
-                Answer::Goods(self.galleries.apply(ask, |auction| shard.seller(auction, Door::Goods)))
+                ApplyResponse::ItemMedia(
+                    self.item_media
+                        .apply(command, |auction| shard.seller(auction, Access::ItemMedia)),
+                )
             }
         }
     }
 
     /// Abandons the item media of the drafts that `entry` deleted.
-    fn abandon_goods(&mut self, entry: &Entry, applied: &Applied) {
-        let Applied::Done(done) = applied else { return };
-        for (Stamped { command, .. }, verdict) in entry.commands.iter().zip(&done.verdicts) {
+    fn abandon_item_media(&mut self, entry: &ShardEntry, applied: &ApplyResult) {
+        let ApplyResult::Applied(done) = applied else { return };
+        for (TimedCommand { command, .. }, verdict) in entry.commands.iter().zip(&done.verdicts) {
             if matches!(command.action, Action::Delete { .. }) && verdict.outcome.is_ok() {
-                self.galleries.abandon(&command.auction);
+                self.item_media.delete_all(&command.auction);
             }
         }
     }
 
-    fn apply_meta(&mut self, command: &MetaCommand) -> Answer {
+    fn apply_meta(&mut self, command: &MetaCommand) -> ApplyResponse {
         let epoch = self.map.as_ref().map_or(0, |map| map.epoch);
         let (stored, map) = match command {
             MetaCommand::StoreMap { expected, map } => (*expected == epoch && map.epoch == epoch + 1, map),
-            MetaCommand::Steer { expected, map } => {
-                let present = self.map.as_ref().map(|map| map.steering.version);
+            MetaCommand::UpdateMap { expected, map } => {
+                let present = self.map.as_ref().map(|map| map.rebalance.version);
                 (
-                    present == Some(*expected) && map.steering.version > *expected && map.epoch >= epoch,
+                    present == Some(*expected) && map.rebalance.version > *expected && map.epoch >= epoch,
                     map,
                 )
             }
@@ -198,7 +207,7 @@ impl State {
         if stored {
             self.map = Some(Arc::new((**map).clone()));
         }
-        Answer::Meta {
+        ApplyResponse::Meta {
             epoch: if stored { map.epoch } else { epoch },
             stored,
         }
@@ -215,13 +224,13 @@ impl State {
             }
         }
         // Zero in the first epoch, so that the digest matches that of builds without epochs.
-        let epoch = self.feed_epoch ^ FIRST_EPOCH;
+        let epoch = self.feed_epoch ^ FIRST_FEED_EPOCH;
         for (i, byte) in epoch.to_le_bytes().iter().enumerate() {
             digest[16 + i] ^= byte;
         }
         // Likewise, an empty table leaves the digest unchanged.
-        let (people, houses) = (self.people.digest(), self.houses.digest());
-        for more in [people, houses, self.orders.digest(), self.galleries.digest()] {
+        let (accounts, moderation) = (self.accounts.digest(), self.moderation.digest());
+        for more in [accounts, moderation, self.orders.digest(), self.item_media.digest()] {
             digest.iter_mut().zip(more).for_each(|(byte, more)| *byte ^= more);
         }
         digest

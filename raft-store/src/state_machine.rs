@@ -5,25 +5,25 @@
 //!                           '--> heard_top, applied index, cluster map: watched by readers and the host
 //! ```
 //!
-//! `Replica` is the applied state that the rest of the node sees between entries. It is shared with the proposer
+//! `AppliedReplica` is the applied state that the rest of the node sees between entries. It is shared with the proposer
 //! (through `port::Log`), readers and feed subscribers. Only this module applies entries to it.
 //!
-//! The business rules are in `State` and `auction`. `janitor` decides when to take a snapshot.
+//! The business rules are in `ReplicatedState` and `auction`. `janitor` decides when to take a snapshot.
 
 use crate::{
-    behind::Remembered,
+    behind::BacklogAudit,
     cold::ColdStore,
-    feed::Feed,
+    feed::EventFeed,
     log_store::LogStore,
-    marks::{self, Marks},
-    snapshot::{self, Image, SnapshotFile},
-    state::State,
+    marks::{self, ConsistencyCheck},
+    snapshot::{self, SnapshotFile, StateSnapshot},
+    state::ReplicatedState,
     types::{
-        Answer, LogEntry, LogId, LogPayload, Payload, SnapshotData, SnapshotMeta, StoredMembership, TraceContext,
-        TypeConfig,
+        ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotData, SnapshotMeta, StoredMembership,
+        TraceContext, TypeConfig,
     },
 };
-use auction::{Applied, Limits};
+use auction::{ApplyResult, RejectionLimits};
 use futures_util::{Stream, StreamExt};
 use openraft::{
     OptionalSend, RaftSnapshotBuilder,
@@ -39,115 +39,125 @@ use std::{
 use tokio::sync::watch;
 
 /// Disk space that a snapshot must leave free for the WAL.
-const ROOM_LEFT: u64 = 1024 * 1024;
+const WAL_HEADROOM_BYTES: u64 = 1024 * 1024;
 /// Commands to apply before yielding to the runtime, a few tenths of a millisecond of work. Replaying a long log at
 /// startup takes seconds, and must not starve votes, heartbeats and other shards on the same threads.
-const TURN: usize = 256;
+const COMMANDS_PER_YIELD: usize = 256;
 
 /// A group's applied state, with its feed, watchers and cold store.
-pub(crate) struct Replica {
-    pub(crate) state: RwLock<State>,
-    pub(crate) feed: Feed,
+pub(crate) struct AppliedReplica {
+    pub(crate) state: RwLock<ReplicatedState>,
+    pub(crate) feed: EventFeed,
     /// The last applied index. Changes wake readers that wait for a version.
     pub(crate) applied: watch::Sender<u64>,
     /// The cluster map, if this is shard 0.
     pub(crate) map: watch::Sender<Option<Arc<ClusterMap>>>,
-    pub(crate) heard_top: Mutex<Instant>,
+    pub(crate) top_received_at: Mutex<Instant>,
     /// Periodic state digests for the consistency check between replicas.
-    pub(crate) marks: Mutex<Marks>,
+    pub(crate) consistency: Mutex<ConsistencyCheck>,
     /// The auctions whose queues had a backlog at a leader change.
-    pub(crate) behind: Mutex<Remembered>,
+    pub(crate) backlog_audit: Mutex<BacklogAudit>,
     /// The auctions paged out of `state`.
     pub(crate) cold: Arc<ColdStore>,
     /// The corruption error that stopped this replica. The node's other replicas keep running.
-    pub(crate) hurt: OnceLock<String>,
+    pub(crate) corruption: OnceLock<String>,
 }
 
-impl Replica {
-    fn new(state: State, cold: ColdStore) -> Replica {
-        Replica {
-            feed: Feed::new(state.feed_epoch),
+impl AppliedReplica {
+    fn new(state: ReplicatedState, cold: ColdStore) -> AppliedReplica {
+        AppliedReplica {
+            feed: EventFeed::new(state.feed_epoch),
             applied: watch::channel(state.applied).0,
             map: watch::channel(state.map.clone()).0,
-            heard_top: Mutex::new(Instant::now()),
-            marks: Mutex::default(),
-            behind: Mutex::default(),
+            top_received_at: Mutex::new(Instant::now()),
+            consistency: Mutex::default(),
+            backlog_audit: Mutex::default(),
             cold: Arc::new(cold),
-            hurt: OnceLock::new(),
+            corruption: OnceLock::new(),
             state: RwLock::new(state),
         }
     }
 }
 
-/// openraft's state machine over a `Replica`.
+/// openraft's state machine over a `AppliedReplica`.
 pub(crate) struct StateMachine {
-    replica: Arc<Replica>,
+    replica: Arc<AppliedReplica>,
     log: LogStore,
     file: SnapshotFile,
-    limits: Limits,
+    limits: RejectionLimits,
     applied: Option<LogId>,
     membership: StoredMembership,
     /// Commands applied since the last yield.
-    turn: usize,
+    commands_since_yield: usize,
 }
 
 impl StateMachine {
     /// Restores the state machine from the group's snapshot file, if there is one. Blocks.
-    pub(crate) fn open(log: LogStore, file: SnapshotFile, limits: Limits, cold: ColdStore) -> io::Result<StateMachine> {
+    pub(crate) fn open(
+        log: LogStore,
+        file: SnapshotFile,
+        limits: RejectionLimits,
+        cold: ColdStore,
+    ) -> io::Result<StateMachine> {
         let (state, applied, membership) = match file.read()? {
             Some((meta, stored)) => (
                 snapshot::decode(stored.body()?, limits)?,
                 meta.last_log_id,
                 meta.last_membership,
             ),
-            None => (State::new(limits), None, StoredMembership::default()),
+            None => (ReplicatedState::new(limits), None, StoredMembership::default()),
         };
         Ok(StateMachine {
-            replica: Arc::new(Replica::new(state, cold)),
+            replica: Arc::new(AppliedReplica::new(state, cold)),
             log,
             file,
             limits,
             applied,
             membership,
-            turn: 0,
+            commands_since_yield: 0,
         })
     }
 
-    pub(crate) fn replica(&self) -> Arc<Replica> {
+    pub(crate) fn replica(&self) -> Arc<AppliedReplica> {
         self.replica.clone()
     }
 
     /// Records a corruption error, so that only this replica stops and not the whole node.
-    fn is_hurt(&self, error: &io::Error) {
+    fn note_corruption(&self, error: &io::Error) {
         if error.kind() == io::ErrorKind::InvalidData {
-            let _ = self.replica.hurt.set(error.to_string());
+            let _ = self.replica.corruption.set(error.to_string());
         }
     }
 
-    /// Loads the cold auctions that an entry refers to. `send_away` evicts them again after it is applied.
+    /// Loads the cold auctions that an entry refers to. `evict` evicts them again after it is applied.
     async fn page_in(&self, cold: Vec<u64>) -> Result<(), io::Error> {
         let store = self.replica.cold.clone();
         #[cfg(feature = "sim")]
-        cold.iter().for_each(|_| crate::sim::met_cold("entry"));
+        cold.iter().for_each(|_| crate::sim::count_cold_access("entry"));
         let load = move || cold.into_iter().map(|number| store.load(number)).collect();
-        let guests: Vec<_> = blocking(load).await.inspect_err(|error| self.is_hurt(error))?;
+        let paged_in: Vec<_> = run_blocking(load)
+            .await
+            .inspect_err(|error| self.note_corruption(error))?;
         let mut state = self.replica.state.write();
-        guests.into_iter().for_each(|guest| state.shard.page_in(guest));
+        paged_in.into_iter().for_each(|auction| state.shard.page_in(auction));
         Ok(())
     }
 
-    fn send_away(&self, guests: Vec<u64>) {
-        if guests.is_empty() {
+    fn evict(&self, paged_in: Vec<u64>) {
+        if paged_in.is_empty() {
             return;
         }
         let mut state = self.replica.state.write();
-        let gone: Vec<_> = guests.into_iter().map(|number| state.shard.send_away(number)).collect();
+        let evicted: Vec<_> = paged_in
+            .into_iter()
+            .map(|number| state.shard.evict_paged_in(number))
+            .collect();
         drop(state);
-        drop(gone);
+        drop(evicted);
     }
 
-    /// Yields to the runtime every `TURN` commands.
-    async fn take_turns(&mut self, entry: &LogEntry) {
+    /// Yields to the runtime every `COMMANDS_PER_YIELD` commands.
+    async fn yield_periodically(&mut self, entry: &LogEntry) {
         let commands = if let LogPayload::Normal(logged) = &entry.payload
             && let Payload::Entry { entry, .. } = logged.payload()
         {
@@ -155,73 +165,73 @@ impl StateMachine {
         } else {
             0
         };
-        self.turn += 1 + commands;
-        if self.turn >= TURN {
-            self.turn = 0;
+        self.commands_since_yield += 1 + commands;
+        if self.commands_since_yield >= COMMANDS_PER_YIELD {
+            self.commands_since_yield = 0;
             tokio::task::yield_now().await;
         }
     }
 
     /// Applies an entry. If it refers to cold auctions, changes nothing and returns their numbers.
-    fn apply_one(&mut self, entry: &LogEntry) -> Result<Answer, Missing> {
+    fn apply_one(&mut self, entry: &LogEntry) -> Result<ApplyResponse, NeedsPageIn> {
         let LogEntry { log_id, payload } = entry;
-        let answer = match payload {
-            LogPayload::Blank => self.touch(log_id.index),
+        let response = match payload {
+            LogPayload::Blank => self.apply_no_op(log_id.index),
             LogPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(*log_id), membership.clone());
-                self.touch(log_id.index)
+                self.apply_no_op(log_id.index)
             }
             LogPayload::Normal(logged) => self.apply_payload(log_id.index, logged.payload())?,
         };
         self.applied = Some(*log_id);
         self.replica.applied.send_replace(log_id.index);
-        Ok(answer)
+        Ok(response)
     }
 
-    fn touch(&self, index: u64) -> Answer {
+    fn apply_no_op(&self, index: u64) -> ApplyResponse {
         self.replica.state.write().applied = index;
-        Answer::Nothing
+        ApplyResponse::Empty
     }
 
-    fn apply_payload(&self, index: u64, payload: &Payload) -> Result<Answer, Missing> {
+    fn apply_payload(&self, index: u64, payload: &Payload) -> Result<ApplyResponse, NeedsPageIn> {
         let mut state = self.replica.state.write();
         // The pager takes the same lock, so no auction can be paged out between this check and the apply.
-        let cold = self.replica.named(&state, payload);
+        let cold = self.replica.cold_dependencies(&state, payload);
         if !cold.is_empty() {
-            return Err(Missing(cold));
+            return Err(NeedsPageIn(cold));
         }
-        let top = state.shard.top();
-        let answer = state.apply(payload);
+        let top = state.shard.time();
+        let response = state.apply(payload);
         state.applied = index;
-        if state.shard.top() != top {
+        if state.shard.time() != top {
             // If the entry has left the log, a snapshot covers it and its arrival time no longer matters.
-            let heard = self.log.heard(index).unwrap_or_else(Instant::now);
-            *self.replica.heard_top.lock() = heard;
+            let received_at = self.log.appended_at(index).unwrap_or_else(Instant::now);
+            *self.replica.top_received_at.lock() = received_at;
         }
-        match (&answer, payload) {
-            (Answer::Entry(applied), Payload::Entry { entry, .. }) if entry.n == 0 => {
-                if matches!(**applied, Applied::Done(_)) {
-                    self.replica.behind.lock().taken(&state.shard);
+        match (&response, payload) {
+            (ApplyResponse::Entry(applied), Payload::Entry { entry, .. }) if entry.seq == 0 => {
+                if matches!(**applied, ApplyResult::Applied(_)) {
+                    self.replica.backlog_audit.lock().record_epoch_start(&state.shard);
                 }
             }
-            (Answer::Entry(applied), Payload::Entry { traces, .. }) => {
+            (ApplyResponse::Entry(applied), Payload::Entry { traces, .. }) => {
                 let _spans: Vec<_> = traces.iter().map(|(_, trace)| publish_span(*trace)).collect();
-                if let Applied::Done(done) = &**applied {
+                if let ApplyResult::Applied(done) = &**applied {
                     self.replica.feed.publish(done, &state.shard);
                 }
             }
-            (Answer::Order(Ok(_)), Payload::Order(ask)) => self.replica.feed.changed(&ask.auction),
-            (Answer::Meta { stored: true, .. }, _) => {
+            (ApplyResponse::Order(Ok(_)), Payload::Order(command)) => self.replica.feed.mark_changed(&command.auction),
+            (ApplyResponse::Meta { stored: true, .. }, _) => {
                 self.replica.map.send_replace(state.map.clone());
             }
             _ => {}
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
 /// The record numbers of the cold auctions that must be paged in before an entry can be applied.
-struct Missing(Vec<u64>);
+struct NeedsPageIn(Vec<u64>);
 
 /// Starts a span that continues the trace of a command's sender, on whichever replica applies it.
 fn publish_span(trace: TraceContext) -> tracing::Span {
@@ -242,7 +252,7 @@ fn publish_span(trace: TraceContext) -> tracing::Span {
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotData;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         Ok((self.applied, self.membership.clone()))
@@ -255,48 +265,48 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
             let index = entry.log_id.index;
-            let mut guests = Vec::new();
-            let answer = loop {
+            let mut paged_in = Vec::new();
+            let response = loop {
                 match self.apply_one(&entry) {
-                    Ok(answer) => break answer,
-                    Err(Missing(cold)) => {
-                        guests.extend_from_slice(&cold);
+                    Ok(response) => break response,
+                    Err(NeedsPageIn(cold)) => {
+                        paged_in.extend_from_slice(&cold);
                         self.page_in(cold).await?;
                     }
                 }
             };
-            self.send_away(guests);
-            if index.is_multiple_of(marks::EVERY) {
+            self.evict(paged_in);
+            if index.is_multiple_of(marks::DIGEST_INTERVAL) {
                 let digest = self.replica.state.read().digest();
                 // A diverged replica must stop, because its state cannot be trusted.
                 self.replica
-                    .marks
+                    .consistency
                     .lock()
-                    .mark(index, digest)
+                    .record_own(index, digest)
                     .map_err(io::Error::other)?;
             }
             if let Some(responder) = responder {
-                responder.send(answer);
+                responder.send(response);
             }
-            self.take_turns(&entry).await;
+            self.yield_periodically(&entry).await;
         }
         Ok(())
     }
 
-    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         // A snapshot that fills the disk would stop the replica, so postpone it until there is space.
-        let need = 2 * self.file.bytes() + self.log.bytes() + ROOM_LEFT;
-        let room = self.file.free().unwrap_or(u64::MAX);
-        if !force && room < need {
-            tracing::debug!(room, need, "no room for a snapshot");
+        let need = 2 * self.file.bytes() + self.log.bytes() + WAL_HEADROOM_BYTES;
+        let free = self.file.free_space().unwrap_or(u64::MAX);
+        if !force && free < need {
+            tracing::debug!(free, need, "no room for a snapshot");
             return None;
         }
         Some(self.get_snapshot_builder().await)
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder {
-            image: Some(Image::of(&self.replica.state.read())),
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        SnapshotBuilder {
+            state_copy: Some(StateSnapshot::capture(&self.replica.state.read())),
             meta: SnapshotMeta {
                 last_log_id: self.applied,
                 last_membership: self.membership.clone(),
@@ -310,33 +320,33 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let (file, limits) = (self.file.clone(), self.limits);
         let (applied, membership) = (meta.last_log_id, meta.last_membership.clone());
         let cold = self.replica.cold.clone();
-        let state = blocking(move || {
+        let state = run_blocking(move || {
             let state = snapshot::decode(snapshot.0.body()?, limits)?;
             // The cold records are sent first, and the snapshot is unusable without them.
-            cold.holds(&state.shard.cold())?;
+            cold.verify_contains(&state.shard.cold())?;
             // openraft does not wait for this on shutdown, after which the files belong to the next replica.
-            file.adopt(&snapshot.0, applied, || cold.succeed())?;
+            file.install(&snapshot.0, applied, || cold.remove_predecessors())?;
             Ok(state)
         })
         .await?;
         self.applied = applied;
         self.membership = membership;
         let index = state.applied;
-        let mut present = self.replica.state.write();
-        *present = state;
-        *self.replica.heard_top.lock() = Instant::now();
-        self.replica.map.send_replace(present.map.clone());
-        self.replica.feed.reset(present.feed_epoch);
-        drop(present);
+        let mut current = self.replica.state.write();
+        *current = state;
+        *self.replica.top_received_at.lock() = Instant::now();
+        self.replica.map.send_replace(current.map.clone());
+        self.replica.feed.reset(current.feed_epoch);
+        drop(current);
         self.replica.applied.send_replace(index);
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot1>, io::Error> {
+    async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>, io::Error> {
         let file = self.file.clone();
-        let found = blocking(move || file.read())
+        let found = run_blocking(move || file.read())
             .await
-            .inspect_err(|error| self.is_hurt(error))?;
+            .inspect_err(|error| self.note_corruption(error))?;
         Ok(found.map(|(meta, stored)| Snapshot {
             meta,
             snapshot: SnapshotData(Arc::new(stored)),
@@ -344,32 +354,32 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-type Snapshot1 = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotData>;
+type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
 /// Encodes and writes a copy of the state that was taken between two entries.
-pub(crate) struct Builder {
-    image: Option<Image>,
+pub(crate) struct SnapshotBuilder {
+    state_copy: Option<StateSnapshot>,
     meta: SnapshotMeta,
     file: SnapshotFile,
     cold: Arc<ColdStore>,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotData;
 
-    async fn build_snapshot(&mut self) -> Result<Snapshot1, io::Error> {
-        let Some(image) = self.image.take() else {
+    async fn build_snapshot(&mut self) -> Result<RaftSnapshot, io::Error> {
+        let Some(state_copy) = self.state_copy.take() else {
             return Err(io::Error::other("an image is built once"));
         };
         let (meta, file, store) = (self.meta.clone(), self.file.clone(), self.cold.clone());
-        let (meta, stored) = blocking(move || {
-            let cold = image.cold();
-            let body = image.encode();
+        let (meta, stored) = run_blocking(move || {
+            let cold = state_copy.cold();
+            let body = state_copy.encode();
             file.write(&meta, &cold, &body, || {
                 // A replica that caught up from the log never installs a snapshot, so delete its predecessor's files
                 // here.
                 if cold.count > 0 {
-                    store.succeed();
+                    store.remove_predecessors();
                 }
             })
         })
@@ -383,10 +393,12 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 }
 
 /// Runs disk I/O on the blocking thread pool.
-pub(crate) async fn blocking<T: Send + 'static>(f: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    f: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     // A simulated disk never blocks, and a real thread would make the run nondeterministic.
     #[cfg(feature = "sim")]
-    if crate::sim::running() {
+    if crate::sim::is_simulation() {
         return f();
     }
     tokio::task::spawn_blocking(f)

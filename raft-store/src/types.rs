@@ -1,6 +1,6 @@
 //! The openraft type configuration: log entry payloads, apply responses and type aliases.
 //!
-//! The proposing leader encodes a payload once, and the same bytes go to its own WAL and to every follower. `Logged`
+//! The proposing leader encodes a payload once, and the same bytes go to its own WAL and to every follower. `EncodedPayload`
 //! carries the value and its bytes together. openraft's own serialization is never used.
 //!
 //! A Raft node id is a replica id, distinct from the id of the node that hosts it. Each placement of a shard gets a new
@@ -8,7 +8,7 @@
 //!
 //! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
 
-use auction::{Applied, Entry, goods, house, order, people};
+use auction::{ApplyResult, ShardEntry, goods, house, order, people};
 use bytes::Bytes;
 use openraft::{impls, type_config::alias};
 use placement::{ClusterMap, NodeId};
@@ -31,7 +31,7 @@ pub enum Payload {
     /// An advance of the shard clock, with a batch of auction commands.
     Entry {
         /// For `auction::Shard::apply`.
-        entry: Arc<Entry>,
+        entry: Arc<ShardEntry>,
         /// The trace contexts of the sampled commands, by ascending position in `entry.commands`.
         traces: Vec<(u32, TraceContext)>,
     },
@@ -40,19 +40,19 @@ pub enum Payload {
     /// Raises the rules version with which the shard's auctions go live from now on.
     Rules(u32),
     /// An account command.
-    Person(people::Ask),
+    Account(people::AccountCommand),
     /// A chat moderation command.
-    House(house::Ask),
+    Moderation(house::ModerationCommand),
     /// An order command.
-    Order(order::Ask),
+    Order(order::OrderCommand),
     /// An item media command.
-    Goods(goods::Ask),
+    ItemMedia(goods::MediaCommand),
 }
 
 impl Payload {
     /// An entry without traces.
     #[must_use]
-    pub fn entry(entry: Entry) -> Payload {
+    pub fn entry(entry: ShardEntry) -> Payload {
         Payload::Entry {
             entry: Arc::new(entry),
             traces: Vec::new(),
@@ -71,7 +71,7 @@ pub enum MetaCommand {
         map: Box<ClusterMap>,
     },
     /// Compare-and-set on the map's rebalance state (`steering`) version. Used for every update after bootstrap.
-    Steer {
+    UpdateMap {
         /// The version that the sender saw.
         expected: u64,
         /// The new map; its version is newer, its epoch not older.
@@ -81,11 +81,11 @@ pub enum MetaCommand {
 
 /// The result of applying a log entry, returned to its proposer.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum ApplyResponse {
     /// No result: the entry was blank, a membership change or a rules change.
-    Nothing,
+    Empty,
     /// The result of a batch of auction commands.
-    Entry(Arc<Applied>),
+    Entry(Arc<ApplyResult>),
     /// The result of a meta command.
     Meta {
         /// The stored map's epoch.
@@ -94,37 +94,37 @@ pub enum Answer {
         stored: bool,
     },
     /// The result of an account command.
-    Person(people::Told),
+    Account(people::AccountResult),
     /// The result of a chat moderation command.
-    House(house::Ruled),
+    Moderation(house::ModerationResult),
     /// The result of an order command.
-    Order(order::Ordered),
+    Order(order::OrderResult),
     /// The result of an item media command.
-    Goods(goods::Shown),
+    ItemMedia(goods::MediaResult),
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for ApplyResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Answer::Nothing => f.write_str("nothing"),
-            Answer::Entry(_) => f.write_str("entry"),
-            Answer::Person(_) => f.write_str("person"),
-            Answer::House(_) => f.write_str("house"),
-            Answer::Order(_) => f.write_str("order"),
-            Answer::Goods(_) => f.write_str("goods"),
-            Answer::Meta { epoch, stored } => write!(f, "meta epoch {epoch} stored {stored}"),
+            ApplyResponse::Empty => f.write_str("nothing"),
+            ApplyResponse::Entry(_) => f.write_str("entry"),
+            ApplyResponse::Account(_) => f.write_str("person"),
+            ApplyResponse::Moderation(_) => f.write_str("house"),
+            ApplyResponse::Order(_) => f.write_str("order"),
+            ApplyResponse::ItemMedia(_) => f.write_str("goods"),
+            ApplyResponse::Meta { epoch, stored } => write!(f, "meta epoch {epoch} stored {stored}"),
         }
     }
 }
 
 /// A payload together with its bytes. Cheap to clone: the log cache, the disk and every follower share one.
 #[derive(Clone)]
-pub struct Logged(Arc<(Payload, Bytes)>);
+pub struct EncodedPayload(Arc<(Payload, Bytes)>);
 
-impl Logged {
+impl EncodedPayload {
     /// Pairs a payload with its encoding from `codec`.
-    pub(crate) fn new(payload: Payload, bytes: Bytes) -> Logged {
-        Logged(Arc::new((payload, bytes)))
+    pub(crate) fn new(payload: Payload, bytes: Bytes) -> EncodedPayload {
+        EncodedPayload(Arc::new((payload, bytes)))
     }
 
     /// The decoded payload.
@@ -140,49 +140,49 @@ impl Logged {
     }
 }
 
-impl PartialEq for Logged {
-    fn eq(&self, other: &Logged) -> bool {
+impl PartialEq for EncodedPayload {
+    fn eq(&self, other: &EncodedPayload) -> bool {
         self.bytes() == other.bytes()
     }
 }
 
-impl Eq for Logged {}
+impl Eq for EncodedPayload {}
 
-impl fmt::Debug for Logged {
+impl fmt::Debug for EncodedPayload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Logged({} bytes)", self.bytes().len())
     }
 }
 
-impl fmt::Display for Logged {
+impl fmt::Display for EncodedPayload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.payload() {
             Payload::Entry { entry, .. } => {
-                let (o, n) = (entry.office, entry.n);
+                let (o, n) = (entry.epoch, entry.seq);
                 write!(
                     f,
                     "entry {}.{}#{n} at {} ({} commands)",
                     o.term,
-                    o.turn,
+                    o.sub_epoch,
                     entry.at.0,
                     entry.commands.len()
                 )
             }
             Payload::Meta(_) => f.write_str("meta"),
             Payload::Rules(version) => write!(f, "rules {version}"),
-            Payload::Person(ask) => write!(f, "person {}", ask.person),
-            Payload::House(ask) => write!(f, "house {}", ask.auction),
-            Payload::Order(ask) => write!(f, "order {}", ask.auction),
-            Payload::Goods(ask) => write!(f, "goods {}", ask.auction),
+            Payload::Account(command) => write!(f, "person {}", command.account),
+            Payload::Moderation(command) => write!(f, "house {}", command.auction),
+            Payload::Order(command) => write!(f, "order {}", command.auction),
+            Payload::ItemMedia(command) => write!(f, "goods {}", command.auction),
         }
     }
 }
 
 /// The id of the node that hosts a replica. The node's address can change, so it is kept in the cluster map.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct Home(pub u64);
+pub struct ReplicaNode(pub u64);
 
-impl Home {
+impl ReplicaNode {
     /// Converts it to the cluster map's `NodeId`.
     #[must_use]
     pub fn node(self) -> NodeId {
@@ -193,10 +193,10 @@ impl Home {
 openraft::declare_raft_types!(
     /// The openraft type configuration of all our groups.
     pub TypeConfig:
-        D = Logged,
-        R = Answer,
+        D = EncodedPayload,
+        R = ApplyResponse,
         NodeId = u64,
-        Node = Home,
+        Node = ReplicaNode,
 );
 
 /// A term and the replica id of its leader.
@@ -208,13 +208,13 @@ pub type LogId = alias::LogIdOf<TypeConfig>;
 /// One log entry.
 pub type LogEntry = alias::EntryOf<TypeConfig>;
 /// A log entry's contents: blank, membership or application payload.
-pub type LogPayload = openraft::EntryPayload<Logged, u64, Home>;
+pub type LogPayload = openraft::EntryPayload<EncodedPayload, u64, ReplicaNode>;
 /// A group's membership and the id of the entry that set it.
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 /// A group's members.
-pub type Membership = openraft::Membership<u64, Home>;
+pub type Membership = openraft::Membership<u64, ReplicaNode>;
 /// A snapshot's last log id and membership.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot as openraft passes it around: an open, verified file. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct SnapshotData(pub(crate) Arc<crate::snapshot::Stored>);
+pub struct SnapshotData(pub(crate) Arc<crate::snapshot::VerifiedSnapshot>);

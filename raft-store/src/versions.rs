@@ -20,8 +20,8 @@
 
 use crate::{
     group::Group,
-    port::Log,
-    types::{Answer, Payload},
+    port::ReplicatedLog,
+    types::{ApplyResponse, Payload},
     wal::disk::{Disk, replace_file},
 };
 use parking_lot::Mutex;
@@ -39,28 +39,28 @@ use std::{
 use tokio::sync::watch;
 
 /// The newest cluster version that this build supports. The `next` feature adds one, for testing rolling upgrades.
-pub const NEWEST: u32 = if cfg!(feature = "next") { 5 } else { 4 };
+pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 5 } else { 4 };
 /// The first cluster version with accounts.
-pub(crate) const PEOPLE: u32 = 3;
+pub(crate) const ACCOUNTS_VERSION: u32 = 3;
 /// The first cluster version with orders, and in which accounts track their auctions.
-pub(crate) const ORDERS: u32 = 4;
+pub(crate) const ORDERS_VERSION: u32 = 4;
 /// The newest log entry format that this build reads.
-pub(crate) const FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
+pub(crate) const MAX_ENTRY_FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
 /// This build's version string.
-pub const BUILD: &str = if cfg!(feature = "next") {
+pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
     concat!(env!("CARGO_PKG_VERSION"), "-next")
 } else {
     env!("CARGO_PKG_VERSION")
 };
 
 /// Retry delay after a rules change could not be logged.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The log entry format of a cluster version.
 fn format_of(version: u32) -> u32 {
     match version {
         0..5 => 1,
-        5.. => FORMAT,
+        5.. => MAX_ENTRY_FORMAT,
     }
 }
 
@@ -69,61 +69,61 @@ fn rules_of(version: u32) -> u32 {
     match version {
         0..2 => 1,
         2..4 => 2,
-        4 => auction::terms::SINCE,
+        4 => auction::terms::RULES_V3,
         5.. => auction::RULES_VERSION,
     }
 }
 
 /// The active cluster version, as this node knows it.
-pub(crate) struct Agreed {
+pub(crate) struct ClusterVersion {
     /// 0 until the node has a cluster map.
-    version: AtomicU32,
+    current: AtomicU32,
     /// Outdated nodes that have already been logged.
-    told: Mutex<BTreeSet<NodeId>>,
+    logged_outdated: Mutex<BTreeSet<NodeId>>,
     /// Receives the reason when this node must stop.
     failed: watch::Sender<Option<String>>,
 }
 
-impl Agreed {
-    pub(crate) fn new(failed: watch::Sender<Option<String>>) -> Agreed {
-        Agreed {
-            version: AtomicU32::new(0),
-            told: Mutex::default(),
+impl ClusterVersion {
+    pub(crate) fn new(failed: watch::Sender<Option<String>>) -> ClusterVersion {
+        ClusterVersion {
+            current: AtomicU32::new(0),
+            logged_outdated: Mutex::default(),
             failed,
         }
     }
 
     /// Adopts the version from the cluster map. It never decreases.
-    pub(crate) fn take(&self, version: u32) {
-        self.version.fetch_max(version.max(1), Ordering::Release);
+    pub(crate) fn adopt(&self, version: u32) {
+        self.current.fetch_max(version.max(1), Ordering::Release);
     }
 
     /// The cluster version, or 0 if this node has no map yet.
-    pub(crate) fn version(&self) -> u32 {
-        self.version.load(Ordering::Acquire)
+    pub(crate) fn current(&self) -> u32 {
+        self.current.load(Ordering::Acquire)
     }
 
     /// The format in which log entries are written.
-    pub(crate) fn format(&self) -> u32 {
-        format_of(self.version())
+    pub(crate) fn entry_format(&self) -> u32 {
+        format_of(self.current())
     }
 
-    /// Whether to accept a peer, given the versions in its heartbeat. Stops this node if `cluster` exceeds `NEWEST`.
-    pub(crate) fn hears(&self, node: NodeId, cluster: u32, newest: u32) -> bool {
-        if cluster > NEWEST {
-            let why = format!(
-                "[version_newer] the cluster is at version {cluster} (says node {}); this build knows up to {NEWEST}",
+    /// Whether to accept a peer, given the versions in its heartbeat. Stops this node if `cluster` exceeds `MAX_CLUSTER_VERSION`.
+    pub(crate) fn accepts_peer(&self, node: NodeId, cluster: u32, newest: u32) -> bool {
+        if cluster > MAX_CLUSTER_VERSION {
+            let reason = format!(
+                "[version_newer] the cluster is at version {cluster} (says node {}); this build knows up to {MAX_CLUSTER_VERSION}",
                 node.0
             );
             self.failed.send_if_modified(|present| {
                 let first = present.is_none();
-                present.get_or_insert(why);
+                present.get_or_insert(reason);
                 first
             });
             return false;
         }
-        let (newest, version) = (newest.max(1), self.version());
-        if newest < version && self.told.lock().insert(node) {
+        let (newest, version) = (newest.max(1), self.current());
+        if newest < version && self.logged_outdated.lock().insert(node) {
             tracing::error!(
                 node = node.0,
                 newest,
@@ -136,7 +136,7 @@ impl Agreed {
 }
 
 /// Rejects a data directory that was written at a cluster version newer than this build supports.
-pub(crate) fn check_folder(disk: &impl Disk, dir: &Path) -> io::Result<Result<(), String>> {
+pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> io::Result<Result<(), String>> {
     let bytes = match disk.read(&dir.join("format")) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Ok(())),
@@ -144,16 +144,16 @@ pub(crate) fn check_folder(disk: &impl Disk, dir: &Path) -> io::Result<Result<()
     };
     let text = String::from_utf8_lossy(&bytes);
     Ok(match text.trim().parse::<u32>() {
-        Ok(found) if found <= NEWEST => Ok(()),
+        Ok(found) if found <= MAX_CLUSTER_VERSION => Ok(()),
         Ok(found) => Err(format!(
-            "[version_newer] the folder is at cluster version {found}; this build knows up to {NEWEST}"
+            "[version_newer] the folder is at cluster version {found}; this build knows up to {MAX_CLUSTER_VERSION}"
         )),
         Err(_) => Err(format!("[version_newer] {}: no version", dir.join("format").display())),
     })
 }
 
 /// Durably records `version` in the data directory. Must precede any write that uses that version.
-pub(crate) fn mark_folder(disk: &impl Disk, dir: &Path, version: u32) -> io::Result<()> {
+pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::Result<()> {
     if version <= 1 {
         return Ok(());
     }
@@ -164,16 +164,16 @@ pub(crate) fn mark_folder(disk: &impl Disk, dir: &Path, version: u32) -> io::Res
 pub(crate) async fn raise_rules(
     groups: impl Fn() -> Vec<Arc<Group>>,
     mut maps: watch::Receiver<Arc<ClusterMap>>,
-    mut led: watch::Receiver<u64>,
+    mut leader_changes: watch::Receiver<u64>,
 ) {
     loop {
-        led.borrow_and_update();
+        leader_changes.borrow_and_update();
         let version = maps.borrow_and_update().cluster_version();
         let done = raise_all(groups(), rules_of(version)).await;
         tokio::select! {
             changed = maps.changed() => if changed.is_err() { return },
-            changed = led.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(AGAIN), if !done => {}
+            changed = leader_changes.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(RETRY_DELAY), if !done => {}
         }
     }
 }
@@ -182,12 +182,12 @@ pub(crate) async fn raise_rules(
 async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
     let mut done = true;
     for group in groups {
-        let known = group.led();
+        let known = group.current_leadership();
         if group.shard == ShardId::META || !known.leading || group.state().read().shard.rules() >= rules {
             continue;
         }
-        match group.decree(known.term, Payload::Rules(rules)).await {
-            Ok(Answer::Nothing) => tracing::info!(shard = group.shard.0, rules, "new rules"),
+        match group.write_with_timeout(known.term, Payload::Rules(rules)).await {
+            Ok(ApplyResponse::Empty) => tracing::info!(shard = group.shard.0, rules, "new rules"),
             // Leadership changed or the outcome is unknown. The current leader will retry.
             Ok(_) | Err(_) => done = false,
         }
@@ -199,26 +199,26 @@ async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::wal::disk::Os;
+    use crate::wal::disk::OsDisk;
 
     #[test]
-    fn a_folder_of_a_newer_version_is_refused() {
+    fn data_dir_of_a_newer_version_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(
-            check_folder(&Os, dir.path()).unwrap(),
+            check_data_dir(&OsDisk, dir.path()).unwrap(),
             Ok(()),
             "before there were others"
         );
-        for (version, fits) in [(1, true), (NEWEST, true), (NEWEST + 1, false)] {
-            mark_folder(&Os, dir.path(), version).unwrap();
-            let checked = check_folder(&Os, dir.path()).unwrap();
+        for (version, fits) in [(1, true), (MAX_CLUSTER_VERSION, true), (MAX_CLUSTER_VERSION + 1, false)] {
+            mark_data_dir(&OsDisk, dir.path(), version).unwrap();
+            let checked = check_data_dir(&OsDisk, dir.path()).unwrap();
             assert_eq!(checked.is_ok(), fits, "{version}: {checked:?}");
             assert!(fits || checked.unwrap_err().starts_with("[version_newer]"));
         }
     }
 
     #[test]
-    fn an_old_build_is_not_heard_and_stops_itself() {
+    fn outdated_build_is_ignored_and_stops_itself() {
         // (our version, peer's cluster version, peer's newest version, peer accepted, we stop)
         let table = [
             (0, 0, 0, true, false),
@@ -227,14 +227,18 @@ mod tests {
             (1, 1, 7, true, false),
             (7, 1, 0, false, false),
             (7, 0, 6, false, false),
-            (1, NEWEST + 1, NEWEST + 1, false, true),
+            (1, MAX_CLUSTER_VERSION + 1, MAX_CLUSTER_VERSION + 1, false, true),
         ];
-        for (ours, cluster, newest, heard, stops) in table {
+        for (ours, cluster, newest, accepted, stops) in table {
             let failed = watch::channel(None).0;
-            let agreed = Agreed::new(failed.clone());
-            agreed.version.store(ours, Ordering::Release);
+            let cluster_version = ClusterVersion::new(failed.clone());
+            cluster_version.current.store(ours, Ordering::Release);
             let row = format!("{ours}, {cluster}, {newest}");
-            assert_eq!(agreed.hears(NodeId(2), cluster, newest), heard, "{row}");
+            assert_eq!(
+                cluster_version.accepts_peer(NodeId(2), cluster, newest),
+                accepted,
+                "{row}"
+            );
             assert_eq!(failed.borrow().is_some(), stops, "{row}");
         }
     }

@@ -22,7 +22,7 @@
 //!
 //! **Space.** Each segment starts with a checkpoint of every group's metadata (`ledger`), so the oldest segment is
 //! deleted as soon as it holds no live entries. An idle group would pin it forever, so compaction rewrites a short log
-//! at the tail (`Op::rewrite`) and snapshots a long one. `space` reports low disk space early, and reserve segments
+//! at the tail (`WriteOp::rewrites_group`) and snapshots a long one. `space` reports low disk space early, and reserve segments
 //! keep the log writable for a while on a full disk.
 //!
 //! **A failed fsync is fatal.** The kernel may have dropped the dirty pages, so a retry could falsely report success.
@@ -54,20 +54,20 @@ mod space;
 mod tests;
 mod writer;
 
-pub(crate) use record::{Kind, Record};
-pub(crate) use recover::Visit;
+pub(crate) use record::{RecordKind, WalRecord};
+pub(crate) use recover::RecordVisitor;
 pub use recover::WalError;
-pub use space::Pressure;
+pub use space::DiskPressure;
 
-use disk::{Disk, Os};
+use disk::{Disk, OsDisk};
 use parking_lot::{Condvar, Mutex};
-use space::Space;
+use space::DiskStatus;
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, thread::JoinHandle, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 /// WAL settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Options {
+pub struct WalOptions {
     /// Size of a segment file.
     pub segment_bytes: u64,
     /// Segment count above which the groups that pin the oldest segment must rewrite their entries or take a snapshot.
@@ -82,13 +82,13 @@ pub struct Options {
     pub preallocate: bool,
     /// Spare segments kept for when the disk is full. Requires `preallocate`.
     pub reserve_segments: usize,
-    /// Free space below which the WAL reports `Pressure::Low`.
+    /// Free space below which the WAL reports `DiskPressure::Low`.
     pub low_water_bytes: u64,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Options {
+impl Default for WalOptions {
+    fn default() -> WalOptions {
+        WalOptions {
             segment_bytes: 64 * 1024 * 1024,
             segments_soft: 4,
             queue: 4096,
@@ -103,53 +103,53 @@ impl Default for Options {
 
 /// Whether `dir` contains any segment.
 pub(crate) fn exists(dir: &Path) -> bool {
-    segment::list(&Os, dir).is_ok_and(|segments| !segments.is_empty())
+    segment::list(&OsDisk, dir).is_ok_and(|segments| !segments.is_empty())
 }
 
 /// Completion callback of a write, called once its batch is durable or has failed.
-pub(crate) type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub(crate) type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Records that are written together, in order.
-pub(crate) struct Op {
-    pub(crate) records: Vec<Record>,
+pub(crate) struct WriteOp {
+    pub(crate) records: Vec<WalRecord>,
     /// Marks `records` as all live entries of this group, which unpins the older segments that hold them.
-    pub(crate) rewrite: Option<u32>,
-    pub(crate) done: Option<Done>,
+    pub(crate) rewrites_group: Option<u32>,
+    pub(crate) callback: Option<WriteCallback>,
 }
 
-impl Op {
-    pub(crate) fn new(records: Vec<Record>, done: Option<Done>) -> Op {
-        Op {
+impl WriteOp {
+    pub(crate) fn new(records: Vec<WalRecord>, callback: Option<WriteCallback>) -> WriteOp {
+        WriteOp {
             records,
-            rewrite: None,
-            done,
+            rewrites_group: None,
+            callback,
         }
     }
 }
 
 /// Pending writes. The lock is never held during I/O.
 #[derive(Default)]
-struct Queue {
-    ops: Vec<(Op, Option<OwnedSemaphorePermit>)>,
+struct WriteQueue {
+    ops: Vec<(WriteOp, Option<OwnedSemaphorePermit>)>,
     /// Each group's latest commit record. It goes with the next batch and does not trigger an fsync of its own.
-    lazy: BTreeMap<u32, Record>,
+    pending_commits: BTreeMap<u32, WalRecord>,
     closed: bool,
 }
 
-struct Shared {
-    queue: Mutex<Queue>,
+struct WalShared {
+    queue: Mutex<WriteQueue>,
     wake: Condvar,
     /// Replaces `wake` when the writer runs as a task.
     #[cfg(feature = "sim")]
     wake_task: tokio::sync::Notify,
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     failed: watch::Sender<Option<String>>,
     /// Groups with live entries in the oldest segment, if there are more segments than `segments_soft`.
-    pinned: Mutex<Vec<u32>>,
-    space: Arc<Space>,
+    pinning_groups: Mutex<Vec<u32>>,
+    disk_status: Arc<DiskStatus>,
 }
 
-impl Shared {
+impl WalShared {
     fn wake(&self) {
         self.wake.notify_one();
         #[cfg(feature = "sim")]
@@ -160,27 +160,31 @@ impl Shared {
 /// A handle to the WAL. Cheap to clone; the writer thread runs until `close`.
 #[derive(Clone)]
 pub(crate) struct Wal {
-    shared: Arc<Shared>,
+    shared: Arc<WalShared>,
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
 
-/// A permit for one `Op` in the write queue, released when the writer dequeues it.
-pub(crate) struct Room(OwnedSemaphorePermit);
+/// A permit for one `WriteOp` in the write queue, released when the writer dequeues it.
+pub(crate) struct QueuePermit(OwnedSemaphorePermit);
 
 impl Wal {
     /// Recovers the WAL in `dir`, passing each record to `visit`, and starts the writer.
-    pub(crate) fn open(dir: &Path, options: Options, visit: &mut recover::Visit<'_>) -> Result<Wal, WalError> {
-        Wal::open_on(Os, dir, options, visit)
+    pub(crate) fn open(
+        dir: &Path,
+        options: WalOptions,
+        visit: &mut recover::RecordVisitor<'_>,
+    ) -> Result<Wal, WalError> {
+        Wal::open_on(OsDisk, dir, options, visit)
     }
 
     /// Like `open`, on the given disk.
     pub(crate) fn open_on<D: Disk>(
         disk: D,
         dir: &Path,
-        options: Options,
-        visit: &mut recover::Visit<'_>,
+        options: WalOptions,
+        visit: &mut recover::RecordVisitor<'_>,
     ) -> Result<Wal, WalError> {
-        let (writer, shared) = Wal::recovered(disk, dir, options, visit)?;
+        let (writer, shared) = Wal::recover_writer(disk, dir, options, visit)?;
         let thread = std::thread::Builder::new().name("wal".into()).spawn({
             let shared = shared.clone();
             move || writer.run(&shared)
@@ -198,13 +202,13 @@ impl Wal {
     /// Like `open`, for simulations: the writer is a task, and the disk sets the fsync latency.
     #[cfg(feature = "sim")]
     pub(crate) fn open_as_task(
-        disk: lag_disk::LagDisk,
+        disk: lag_disk::SlowDisk,
         dir: &Path,
-        options: Options,
-        visit: &mut recover::Visit<'_>,
+        options: WalOptions,
+        visit: &mut recover::RecordVisitor<'_>,
     ) -> Result<Wal, WalError> {
-        let (writer, shared) = Wal::recovered(disk.clone(), dir, options, visit)?;
-        disk.settle();
+        let (writer, shared) = Wal::recover_writer(disk.clone(), dir, options, visit)?;
+        disk.complete_pending();
         tokio::spawn(writer.run_as_task(shared.clone(), disk));
         Ok(Wal {
             shared,
@@ -212,60 +216,60 @@ impl Wal {
         })
     }
 
-    fn recovered<D: Disk>(
+    fn recover_writer<D: Disk>(
         disk: D,
         dir: &Path,
-        options: Options,
-        visit: &mut recover::Visit<'_>,
-    ) -> Result<(writer::Writer<D>, Arc<Shared>), WalError> {
+        options: WalOptions,
+        visit: &mut recover::RecordVisitor<'_>,
+    ) -> Result<(writer::WalWriter<D>, Arc<WalShared>), WalError> {
         let recovered = recover::recover(&disk, dir, visit)?;
-        let space = Arc::new(Space::new());
-        let writer = writer::Writer::new(disk, dir.to_owned(), options, space.clone(), recovered)?;
-        let shared = Arc::new(Shared {
-            queue: Mutex::new(Queue::default()),
+        let disk_status = Arc::new(DiskStatus::new());
+        let writer = writer::WalWriter::new(disk, dir.to_owned(), options, disk_status.clone(), recovered)?;
+        let shared = Arc::new(WalShared {
+            queue: Mutex::new(WriteQueue::default()),
             wake: Condvar::new(),
             #[cfg(feature = "sim")]
             wake_task: tokio::sync::Notify::new(),
-            room: Arc::new(Semaphore::new(options.queue.max(1))),
+            permits: Arc::new(Semaphore::new(options.queue.max(1))),
             failed: watch::channel(None).0,
-            pinned: Mutex::new(Vec::new()),
-            space,
+            pinning_groups: Mutex::new(Vec::new()),
+            disk_status,
         });
         Ok((writer, shared))
     }
 
     /// Waits for a free slot in the write queue.
-    pub(crate) async fn room(&self) -> io::Result<Room> {
-        match self.shared.room.clone().acquire_owned().await {
-            Ok(permit) => Ok(Room(permit)),
+    pub(crate) async fn reserve(&self) -> io::Result<QueuePermit> {
+        match self.shared.permits.clone().acquire_owned().await {
+            Ok(permit) => Ok(QueuePermit(permit)),
             Err(_) => Err(io::Error::other("the log is closed")),
         }
     }
 
     /// Queues a write. Writes reach the disk in call order.
-    pub(crate) fn push(&self, room: Room, op: Op) {
+    pub(crate) fn push(&self, permit: QueuePermit, op: WriteOp) {
         let mut queue = self.shared.queue.lock();
         if queue.closed {
             drop(queue);
-            op.refuse();
+            op.reject_closed();
             return;
         }
-        queue.ops.push((op, Some(room.0)));
+        queue.ops.push((op, Some(permit.0)));
         drop(queue);
         self.shared.wake();
     }
 
     /// Replaces a group's pending commit record, which is written with the next batch.
-    pub(crate) fn push_lazy(&self, record: Record) {
-        self.shared.queue.lock().lazy.insert(record.group, record);
+    pub(crate) fn push_lazy(&self, record: WalRecord) {
+        self.shared.queue.lock().pending_commits.insert(record.group, record);
     }
 
     /// Queues a write and waits until it is durable.
-    pub(crate) async fn write(&self, records: Vec<Record>) -> io::Result<()> {
-        let room = self.room().await?;
+    pub(crate) async fn write(&self, records: Vec<WalRecord>) -> io::Result<()> {
+        let permit = self.reserve().await?;
         let (tx, rx) = tokio::sync::oneshot::channel();
-        let done: Done = Box::new(move |result| drop(tx.send(result)));
-        self.push(room, Op::new(records, Some(done)));
+        let callback: WriteCallback = Box::new(move |result| drop(tx.send(result)));
+        self.push(permit, WriteOp::new(records, Some(callback)));
         rx.await.unwrap_or_else(|_| Err(io::Error::other("the log is closed")))
     }
 
@@ -275,35 +279,35 @@ impl Wal {
     }
 
     /// Watches the disk space level.
-    pub(crate) fn pressure(&self) -> watch::Receiver<Pressure> {
-        self.shared.space.pressure.subscribe()
+    pub(crate) fn pressure(&self) -> watch::Receiver<DiskPressure> {
+        self.shared.disk_status.pressure.subscribe()
     }
 
     /// How long the current batch has been in flight, or zero when idle. Lets a leader on a hung disk step down.
-    pub(crate) fn stalled(&self) -> Duration {
-        self.shared.space.stalled()
+    pub(crate) fn stall_duration(&self) -> Duration {
+        self.shared.disk_status.stall_duration()
     }
 
     /// Whether the disk is degraded: the last preallocation failed for a reason other than a full disk.
-    pub(crate) fn is_ailing(&self) -> bool {
-        self.shared.space.is_ailing()
+    pub(crate) fn is_degraded(&self) -> bool {
+        self.shared.disk_status.is_degraded()
     }
 
     /// The number of batch fsyncs and the bytes written since opening.
-    pub(crate) fn done(&self) -> (u64, u64) {
-        self.shared.space.done()
+    pub(crate) fn write_totals(&self) -> (u64, u64) {
+        self.shared.disk_status.write_totals()
     }
 
     /// The groups that pin the oldest segment while there are more than `segments_soft`.
-    pub(crate) fn pinned(&self) -> Vec<u32> {
-        self.shared.pinned.lock().clone()
+    pub(crate) fn pinning_groups(&self) -> Vec<u32> {
+        self.shared.pinning_groups.lock().clone()
     }
 
     /// Flushes the queue and stops the writer. Blocks on disk I/O.
     pub(crate) fn close(&self) {
         self.shared.queue.lock().closed = true;
         self.shared.wake();
-        self.shared.room.close();
+        self.shared.permits.close();
         let thread = self.thread.lock().take();
         if let Some(thread) = thread {
             // The panic hook has already reported any panic of the writer.
@@ -312,10 +316,10 @@ impl Wal {
     }
 }
 
-impl Op {
-    fn refuse(self) {
-        if let Some(done) = self.done {
-            done(Err(io::Error::other("the log is closed")));
+impl WriteOp {
+    fn reject_closed(self) {
+        if let Some(callback) = self.callback {
+            callback(Err(io::Error::other("the log is closed")));
         }
     }
 }

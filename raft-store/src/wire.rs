@@ -3,13 +3,13 @@
 //! Entry payloads pass through as bytes. `codec` encodes and decodes them.
 
 use crate::{
-    codec::BadWire,
+    codec::DecodeError,
     types::{
-        Home, LeaderId, LogEntry, LogId, LogPayload, Logged, Membership, SnapshotMeta, StoredMembership, TypeConfig,
-        Vote,
+        EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Membership, ReplicaNode, SnapshotMeta, StoredMembership,
+        TypeConfig, Vote,
     },
 };
-use auction::Cold;
+use auction::ColdSummary;
 use bytes::Bytes;
 use openraft::{
     raft::{
@@ -21,8 +21,8 @@ use openraft::{
 use proto::raft::v1 as pb;
 use std::collections::{BTreeMap, BTreeSet};
 
-fn need<T>(value: Option<T>, field: &'static str) -> Result<T, BadWire> {
-    value.ok_or(BadWire::Missing(field))
+fn required<T>(value: Option<T>, field: &'static str) -> Result<T, DecodeError> {
+    value.ok_or(DecodeError::Missing(field))
 }
 
 fn leader_to(id: &LeaderId) -> pb::LeaderId {
@@ -32,8 +32,8 @@ fn leader_to(id: &LeaderId) -> pb::LeaderId {
     }
 }
 
-fn leader_from(id: Option<pb::LeaderId>) -> Result<LeaderId, BadWire> {
-    let id = need(id, "leader")?;
+fn leader_from(id: Option<pb::LeaderId>) -> Result<LeaderId, DecodeError> {
+    let id = required(id, "leader")?;
     Ok(LeaderId::new(id.term, id.replica))
 }
 
@@ -44,8 +44,8 @@ pub(crate) fn vote_to(vote: &Vote) -> pb::Vote {
     }
 }
 
-pub(crate) fn vote_from(vote: Option<pb::Vote>) -> Result<Vote, BadWire> {
-    let vote = need(vote, "vote")?;
+pub(crate) fn vote_from(vote: Option<pb::Vote>) -> Result<Vote, DecodeError> {
+    let vote = required(vote, "vote")?;
     Ok(Vote {
         leader_id: leader_from(vote.leader)?,
         committed: vote.committed,
@@ -59,7 +59,7 @@ pub(crate) fn log_id_to(id: &LogId) -> pb::LogId {
     }
 }
 
-pub(crate) fn log_id_from(id: pb::LogId) -> Result<LogId, BadWire> {
+pub(crate) fn log_id_from(id: pb::LogId) -> Result<LogId, DecodeError> {
     Ok(LogId {
         leader_id: leader_from(id.leader)?,
         index: id.index,
@@ -70,7 +70,7 @@ fn opt_log_id_to(id: Option<&LogId>) -> Option<pb::LogId> {
     id.map(log_id_to)
 }
 
-fn opt_log_id_from(id: Option<pb::LogId>) -> Result<Option<LogId>, BadWire> {
+fn opt_log_id_from(id: Option<pb::LogId>) -> Result<Option<LogId>, DecodeError> {
     id.map(log_id_from).transpose()
 }
 
@@ -84,28 +84,32 @@ pub(crate) fn membership_to(membership: &Membership) -> pb::Membership {
             .collect(),
         members: membership
             .nodes()
-            .map(|(replica, home)| pb::Member {
+            .map(|(replica, member)| pb::Member {
                 replica: *replica,
-                node: home.0,
+                node: member.0,
             })
             .collect(),
     }
 }
 
-pub(crate) fn membership_from(proto: pb::Membership) -> Result<Membership, BadWire> {
+pub(crate) fn membership_from(proto: pb::Membership) -> Result<Membership, DecodeError> {
     let configs: Vec<BTreeSet<u64>> = proto
         .configs
         .into_iter()
         .map(|voters| voters.replicas.into_iter().collect())
         .collect();
-    let members: BTreeMap<u64, Home> = proto.members.into_iter().map(|m| (m.replica, Home(m.node))).collect();
+    let members: BTreeMap<u64, ReplicaNode> = proto
+        .members
+        .into_iter()
+        .map(|m| (m.replica, ReplicaNode(m.node)))
+        .collect();
     if configs.is_empty() && members.is_empty() {
         return Ok(Membership::default());
     }
-    Membership::new(configs, members).map_err(|_| BadWire::Invalid("membership"))
+    Membership::new(configs, members).map_err(|_| DecodeError::Invalid("membership"))
 }
 
-pub(crate) fn snapshot_meta_to(meta: &SnapshotMeta, cold: &Cold) -> pb::SnapshotMeta {
+pub(crate) fn snapshot_meta_to(meta: &SnapshotMeta, cold: &ColdSummary) -> pb::SnapshotMeta {
     let stored = &meta.last_membership;
     let cold_sum = if cold.count == 0 { &[][..] } else { &cold.sum.0 };
     pb::SnapshotMeta {
@@ -119,9 +123,9 @@ pub(crate) fn snapshot_meta_to(meta: &SnapshotMeta, cold: &Cold) -> pb::Snapshot
     }
 }
 
-pub(crate) fn snapshot_meta_from(proto: pb::SnapshotMeta) -> Result<SnapshotMeta, BadWire> {
-    let stored = need(proto.membership, "snapshot.membership")?;
-    let membership = membership_from(need(stored.membership, "stored.membership")?)?;
+pub(crate) fn snapshot_meta_from(proto: pb::SnapshotMeta) -> Result<SnapshotMeta, DecodeError> {
+    let stored = required(proto.membership, "snapshot.membership")?;
+    let membership = membership_from(required(stored.membership, "stored.membership")?)?;
     Ok(SnapshotMeta {
         last_log_id: opt_log_id_from(proto.last_log_id)?,
         last_membership: StoredMembership::new(opt_log_id_from(stored.log_id)?, membership),
@@ -131,7 +135,7 @@ pub(crate) fn snapshot_meta_from(proto: pb::SnapshotMeta) -> Result<SnapshotMeta
 fn entry_to(entry: &LogEntry) -> pb::LogEntry {
     let payload = match &entry.payload {
         LogPayload::Blank => pb::log_entry::Payload::Blank(pb::Blank {}),
-        LogPayload::Normal(logged) => pb::log_entry::Payload::Normal(logged.bytes().clone()),
+        LogPayload::Normal(encoded) => pb::log_entry::Payload::Normal(encoded.bytes().clone()),
         LogPayload::Membership(membership) => pb::log_entry::Payload::Membership(membership_to(membership)),
     };
     pb::LogEntry {
@@ -140,15 +144,15 @@ fn entry_to(entry: &LogEntry) -> pb::LogEntry {
     }
 }
 
-fn entry_from(proto: pb::LogEntry) -> Result<LogEntry, BadWire> {
-    let payload = match need(proto.payload, "entry.payload")? {
+fn entry_from(proto: pb::LogEntry) -> Result<LogEntry, DecodeError> {
+    let payload = match required(proto.payload, "entry.payload")? {
         pb::log_entry::Payload::Blank(_) => LogPayload::Blank,
         // Copied, because a slice would keep the whole receive buffer alive for as long as the entry is in the log.
-        pb::log_entry::Payload::Normal(bytes) => LogPayload::Normal(Logged::read(bytes.to_vec().into())?),
+        pb::log_entry::Payload::Normal(bytes) => LogPayload::Normal(EncodedPayload::decode(bytes.to_vec().into())?),
         pb::log_entry::Payload::Membership(membership) => LogPayload::Membership(membership_from(membership)?),
     };
     Ok(LogEntry {
-        log_id: log_id_from(need(proto.log_id, "entry.log_id")?)?,
+        log_id: log_id_from(required(proto.log_id, "entry.log_id")?)?,
         payload,
     })
 }
@@ -163,7 +167,7 @@ pub(crate) fn append_to(request: &AppendEntriesRequest<TypeConfig>, session: u64
     }
 }
 
-pub(crate) fn append_from(proto: pb::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, BadWire> {
+pub(crate) fn append_from(proto: pb::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, DecodeError> {
     Ok(AppendEntriesRequest {
         vote: vote_from(proto.vote)?,
         prev_log_id: opt_log_id_from(proto.prev_log_id)?,
@@ -184,9 +188,9 @@ pub(crate) fn appended_to(result: &StreamAppendResult<TypeConfig>) -> pb::Append
     pb::AppendResponse { result: Some(result) }
 }
 
-pub(crate) fn appended_from(proto: pb::AppendResponse) -> Result<StreamAppendResult<TypeConfig>, BadWire> {
+pub(crate) fn appended_from(proto: pb::AppendResponse) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {
     use pb::append_response::Result as R;
-    Ok(match need(proto.result, "append.result")? {
+    Ok(match required(proto.result, "append.result")? {
         R::Matched(matched) => Ok(opt_log_id_from(matched.log_id)?),
         R::Conflict(log_id) => Err(StreamAppendError::Conflict(log_id_from(log_id)?)),
         R::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from(Some(vote))?)),
@@ -201,7 +205,7 @@ pub(crate) fn vote_request_to(request: &VoteRequest<TypeConfig>) -> pb::VoteRequ
     }
 }
 
-pub(crate) fn vote_request_from(proto: pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, BadWire> {
+pub(crate) fn vote_request_from(proto: pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, DecodeError> {
     let mut request = VoteRequest::new(vote_from(proto.vote)?, opt_log_id_from(proto.last_log_id)?);
     request.leadership_transfer = proto.leadership_transfer;
     Ok(request)
@@ -215,7 +219,7 @@ pub(crate) fn vote_response_to(response: &VoteResponse<TypeConfig>) -> pb::VoteR
     }
 }
 
-pub(crate) fn vote_response_from(proto: pb::VoteResponse) -> Result<VoteResponse<TypeConfig>, BadWire> {
+pub(crate) fn vote_response_from(proto: pb::VoteResponse) -> Result<VoteResponse<TypeConfig>, DecodeError> {
     Ok(VoteResponse::new(
         vote_from(proto.vote)?,
         opt_log_id_from(proto.last_log_id)?,
@@ -231,7 +235,7 @@ pub(crate) fn transfer_to(request: &TransferLeaderRequest<TypeConfig>) -> pb::Tr
     }
 }
 
-pub(crate) fn transfer_from(proto: pb::TransferRequest) -> Result<TransferLeaderRequest<TypeConfig>, BadWire> {
+pub(crate) fn transfer_from(proto: pb::TransferRequest) -> Result<TransferLeaderRequest<TypeConfig>, DecodeError> {
     let from = vote_from(proto.from_leader)?;
     Ok(TransferLeaderRequest::new(
         from,
@@ -256,9 +260,9 @@ pub(crate) fn transferred_to(response: &TransferLeaderResponse<TypeConfig>) -> p
     pb::TransferResponse { result: Some(result) }
 }
 
-pub(crate) fn transferred_from(proto: pb::TransferResponse) -> Result<TransferLeaderResponse<TypeConfig>, BadWire> {
+pub(crate) fn transferred_from(proto: pb::TransferResponse) -> Result<TransferLeaderResponse<TypeConfig>, DecodeError> {
     use pb::transfer_response::Result as R;
-    Ok(match need(proto.result, "transfer.result")? {
+    Ok(match required(proto.result, "transfer.result")? {
         R::Ok(_) => Ok(()),
         R::VoteChanged(v) => Err(TransferLeaderError::VoteChanged {
             expected: vote_from(v.expected)?,

@@ -14,22 +14,22 @@ use crate::wal::disk::AnyDisk;
 
 /// A host's I/O environment.
 #[derive(Clone)]
-pub struct World {
+pub struct IoEnv {
     pub(crate) disk: AnyDisk,
 }
 
-impl World {
+impl IoEnv {
     /// The operating system's files and threads.
     #[must_use]
-    pub fn real() -> World {
-        World { disk: AnyDisk::Os }
+    pub fn real() -> IoEnv {
+        IoEnv { disk: AnyDisk::Os }
     }
 
     /// A simulated in-memory disk, without threads.
     #[cfg(feature = "sim")]
     #[must_use]
-    pub fn simulated(disk: &crate::sim::Disk) -> World {
-        World {
+    pub fn simulated(disk: &crate::sim::SimulatedDisk) -> IoEnv {
+        IoEnv {
             disk: AnyDisk::Sim(disk.inner()),
         }
     }

@@ -1,7 +1,7 @@
 //! Repairs on a shard that always has a close coming up.
 
-use crate::common::{Cluster, open_auction};
-use placement::{Change, NodeId, ShardId};
+use crate::common::{TestCluster, open_auction};
+use placement::{MapChange, NodeId, ShardId};
 use raft_store::RaftOptions;
 use std::time::Duration;
 
@@ -9,43 +9,45 @@ const SHARD: ShardId = ShardId(1);
 const AUCTION_MS: u64 = 10_000;
 
 /// Starts overlapping short auctions until it is dropped.
-async fn run_auctions(cluster: &Cluster) {
+async fn run_auctions(cluster: &TestCluster) {
     for n in 1.. {
         open_auction(cluster, &format!("lot-{n}"), AUCTION_MS).await;
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
 }
 
-async fn assert_rebuilt_after(change: fn(NodeId) -> Change) {
-    let mut cluster = Cluster::of(4, 1, RaftOptions::default());
+async fn assert_rebuilt_after(change: fn(NodeId) -> MapChange) {
+    let mut cluster = TestCluster::with_nodes(4, 1, RaftOptions::default());
     cluster.start_all().await;
     open_auction(&cluster, "lot-0", AUCTION_MS).await;
     let (dead, _) = cluster.map().replicas_of(SHARD)[2];
     cluster.crash(dead.0).await;
-    let has_new_meta_leader = |cluster: &Cluster| {
+    let has_new_meta_leader = |cluster: &TestCluster| {
         let mut groups = cluster.statuses().into_iter().flat_map(|(_, groups)| groups);
         cluster.leader_of(ShardId::META).is_some() && groups.all(|group| group.leader != Some(dead))
     };
-    cluster.until("the survivors lead", has_new_meta_leader).await;
+    cluster.wait_until("the survivors lead", has_new_meta_leader).await;
     let repair = async {
-        cluster.steer(change(dead)).await;
-        let replaced = |cluster: &Cluster| cluster.map().replica_on(SHARD, dead).is_none();
-        cluster.until("the dead node's replica is replaced", replaced).await;
+        cluster.change_map(change(dead)).await;
+        let replaced = |cluster: &TestCluster| cluster.map().replica_on(SHARD, dead).is_none();
+        cluster
+            .wait_until("the dead node's replica is replaced", replaced)
+            .await;
     };
     tokio::select! {
         () = run_auctions(&cluster) => unreachable!("the auctions never end"),
         () = repair => {}
     }
     assert_eq!(cluster.map().replicas_of(SHARD).len(), 3);
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_replica_is_rebuilt_during_back_to_back_auctions() {
-    assert_rebuilt_after(Change::Lose).await;
+    assert_rebuilt_after(MapChange::MarkLost).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_node_is_decommissioned_during_back_to_back_auctions() {
-    assert_rebuilt_after(Change::Decommission).await;
+    assert_rebuilt_after(MapChange::Decommission).await;
 }

@@ -1,11 +1,11 @@
 //! The event feed over an in-memory log: no gaps, no duplicates, and a slow subscriber does not delay the others.
 
 use crate::clock_support::{FakeLog, bid, definition, id, seller};
-use auction::{Action, Applied, Command, Entry, FeedItem, Office, Position, Stamp, Stamped};
-use auction::{AuctionId, Settled};
+use auction::{Action, ApplyResult, Command, FeedItem, FeedPosition, LeaderEpoch, ShardEntry, ShardTime, TimedCommand};
+use auction::{AuctionId, FinalizedAuction};
 use futures_util::{StreamExt, future::BoxFuture, stream::BoxStream};
 use parking_lot::RwLock;
-use raft_store::{Leadership, Log, Payload, ProposeError, ReadError, State, feed};
+use raft_store::{Leadership, Payload, ProposeError, ReadError, ReplicatedLog, ReplicatedState, feed};
 use std::{
     sync::{
         Arc,
@@ -37,21 +37,21 @@ impl Replica {
     fn apply(&mut self, commands: Vec<Command>) {
         let commands = commands
             .into_iter()
-            .map(|command| Stamped {
-                arrived: Stamp(0),
+            .map(|command| TimedCommand {
+                arrived: ShardTime(0),
                 command,
             })
             .collect();
-        let entry = Entry {
-            office: Office { term: 1, turn: 0 },
-            n: self.n,
+        let entry = ShardEntry {
+            epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
+            seq: self.n,
             commands,
-            ..Entry::default()
+            ..ShardEntry::default()
         };
         self.n += 1;
         let mut state = self.log.state().write();
         let applied = state.shard.apply(&entry);
-        let Applied::Done(done) = applied else {
+        let ApplyResult::Applied(done) = applied else {
             panic!("void: {entry:?}")
         };
         self.log.feed.publish(&done, &state.shard);
@@ -66,11 +66,11 @@ impl Replica {
         }
     }
 
-    async fn follow(&self, offset: Option<u64>) -> BoxStream<'static, FeedItem> {
-        let from = offset.map(|offset| Position { epoch: 1, offset });
+    async fn subscribe(&self, offset: Option<u64>) -> BoxStream<'static, FeedItem> {
+        let from = offset.map(|offset| FeedPosition { epoch: 1, offset });
         self.log
             .feed
-            .follow(self.log.clone(), &id("lamp"), from)
+            .subscribe(self.log.clone(), &id("lamp"), from)
             .await
             .expect("lamp is there")
     }
@@ -93,7 +93,7 @@ async fn ready(feed: &mut BoxStream<'static, FeedItem>) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn complete_after_the_offset_or_opened_by_a_snapshot() {
+async fn feed_resumes_after_the_offset_or_starts_with_a_snapshot() {
     for (from, first, then) in [
         (None, "s3", "4 5"),
         (Some(0), "1 2 3", "4 5"),
@@ -105,7 +105,7 @@ async fn complete_after_the_offset_or_opened_by_a_snapshot() {
     ] {
         let mut replica = Replica::live();
         replica.bids(2);
-        let mut feed = replica.follow(from).await;
+        let mut feed = replica.subscribe(from).await;
         assert_eq!(ready(&mut feed).await, first, "from {from:?}");
         replica.bids(2);
         assert_eq!(ready(&mut feed).await, then, "from {from:?}");
@@ -113,34 +113,34 @@ async fn complete_after_the_offset_or_opened_by_a_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_epoch_starts_again() {
+async fn offset_of_another_epoch_restarts_from_a_snapshot() {
     let replica = Replica::live();
-    let from = Some(Position { epoch: 7, offset: 1 });
+    let from = Some(FeedPosition { epoch: 7, offset: 1 });
     let mut feed = replica
         .log
         .feed
-        .follow(replica.log.clone(), &id("lamp"), from)
+        .subscribe(replica.log.clone(), &id("lamp"), from)
         .await
         .unwrap();
     assert_eq!(ready(&mut feed).await, "s1");
-    let none = replica.log.feed.follow(replica.log.clone(), &id("none"), None).await;
+    let none = replica.log.feed.subscribe(replica.log.clone(), &id("none"), None).await;
     assert_eq!(none.err(), Some(ReadError::NotFound));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_follower_reads_on_from_the_log_or_starts_again() {
+async fn slow_subscriber_catches_up_or_restarts() {
     let mut replica = Replica::live();
-    let mut slow = replica.follow(Some(0)).await;
-    let mut quick = replica.follow(Some(0)).await;
-    let over_the_ring = feed::RING as u64 + 50;
+    let mut slow = replica.subscribe(Some(0)).await;
+    let mut quick = replica.subscribe(Some(0)).await;
+    let over_the_ring = feed::CHANNEL_CAPACITY as u64 + 50;
     replica.bids(over_the_ring);
     let all = (1..=over_the_ring + 1)
         .map(|seq| seq.to_string())
         .collect::<Vec<_>>()
         .join(" ");
     assert_eq!(ready(&mut quick).await, all);
-    replica.bids(feed::CATCH_UP as u64);
-    let newest = over_the_ring + 1 + feed::CATCH_UP as u64;
+    replica.bids(feed::MAX_CATCH_UP as u64);
+    let newest = over_the_ring + 1 + feed::MAX_CATCH_UP as u64;
     assert_eq!(
         ready(&mut slow).await,
         format!("1 s{newest}"),
@@ -155,18 +155,18 @@ async fn a_slow_follower_reads_on_from_the_log_or_starts_again() {
 #[tokio::test(start_paused = true)]
 async fn an_installed_snapshot_leaves_no_gap() {
     let mut replica = Replica::live();
-    let mut feed = replica.follow(None).await;
+    let mut feed = replica.subscribe(None).await;
     assert_eq!(ready(&mut feed).await, "s1");
     {
         // Advance the state without publishing, as installing a snapshot does.
         let mut state = replica.log.state().write();
-        let mut entry = Entry {
-            office: Office { term: 1, turn: 0 },
-            n: replica.n,
-            ..Entry::default()
+        let mut entry = ShardEntry {
+            epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
+            seq: replica.n,
+            ..ShardEntry::default()
         };
-        entry.commands = vec![Stamped {
-            arrived: Stamp(0),
+        entry.commands = vec![TimedCommand {
+            arrived: ShardTime(0),
             command: bid(&id("lamp"), "ann", "b", 500),
         }];
         state.shard.apply(&entry);
@@ -177,11 +177,16 @@ async fn an_installed_snapshot_leaves_no_gap() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn changes_before_the_start_are_told() {
+async fn definition_changes_before_the_start_are_delivered() {
     let mut replica = Replica::live();
     let vase = id("vase");
     replica.apply(vec![seller(&vase, "1", Action::Create(Box::new(definition(10_000))))]);
-    let mut feed = replica.log.feed.follow(replica.log.clone(), &vase, None).await.unwrap();
+    let mut feed = replica
+        .log
+        .feed
+        .subscribe(replica.log.clone(), &vase, None)
+        .await
+        .unwrap();
     replica.apply(vec![seller(&vase, "2", Action::Schedule { start_wall_ms: 5 })]);
     replica.apply(vec![seller(&vase, "3", Action::Start { schedule_version: None })]);
     replica.bids(3);
@@ -189,30 +194,30 @@ async fn changes_before_the_start_are_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_lives_as_long_as_it_is_followed() {
+async fn channel_is_removed_with_its_last_subscriber() {
     let replica = Replica::live();
-    assert_eq!(replica.log.feed.rooms(), 0);
-    let (one, two) = (replica.follow(None).await, replica.follow(Some(1)).await);
-    assert_eq!(replica.log.feed.rooms(), 1);
+    assert_eq!(replica.log.feed.channel_count(), 0);
+    let (one, two) = (replica.subscribe(None).await, replica.subscribe(Some(1)).await);
+    assert_eq!(replica.log.feed.channel_count(), 1);
     drop(one);
-    assert_eq!(replica.log.feed.rooms(), 1);
+    assert_eq!(replica.log.feed.channel_count(), 1);
     drop(two);
-    assert_eq!(replica.log.feed.rooms(), 0);
+    assert_eq!(replica.log.feed.channel_count(), 0);
 }
 
 /// A log whose auctions are all cold and corrupt. It counts accesses to its state.
-struct Away {
+struct CorruptColdLog {
     log: Arc<FakeLog>,
-    looks: AtomicUsize,
+    state_accesses: AtomicUsize,
 }
 
-impl Log for Away {
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<Applied>, ProposeError>> {
+impl ReplicatedLog for CorruptColdLog {
+    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
         self.log.propose(term, payload)
     }
 
-    fn state(&self) -> &RwLock<State> {
-        self.looks.fetch_add(1, Ordering::Relaxed);
+    fn state(&self) -> &RwLock<ReplicatedState> {
+        self.state_accesses.fetch_add(1, Ordering::Relaxed);
         self.log.state()
     }
 
@@ -220,11 +225,11 @@ impl Log for Away {
         self.log.leadership()
     }
 
-    fn heard_top(&self) -> Instant {
-        self.log.heard_top()
+    fn top_received_at(&self) -> Instant {
+        self.log.top_received_at()
     }
 
-    fn cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
+    fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
         assert!(
             self.log.state().try_write().is_none(),
             "nothing moves between the two looks"
@@ -232,23 +237,23 @@ impl Log for Away {
         Some(0)
     }
 
-    fn settled(&self, _number: u64) -> BoxFuture<'static, Result<Arc<Settled>, ReadError>> {
-        Box::pin(std::future::ready(Err(ReadError::Damaged)))
+    fn load_cold(&self, _number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
+        Box::pin(std::future::ready(Err(ReadError::Corrupt)))
     }
 }
 
 /// An entry can briefly load a cold auction into memory, so checking memory and disk under separate locks could miss it
 /// in both.
 #[tokio::test(start_paused = true)]
-async fn memory_and_disk_are_one_look_and_what_cannot_be_read_is_not_called_unknown() {
+async fn lookup_is_atomic_and_corruption_is_not_reported_as_not_found() {
     let replica = Replica::live();
-    let away = Arc::new(Away {
+    let away = Arc::new(CorruptColdLog {
         log: replica.log.clone(),
-        looks: AtomicUsize::new(0),
+        state_accesses: AtomicUsize::new(0),
     });
-    let told = replica.log.feed.follow(away.clone(), &id("vase"), None).await;
+    let told = replica.log.feed.subscribe(away.clone(), &id("vase"), None).await;
     assert_eq!(
-        (told.err(), away.looks.load(Ordering::Relaxed)),
-        (Some(ReadError::Damaged), 1)
+        (told.err(), away.state_accesses.load(Ordering::Relaxed)),
+        (Some(ReadError::Corrupt), 1)
     );
 }

@@ -2,9 +2,9 @@
 //! when proposals fail or leadership changes.
 
 use crate::clock_support::{FakeLog, Fault, bid, definition, follows, id, leads, seller};
-use auction::{Action, Command, EventKind, FeedItem, Phase, Reason, Reply, Verdict, Wall};
+use auction::{Action, Command, EventKind, FeedItem, Phase, Reason, Reply, Verdict, WallTime};
 use futures_util::{StreamExt, future::join_all};
-use raft_store::{Leadership, Log, clock::proposer::ProposerHandle, fitness::Intake};
+use raft_store::{Leadership, ReplicatedLog, clock::proposer::ProposerHandle, fitness::AdmissionLevel};
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -13,7 +13,7 @@ use std::{
 const LATENCY: Duration = Duration::from_millis(3);
 
 /// Retries a command until it gets a verdict, as an edge does.
-async fn told(proposer: &ProposerHandle, command: Command) -> Verdict {
+async fn submit_until_verdict(proposer: &ProposerHandle, command: Command) -> Verdict {
     for _ in 0..200 {
         match proposer.submit(command.clone()).await {
             Reply::Verdict(verdict) => return verdict,
@@ -35,9 +35,14 @@ async fn live_over(latency: Duration) -> (Arc<FakeLog>, ProposerHandle) {
     tokio::time::sleep(Duration::from_millis(200)).await;
     let lamp = id("lamp");
     let create = Action::Create(Box::new(definition(10_000)));
-    assert_eq!(told(&proposer, seller(&lamp, "1", create)).await.outcome, Ok(()));
     assert_eq!(
-        told(&proposer, seller(&lamp, "2", Action::Start { schedule_version: None }))
+        submit_until_verdict(&proposer, seller(&lamp, "1", create))
+            .await
+            .outcome,
+        Ok(())
+    );
+    assert_eq!(
+        submit_until_verdict(&proposer, seller(&lamp, "2", Action::Start { schedule_version: None }))
             .await
             .outcome,
         Ok(())
@@ -50,12 +55,17 @@ fn phase(log: &FakeLog) -> Phase {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bid_is_judged_and_the_auction_closes_by_itself() {
+async fn bid_gets_a_verdict_and_auction_closes_on_its_timer() {
     let (log, proposer) = live().await;
     let lamp = id("lamp");
     let begun = tokio::time::Instant::now();
-    assert_eq!(told(&proposer, bid(&lamp, "ann", "b1", 150)).await.outcome, Ok(()));
-    let mut feed = log.feed.follow(log.clone(), &lamp, None).await.unwrap();
+    assert_eq!(
+        submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 150))
+            .await
+            .outcome,
+        Ok(())
+    );
+    let mut feed = log.feed.subscribe(log.clone(), &lamp, None).await.unwrap();
     let close = loop {
         match feed.next().await.unwrap() {
             FeedItem::Event(event) if matches!(event.kind, EventKind::Close { .. }) => break event,
@@ -68,14 +78,14 @@ async fn a_bid_is_judged_and_the_auction_closes_by_itself() {
         "closed after {took} ms of a 10 s auction"
     );
     assert_eq!((close.price, close.leader.clone()), (150, Some(id("ann"))));
-    let late = told(&proposer, bid(&lamp, "bob", "b2", 500)).await;
+    let late = submit_until_verdict(&proposer, bid(&lamp, "bob", "b2", 500)).await;
     assert_eq!(late.outcome, Err(Reason::Closed));
     assert_eq!(log.state().read().shard.clamped(), 0);
 }
 
 /// Group commit: an entry costs far more than a bid, so commands that arrive while one is in flight share the next.
 #[tokio::test(start_paused = true)]
-async fn what_comes_while_an_entry_is_under_way_goes_together_with_the_next() {
+async fn commands_arriving_during_a_proposal_share_the_next_entry() {
     let (log, proposer) = live().await;
     let lamp = id("lamp");
     let before = log.proposals.load(Ordering::Relaxed);
@@ -107,11 +117,11 @@ async fn a_shard_without_timers_and_work_proposes_nothing() {
     let before = log.proposed();
     tokio::time::sleep(Duration::from_secs(3_600)).await;
     assert_eq!(log.proposed(), before);
-    assert!(!proposer.reading().unwrap().timers);
+    assert!(!proposer.reading().unwrap().has_timers);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_live_auction_beats_ten_times_a_second() {
+async fn live_auction_ticks_ten_times_a_second() {
     let (log, _proposer) = live().await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = log.proposed();
@@ -121,11 +131,11 @@ async fn a_live_auction_beats_ten_times_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_loses_much_time_says_so() {
+async fn leader_reports_frequent_clock_stalls() {
     for (latency, strained) in [(LATENCY, false), (Duration::from_millis(700), true)] {
         let (log, proposer) = live_over(latency).await;
         tokio::time::sleep(Duration::from_secs(11)).await;
-        assert_eq!(proposer.is_strained(), strained, "commits take {latency:?}");
+        assert_eq!(proposer.stalls_too_often(), strained, "commits take {latency:?}");
         assert_eq!(
             matches!(phase(&log), Phase::Live),
             strained,
@@ -135,9 +145,9 @@ async fn a_leader_that_loses_much_time_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_does_not_lead_says_who_does() {
+async fn follower_replies_with_a_leader_hint() {
     let log = FakeLog::new(LATENCY);
-    log.lead(follows(3));
+    log.set_leadership(follows(3));
     let proposer = log.proposer();
     let reply = proposer.submit(bid(&id("lamp"), "ann", "b1", 1)).await;
     assert_eq!(reply, Reply::NotLeader { hint: Some(2), term: 3 });
@@ -145,57 +155,57 @@ async fn a_replica_that_does_not_lead_says_who_does() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rejected_proposal_ends_the_office_and_the_next_turn_goes_on() {
+async fn rejected_proposal_starts_a_new_leader_epoch() {
     for fault in [Fault::Reject, Fault::Forget] {
         let (log, proposer) = live().await;
         let lamp = id("lamp");
         *log.fault.lock() = Some(fault);
         let first = proposer.submit(bid(&lamp, "ann", "b1", 150)).await;
         assert!(!matches!(first, Reply::Verdict(_)), "{fault:?}: {first:?}");
-        let verdict = told(&proposer, bid(&lamp, "ann", "b1", 150)).await;
-        assert_eq!((verdict.outcome, verdict.dup), (Ok(()), fault == Fault::Forget));
+        let verdict = submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 150)).await;
+        assert_eq!((verdict.outcome, verdict.duplicate), (Ok(()), fault == Fault::Forget));
         assert_eq!(log.state().read().shard.view(&lamp).unwrap().bids, 1);
-        let office = proposer.reading().unwrap().office;
-        assert_eq!((office.term, office.turn), (1, 1));
+        let office = proposer.reading().unwrap().epoch;
+        assert_eq!((office.term, office.sub_epoch), (1, 1));
         // The clock stalled from the failure until the end of the grace period.
-        assert!(proposer.held_total_ms() >= 150);
+        assert!(proposer.stalled_total_ms() >= 150);
     }
 }
 
-/// Consecutive leader epochs that end before the clock advances all measure their stall from the same `heard_top`. The
+/// Consecutive leader epochs that end before the clock advances all measure their stall from the same `top_received_at`. The
 /// outage must be counted once, not once per epoch.
 #[tokio::test(start_paused = true)]
-async fn time_is_held_once_however_many_offices_it_takes() {
+async fn clock_stall_is_counted_once_across_epochs() {
     const OUTAGE: Duration = Duration::from_secs(10);
     let (log, proposer) = live().await;
     let lamp = id("lamp");
-    *log.heard.lock() = std::time::Instant::now().checked_sub(OUTAGE);
+    *log.received_at.lock() = std::time::Instant::now().checked_sub(OUTAGE);
     for (turn, amount) in (1..=4).zip(150..) {
         // Only commands create entries during the grace period, so this ends the epoch before the clock advances.
         *log.fault.lock() = Some(Fault::Reject);
         let reply = proposer.submit(bid(&lamp, "ann", "b", amount)).await;
         assert!(!matches!(reply, Reply::Verdict(_)), "{reply:?}");
         let in_office = async {
-            while proposer.reading().is_none_or(|reading| reading.office.turn < turn) {
+            while proposer.reading().is_none_or(|reading| reading.epoch.sub_epoch < turn) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
         tokio::time::timeout(Duration::from_secs(1), in_office).await.unwrap();
     }
-    let held = proposer.held_total_ms();
+    let held = proposer.stalled_total_ms();
     let outage = OUTAGE.as_millis() as u64;
     assert!((outage..outage + 2_000).contains(&held), "{held} ms of one outage");
 }
 
 #[tokio::test(start_paused = true)]
-async fn loss_of_office_answers_everyone() {
+async fn losing_leadership_fails_all_pending_commands() {
     let (log, proposer) = live().await;
     let lamp = id("lamp");
     *log.fault.lock() = Some(Fault::Stall);
     let sends = (0..300).map(|k| proposer.submit(bid(&lamp, &format!("p{k}"), "b", 200 + k)));
     let deposed = async {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        log.lead(follows(2));
+        log.set_leadership(follows(2));
     };
     let (replies, ()) = tokio::join!(join_all(sends), deposed);
     let unknown = replies.iter().filter(|reply| **reply == Reply::Unknown).count();
@@ -214,12 +224,17 @@ async fn loss_of_office_answers_everyone() {
     );
     // Leading again in a later term, the replica accepts a retry of the first bid.
     *log.fault.lock() = None;
-    log.lead(leads(3));
-    assert_eq!(told(&proposer, bid(&lamp, "p0", "b", 200)).await.outcome, Ok(()));
+    log.set_leadership(leads(3));
+    assert_eq!(
+        submit_until_verdict(&proposer, bid(&lamp, "p0", "b", 200))
+            .await
+            .outcome,
+        Ok(())
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_same_command_sent_many_times_acts_once() {
+async fn retried_command_is_idempotent() {
     let (log, proposer) = live().await;
     let lamp = id("lamp");
     let sends = (0..20).map(|_| proposer.submit(bid(&lamp, "ann", "b1", 150)));
@@ -231,11 +246,13 @@ async fn the_same_command_sent_many_times_acts_once() {
             "{reply:?}"
         );
     }
-    assert_eq!(other, Reply::NotJudged);
-    let again = told(&proposer, bid(&lamp, "ann", "b1", 150)).await;
-    assert_eq!((again.outcome, again.dup), (Ok(()), true));
+    assert_eq!(other, Reply::NotExecuted);
+    let again = submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 150)).await;
+    assert_eq!((again.outcome, again.duplicate), (Ok(()), true));
     assert_eq!(
-        told(&proposer, bid(&lamp, "ann", "b1", 151)).await.outcome,
+        submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 151))
+            .await
+            .outcome,
         Err(Reason::DupBody)
     );
     assert_eq!(log.state().read().shard.view(&lamp).unwrap().bids, 1);
@@ -246,12 +263,12 @@ async fn a_scheduled_auction_starts_at_its_wall_time() {
     let log = FakeLog::new(LATENCY);
     let proposer = log.proposer();
     let lamp = id("lamp");
-    told(
+    submit_until_verdict(
         &proposer,
         seller(&lamp, "1", Action::Create(Box::new(definition(10_000)))),
     )
     .await;
-    told(
+    submit_until_verdict(
         &proposer,
         seller(
             &lamp,
@@ -270,16 +287,19 @@ async fn a_scheduled_auction_starts_at_its_wall_time() {
     let (ms, error_ms) = (1_005_000, 3);
     assert_eq!(
         *log.walls.lock(),
-        [Wall { ms, error_ms }],
+        [WallTime { ms, error_ms }],
         "declared by the entry that starts it"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hand_over_pauses_intake_and_a_failed_one_leaves_no_silent_shard() {
+async fn leadership_transfer_pauses_admission_and_resumes_on_failure() {
     let (log, proposer) = live().await;
     let lamp = id("lamp");
-    let (reply, still) = tokio::join!(proposer.submit(bid(&lamp, "ann", "b1", 150)), proposer.quiesce());
+    let (reply, still) = tokio::join!(
+        proposer.submit(bid(&lamp, "ann", "b1", 150)),
+        proposer.pause_and_drain()
+    );
     assert!(still && matches!(reply, Reply::Verdict(_)));
     let at = log.proposed();
     let late = proposer.submit(bid(&lamp, "bob", "b2", 160));
@@ -291,63 +311,88 @@ async fn a_hand_over_pauses_intake_and_a_failed_one_leaves_no_silent_shard() {
 }
 
 /// Submits a bid under leadership `now`, which changes to `then` after 20 ms. Returns the reply and its latency in ms.
-async fn between(now: Leadership, then: Option<Leadership>) -> (Reply, u128) {
+async fn bid_across_leader_change(now: Leadership, then: Option<Leadership>) -> (Reply, u128) {
     let log = FakeLog::new(LATENCY);
-    log.lead(now);
+    log.set_leadership(now);
     let proposer = log.proposer();
     let begun = tokio::time::Instant::now();
     let changes = async {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        then.into_iter().for_each(|then| log.lead(then));
+        then.into_iter().for_each(|then| log.set_leadership(then));
     };
     let (reply, ()) = tokio::join!(proposer.submit(bid(&id("lamp"), "ann", "b", 1)), changes);
     (reply, begun.elapsed().as_millis())
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bid_waits_at_the_door_while_leadership_goes() {
+async fn bid_waits_for_admission_during_a_leader_change() {
     let nobody = Leadership {
         leader: None,
         ..follows(3)
     };
     let elsewhere = Reply::NotLeader { hint: Some(2), term: 4 };
     assert_eq!(
-        between(nobody, Some(follows(4))).await,
+        bid_across_leader_change(nobody, Some(follows(4))).await,
         (elsewhere, 20),
         "told where to go once that is known"
     );
-    let (reply, after) = between(nobody, Some(leads(4))).await;
+    let (reply, after) = bid_across_leader_change(nobody, Some(leads(4))).await;
     assert!(matches!(reply, Reply::Verdict(_)), "judged here: {reply:?}");
     assert!((23..40).contains(&after), "once the office is taken: {after} ms");
     let lost = Reply::NotLeader { hint: None, term: 3 };
-    assert_eq!(between(nobody, None).await, (lost, 100), "not for long");
+    assert_eq!(
+        bid_across_leader_change(nobody, None).await,
+        (lost, 100),
+        "not for long"
+    );
 }
 
 /// Low disk space only restricts admission. Retries keep their verdicts, auctions still close, and refused command ids
 /// succeed once there is space again.
 #[tokio::test(start_paused = true)]
-async fn a_full_disk_narrows_the_door() {
+async fn full_disk_restricts_admission() {
     let (log, proposer) = live().await;
     let (lamp, vase) = (id("lamp"), id("vase"));
-    assert_eq!(told(&proposer, bid(&lamp, "ann", "b1", 150)).await.outcome, Ok(()));
+    assert_eq!(
+        submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 150))
+            .await
+            .outcome,
+        Ok(())
+    );
     let create = || seller(&vase, "1", Action::Create(Box::new(definition(10_000))));
-    let no_room = |reply: Reply| matches!(reply, Reply::NoRoom { retry_after_ms } if retry_after_ms > 0);
-    proposer.narrow(Intake::NoNew);
+    let no_room = |reply: Reply| matches!(reply, Reply::DiskFull { retry_after_ms } if retry_after_ms > 0);
+    proposer.set_admission_level(AdmissionLevel::NoNewAuctions);
     assert!(no_room(proposer.submit(create()).await));
-    assert_eq!(told(&proposer, bid(&lamp, "bob", "b2", 160)).await.outcome, Ok(()));
-    proposer.narrow(Intake::NoBids);
+    assert_eq!(
+        submit_until_verdict(&proposer, bid(&lamp, "bob", "b2", 160))
+            .await
+            .outcome,
+        Ok(())
+    );
+    proposer.set_admission_level(AdmissionLevel::NoBids);
     let at = log.proposed();
     assert!(no_room(proposer.submit(bid(&lamp, "ann", "b3", 170)).await));
     assert_eq!(log.proposed(), at, "nothing was logged for it");
-    assert!(told(&proposer, bid(&lamp, "bob", "b2", 160)).await.dup);
+    assert!(
+        submit_until_verdict(&proposer, bid(&lamp, "bob", "b2", 160))
+            .await
+            .duplicate
+    );
     assert_eq!(
-        told(&proposer, bid(&lamp, "cec", "b4", 1)).await.outcome,
+        submit_until_verdict(&proposer, bid(&lamp, "cec", "b4", 1))
+            .await
+            .outcome,
         Err(Reason::Low)
     );
-    proposer.narrow(Intake::All);
-    assert_eq!(told(&proposer, bid(&lamp, "ann", "b3", 170)).await.outcome, Ok(()));
-    assert_eq!(told(&proposer, create()).await.outcome, Ok(()));
-    proposer.narrow(Intake::NoBids);
+    proposer.set_admission_level(AdmissionLevel::All);
+    assert_eq!(
+        submit_until_verdict(&proposer, bid(&lamp, "ann", "b3", 170))
+            .await
+            .outcome,
+        Ok(())
+    );
+    assert_eq!(submit_until_verdict(&proposer, create()).await.outcome, Ok(()));
+    proposer.set_admission_level(AdmissionLevel::NoBids);
     tokio::time::sleep(Duration::from_secs(12)).await;
     assert!(
         matches!(phase(&log), Phase::Closed { .. }),
@@ -358,13 +403,13 @@ async fn a_full_disk_narrows_the_door() {
 
 /// A scheduled start waits while bids are not admitted, because no one could bid.
 #[tokio::test(start_paused = true)]
-async fn a_start_that_came_due_waits_for_room() {
+async fn due_start_waits_for_disk_space() {
     let log = FakeLog::new(LATENCY);
     let proposer = log.proposer();
     tokio::time::sleep(Duration::from_millis(200)).await;
     log.wall.store(1_000_000, Ordering::Relaxed);
     let lamp = id("lamp");
-    told(
+    submit_until_verdict(
         &proposer,
         seller(&lamp, "1", Action::Create(Box::new(definition(10_000)))),
     )
@@ -372,26 +417,26 @@ async fn a_start_that_came_due_waits_for_room() {
     let schedule = Action::Schedule {
         start_wall_ms: 1_005_000,
     };
-    told(&proposer, seller(&lamp, "2", schedule)).await;
-    proposer.narrow(Intake::NoBids);
+    submit_until_verdict(&proposer, seller(&lamp, "2", schedule)).await;
+    proposer.set_admission_level(AdmissionLevel::NoBids);
     log.wall.store(1_006_000, Ordering::Relaxed);
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(phase(&log), Phase::Scheduled);
-    proposer.narrow(Intake::All);
+    proposer.set_admission_level(AdmissionLevel::All);
     tokio::time::sleep(Duration::from_millis(1_020)).await;
     assert_eq!(phase(&log), Phase::Live);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hot_auction_is_told_busy_and_a_quiet_one_is_not() {
+async fn hot_auction_is_shed_and_a_quiet_one_is_not() {
     let (log, proposer) = live().await;
     let (lamp, vase) = (id("lamp"), id("vase"));
-    told(
+    submit_until_verdict(
         &proposer,
         seller(&vase, "1", Action::Create(Box::new(definition(10_000)))),
     )
     .await;
-    told(&proposer, seller(&vase, "2", Action::Start { schedule_version: None })).await;
+    submit_until_verdict(&proposer, seller(&vase, "2", Action::Start { schedule_version: None })).await;
     let hot = (0..20_000).map(|k| proposer.submit(bid(&lamp, &format!("p{k}"), "b", 200 + k)));
     let quiet = async {
         tokio::task::yield_now().await;
@@ -405,7 +450,7 @@ async fn a_hot_auction_is_told_busy_and_a_quiet_one_is_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_answers_who_waits() {
+async fn shutdown_fails_pending_commands() {
     let (log, proposer) = live().await;
     *log.fault.lock() = Some(Fault::Stall);
     let stop = async {

@@ -1,11 +1,11 @@
 //! Cold storage on real hosts. Finished auctions are evicted from memory with no visible effect. They reach lagging
 //! replicas and backups, and a replica with corrupt records is replaced.
 
-use crate::common::{Cluster, PATIENCE, bid, command, definition, id, open_auction};
-use auction::{Action, AuctionId, AuctionView, Event, FeedItem, Outcome, Phase, Position, Reason, Reply, verify};
+use crate::common::{TIMEOUT, TestCluster, bid, command, definition, id, open_auction};
+use auction::{Action, AuctionId, AuctionView, Event, FeedItem, FeedPosition, Outcome, Phase, Reason, Reply, verify};
 use futures_util::StreamExt;
 use placement::{NodeId, ShardId};
-use raft_store::{Fresh, Host, RaftOptions, ReadError, RefoundError, Source};
+use raft_store::{Host, RaftOptions, ReadConsistency, ReadError, RecoveryError, RestoreSource};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 const SHARD: ShardId = ShardId(1);
@@ -21,7 +21,7 @@ fn quick() -> RaftOptions {
     }
 }
 
-fn host(cluster: &Cluster, node: u64) -> &Host {
+fn host(cluster: &TestCluster, node: u64) -> &Host {
     &cluster.running[&node].host
 }
 
@@ -30,24 +30,24 @@ fn name(n: usize) -> AuctionId {
 }
 
 /// Runs `many` auctions to their end, each with a long description.
-async fn finish(cluster: &Cluster, from: usize, many: usize) {
-    for n in from..from + many {
+async fn finish(cluster: &TestCluster, from: usize, count: usize) {
+    for n in from..from + count {
         let mut definition = definition(3_600_000);
         definition.description = "x".repeat(3_000);
         let create = command(&name(n), "seller", "create", Action::Create(Box::new(definition)));
         let start = command(&name(n), "seller", "start", Action::Start { schedule_version: None });
         for one in [create, start] {
-            assert_eq!(cluster.say(SHARD, one).await.outcome, Ok(()), "{}", name(n));
+            assert_eq!(cluster.submit(SHARD, one).await.outcome, Ok(()), "{}", name(n));
         }
         for k in 1..=BIDS {
             assert_eq!(bid(cluster, SHARD, &name(n), k).await.outcome, Ok(()));
         }
         let end = command(&name(n), "seller", "end", Action::Cancel { reason: "over".into() });
-        assert_eq!(cluster.say(SHARD, end).await.outcome, Ok(()));
+        assert_eq!(cluster.submit(SHARD, end).await.outcome, Ok(()));
     }
 }
 
-fn cold(cluster: &Cluster, node: u64) -> u64 {
+fn cold(cluster: &TestCluster, node: u64) -> u64 {
     let Some(running) = cluster.running.get(&node) else {
         return 0;
     };
@@ -56,40 +56,40 @@ fn cold(cluster: &Cluster, node: u64) -> u64 {
     group.map_or(0, |group| group.cold)
 }
 
-async fn paged_out(cluster: &Cluster, nodes: &[u64], many: u64) {
+async fn paged_out(cluster: &TestCluster, nodes: &[u64], count: u64) {
     cluster
-        .until("they have left memory", |c| {
-            nodes.iter().all(|node| cold(c, *node) == many)
+        .wait_until("they have left memory", |c| {
+            nodes.iter().all(|node| cold(c, *node) == count)
         })
         .await;
 }
 
 /// Reads an auction and its events, and verifies their hash chain.
-async fn look(host: &Host, auction: &AuctionId) -> (AuctionView, Vec<Arc<Event>>) {
-    let view = host.read(SHARD, auction, Fresh::AtLeast(0)).await.unwrap();
+async fn read_and_verify(host: &Host, auction: &AuctionId) -> (AuctionView, Vec<Arc<Event>>) {
+    let view = host.read(SHARD, auction, ReadConsistency::AtLeast(0)).await.unwrap();
     let events = host.events(SHARD, auction, 0, usize::MAX).await.unwrap();
-    let lines = events.iter().map(|event| verify::Line::from(&**event));
-    verify::verify(&verify::Head::from(&view), lines).unwrap_or_else(|broken| panic!("{auction}: {broken:?}"));
+    let lines = events.iter().map(|event| verify::ExportedEvent::from(&**event));
+    verify::verify(&verify::ExportHeader::from(&view), lines).unwrap_or_else(|broken| panic!("{auction}: {broken:?}"));
     (view, events)
 }
 
-type Known = Vec<(AuctionView, Vec<Arc<Event>>)>;
+type AuctionHistories = Vec<(AuctionView, Vec<Arc<Event>>)>;
 
-async fn all(host: &Host, many: usize) -> Known {
+async fn all(host: &Host, count: usize) -> AuctionHistories {
     let mut known = Vec::new();
-    for n in 0..many {
-        known.push(look(host, &name(n)).await);
+    for n in 0..count {
+        known.push(read_and_verify(host, &name(n)).await);
     }
     known
 }
 
 /// Asserts that every node returns and lists the same auctions as before.
-async fn unchanged(cluster: &Cluster, known: &Known) {
+async fn assert_unchanged(cluster: &TestCluster, known: &AuctionHistories) {
     for (node, running) in &cluster.running {
         assert_eq!(&all(&running.host, known.len()).await, known, "node {node}");
         let mut listed: Vec<AuctionId> = Vec::new();
         loop {
-            let page = running.host.over(SHARD, listed.last(), 7).unwrap();
+            let page = running.host.list_finished(SHARD, listed.last(), 7).unwrap();
             assert!(page.len() <= 7);
             listed.extend_from_slice(&page);
             if page.is_empty() {
@@ -102,45 +102,45 @@ async fn unchanged(cluster: &Cluster, known: &Known) {
 }
 
 /// Asserts that a cold auction still deduplicates retries and rejects new commands.
-async fn answers(cluster: &Cluster, auction: &AuctionId) {
+async fn assert_final_verdicts(cluster: &TestCluster, auction: &AuctionId) {
     let first = bid(cluster, SHARD, auction, BIDS).await;
     assert_eq!(
-        (first.outcome, first.dup, first.seq),
+        (first.outcome, first.duplicate, first.seq),
         (Ok(()), true, BIDS + 1),
         "its first verdict"
     );
     let late = bid(cluster, SHARD, auction, 99).await;
-    assert_eq!((late.outcome, late.dup), (Err(Reason::Closed), false));
+    assert_eq!((late.outcome, late.duplicate), (Err(Reason::Closed), false));
     let again = command(
         auction,
         "other",
         "create-2",
         Action::Create(Box::new(definition(60_000))),
     );
-    assert_eq!(cluster.say(SHARD, again).await.outcome, Err(Reason::Taken));
+    assert_eq!(cluster.submit(SHARD, again).await.outcome, Err(Reason::Taken));
     let other = command(auction, "seller", "end", Action::Resume);
-    assert_eq!(cluster.say(SHARD, other).await.outcome, Err(Reason::DupBody));
+    assert_eq!(cluster.submit(SHARD, other).await.outcome, Err(Reason::DupBody));
 }
 
-async fn short(host: &Host, auction: &AuctionId, from: Option<Position>, many: usize) -> Vec<String> {
-    let feed = host.follow(SHARD, auction, from).await.unwrap();
+async fn short(host: &Host, auction: &AuctionId, from: Option<FeedPosition>, count: usize) -> Vec<String> {
+    let feed = host.subscribe(SHARD, auction, from).await.unwrap();
     let word = |item| match item {
         FeedItem::Snapshot { view, .. } => format!("s{}", view.seq),
         FeedItem::Event(event) => event.seq.to_string(),
         FeedItem::Changed(_) => "c".into(),
     };
-    tokio::time::timeout(PATIENCE, feed.take(many).map(word).collect())
+    tokio::time::timeout(TIMEOUT, feed.take(count).map(word).collect())
         .await
         .unwrap()
 }
 
-fn snapshot_bytes(cluster: &Cluster, node: u64) -> u64 {
-    let path = cluster.folder(node).join("snapshots/shard-0001.snap");
+fn snapshot_bytes(cluster: &TestCluster, node: u64) -> u64 {
+    let path = cluster.data_dir(node).join("snapshots/shard-0001.snap");
     path.metadata().map_or(0, |file| file.len())
 }
 
-fn records(cluster: &Cluster, node: u64, ending: &str) -> Option<PathBuf> {
-    let mut files = std::fs::read_dir(cluster.folder(node).join("cold"))
+fn records(cluster: &TestCluster, node: u64, ending: &str) -> Option<PathBuf> {
+    let mut files = std::fs::read_dir(cluster.data_dir(node).join("cold"))
         .ok()?
         .flatten()
         .map(|file| file.path());
@@ -148,20 +148,20 @@ fn records(cluster: &Cluster, node: u64, ending: &str) -> Option<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_has_left_memory_is_as_it_was_over_restarts_and_leaders() {
-    let mut cluster = Cluster::new(1, quick());
+async fn cold_auctions_survive_restarts_and_leader_changes() {
+    let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
     finish(&cluster, 0, 60).await;
     let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
     let known = all(host(&cluster, 1), 60).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
-    unchanged(&cluster, &known).await;
-    answers(&cluster, &name(7)).await;
+    assert_unchanged(&cluster, &known).await;
+    assert_final_verdicts(&cluster, &name(7)).await;
     let end = BIDS as usize + 2;
     for node in 1..=3 {
         let host = host(&cluster, node);
-        let from = Some(Position { epoch: 1, offset: 2 });
+        let from = Some(FeedPosition { epoch: 1, offset: 2 });
         assert_eq!(short(host, &name(3), None, 1).await, [format!("s{end}")]);
         assert_eq!(
             short(host, &name(3), from, end - 2).await,
@@ -170,27 +170,27 @@ async fn what_has_left_memory_is_as_it_was_over_restarts_and_leaders() {
         let page = host.events(SHARD, &name(3), 2, 2).await.unwrap();
         assert_eq!(page.iter().map(|event| event.seq).collect::<Vec<_>>(), [3, 4]);
         assert_eq!(
-            host.read(SHARD, &id("none"), Fresh::AtLeast(0)).await,
+            host.read(SHARD, &id("none"), ReadConsistency::AtLeast(0)).await,
             Err(ReadError::NotFound)
         );
     }
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
     // Crash each node in turn, including the leader. It recovers from its snapshot and the log after it.
     for node in 1..=3 {
         cluster.crash(node).await;
         assert_eq!(bid(&cluster, SHARD, &live, node).await.outcome, Ok(()));
-        answers(&cluster, &name(11)).await;
+        assert_final_verdicts(&cluster, &name(11)).await;
         cluster.start(node).await;
-        cluster.agree(SHARD).await;
+        cluster.wait_for_agreement(SHARD).await;
     }
     paged_out(&cluster, &[1, 2, 3], 60).await;
-    unchanged(&cluster, &known).await;
-    answers(&cluster, &name(0)).await;
+    assert_unchanged(&cluster, &known).await;
+    assert_final_verdicts(&cluster, &name(0)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all() {
-    let mut cluster = Cluster::new(1, quick());
+async fn snapshot_omits_cold_auctions_and_new_replicas_receive_them() {
+    let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
     let (mut sizes, mut edits) = (Vec::new(), 0);
     cluster.stop(3).await;
@@ -209,7 +209,7 @@ async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all()
             } else {
                 // Read from the leader, because followers may lag.
                 let version = host(&cluster, cluster.leader_of(SHARD).unwrap())
-                    .read(SHARD, &draft, Fresh::AtLeast(0))
+                    .read(SHARD, &draft, ReadConsistency::AtLeast(0))
                     .await
                     .unwrap()
                     .version;
@@ -219,7 +219,7 @@ async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all()
                 }
             };
             cluster
-                .say(SHARD, command(&draft, "seller", &format!("d{round}-{n}"), action))
+                .submit(SHARD, command(&draft, "seller", &format!("d{round}-{n}"), action))
                 .await;
             n += 1;
         }
@@ -231,24 +231,24 @@ async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all()
     assert!(sizes[2] < 40 * 3_000 && sizes[2] < most, "{sizes:?}, {edits} edits");
     let known = all(host(&cluster, 1), 120).await;
     cluster.start(3).await;
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
     assert!(
         cold(&cluster, 3) >= 40,
         "they came with the snapshot: {}",
         cold(&cluster, 3)
     );
     paged_out(&cluster, &[1, 2, 3], 120).await;
-    unchanged(&cluster, &known).await;
+    assert_unchanged(&cluster, &known).await;
     // The records stay intact when the other nodes restart and node 3 may lead.
     for node in [1, 2] {
         cluster.crash(node).await;
         cluster.start(node).await;
-        cluster.agree(SHARD).await;
+        cluster.wait_for_agreement(SHARD).await;
     }
-    unchanged(&cluster, &known).await;
+    assert_unchanged(&cluster, &known).await;
 }
 
-fn snapshot_index(cluster: &Cluster, node: u64) -> u64 {
+fn snapshot_index(cluster: &TestCluster, node: u64) -> u64 {
     let status = host(cluster, node).status();
     status
         .iter()
@@ -258,13 +258,13 @@ fn snapshot_index(cluster: &Cluster, node: u64) -> u64 {
 
 /// The sender crashes while transferring cold records. The next leader resumes from the first missing record.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sender_that_dies_among_the_records_is_followed_by_another() {
+async fn cold_transfer_resumes_after_sender_crash() {
     let slow = RaftOptions {
         snapshot_bytes_per_s: 128 * 1024,
-        snapshot_piece: 16 * 1024,
+        snapshot_chunk_bytes: 16 * 1024,
         ..quick()
     };
-    let mut cluster = Cluster::new(1, slow);
+    let mut cluster = TestCluster::new(1, slow);
     cluster.start_all().await;
     cluster.stop(3).await;
     finish(&cluster, 0, 80).await;
@@ -272,7 +272,7 @@ async fn a_sender_that_dies_among_the_records_is_followed_by_another() {
     finish(&cluster, 80, 30).await;
     paged_out(&cluster, &[1, 2], 110).await;
     cluster
-        .until("both have compacted their logs", |c| {
+        .wait_until("both have compacted their logs", |c| {
             [1, 2].iter().all(|node| {
                 host(c, *node)
                     .status()
@@ -284,31 +284,31 @@ async fn a_sender_that_dies_among_the_records_is_followed_by_another() {
     let known = all(host(&cluster, 1), 110).await;
     cluster.start(3).await;
     cluster
-        .until("some records are there", |c| {
+        .wait_until("some records are there", |c| {
             records(c, 3, "cidx").is_some_and(|path| path.metadata().is_ok_and(|file| file.len() > 128 * 5))
         })
         .await;
     let sender = cluster.leader_of(SHARD).unwrap();
     cluster.crash(sender).await;
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
     cluster.start(sender).await;
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
     paged_out(&cluster, &[1, 2, 3], 110).await;
-    unchanged(&cluster, &known).await;
+    assert_unchanged(&cluster, &known).await;
 }
 
 /// Bit rot in one replica's cold records. Corrupt data is never served, and once detected, the replica is replaced at
 /// its next start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_whose_records_are_damaged_is_replaced_under_a_fresh_id() {
-    let mut cluster = Cluster::new(1, quick());
+async fn replica_with_corrupt_cold_records_is_replaced() {
+    let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
     finish(&cluster, 0, 40).await;
     paged_out(&cluster, &[1, 2, 3], 40).await;
     finish(&cluster, 40, 20).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
     cluster
-        .until("a snapshot names some", |c| snapshot_index(c, 3) > 260)
+        .wait_until("a snapshot names some", |c| snapshot_index(c, 3) > 260)
         .await;
     let known = all(host(&cluster, 1), 60).await;
     // Flip a bit in the middle of a record while the node runs.
@@ -316,47 +316,53 @@ async fn a_replica_whose_records_are_damaged_is_replaced_under_a_fresh_id() {
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[16 + 2_000] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
-    let read = host(&cluster, 3).read(SHARD, &name(0), Fresh::AtLeast(0)).await;
-    assert_eq!(read, Err(ReadError::Damaged), "never served");
+    let read = host(&cluster, 3)
+        .read(SHARD, &name(0), ReadConsistency::AtLeast(0))
+        .await;
+    assert_eq!(read, Err(ReadError::Corrupt), "never served");
     let events = host(&cluster, 3).events(SHARD, &name(0), 0, 9).await;
-    assert_eq!(events, Err(ReadError::Damaged));
-    let feed = host(&cluster, 3).follow(SHARD, &name(0), None).await;
-    assert_eq!(feed.err(), Some(ReadError::Damaged), "it is there, and can't be read");
+    assert_eq!(events, Err(ReadError::Corrupt));
+    let feed = host(&cluster, 3).subscribe(SHARD, &name(0), None).await;
+    assert_eq!(feed.err(), Some(ReadError::Corrupt), "it is there, and can't be read");
     let late = command(&name(0), "ann", "late", Action::Bid { amount: 999 });
     let epoch = cluster.map().epoch;
     let told = host(&cluster, 3).submit(SHARD, epoch, late).await;
     assert_eq!(
         told,
-        Reply::NotJudged,
+        Reply::NotExecuted,
         "what can't be read isn't logged: this node goes on"
     );
-    assert_eq!(look(host(&cluster, 2), &name(0)).await, known[0], "another has it");
-    answers(&cluster, &name(1)).await;
+    assert_eq!(
+        read_and_verify(host(&cluster, 2), &name(0)).await,
+        known[0],
+        "another has it"
+    );
+    assert_final_verdicts(&cluster, &name(1)).await;
 
-    let before = cluster.map().seat_on(SHARD, NodeId(3)).unwrap();
+    let before = cluster.map().assigned_replica(SHARD, NodeId(3)).unwrap();
     cluster.crash(3).await;
     cluster.start(3).await;
     cluster
-        .until("it has a fresh replica", |c| {
-            let now = c.map().seat_on(SHARD, NodeId(3));
+        .wait_until("it has a fresh replica", |c| {
+            let now = c.map().assigned_replica(SHARD, NodeId(3));
             now.is_some_and(|replica| replica != before) && host(c, 3).ready()
         })
         .await;
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
-    unchanged(&cluster, &known).await;
+    assert_unchanged(&cluster, &known).await;
     let own = format!(
         "shard-0001-{:x}.cold",
-        cluster.map().seat_on(SHARD, NodeId(3)).unwrap().0
+        cluster.map().assigned_replica(SHARD, NodeId(3)).unwrap().0
     );
     // The old file goes with the next snapshot that refers to the records, whether received or local.
-    let newer = |c: &Cluster| records(c, 3, "cold").is_some_and(|path| path.ends_with(&own));
-    cluster.until("nothing of the old one is left", newer).await;
+    let newer = |c: &TestCluster| records(c, 3, "cold").is_some_and(|path| path.ends_with(&own));
+    cluster.wait_until("nothing of the old one is left", newer).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backups_and_survivors_have_them_all() {
-    let mut cluster = Cluster::new(1, quick());
+async fn restore_and_unsafe_recovery_keep_cold_auctions() {
+    let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
     finish(&cluster, 0, 30).await;
     let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
@@ -365,7 +371,7 @@ async fn backups_and_survivors_have_them_all() {
     let known = all(host(&cluster, 1), 30).await;
     let leader = cluster.leader_of(SHARD).unwrap();
     let (proven, image) = loop {
-        let (proven, image) = host(&cluster, leader).image(SHARD).await.unwrap();
+        let (proven, image) = host(&cluster, leader).backup(SHARD).await.unwrap();
         // Tick entries keep advancing the log, so retry until the backup and the digest have the same index.
         let (index, digest) = host(&cluster, leader).digest(SHARD).unwrap();
         if index == proven.index {
@@ -378,90 +384,101 @@ async fn backups_and_survivors_have_them_all() {
     assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()));
     let one = host(&cluster, 1).clone();
     let founded = one
-        .refound(SHARD, Source::Image(image), "test", Some("a drill"))
+        .recover_shard(SHARD, RestoreSource::Backup(image), "test", Some("a drill"))
         .await
         .unwrap();
     assert_eq!(founded.auctions, 31);
-    cluster.three_again(SHARD).await;
+    cluster.wait_for_three_replicas(SHARD).await;
     paged_out(&cluster, &[1, 2, 3], 30).await;
-    unchanged(&cluster, &known).await;
-    answers(&cluster, &name(4)).await;
+    assert_unchanged(&cluster, &known).await;
+    assert_final_verdicts(&cluster, &name(4)).await;
     // Unsafe recovery from a single survivor.
     for node in [2, 3] {
         cluster.crash(node).await;
     }
     let one = host(&cluster, 1).clone();
-    let founded = one.refound(SHARD, Source::Survivor, "test", Some("two are gone")).await;
+    let founded = one
+        .recover_shard(SHARD, RestoreSource::Survivor, "test", Some("two are gone"))
+        .await;
     assert!(founded.is_err(), "shard 0 has no majority either: {founded:?}");
     for node in [2, 3] {
         cluster.start(node).await;
     }
-    cluster.seal(SHARD, 1).await;
+    cluster.fence_shard(SHARD, 1).await;
     let founded = one
-        .refound(SHARD, Source::Survivor, "test", Some("two are gone"))
+        .recover_shard(SHARD, RestoreSource::Survivor, "test", Some("two are gone"))
         .await
         .unwrap();
     assert_eq!(founded.auctions, 31);
-    cluster.three_again(SHARD).await;
+    cluster.wait_for_three_replicas(SHARD).await;
     paged_out(&cluster, &[1, 2, 3], 30).await;
-    unchanged(&cluster, &known).await;
-    let view = one.read(SHARD, &name(3), Fresh::AtLeast(0)).await.unwrap();
+    assert_unchanged(&cluster, &known).await;
+    let view = one.read(SHARD, &name(3), ReadConsistency::AtLeast(0)).await.unwrap();
     assert_eq!(view.phase, Phase::Closed(Outcome::Cancelled));
 }
 
 /// The only survivor with an acknowledged bid is closed because of a corrupt cold record. Unsafe recovery must still
 /// compare its log, and refuse a survivor with a shorter one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shut_replica_with_the_longer_log_is_not_passed_over() {
+async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     let (shut, open, gone) = (1, 2, 3);
-    let mut cluster = Cluster::new(1, quick());
+    let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
     finish(&cluster, 0, 40).await;
     paged_out(&cluster, &[1, 2, 3], 40).await;
     finish(&cluster, 40, 20).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
     cluster
-        .until("a snapshot names some", |c| snapshot_index(c, shut) > 260)
+        .wait_until("a snapshot names some", |c| snapshot_index(c, shut) > 260)
         .await;
     let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
     assert_eq!(bid(&cluster, SHARD, &live, 1).await.outcome, Ok(()));
-    cluster.agree(SHARD).await;
+    cluster.wait_for_agreement(SHARD).await;
     cluster.crash(open).await;
     assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()), "not known there");
     cluster.crash(gone).await;
-    let over = look(host(&cluster, shut), &name(0)).await;
+    let over = read_and_verify(host(&cluster, shut), &name(0)).await;
     let path = records(&cluster, shut, "cold").unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[16 + 2_000] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
-    let read = host(&cluster, shut).read(SHARD, &name(0), Fresh::AtLeast(0)).await;
-    assert_eq!(read, Err(ReadError::Damaged));
+    let read = host(&cluster, shut)
+        .read(SHARD, &name(0), ReadConsistency::AtLeast(0))
+        .await;
+    assert_eq!(read, Err(ReadError::Corrupt));
     cluster.crash(shut).await;
     cluster.start(open).await;
     cluster.start(shut).await;
     cluster
-        .until("the map is led and one replica is open", |c| {
+        .wait_until("the map is led and one replica is open", |c| {
             let has = |node| host(c, node).status().iter().any(|group| group.shard == SHARD);
             c.leader_of(ShardId::META).is_some() && has(open) && !has(shut)
         })
         .await;
 
     let why = Some("its disk burnt");
-    let refused = host(&cluster, open).refound(SHARD, Source::Survivor, "test", why).await;
-    let Err(RefoundError::Shorter { node, theirs, ours }) = refused else {
+    let refused = host(&cluster, open)
+        .recover_shard(SHARD, RestoreSource::Survivor, "test", why)
+        .await;
+    let Err(RecoveryError::ShorterLog { node, theirs, ours }) = refused else {
         panic!("an acknowledged bid was given up: {refused:?}")
     };
     assert_eq!(node, NodeId(shut));
     assert!(theirs > ours && ours > 0, "{theirs} {ours}");
-    assert!(!cluster.map().is_sealed(SHARD), "nothing was closed");
-    let founded = host(&cluster, shut).refound(SHARD, Source::Survivor, "test", why).await;
+    assert!(!cluster.map().is_fenced(SHARD), "nothing was closed");
+    let founded = host(&cluster, shut)
+        .recover_shard(SHARD, RestoreSource::Survivor, "test", why)
+        .await;
     let founded = founded.unwrap();
     assert!(
         founded.lost.is_empty(),
         "what was hit is kept twice: {:?}",
         founded.lost
     );
-    assert_eq!(look(host(&cluster, shut), &name(0)).await, over);
-    let view = host(&cluster, shut).read(SHARD, &live, Fresh::Linear).await.unwrap();
+    assert_eq!(read_and_verify(host(&cluster, shut), &name(0)).await, over);
+    let view = host(&cluster, shut)
+        .read(SHARD, &live, ReadConsistency::Linearizable)
+        .await
+        .unwrap();
     assert_eq!((view.bids, view.price), (2, 1_200), "all that was acknowledged");
 }

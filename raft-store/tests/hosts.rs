@@ -1,36 +1,36 @@
 //! Basic replication on real hosts: failover, restarts, catch-up by snapshot, read consistency and loss of the meta
 //! shard.
 
-use crate::common::{Cluster, ask, bid, command, open_auction};
+use crate::common::{TestCluster, bid, change_request, command, open_auction};
 use auction::Action;
-use placement::{Change, ShardId};
-use raft_store::{Fresh, RaftOptions, ReadError, SteerError};
+use placement::{MapChange, ShardId};
+use raft_store::{ChangeError, RaftOptions, ReadConsistency, ReadError};
 
 /// An accepted bid survives the leader's crash, and the old leader converges to the same state after a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bid_outlives_its_leader() {
-    let mut cluster = Cluster::three(2).await;
+async fn accepted_bid_survives_leader_crash() {
+    let mut cluster = TestCluster::start_three(2).await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
     let first = cluster.leader_of(shard).unwrap();
     cluster.crash(first).await;
     // A retry gets the original verdict from the new leader.
     let again = bid(&cluster, shard, &auction, 0).await;
-    assert_eq!((again.outcome, again.dup), (Ok(()), true));
+    assert_eq!((again.outcome, again.duplicate), (Ok(()), true));
     assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
     assert_ne!(cluster.leader_of(shard), Some(first));
     cluster.start(first).await;
     cluster
-        .until("the returned node is ready", |c| c.running[&first].host.ready())
+        .wait_until("the returned node is ready", |c| c.running[&first].host.ready())
         .await;
-    cluster.agree(shard).await;
-    cluster.agree(ShardId::META).await;
+    cluster.wait_for_agreement(shard).await;
+    cluster.wait_for_agreement(ShardId::META).await;
 }
 
 /// Every acknowledged bid survives a crash of all nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_from_disk_keeps_everything() {
-    let mut cluster = Cluster::three(2).await;
+    let mut cluster = TestCluster::start_three(2).await;
     let (shard, auction) = open_auction(&cluster, "vase", 3_600_000).await;
     for n in 0..20 {
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
@@ -41,8 +41,8 @@ async fn a_restart_from_disk_keeps_everything() {
     }
     cluster.start_all().await;
     let again = bid(&cluster, shard, &auction, 19).await;
-    assert_eq!((again.outcome, again.dup, again.price), (Ok(()), true, 2_900));
-    cluster.agree(shard).await;
+    assert_eq!((again.outcome, again.duplicate, again.price), (Ok(()), true, 2_900));
+    cluster.wait_for_agreement(shard).await;
     assert_eq!(
         *cluster.running[&2].host.map().borrow(),
         map,
@@ -58,7 +58,7 @@ async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
         keep_bytes: 1024,
         ..RaftOptions::default()
     };
-    let mut cluster = Cluster::new(1, raft);
+    let mut cluster = TestCluster::new(1, raft);
     cluster.start_all().await;
     let (shard, auction) = open_auction(&cluster, "clock", 3_600_000).await;
     let away = (1..=3).find(|id| Some(*id) != cluster.leader_of(shard)).unwrap();
@@ -74,14 +74,14 @@ async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
     }
     cluster
-        .until("the log behind a snapshot is gone", |c| {
+        .wait_until("the log behind a snapshot is gone", |c| {
             c.running
                 .values()
                 .all(|r| r.host.status().iter().any(|g| g.shard == shard && g.purged > known))
         })
         .await;
     cluster.start(away).await;
-    cluster.agree(shard).await;
+    cluster.wait_for_agreement(shard).await;
     let there = cluster.running[&away]
         .host
         .status()
@@ -93,31 +93,38 @@ async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
     cluster.crash(away).await;
     cluster.start(away).await;
     assert_eq!(bid(&cluster, shard, &auction, 200).await.outcome, Ok(()));
-    cluster.agree(shard).await;
+    cluster.wait_for_agreement(shard).await;
 }
 
 /// Only the leader serves linearizable reads. Any replica serves an `AtLeast` read, or reports that it is behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reads_are_as_fresh_as_asked() {
-    let cluster = Cluster::three(1).await;
+async fn reads_meet_the_requested_consistency() {
+    let cluster = TestCluster::start_three(1).await;
     let (shard, auction) = open_auction(&cluster, "chair", 3_600_000).await;
     let seq = bid(&cluster, shard, &auction, 3).await.seq;
     let leader = cluster.leader_of(shard).unwrap();
     // On a busy machine a clock stall may add an event, so the version is at least `seq`.
     for (node, running) in &cluster.running {
-        let linear = running.host.read(shard, &auction, Fresh::Linear).await;
+        let linear = running.host.read(shard, &auction, ReadConsistency::Linearizable).await;
         match (*node == leader, linear) {
             (true, Ok(view)) => assert_eq!((view.seq >= seq, view.price), (true, 1_300)),
             (false, Err(ReadError::NotLeader { hint })) => assert_eq!(hint.map(|n| n.0), Some(leader)),
             (_, other) => panic!("node {node}, leader {leader}: {other:?}"),
         }
-        let view = running.host.read(shard, &auction, Fresh::AtLeast(seq)).await.unwrap();
+        let view = running
+            .host
+            .read(shard, &auction, ReadConsistency::AtLeast(seq))
+            .await
+            .unwrap();
         assert_eq!((view.seq >= seq, view.price), (true, 1_300));
-        let behind = running.host.read(shard, &auction, Fresh::AtLeast(seq + 1_000)).await;
+        let behind = running
+            .host
+            .read(shard, &auction, ReadConsistency::AtLeast(seq + 1_000))
+            .await;
         assert_eq!(behind, Err(ReadError::Behind));
         let other = crate::common::id("no-such");
         assert_eq!(
-            running.host.read(shard, &other, Fresh::AtLeast(0)).await,
+            running.host.read(shard, &other, ReadConsistency::AtLeast(0)).await,
             Err(ReadError::NotFound)
         );
     }
@@ -125,20 +132,22 @@ async fn reads_are_as_fresh_as_asked() {
 
 /// A graceful shutdown transfers the node's leaderships first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_hands_over() {
-    let mut cluster = Cluster::three(3).await;
+async fn shutdown_transfers_leadership() {
+    let mut cluster = TestCluster::start_three(3).await;
     let (shard, auction) = open_auction(&cluster, "table", 3_600_000).await;
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
     let leader = cluster.leader_of(shard).unwrap();
     cluster.stop(leader).await;
-    cluster.until("another leads", |c| c.leader_of(shard).is_some()).await;
+    cluster
+        .wait_until("another leads", |c| c.leader_of(shard).is_some())
+        .await;
     assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
 }
 
 /// A command with the wrong map epoch is refused without being executed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_epoch_is_refused() {
-    let cluster = Cluster::three(1).await;
+async fn request_with_another_map_epoch_is_refused() {
+    let cluster = TestCluster::start_three(1).await;
     let host = &cluster.running[&1].host;
     let epoch = host.map().borrow().epoch;
     let start = command(
@@ -153,8 +162,8 @@ async fn another_epoch_is_refused() {
 
 /// When the meta shard loses its quorum the map cannot change, but bids continue under the last known map.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bids_go_on_without_the_map() {
-    let mut cluster = Cluster::of(5, 2, RaftOptions::default());
+async fn bidding_continues_without_the_meta_shard() {
+    let mut cluster = TestCluster::with_nodes(5, 2, RaftOptions::default());
     cluster.start_all().await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
@@ -173,14 +182,14 @@ async fn bids_go_on_without_the_map() {
     }
     let refused = cluster.running[&stay[0]]
         .host
-        .steer(ask(Change::Pause))
+        .apply_change(change_request(MapChange::PauseRebalance))
         .await
         .unwrap_err();
     assert!(
-        matches!(refused, SteerError::Unavailable(_) | SteerError::Unknown(_)),
+        matches!(refused, ChangeError::Unavailable(_) | ChangeError::Unknown(_)),
         "shard 0 decides without a majority: {refused}"
     );
     assert_eq!(*cluster.map(), *map);
     assert_eq!(bid(&cluster, shard, &auction, 8).await.outcome, Ok(()));
-    cluster.agree(shard).await;
+    cluster.wait_for_agreement(shard).await;
 }

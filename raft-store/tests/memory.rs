@@ -1,9 +1,9 @@
 //! The Raft logs of a node stay within one memory budget, however many shards share the load.
 
-use crate::common::{Cluster, command, definition, id};
+use crate::common::{TestCluster, command, definition, id};
 use auction::Action;
 use futures_util::{StreamExt, stream};
-use raft_store::{Fresh, RaftOptions};
+use raft_store::{RaftOptions, ReadConsistency};
 use std::time::Duration;
 
 const SHARDS: u32 = 8;
@@ -12,7 +12,7 @@ const DESCRIPTION_BYTES: usize = 3_500;
 /// Less than half of the descriptions. No log comes near the per-shard snapshot threshold.
 const BUDGET_BYTES: u64 = 192 * 1024;
 
-async fn finish_auction(cluster: &Cluster, n: usize) {
+async fn finish_auction(cluster: &TestCluster, n: usize) {
     let auction = id(&format!("lot-{n}"));
     let shard = placement::shard_of(auction.as_str(), SHARDS);
     let mut definition = definition(3_600_000);
@@ -22,7 +22,7 @@ async fn finish_auction(cluster: &Cluster, n: usize) {
         ("start", Action::Start { schedule_version: None }),
         ("cancel", Action::Cancel { reason: "done".into() }),
     ] {
-        let verdict = cluster.say(shard, command(&auction, "seller", key, action)).await;
+        let verdict = cluster.submit(shard, command(&auction, "seller", key, action)).await;
         assert_eq!(verdict.outcome, Ok(()), "{key} {auction}");
     }
 }
@@ -34,13 +34,13 @@ async fn log_entries_of_finished_auctions_leave_memory() {
         log_memory_bytes: BUDGET_BYTES,
         ..RaftOptions::default()
     };
-    let mut cluster = Cluster::new(SHARDS, raft);
+    let mut cluster = TestCluster::new(SHARDS, raft);
     cluster.start_all().await;
     let auctions = stream::iter(0..AUCTIONS).map(|n| finish_auction(&cluster, n));
     auctions.buffer_unordered(16).collect::<()>().await;
 
     // Each finished auction logged three entries, some of them shared with other auctions.
-    let purged_most_entries = |cluster: &Cluster| {
+    let purged_most_entries = |cluster: &TestCluster| {
         cluster.statuses().iter().all(|(_, groups)| {
             let logged: u64 = groups.iter().map(|group| group.last_log).sum();
             let purged: u64 = groups.iter().map(|group| group.purged).sum();
@@ -48,19 +48,22 @@ async fn log_entries_of_finished_auctions_leave_memory() {
             cold == AUCTIONS as u64 && logged - purged < logged / 2
         })
     };
-    cluster.until("most entries are purged", purged_most_entries).await;
+    cluster.wait_until("most entries are purged", purged_most_entries).await;
 
     cluster.stop(1).await;
     cluster.start(1).await;
-    let recovered = |cluster: &Cluster| {
+    let recovered = |cluster: &TestCluster| {
         let groups = cluster.running[&1].host.status();
         groups.iter().map(|group| group.cold).sum::<u64>() == AUCTIONS as u64
     };
-    cluster.until("node 1 has all auctions again", recovered).await;
+    cluster.wait_until("node 1 has all auctions again", recovered).await;
     for n in 0..AUCTIONS {
         let auction = id(&format!("lot-{n}"));
         let shard = placement::shard_of(auction.as_str(), SHARDS);
-        let view = cluster.running[&1].host.read(shard, &auction, Fresh::AtLeast(2)).await;
+        let view = cluster.running[&1]
+            .host
+            .read(shard, &auction, ReadConsistency::AtLeast(2))
+            .await;
         assert_eq!(view.unwrap().definition.description.len(), DESCRIPTION_BYTES);
     }
 }

@@ -1,9 +1,9 @@
 //! Replica moves between real hosts: under load, with a meta leader crash at each step, and after a node is lost.
 
-use crate::common::{Cluster, command, open_auction};
+use crate::common::{TestCluster, command, open_auction};
 use auction::{AuctionId, Reply};
-use placement::{Change, NodeId, ShardId, Standing, Step};
-use raft_store::{Fresh, RaftOptions, Role};
+use placement::{MapChange, MoveStep, NodeId, NodeState, ShardId};
+use raft_store::{RaftOptions, ReadConsistency, Role};
 use std::{
     collections::BTreeSet,
     sync::{
@@ -13,20 +13,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-fn nodes_of(cluster: &Cluster, shard: ShardId) -> BTreeSet<u64> {
+fn nodes_of(cluster: &TestCluster, shard: ShardId) -> BTreeSet<u64> {
     cluster.map().replicas_of(shard).iter().map(|r| r.0.0).collect()
 }
 
 /// Waits until no move is pending, every running node has applied the latest map, and every shard has a leader.
-async fn settled(cluster: &Cluster) {
+async fn wait_for_rebalance(cluster: &TestCluster) {
     cluster
-        .until("the map has come true", |c| {
+        .wait_until("the map has come true", |c| {
             let map = c.map();
-            let quiet = map.steering.goal.is_empty() && map.steering.moves.is_empty();
+            let quiet = map.rebalance.target.is_empty() && map.rebalance.moves.is_empty();
             let seated = c.running.iter().all(|(node, r)| {
                 let has: BTreeSet<ShardId> = r.host.status().iter().map(|g| g.shard).collect();
-                let gets: BTreeSet<ShardId> = map.seats_on(NodeId(*node)).map(|seat| seat.0).collect();
-                let watches = map.steering.watchers.contains_key(&NodeId(*node)) || gets.contains(&ShardId::META);
+                let gets: BTreeSet<ShardId> = map.assigned_replicas(NodeId(*node)).map(|seat| seat.0).collect();
+                let watches = map.rebalance.meta_learners.contains_key(&NodeId(*node)) || gets.contains(&ShardId::META);
                 !watches || has == gets && *r.host.map().borrow() == map
             });
             quiet && seated && (0..=map.shards).all(|s| c.leader_of(ShardId(s)).is_some())
@@ -35,9 +35,9 @@ async fn settled(cluster: &Cluster) {
 }
 
 /// Waits until a shard's current replicas have the same applied index and state digest.
-async fn agree(cluster: &Cluster, shard: ShardId) {
+async fn wait_for_agreement(cluster: &TestCluster, shard: ShardId) {
     cluster
-        .until("the shard's replicas agree", |c| {
+        .wait_until("the shard's replicas agree", |c| {
             let holders = nodes_of(c, shard);
             let of = |node: &u64| c.running.get(node)?.host.digest(shard);
             let states: Vec<_> = holders.iter().map(of).collect();
@@ -54,7 +54,7 @@ struct Bidders {
 }
 
 impl Bidders {
-    fn on(cluster: &Cluster, auctions: &[(ShardId, AuctionId)]) -> Bidders {
+    fn on(cluster: &TestCluster, auctions: &[(ShardId, AuctionId)]) -> Bidders {
         let stop = Arc::new(AtomicBool::new(false));
         let hosts: Vec<_> = cluster.running.values().map(|r| r.host.clone()).collect();
         let tasks = auctions.iter().cloned().map(|(shard, auction)| {
@@ -77,7 +77,7 @@ impl Bidders {
                             }
                         }
                         assert!(
-                            begun.elapsed() < crate::common::PATIENCE,
+                            begun.elapsed() < crate::common::TIMEOUT,
                             "no verdict on bid {n} of {shard:?}"
                         );
                         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -94,25 +94,25 @@ impl Bidders {
     }
 
     /// Stops bidding, and asserts that each shard's current leader has every accepted bid.
-    async fn end(self, cluster: &Cluster) {
+    async fn end(self, cluster: &TestCluster) {
         self.stop.store(true, Ordering::Relaxed);
         for task in self.tasks {
             let (auction, shard, bids, worst) = task.await.unwrap();
             let leader = cluster.leader_of(shard).unwrap();
             let view = cluster.running[&leader]
                 .host
-                .read(shard, &auction, Fresh::Linear)
+                .read(shard, &auction, ReadConsistency::Linearizable)
                 .await
                 .unwrap();
             assert_eq!(view.bids, bids, "bids of {auction} in {shard:?}");
             eprintln!("{shard:?}: {bids} bids, the slowest took {worst:?}");
-            agree(cluster, shard).await;
+            wait_for_agreement(cluster, shard).await;
         }
     }
 }
 
 /// Starts one auction on each shard.
-async fn one_each(cluster: &Cluster) -> Vec<(ShardId, AuctionId)> {
+async fn auction_per_shard(cluster: &TestCluster) -> Vec<(ShardId, AuctionId)> {
     let mut auctions: Vec<(ShardId, AuctionId)> = Vec::new();
     for n in 0.. {
         let name = format!("lot-{n}");
@@ -129,19 +129,19 @@ async fn one_each(cluster: &Cluster) -> Vec<(ShardId, AuctionId)> {
 
 /// Under load, a fourth node joins and receives replicas, is drained, and is decommissioned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_comes_and_goes_under_bids() {
-    let mut cluster = Cluster::three(4).await;
-    let auctions = one_each(&cluster).await;
+async fn node_joins_drains_and_leaves_under_load() {
+    let mut cluster = TestCluster::start_three(4).await;
+    let auctions = auction_per_shard(&cluster).await;
     let epoch = cluster.map().epoch;
     let bidders = Bidders::on(&cluster, &auctions);
     cluster.join(4).await;
-    settled(&cluster).await;
+    wait_for_rebalance(&cluster).await;
     let held = cluster.map().shards_on(NodeId(4)).count();
     assert!(held >= 1, "the new node holds nothing");
     assert!(cluster.map().epoch > epoch);
 
-    cluster.steer(Change::Drain(NodeId(4))).await;
-    settled(&cluster).await;
+    cluster.change_map(MapChange::Drain(NodeId(4))).await;
+    wait_for_rebalance(&cluster).await;
     assert_eq!(
         cluster.map().shards_on(NodeId(4)).count(),
         0,
@@ -150,18 +150,18 @@ async fn a_node_comes_and_goes_under_bids() {
     );
     bidders.end(&cluster).await;
 
-    cluster.steer(Change::Decommission(NodeId(4))).await;
+    cluster.change_map(MapChange::Decommission(NodeId(4))).await;
     cluster
-        .until("nobody knows the node any more", |c| {
+        .wait_until("nobody knows the node any more", |c| {
             let map = c.map();
-            map.standing(NodeId(4)) == Standing::Decommissioned && map.steering.watchers.is_empty()
+            map.node_state(NodeId(4)) == NodeState::Decommissioned && map.rebalance.meta_learners.is_empty()
         })
         .await;
-    let ended = cluster.map().steering.ended.clone();
-    let ids: BTreeSet<_> = ended.iter().filter_map(|one| one.what.to).collect();
+    let ended = cluster.map().rebalance.finished.clone();
+    let ids: BTreeSet<_> = ended.iter().filter_map(|one| one.state.to).collect();
     let came = ended
         .iter()
-        .filter(|one| one.shard != ShardId::META && one.what.to.is_some())
+        .filter(|one| one.shard != ShardId::META && one.state.to.is_some())
         .count();
     assert!(ids.len() >= came, "a replica id came twice: {ended:#?}");
 }
@@ -169,18 +169,18 @@ async fn a_node_comes_and_goes_under_bids() {
 /// A running initial member, which votes in the meta shard, is decommissioned under load. It must keep receiving the
 /// map until it has no replicas left.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founder_goes_for_good_under_bids() {
-    let mut cluster = Cluster::three(4).await;
-    let auctions = one_each(&cluster).await;
+async fn initial_member_is_decommissioned_under_load() {
+    let mut cluster = TestCluster::start_three(4).await;
+    let auctions = auction_per_shard(&cluster).await;
     cluster.join(4).await;
-    settled(&cluster).await;
+    wait_for_rebalance(&cluster).await;
     let bidders = Bidders::on(&cluster, &auctions);
-    cluster.steer(Change::Decommission(NodeId(3))).await;
+    cluster.change_map(MapChange::Decommission(NodeId(3))).await;
     cluster
-        .until("it holds nothing, and nobody knows it any more", |c| {
+        .wait_until("it holds nothing, and nobody knows it any more", |c| {
             let map = c.map();
-            let steering = &map.steering;
-            steering.moves.is_empty() && steering.goal.is_empty() && map.seats_on(NodeId(3)).next().is_none()
+            let steering = &map.rebalance;
+            steering.moves.is_empty() && steering.target.is_empty() && map.assigned_replicas(NodeId(3)).next().is_none()
         })
         .await;
     bidders.end(&cluster).await;
@@ -188,69 +188,69 @@ async fn a_founder_goes_for_good_under_bids() {
 
 /// The meta leader crashes at each step of a move. Its successor finishes the move, and the shard still accepts bids.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_outlives_meta_leaders_that_die_at_each_step() {
-    let mut cluster = Cluster::new(1, RaftOptions::default());
+async fn move_survives_meta_leader_crash_at_each_step() {
+    let mut cluster = TestCluster::new(1, RaftOptions::default());
     cluster.start_all().await;
     cluster.join(4).await;
-    settled(&cluster).await;
-    let auctions = one_each(&cluster).await;
+    wait_for_rebalance(&cluster).await;
+    let auctions = auction_per_shard(&cluster).await;
     let shard = auctions[0].0;
-    for step in Step::ALL {
+    for step in MoveStep::ALL {
         let here = nodes_of(&cluster, shard);
         let from = *here.iter().next().unwrap();
         let to = (1..=4).find(|node| !here.contains(node)).unwrap();
-        let change = Change::Move {
+        let change = MapChange::Move {
             shard,
             from: NodeId(from),
             to: NodeId(to),
             owner: "test".into(),
         };
-        let before = cluster.map().steering.move_ids;
-        cluster.steer(change).await;
+        let before = cluster.map().rebalance.last_move_id;
+        cluster.change_map(change).await;
         cluster
-            .until("the move is that far", |c| {
+            .wait_until("the move is that far", |c| {
                 let map = c.map();
-                let reached = map.steering.moves.get(&shard).is_some_and(|one| one.step >= step);
-                reached || map.steering.move_ids > before && map.steering.moves.is_empty()
+                let reached = map.rebalance.moves.get(&shard).is_some_and(|one| one.step >= step);
+                reached || map.rebalance.last_move_id > before && map.rebalance.moves.is_empty()
             })
             .await;
         let leader = cluster.leader_of(ShardId::META).unwrap();
         cluster.crash(leader).await;
         // Both shards keep a quorum, so the move either finishes without the crashed node or waits for it.
         cluster.start(leader).await;
-        settled(&cluster).await;
+        wait_for_rebalance(&cluster).await;
         assert_eq!(
             nodes_of(&cluster, shard),
             here.iter().copied().filter(|n| *n != from).chain([to]).collect()
         );
-        let verdict = crate::common::bid(&cluster, shard, &auctions[0].1, cluster.map().steering.move_ids).await;
+        let verdict = crate::common::bid(&cluster, shard, &auctions[0].1, cluster.map().rebalance.last_move_id).await;
         assert_eq!(verdict.outcome, Ok(()), "after {step:?}: {verdict:?}");
-        agree(&cluster, shard).await;
+        wait_for_agreement(&cluster, shard).await;
     }
 }
 
 /// A partitioned meta leader does not know that it was deposed, and its reconciler keeps running on a stale map. It
 /// must not remove the members that were added since.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_mover_that_was_deposed_unheard_undoes_nothing() {
-    let mut cluster = Cluster::new(2, RaftOptions::default());
+async fn reconciler_of_a_deposed_leader_undoes_nothing() {
+    let mut cluster = TestCluster::new(2, RaftOptions::default());
     cluster.start_all().await;
-    let auctions = one_each(&cluster).await;
-    settled(&cluster).await;
+    let auctions = auction_per_shard(&cluster).await;
+    wait_for_rebalance(&cluster).await;
     let old = cluster.leader_of(ShardId::META).unwrap();
-    cluster.between.cut.store(old, Ordering::Relaxed);
+    cluster.partition.isolated_node.store(old, Ordering::Relaxed);
     // Restart the others to close the open streams. The partition blocks new ones.
     let others: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
     for id in &others {
         cluster.crash(*id).await;
         cluster.start(*id).await;
     }
-    let leads = |c: &Cluster, node: u64, shard: ShardId| {
+    let leads = |c: &TestCluster, node: u64, shard: ShardId| {
         let status = c.running[&node].host.status();
         status.iter().any(|g| g.shard == shard && g.role == Role::Leader)
     };
     cluster
-        .until("the others have a leader", |c| {
+        .wait_until("the others have a leader", |c| {
             others.iter().any(|id| leads(c, *id, ShardId::META))
         })
         .await;
@@ -258,20 +258,20 @@ async fn a_mover_that_was_deposed_unheard_undoes_nothing() {
         leads(&cluster, old, ShardId::META),
         "the old leader has heard of its end"
     );
-    cluster.join_by(others[0], 4).await;
+    cluster.join_via(others[0], 4).await;
     cluster
-        .until("the new node has its share", |c| {
+        .wait_until("the new node has its share", |c| {
             let map = c.map();
-            let quiet = map.steering.goal.is_empty() && map.steering.moves.is_empty();
+            let quiet = map.rebalance.target.is_empty() && map.rebalance.moves.is_empty();
             quiet && map.shards_on(NodeId(4)).next().is_some()
         })
         .await;
     // Each reconciler pass queries two nodes. A removed member would soon be re-added, so check on every poll.
-    let asked = |c: &Cluster| c.between.asked.load(Ordering::Relaxed);
+    let asked = |c: &TestCluster| c.partition.reconciler_rpcs.load(Ordering::Relaxed);
     let before = asked(&cluster);
     cluster
-        .until("the old leader has looked", |c| {
-            members_as_placed(c, old);
+        .wait_until("the old leader has looked", |c| {
+            assert_membership_matches_map(c, old);
             asked(c) >= before + 12
         })
         .await;
@@ -279,22 +279,22 @@ async fn a_mover_that_was_deposed_unheard_undoes_nothing() {
         leads(&cluster, old, ShardId::META),
         "the old leader has heard of its end"
     );
-    cluster.between.cut.store(0, Ordering::Relaxed);
-    settled(&cluster).await;
-    members_as_placed(&cluster, old);
+    cluster.partition.isolated_node.store(0, Ordering::Relaxed);
+    wait_for_rebalance(&cluster).await;
+    assert_membership_matches_map(&cluster, old);
     for (shard, auction) in &auctions {
         assert_eq!(crate::common::bid(&cluster, *shard, auction, 7).await.outcome, Ok(()));
-        agree(&cluster, *shard).await;
+        wait_for_agreement(&cluster, *shard).await;
     }
 }
 
 /// Asserts that each group's membership matches the map, according to every leader other than `old`.
-fn members_as_placed(cluster: &Cluster, old: u64) {
+fn assert_membership_matches_map(cluster: &TestCluster, old: u64) {
     let map = cluster.map();
     for shard in (0..=map.shards).map(ShardId) {
         let mut placed = nodes_of(cluster, shard);
         if shard == ShardId::META {
-            placed.extend(map.steering.watchers.keys().map(|node| node.0));
+            placed.extend(map.rebalance.meta_learners.keys().map(|node| node.0));
         }
         let now = cluster.running.iter().filter(|(id, _)| **id != old);
         let led = now.flat_map(|(_, r)| r.host.status());
@@ -307,21 +307,21 @@ fn members_as_placed(cluster: &Cluster, old: u64) {
 
 /// A node that stays down past the grace period is declared lost, and its replicas are rebuilt elsewhere.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_node_is_replaced_after_its_grace() {
-    let mut cluster = Cluster::new(3, RaftOptions::default());
+async fn dead_node_is_replaced_after_the_grace_period() {
+    let mut cluster = TestCluster::new(3, RaftOptions::default());
     cluster.moves.dead_after_ms = 1_500;
     cluster.start_all().await;
     cluster.join(4).await;
-    settled(&cluster).await;
-    let auctions = one_each(&cluster).await;
+    wait_for_rebalance(&cluster).await;
+    let auctions = auction_per_shard(&cluster).await;
     let victim = cluster.map().preferred_leader(ShardId(1)).unwrap().0;
     cluster.crash(victim).await;
     cluster
-        .until("the dead node is lost", |c| {
-            c.map().standing(NodeId(victim)) == Standing::Lost
+        .wait_until("the dead node is lost", |c| {
+            c.map().node_state(NodeId(victim)) == NodeState::Lost
         })
         .await;
-    settled(&cluster).await;
+    wait_for_rebalance(&cluster).await;
     assert_eq!(cluster.map().shards_on(NodeId(victim)).count(), 0);
     for (shard, auction) in &auctions {
         assert_eq!(crate::common::bid(&cluster, *shard, auction, 7).await.outcome, Ok(()));
@@ -329,28 +329,34 @@ async fn a_dead_node_is_replaced_after_its_grace() {
     }
     // The node restarts with stale replicas, which it must discard before it gets new ones.
     cluster.start(victim).await;
-    cluster.steer(Change::Resume(NodeId(victim))).await;
-    settled(&cluster).await;
+    cluster.change_map(MapChange::Resume(NodeId(victim))).await;
+    wait_for_rebalance(&cluster).await;
     for (shard, _) in &auctions {
-        agree(&cluster, *shard).await;
+        wait_for_agreement(&cluster, *shard).await;
     }
 }
 
 /// A change against a stale map version is refused, a dry run changes nothing, and an accepted change is audited.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changes_are_compared_and_written_down() {
-    let cluster = Cluster::three(2).await;
+async fn map_changes_are_version_checked_and_audited() {
+    let cluster = TestCluster::start_three(2).await;
     let host = &cluster.running[&2].host;
-    let ask = |version, dry_run| raft_store::Ask {
+    let ask = |version, dry_run| raft_store::ChangeRequest {
         version,
         dry_run,
-        ..crate::common::ask(Change::Pause)
+        ..crate::common::change_request(MapChange::PauseRebalance)
     };
     let before = cluster.map();
-    host.steer(ask(None, true)).await.unwrap();
+    host.apply_change(ask(None, true)).await.unwrap();
     assert_eq!(cluster.map(), before, "a dry run changed something");
-    let plan = host.steer(ask(Some(before.steering.version), false)).await.unwrap();
-    let refused = host.steer(ask(Some(before.steering.version), false)).await.unwrap_err();
+    let plan = host
+        .apply_change(ask(Some(before.rebalance.version), false))
+        .await
+        .unwrap();
+    let refused = host
+        .apply_change(ask(Some(before.rebalance.version), false))
+        .await
+        .unwrap_err();
     assert_eq!(
         refused.to_string(),
         format!(
@@ -359,15 +365,15 @@ async fn changes_are_compared_and_written_down() {
             plan.base + 1
         )
     );
-    let said = cluster.map().steering.said.clone();
+    let said = cluster.map().rebalance.audit_log.clone();
     assert_eq!(
         said.iter()
-            .map(|s| (s.who.as_str(), s.what.as_str()))
+            .map(|s| (s.actor.as_str(), s.description.as_str()))
             .collect::<Vec<_>>(),
         [("olga", "pause")]
     );
     let unknown = host
-        .steer(crate::common::ask(Change::Drain(NodeId(9))))
+        .apply_change(crate::common::change_request(MapChange::Drain(NodeId(9))))
         .await
         .unwrap_err();
     assert_eq!(unknown.to_string(), "there is no node 9");

@@ -9,12 +9,12 @@
 //!   Founded   the map lists the new replica; it has no leader yet
 //! ```
 //!
-//! To stop at a step, the test polls the call's future itself and checks for the step before each poll. `Born` starts
-//! and ends within one poll, so it is produced from `Adopted` by renaming the snapshot back.
+//! To stop at a step, the test polls the call's future itself and checks for the step before each poll. `ReplicaCreated` starts
+//! and ends within one poll, so it is produced from `SnapshotInstalled` by renaming the snapshot back.
 
-use crate::common::{Cluster, bid, open_auction};
+use crate::common::{TestCluster, bid, open_auction};
 use placement::ShardId;
-use raft_store::{Fresh, Source};
+use raft_store::{ReadConsistency, RestoreSource};
 use std::{
     cell::Cell,
     future::{Future, poll_fn},
@@ -25,15 +25,21 @@ use std::{
 use tokio::task::coop;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Step {
-    Sealed,
-    Written,
-    Born,
-    Adopted,
-    Founded,
+enum RecoveryStep {
+    Fenced,
+    SnapshotStaged,
+    ReplicaCreated,
+    SnapshotInstalled,
+    Completed,
 }
 
-const STEPS: [Step; 5] = [Step::Sealed, Step::Written, Step::Born, Step::Adopted, Step::Founded];
+const STEPS: [RecoveryStep; 5] = [
+    RecoveryStep::Fenced,
+    RecoveryStep::SnapshotStaged,
+    RecoveryStep::ReplicaCreated,
+    RecoveryStep::SnapshotInstalled,
+    RecoveryStep::Completed,
+];
 /// The node on which the shard is recovered.
 const NODE: u64 = 2;
 
@@ -44,7 +50,7 @@ async fn until<F: Future>(call: F, mut reached: impl FnMut() -> bool) -> Option<
         if reached() {
             return Poll::Ready(None);
         }
-        leave_one_answer(cx);
+        leave_one_response(cx);
         call.as_mut().poll(cx).map(Some)
     })
     .await
@@ -52,7 +58,7 @@ async fn until<F: Future>(call: F, mut reached: impl FnMut() -> bool) -> Option<
 
 /// Uses up all but one unit of tokio's cooperative budget. Otherwise, on a descheduled thread, every awaited result may
 /// already be ready, and one poll would run through several steps.
-fn leave_one_answer(cx: &mut Context<'_>) {
+fn leave_one_response(cx: &mut Context<'_>) {
     while let Poll::Ready(taken) = coop::poll_proceed(cx) {
         if !coop::has_budget_remaining() {
             // Dropping the last unit unused returns it to the budget.
@@ -63,7 +69,7 @@ fn leave_one_answer(cx: &mut Context<'_>) {
 }
 
 #[tokio::test]
-async fn answers_that_are_there_already_are_taken_one_at_a_time() {
+async fn ready_responses_are_taken_one_at_a_time() {
     let taken = Cell::new(0);
     let call = async {
         for _ in 0..9 {
@@ -75,8 +81,8 @@ async fn answers_that_are_there_already_are_taken_one_at_a_time() {
 }
 
 /// The paths on `NODE` of a shard's snapshot and of the staged snapshot for `replica`.
-fn files(cluster: &Cluster, shard: ShardId, replica: u64) -> (PathBuf, PathBuf) {
-    let dir = cluster.folder(NODE).join("snapshots");
+fn files(cluster: &TestCluster, shard: ShardId, replica: u64) -> (PathBuf, PathBuf) {
+    let dir = cluster.data_dir(NODE).join("snapshots");
     let name = format!("shard-{:04}", shard.0);
     (
         dir.join(format!("{name}.snap")),
@@ -85,21 +91,21 @@ fn files(cluster: &Cluster, shard: ShardId, replica: u64) -> (PathBuf, PathBuf) 
 }
 
 /// Runs the recovery up to `step` and abandons it there.
-async fn found_up_to(cluster: &Cluster, shard: ShardId, source: Source, step: Step) {
+async fn recover_up_to(cluster: &TestCluster, shard: ShardId, source: RestoreSource, step: RecoveryStep) {
     let host = cluster.running[&NODE].host.clone();
     let before = cluster.map().replicas_of(shard).to_vec();
     let mut written = false;
     let reached = || {
         let map = host.map().borrow().clone();
-        let seal = map.steering.sealed.get(&shard).cloned();
+        let seal = map.rebalance.fenced.get(&shard).cloned();
         match (step, seal) {
-            (Step::Sealed, seal) => seal.is_some(),
-            (Step::Founded, None) => map.replicas_of(shard).len() == 1 && map.replicas_of(shard) != before,
-            (Step::Founded, _) | (_, None) => false,
+            (RecoveryStep::Fenced, seal) => seal.is_some(),
+            (RecoveryStep::Completed, None) => map.replicas_of(shard).len() == 1 && map.replicas_of(shard) != before,
+            (RecoveryStep::Completed, _) | (_, None) => false,
             (_, Some(seal)) => {
                 let is_there = files(cluster, shard, seal.replica.0).1.exists();
                 let was_there = std::mem::replace(&mut written, is_there);
-                if step == Step::Written {
+                if step == RecoveryStep::SnapshotStaged {
                     is_there
                 } else {
                     was_there && !is_there
@@ -107,12 +113,12 @@ async fn found_up_to(cluster: &Cluster, shard: ShardId, source: Source, step: St
             }
         }
     };
-    let ended = until(host.refound(shard, source, "test", Some("a drill")), reached).await;
+    let ended = until(host.recover_shard(shard, source, "test", Some("a drill")), reached).await;
     assert!(ended.is_none(), "{step:?} was passed unseen: {ended:?}");
 }
 
 async fn each_step(survivor: bool) {
-    let mut cluster = Cluster::three(2).await;
+    let mut cluster = TestCluster::start_three(2).await;
     let (shard, lamp) = open_auction(&cluster, "lamp", 3_600_000).await;
     let mut bids = 0;
     for step in STEPS {
@@ -122,45 +128,49 @@ async fn each_step(survivor: bool) {
             "before {step:?}"
         );
         bids += 1;
-        cluster.agree(shard).await;
+        cluster.wait_for_agreement(shard).await;
         let source = if survivor {
-            cluster.seal(shard, NODE).await;
-            Source::Survivor
+            cluster.fence_shard(shard, NODE).await;
+            RestoreSource::Survivor
         } else {
             let leader = cluster.leader_of(shard).unwrap();
-            Source::Image(cluster.running[&leader].host.image(shard).await.unwrap().1)
+            RestoreSource::Backup(cluster.running[&leader].host.backup(shard).await.unwrap().1)
         };
-        found_up_to(&cluster, shard, source.clone(), step).await;
+        recover_up_to(&cluster, shard, source.clone(), step).await;
         let sealed = cluster.running[&NODE]
             .host
             .map()
             .borrow()
-            .steering
-            .sealed
+            .rebalance
+            .fenced
             .get(&shard)
             .cloned();
         for node in 1..=3 {
             cluster.crash(node).await;
         }
-        if let (Step::Born, Some(seal)) = (step, &sealed) {
+        if let (RecoveryStep::ReplicaCreated, Some(seal)) = (step, &sealed) {
             let (snap, plant) = files(&cluster, shard, seal.replica.0);
             std::fs::rename(snap, plant).unwrap();
         }
         cluster.start_all().await;
-        assert_eq!(cluster.map().is_sealed(shard), step != Step::Founded, "{step:?}");
+        assert_eq!(
+            cluster.map().is_fenced(shard),
+            step != RecoveryStep::Completed,
+            "{step:?}"
+        );
         if let Some(seal) = sealed {
-            let open = |r: &crate::common::Running| r.host.status().iter().any(|group| group.shard == shard);
+            let open = |r: &crate::common::RunningNode| r.host.status().iter().any(|group| group.shard == shard);
             assert!(!cluster.running.values().any(open), "{step:?}: a sealed shard is open");
             let host = cluster.running[&NODE].host.clone();
-            let founded = host.refound(shard, source, "test", Some("again")).await;
+            let founded = host.recover_shard(shard, source, "test", Some("again")).await;
             let founded = founded.unwrap_or_else(|error| panic!("{step:?}: {error}"));
             assert_eq!(founded.replica, seal.replica, "{step:?}: it goes on as the same");
         }
-        cluster.three_again(shard).await;
+        cluster.wait_for_three_replicas(shard).await;
         let leader = cluster.leader_of(shard).unwrap();
         let view = cluster.running[&leader]
             .host
-            .read(shard, &lamp, Fresh::Linear)
+            .read(shard, &lamp, ReadConsistency::Linearizable)
             .await
             .unwrap();
         assert_eq!(view.bids, bids, "{step:?}: what was acknowledged");
@@ -168,11 +178,11 @@ async fn each_step(survivor: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_that_dies_at_any_step_is_gone_on_with() {
+async fn restore_resumes_after_a_crash_at_any_step() {
     each_step(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recovery_that_dies_at_any_step_is_gone_on_with() {
+async fn unsafe_recovery_resumes_after_a_crash_at_any_step() {
     each_step(true).await;
 }

@@ -1,10 +1,10 @@
 //! Quiescence of idle Raft groups on three real hosts: what wakes a group, and how a dead leader is detected without
 //! heartbeats. Also covers pre-vote, consistency checks and preferred leaders.
 
-use crate::common::{Cluster, ask, bid, command, definition, id, open_auction};
-use auction::{Action, Limits, Phase};
-use placement::{Change, NodeId, ShardId};
-use raft_store::{Fresh, RaftOptions};
+use crate::common::{TestCluster, bid, change_request, command, definition, id, open_auction};
+use auction::{Action, Phase, RejectionLimits};
+use placement::{MapChange, NodeId, ShardId};
+use raft_store::{RaftOptions, ReadConsistency};
 use std::{
     sync::atomic::Ordering,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -14,7 +14,7 @@ use testkit::timing;
 /// Options under which groups quiesce quickly.
 fn options() -> RaftOptions {
     RaftOptions {
-        rest_after: Duration::from_millis(300),
+        quiesce_after: Duration::from_millis(300),
         wake_ahead: Duration::from_secs(1),
         ..RaftOptions::default()
     }
@@ -28,32 +28,32 @@ fn stable_options() -> RaftOptions {
     }
 }
 
-async fn cluster(shards: u32) -> Cluster {
+async fn cluster(shards: u32) -> TestCluster {
     cluster_with(shards, options()).await
 }
 
-async fn cluster_with(shards: u32, options: RaftOptions) -> Cluster {
-    let mut cluster = Cluster::new(shards, options);
+async fn cluster_with(shards: u32, options: RaftOptions) -> TestCluster {
+    let mut cluster = TestCluster::new(shards, options);
     cluster.start_all().await;
     cluster
 }
 
 /// Waits until every replica on the running nodes is quiesced.
-async fn all_rest(cluster: &Cluster) {
-    let resting = |c: &Cluster| c.statuses().iter().all(|(_, groups)| groups.iter().all(|g| g.resting));
-    cluster.until("all shards rest", resting).await;
+async fn wait_until_quiesced(cluster: &TestCluster) {
+    let resting = |c: &TestCluster| c.statuses().iter().all(|(_, groups)| groups.iter().all(|g| g.quiesced));
+    cluster.wait_until("all shards rest", resting).await;
 }
 
-fn rests(cluster: &Cluster, shard: ShardId) -> bool {
+fn is_quiesced(cluster: &TestCluster, shard: ShardId) -> bool {
     let statuses = cluster.statuses();
     let mut replicas = statuses
         .iter()
         .flat_map(|(_, groups)| groups)
         .filter(|g| g.shard == shard);
-    replicas.any(|g| g.resting)
+    replicas.any(|g| g.quiesced)
 }
 
-fn term(cluster: &Cluster, shard: ShardId) -> u64 {
+fn term(cluster: &TestCluster, shard: ShardId) -> u64 {
     let statuses = cluster.statuses();
     let replicas = statuses
         .iter()
@@ -66,26 +66,26 @@ fn term(cluster: &Cluster, shard: ShardId) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_live_auction_keeps_its_shard_awake_and_no_other() {
     let cluster = cluster(3).await;
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
     // The other shards quiesce again if a command woke them, while this one stays awake.
     for n in 1..20 {
-        let others = |c: &Cluster| (0..=3).map(ShardId).filter(|s| *s != shard).all(|s| rests(c, s));
-        cluster.until("the others rest", others).await;
-        assert!(!rests(&cluster, shard), "a live auction's shard rests");
+        let others = |c: &TestCluster| (0..=3).map(ShardId).filter(|s| *s != shard).all(|s| is_quiesced(c, s));
+        cluster.wait_until("the others rest", others).await;
+        assert!(!is_quiesced(&cluster, shard), "a live auction's shard rests");
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
     }
     let end = command(&auction, "seller", "end", Action::Cancel { reason: "over".into() });
-    assert_eq!(cluster.say(shard, end).await.outcome, Ok(()));
-    all_rest(&cluster).await;
-    cluster.agree(shard).await;
+    assert_eq!(cluster.submit(shard, end).await.outcome, Ok(()));
+    wait_until_quiesced(&cluster).await;
+    cluster.wait_for_agreement(shard).await;
 }
 
 /// Counts the TCP connections between the nodes, by their accepting ends.
-fn connections(cluster: &Cluster) -> usize {
+fn connections(cluster: &TestCluster) -> usize {
     let ports: Vec<String> = cluster
-        .founders
+        .initial_members
         .iter()
         .map(|node| node.grpc.rsplit(':').next().unwrap().to_owned())
         .collect();
@@ -103,12 +103,12 @@ fn connections(cluster: &Cluster) -> usize {
 
 /// Replication connections close when all groups are quiesced, and the next command reopens them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_for_the_log_rest_too() {
+async fn replication_connections_close_while_quiesced() {
     let brisk = RaftOptions {
-        link_rest: Duration::from_millis(500),
+        link_idle_timeout: Duration::from_millis(500),
         ..options()
     };
-    let mut cluster = Cluster::new(3, brisk);
+    let mut cluster = TestCluster::new(3, brisk);
     cluster.start_all().await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     for n in 0..2 {
@@ -120,61 +120,63 @@ async fn connections_for_the_log_rest_too() {
             &format!("pause-{n}"),
             Action::Pause { for_ms: None },
         );
-        assert_eq!(cluster.say(shard, end).await.outcome, Ok(()));
-        all_rest(&cluster).await;
+        assert_eq!(cluster.submit(shard, end).await.outcome, Ok(()));
+        wait_until_quiesced(&cluster).await;
         // Each node keeps one connection to each peer for node heartbeats.
-        cluster.until("the log's are gone", |c| connections(c) == 6).await;
+        cluster.wait_until("the log's are gone", |c| connections(c) == 6).await;
         assert!(busy > 6, "{busy} connections while the shard was awake");
         let resume = command(&auction, "seller", &format!("resume-{n}"), Action::Resume);
-        assert_eq!(cluster.say(shard, resume).await.outcome, Ok(()));
+        assert_eq!(cluster.submit(shard, resume).await.outcome, Ok(()));
     }
-    cluster.agree(shard).await;
+    cluster.wait_for_agreement(shard).await;
 }
 
 /// A quiesced shard has no Raft heartbeats, so its leader's crash is detected through the node's lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_leader_of_a_shard_at_rest_is_seen() {
+async fn dead_leader_of_a_quiesced_shard_is_detected() {
     let mut cluster = cluster(4).await;
     let (shard, auction) = open_auction(&cluster, "vase", 3_600_000).await;
     let end = command(&auction, "seller", "end", Action::Cancel { reason: "over".into() });
-    assert_eq!(cluster.say(shard, end).await.outcome, Ok(()));
-    all_rest(&cluster).await;
+    assert_eq!(cluster.submit(shard, end).await.outcome, Ok(()));
+    wait_until_quiesced(&cluster).await;
     let first = cluster.leader_of(shard).unwrap();
     cluster.crash(first).await;
     // The election needs no command to trigger it.
-    cluster.until("another leads", |c| c.leader_of(shard).is_some()).await;
+    cluster
+        .wait_until("another leads", |c| c.leader_of(shard).is_some())
+        .await;
     assert_ne!(cluster.leader_of(shard), Some(first));
     // The remaining replicas quiesce even while a node is down.
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     cluster.start(first).await;
     cluster
-        .until("the returned node is ready", |c| c.running[&first].host.ready())
+        .wait_until("the returned node is ready", |c| c.running[&first].host.ready())
         .await;
-    cluster.agree(shard).await;
-    all_rest(&cluster).await;
+    cluster.wait_for_agreement(shard).await;
+    wait_until_quiesced(&cluster).await;
 }
 
 /// A command routed through a follower's node wakes the follower and the leader, without an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shard_that_is_wanted_wakes_and_keeps_its_leader() {
+async fn command_wakes_a_shard_without_an_election() {
     let cluster = cluster_with(2, stable_options()).await;
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     let shard = ShardId(1);
     let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
     let edge = (1..=3).find(|node| *node != leader).unwrap();
-    cluster.running[&leader].host.wanted(shard);
-    assert!(rests(&cluster, shard), "the leader's own node needs no such word");
-    cluster.running[&edge].host.wanted(shard);
+    cluster.running[&leader].host.note_forwarded_command(shard);
+    assert!(is_quiesced(&cluster, shard), "the leader's own node needs no such word");
+    cluster.running[&edge].host.note_forwarded_command(shard);
     let awake = |node: u64| {
-        move |c: &Cluster| {
+        move |c: &TestCluster| {
             let statuses = c.statuses();
             let of_node = statuses.iter().find(|(id, _)| *id == node).unwrap();
-            of_node.1.iter().any(|g| g.shard == shard && !g.resting)
+            of_node.1.iter().any(|g| g.shard == shard && !g.quiesced)
         }
     };
     assert!(awake(edge)(&cluster));
-    cluster.until("the leader is awake, too", awake(leader)).await;
-    all_rest(&cluster).await;
+    cluster.wait_until("the leader is awake, too", awake(leader)).await;
+    wait_until_quiesced(&cluster).await;
     assert_eq!(
         (cluster.leader_of(shard), term(&cluster, shard)),
         (Some(leader), before)
@@ -184,12 +186,12 @@ async fn a_shard_that_is_wanted_wakes_and_keeps_its_leader() {
 /// When a leader's process exits, a successor campaigns without waiting for the lease, which is ten minutes here. The
 /// test covers both active and quiesced shards, twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_has_ended_is_inherited_from() {
+async fn successor_campaigns_at_once_when_the_leader_exits() {
     let patient = RaftOptions {
         election_max: Duration::from_secs(600),
         ..options()
     };
-    let mut cluster = Cluster::new(4, patient);
+    let mut cluster = TestCluster::new(4, patient);
     cluster.start_all().await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     for n in 0..2 {
@@ -197,7 +199,7 @@ async fn a_leader_that_has_ended_is_inherited_from() {
         let leader = cluster.leader_of(shard).unwrap();
         cluster.crash(leader).await;
         cluster
-            .until("all shards are led", |c| {
+            .wait_until("all shards are led", |c| {
                 (0..=4).all(|s| c.leader_of(ShardId(s)).is_some())
             })
             .await;
@@ -205,24 +207,24 @@ async fn a_leader_that_has_ended_is_inherited_from() {
         assert_eq!(bid(&cluster, shard, &auction, 2 * n + 1).await.outcome, Ok(()));
         cluster.start(leader).await;
         cluster
-            .until("the returned node is ready", |c| c.running[&leader].host.ready())
+            .wait_until("the returned node is ready", |c| c.running[&leader].host.ready())
             .await;
     }
-    cluster.agree(shard).await;
+    cluster.wait_for_agreement(shard).await;
 }
 
 /// The leader restarts before its lease expires. Its peers see the new incarnation and know that it no longer leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_life_of_the_leader_is_no_leader() {
+async fn restarted_leader_is_not_treated_as_leader() {
     let mut cluster = cluster(2).await;
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     let leader = cluster.leader_of(ShardId(1)).unwrap();
     cluster.crash(leader).await;
     cluster.start(leader).await;
     let (shard, auction) = open_auction(&cluster, "clock", 3_600_000).await;
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
     cluster
-        .until("all shards are led", |c| {
+        .wait_until("all shards are led", |c| {
             (0..=2).all(|s| c.leader_of(ShardId(s)).is_some())
         })
         .await;
@@ -230,19 +232,19 @@ async fn another_life_of_the_leader_is_no_leader() {
 
 /// A restarted follower learns the leader before it would campaign, so the leader and term stay the same.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_comes_back_unseats_nobody() {
+async fn restarted_follower_does_not_disrupt_the_leader() {
     let mut cluster = cluster_with(1, stable_options()).await;
     let shard = ShardId(1);
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
     let away = (1..=3).find(|node| *node != leader).unwrap();
     cluster.crash(away).await;
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     cluster.start(away).await;
     cluster
-        .until("the returned node is ready", |c| c.running[&away].host.ready())
+        .wait_until("the returned node is ready", |c| c.running[&away].host.ready())
         .await;
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     assert_eq!(
         (cluster.leader_of(shard), term(&cluster, shard)),
         (Some(leader), before)
@@ -252,36 +254,38 @@ async fn a_node_that_comes_back_unseats_nobody() {
 /// With pre-vote, a partitioned follower does not increase its term, so the leader stays when it rejoins. The first
 /// round, without pre-vote, shows that the term does increase and measures how long the second round must wait.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_cut_off_unseats_nobody() {
+async fn partitioned_follower_does_not_disrupt_the_leader() {
     let mut stood_after = Duration::ZERO;
     for pre_vote in [false, true] {
         let raft = RaftOptions {
             pre_vote,
             ..stable_options()
         };
-        let mut cluster = Cluster::new(1, raft);
+        let mut cluster = TestCluster::new(1, raft);
         cluster.start_all().await;
         let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
         let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
         let away = (1..=3).find(|node| *node != leader).unwrap();
         cluster.crash(away).await;
-        cluster.between.cut.store(away, Ordering::Relaxed);
+        cluster.partition.isolated_node.store(away, Ordering::Relaxed);
         cluster.start(away).await;
         let began = Instant::now();
         if !pre_vote {
-            cluster.until("its term runs away", |c| term(c, shard) > before).await;
+            cluster
+                .wait_until("its term runs away", |c| term(c, shard) > before)
+                .await;
             stood_after = began.elapsed();
             continue;
         }
         cluster
-            .until("it has had time to stand", |_| began.elapsed() > 3 * stood_after)
+            .wait_until("it has had time to stand", |_| began.elapsed() > 3 * stood_after)
             .await;
-        cluster.between.cut.store(0, Ordering::Relaxed);
+        cluster.partition.isolated_node.store(0, Ordering::Relaxed);
         cluster
-            .until("the returned node is ready", |c| c.running[&away].host.ready())
+            .wait_until("the returned node is ready", |c| c.running[&away].host.ready())
             .await;
         assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
-        cluster.agree(shard).await;
+        cluster.wait_for_agreement(shard).await;
         assert_eq!(
             (cluster.leader_of(shard), term(&cluster, shard)),
             (Some(leader), before)
@@ -292,20 +296,20 @@ async fn a_node_that_was_cut_off_unseats_nobody() {
 /// A replica whose state differs at the same log index stops and reports the divergence. To cause one, node 3 expires
 /// its records of rejected commands at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_that_diverged_stops_its_replica() {
-    let mut cluster = Cluster::new(1, options());
-    let forgetful = Limits {
-        refusals_ms: 1,
-        ..Limits::default()
+async fn diverged_replica_stops() {
+    let mut cluster = TestCluster::new(1, options());
+    let forgetful = RejectionLimits {
+        retention_ms: 1,
+        ..RejectionLimits::default()
     };
-    cluster.odd = Some((3, forgetful));
+    cluster.divergent_node = Some((3, forgetful));
     cluster.start_all().await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     // Resuming a live auction is rejected through the log, and the other replicas keep that record.
     let resume = command(&auction, "seller", "resume", Action::Resume);
-    assert!(cluster.say(shard, resume).await.outcome.is_err());
+    assert!(cluster.submit(shard, resume).await.outcome.is_err());
     // Bids advance the clock, which expires the record on node 3.
-    let digests = |c: &Cluster| -> Vec<_> { c.running.values().map(|r| r.host.digest(shard)).collect() };
+    let digests = |c: &TestCluster| -> Vec<_> { c.running.values().map(|r| r.host.digest(shard)).collect() };
     let mut differ = false;
     for n in 0..2_000 {
         if differ {
@@ -313,26 +317,28 @@ async fn a_state_that_diverged_stops_its_replica() {
         }
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
         // Followers learn of a commit slightly after the bidder.
-        let at_one_place = |c: &Cluster| {
+        let at_one_place = |c: &TestCluster| {
             let digests = digests(c);
             let applied: Vec<_> = digests.iter().map(|d| d.map(|d| d.0)).collect();
             differ = digests.iter().any(|d| *d != digests[0]);
             applied.iter().all(|at| *at == applied[0])
         };
-        cluster.until("all are at one place of the log", at_one_place).await;
+        cluster
+            .wait_until("all are at one place of the log", at_one_place)
+            .await;
     }
     assert!(differ, "the plant doesn't take");
     let end = Action::Cancel { reason: "over".into() };
     assert_eq!(
         cluster
-            .say(shard, command(&auction, "seller", "end", end))
+            .submit(shard, command(&auction, "seller", "end", end))
             .await
             .outcome,
         Ok(())
     );
     // Replicas compare digests before they quiesce, so one of them detects the difference.
     let failed = cluster.running.values().map(|running| Box::pin(running.host.failed()));
-    let (why, ..) = tokio::time::timeout(crate::common::PATIENCE, futures_util::future::select_all(failed))
+    let (why, ..) = tokio::time::timeout(crate::common::TIMEOUT, futures_util::future::select_all(failed))
         .await
         .expect("nobody noticed");
     assert!(why.contains("diverged") && why.contains("shard 1"), "{why}");
@@ -340,11 +346,11 @@ async fn a_state_that_diverged_stops_its_replica() {
 
 /// Leadership returns to the preferred node once that node is back and the shard is idle.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_goes_home() {
-    let mut cluster = Cluster::new(
+async fn leadership_returns_to_the_preferred_node() {
+    let mut cluster = TestCluster::new(
         2,
         RaftOptions {
-            home_after: Duration::from_millis(500),
+            leader_return_after: Duration::from_millis(500),
             ..options()
         },
     );
@@ -358,15 +364,17 @@ async fn a_leader_goes_home() {
         .unwrap()
         .0;
     cluster
-        .until("it is led from home", |c| c.leader_of(shard) == Some(home))
+        .wait_until("it is led from home", |c| c.leader_of(shard) == Some(home))
         .await;
     cluster.crash(home).await;
-    cluster.until("another leads", |c| c.leader_of(shard).is_some()).await;
+    cluster
+        .wait_until("another leads", |c| c.leader_of(shard).is_some())
+        .await;
     cluster.start(home).await;
     cluster
-        .until("it came home", |c| c.leader_of(shard) == Some(home))
+        .wait_until("it came home", |c| c.leader_of(shard) == Some(home))
         .await;
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     assert_eq!(cluster.leader_of(shard), Some(home));
 }
 
@@ -378,7 +386,7 @@ async fn a_scheduled_start_wakes_its_shard() {
     let create = Action::Create(Box::new(definition(3_600_000)));
     assert_eq!(
         cluster
-            .say(shard, command(&auction, "seller", "c", create))
+            .submit(shard, command(&auction, "seller", "c", create))
             .await
             .outcome,
         Ok(())
@@ -388,45 +396,47 @@ async fn a_scheduled_start_wakes_its_shard() {
     let schedule = Action::Schedule { start_wall_ms };
     assert_eq!(
         cluster
-            .say(shard, command(&auction, "seller", "s", schedule))
+            .submit(shard, command(&auction, "seller", "s", schedule))
             .await
             .outcome,
         Ok(())
     );
-    all_rest(&cluster).await;
+    wait_until_quiesced(&cluster).await;
     let leader = cluster.leader_of(shard).unwrap();
     cluster.crash(leader).await;
-    let live = |c: &Cluster| {
+    let live = |c: &TestCluster| {
         let host = &c.running.values().next().unwrap().host;
-        let view = futures_util::FutureExt::now_or_never(host.read(shard, &auction, Fresh::AtLeast(0)));
+        let view = futures_util::FutureExt::now_or_never(host.read(shard, &auction, ReadConsistency::AtLeast(0)));
         view.is_some_and(|view| view.unwrap().phase == Phase::Live)
     };
-    cluster.until("the auction starts", live).await;
+    cluster.wait_until("the auction starts", live).await;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
     assert!(now >= start_wall_ms, "it started {} ms early", start_wall_ms - now);
-    assert!(!rests(&cluster, shard));
+    assert!(!is_quiesced(&cluster, shard));
 }
 
 /// During a leadership transfer the leader accepts no commands and sends no heartbeats. If the target is partitioned at
 /// that moment, the leader must pick another, or the shard would be stuck until a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hand_over_to_whoever_is_cut_off_leaves_no_mute_leader() {
+async fn transfer_to_a_partitioned_node_picks_another_target() {
     let cluster = cluster(1).await;
     for led in [ShardId::META, ShardId(1)] {
-        all_rest(&cluster).await;
+        wait_until_quiesced(&cluster).await;
         let old = cluster.leader_of(led).unwrap();
         let heir = (1..=3).find(|id| *id != old).unwrap();
-        cluster.between.cut.store(heir, Ordering::Relaxed);
+        cluster.partition.isolated_node.store(heir, Ordering::Relaxed);
         let host = &cluster.running[&old].host;
         let before = term(&cluster, led);
         // The transfer either fails or has already gone to the third node.
-        let _ = host.hand_over(led, NodeId(old), Some(NodeId(heir))).await;
+        let _ = host.transfer_leadership(led, NodeId(old), Some(NodeId(heir))).await;
         if led == ShardId::META {
-            host.steer(ask(Change::Pause)).await.unwrap();
+            host.apply_change(change_request(MapChange::PauseRebalance))
+                .await
+                .unwrap();
         } else {
             open_auction(&cluster, "cup", 1_000).await;
         }
         assert!(term(&cluster, led) > before, "{led:?}");
-        cluster.between.cut.store(0, Ordering::Relaxed);
+        cluster.partition.isolated_node.store(0, Ordering::Relaxed);
     }
 }

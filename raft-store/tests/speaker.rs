@@ -1,20 +1,20 @@
 //! Raft RPCs are tied to the peer's mTLS identity: a message sent for another node or its replicas is refused.
 
-use crate::common::Cluster;
+use crate::common::TestCluster;
 use placement::{NodeId, ShardId};
 use proto::raft::v1::{
     LeaderId, NodePulse, Request, Requests, Vote, VoteRequest, raft_client::RaftClient, request, response,
 };
-use raft_store::Speaker;
+use raft_store::PeerIdentity;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::service::interceptor::InterceptedService;
 
 /// A client of node 1's Raft service whose requests carry the peer identity `speaker`.
-async fn heard_as(cluster: &Cluster, speaker: u64) -> RaftClient<tonic::transport::Channel> {
+async fn client_as(cluster: &TestCluster, identity: u64) -> RaftClient<tonic::transport::Channel> {
     let service = cluster.running[&1].host.raft_service();
     let tagged = InterceptedService::new(service, move |mut request: tonic::Request<()>| {
-        request.extensions_mut().insert(Speaker(NodeId(speaker)));
+        request.extensions_mut().insert(PeerIdentity(NodeId(identity)));
         Ok(request)
     });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -25,8 +25,8 @@ async fn heard_as(cluster: &Cluster, speaker: u64) -> RaftClient<tonic::transpor
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_speaks_for_its_own_replicas_only() {
-    let cluster = Cluster::three(1).await;
+async fn node_may_send_only_for_its_own_replicas() {
+    let cluster = TestCluster::start_three(1).await;
     let map = cluster.running[&1].host.map().borrow().clone();
     let shard = ShardId(1);
     let replica = |node: u64| map.replica_on(shard, NodeId(node)).unwrap().0;
@@ -46,8 +46,8 @@ async fn a_node_speaks_for_its_own_replicas_only() {
             ..VoteRequest::default()
         })),
     };
-    for (speaker, of, believed) in [(2, 2, true), (3, 2, false), (2, 3, false)] {
-        let mut client = heard_as(&cluster, speaker).await;
+    for (identity, of, believed) in [(2, 2, true), (3, 2, false), (2, 3, false)] {
+        let mut client = client_as(&cluster, identity).await;
         let requests = Requests {
             requests: vec![vote(of)],
         };
@@ -55,9 +55,9 @@ async fn a_node_speaks_for_its_own_replicas_only() {
         let mut answers = client.control(asked).await.unwrap().into_inner();
         let answer = answers.message().await.unwrap().unwrap().responses.remove(0);
         let refused = matches!(&answer.body, Some(response::Body::Refused(why)) if why.contains("[not_yours]"));
-        assert_eq!(refused, !believed, "node {speaker} for node {of}'s: {answer:?}");
+        assert_eq!(refused, !believed, "node {identity} for node {of}'s: {answer:?}");
     }
-    let mut client = heard_as(&cluster, 3).await;
+    let mut client = client_as(&cluster, 3).await;
     let pulse = NodePulse {
         node: 2,
         life: 1,

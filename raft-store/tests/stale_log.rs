@@ -1,9 +1,9 @@
 //! A node starts from a snapshot that reached the disk before the truncation of the log that it replaces.
 
-use crate::common::{Cluster, bid, open_auction};
+use crate::common::{TestCluster, bid, open_auction};
 use auction::AuctionId;
 use placement::ShardId;
-use raft_store::{Fresh, GroupStatus, RaftOptions};
+use raft_store::{GroupStatus, RaftOptions, ReadConsistency};
 use std::{path::Path, time::Duration};
 
 const SHARD: ShardId = ShardId(1);
@@ -20,21 +20,21 @@ fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-fn status(cluster: &Cluster) -> GroupStatus {
+fn status(cluster: &TestCluster) -> GroupStatus {
     let groups = cluster.running[&1].host.status();
     groups.into_iter().find(|group| group.shard == SHARD).unwrap()
 }
 
-async fn exists(cluster: &Cluster, auction: &AuctionId) -> bool {
+async fn exists(cluster: &TestCluster, auction: &AuctionId) -> bool {
     let host = &cluster.running[&1].host;
-    host.read(SHARD, auction, Fresh::Linear).await.is_ok()
+    host.read(SHARD, auction, ReadConsistency::Linearizable).await.is_ok()
 }
 
 /// Forks a single node's history. One fork supplies a snapshot, the other a longer log from an earlier term.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_conflicts_with_the_snapshot_is_discarded_at_startup() {
-    let mut cluster = Cluster::of(1, 1, RaftOptions::default());
-    let (data, fork) = (cluster.folder(1), cluster.dir.path().join("fork"));
+    let mut cluster = TestCluster::with_nodes(1, 1, RaftOptions::default());
+    let (data, fork) = (cluster.data_dir(1), cluster.dir.path().join("fork"));
     cluster.start_all().await;
     cluster.crash(1).await;
     copy_dir(&data, &fork);
@@ -46,8 +46,8 @@ async fn a_log_that_conflicts_with_the_snapshot_is_discarded_at_startup() {
     cluster.start_all().await;
     let (_, committed) = open_auction(&cluster, "committed", 3_600_000).await;
     let created = status(&cluster).last_log;
-    let has_snapshot = |cluster: &Cluster| status(cluster).snapshot >= created;
-    cluster.until("a snapshot holds the auction", has_snapshot).await;
+    let has_snapshot = |cluster: &TestCluster| status(cluster).snapshot >= created;
+    cluster.wait_until("a snapshot holds the auction", has_snapshot).await;
     let snapshot = std::fs::read(data.join(SNAPSHOT)).unwrap();
     let snapshot_end = status(&cluster).last_log;
     cluster.crash(1).await;

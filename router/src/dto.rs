@@ -2,10 +2,10 @@
 //!
 //! The domain types deliberately do not derive serde, so that a change to them cannot alter the wire format.
 
-use crate::ports::ChatLine;
+use crate::ports::ChatMessage;
 use auction::{
-    AuctionView, Definition, Event, EventKind, Outcome, Phase, Stamp, Verdict, chain,
-    house::House,
+    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict, chain,
+    house::ChatModeration,
     money::{MONEY_MAX, Money},
 };
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -160,13 +160,13 @@ pub(crate) struct AuctionBody {
 
 impl AuctionBody {
     /// `now` is this edge's estimate of the shard's clock.
-    pub(crate) fn of(view: &AuctionView, shard: u32, now: Option<Stamp>) -> AuctionBody {
+    pub(crate) fn of(view: &AuctionView, shard: u32, now: Option<ShardTime>) -> AuctionBody {
         let Definition {
             seller,
             title,
             description,
             terms,
-            again_of,
+            relist_of: again_of,
         } = &view.definition;
         AuctionBody {
             id: (&view.id).into(),
@@ -194,7 +194,7 @@ impl AuctionBody {
             approval: terms.approval,
             again_of: again_of.as_ref().map(Into::into),
             rules: view.rules,
-            phase: view.phase.word(),
+            phase: view.phase.as_str(),
             outcome: match view.phase {
                 Phase::Closed(outcome) => Some(outcome_name(outcome)),
                 _ => None,
@@ -202,7 +202,7 @@ impl AuctionBody {
             cancel_reason: view.cancel_reason.as_deref().map(Into::into),
             seq: view.seq,
             price: view.price,
-            least: view.least,
+            least: view.min_next_bid,
             leader: view.leader.as_ref().map(Into::into),
             bids: view.bids,
             reserve_met: view.reserve_met,
@@ -214,7 +214,7 @@ impl AuctionBody {
             left_ms: view.left_ms,
             start_at_ms: view.start_wall_ms,
             frozen: view.frozen,
-            ct: view.ct.0,
+            ct: view.shard_time.0,
             h: hex::encode(view.hash),
             stream: view.stream.as_ref().map(|(node, id)| StreamBody {
                 node: *node,
@@ -272,8 +272,8 @@ impl From<&Event> for EventBody {
     fn from(event: &Event) -> EventBody {
         let mut body = EventBody {
             seq: event.seq,
-            ty: event.kind.ty(),
-            ct: event.ct.0,
+            ty: event.kind.type_name(),
+            ct: event.shard_time.0,
             ends_at: event.ends_at.0,
             actor: event.actor.as_ref().map(Into::into),
             id: event.id.as_ref().map(Into::into),
@@ -284,16 +284,16 @@ impl From<&Event> for EventBody {
             ..EventBody::default()
         };
         match &event.kind {
-            EventKind::Raise { seal } => body.seal = seal.as_deref().map(hex::encode),
+            EventKind::Raise { commitment: seal } => body.seal = seal.as_deref().map(hex::encode),
             EventKind::Open(opening) => {
                 body.seller = Some((&opening.seller).into());
-                body.seal = opening.seal.map(hex::encode);
+                body.seal = opening.reserve_commitment.map(hex::encode);
             }
             EventKind::Bid {
                 amount,
                 cut_ms,
                 extended_ms,
-                seal,
+                commitment: seal,
             } => {
                 body.seal = seal.as_deref().map(hex::encode);
                 body.amount = Some(*amount);
@@ -304,7 +304,9 @@ impl From<&Event> for EventBody {
                 body.left_ms = Some(*left_ms);
                 body.until = until.map(|s| s.0);
             }
-            EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => body.dms = Some(*dms),
+            EventKind::Resume { duration_ms: dms }
+            | EventKind::Extend { duration_ms: dms }
+            | EventKind::ClockStall { duration_ms: dms } => body.dms = Some(*dms),
             EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
             EventKind::Stream { node, stream } => {
                 body.node = *node;
@@ -342,13 +344,13 @@ impl From<&Verdict> for VerdictBody {
             code: verdict.outcome.err().map(auction::Reason::code),
             seq: verdict.seq,
             price: verdict.price,
-            least: verdict.least,
+            least: verdict.min_next_bid,
             leader: verdict.leader.as_ref().map(Into::into),
-            phase: verdict.phase.word(),
-            ct: verdict.ct.0,
+            phase: verdict.phase.as_str(),
+            ct: verdict.shard_time.0,
             ends_at: verdict.ends_at.map(|s| s.0),
             h: hex::encode(verdict.hash),
-            dup: verdict.dup,
+            dup: verdict.duplicate,
         }
     }
 }
@@ -397,25 +399,25 @@ pub(crate) struct MutedUserBody {
 
 impl ChatSettingsBody {
     /// The moderators' view, which includes banned words and the mutes still active at wall time `now_ms`.
-    pub(crate) fn for_moderators(house: &House, now_ms: u64) -> ChatSettingsBody {
-        let quiet = house.quiet.iter().filter(|(_, until_ms)| **until_ms > now_ms);
+    pub(crate) fn for_moderators(house: &ChatModeration, now_ms: u64) -> ChatSettingsBody {
+        let quiet = house.muted.iter().filter(|(_, until_ms)| **until_ms > now_ms);
         let quiet = quiet.map(|(who, until_ms)| MutedUserBody {
             who: who.into(),
             until_ms: *until_ms,
         });
         ChatSettingsBody {
-            words: Some(house.words.iter().cloned().collect()),
+            words: Some(house.banned_words.iter().cloned().collect()),
             quiet: Some(quiet.collect()),
             ..ChatSettingsBody::from(house)
         }
     }
 }
 
-impl From<&House> for ChatSettingsBody {
-    fn from(house: &House) -> ChatSettingsBody {
+impl From<&ChatModeration> for ChatSettingsBody {
+    fn from(house: &ChatModeration) -> ChatSettingsBody {
         ChatSettingsBody {
-            slow_s: house.slow_s,
-            hosts: house.hosts.iter().map(Into::into).collect(),
+            slow_s: house.slow_mode_s,
+            hosts: house.moderators.iter().map(Into::into).collect(),
             pinned: house.pinned.clone(),
             words: None,
             quiet: None,
@@ -423,8 +425,8 @@ impl From<&House> for ChatSettingsBody {
     }
 }
 
-impl From<&ChatLine> for ChatBody {
-    fn from(line: &ChatLine) -> ChatBody {
+impl From<&ChatMessage> for ChatBody {
+    fn from(line: &ChatMessage) -> ChatBody {
         ChatBody {
             chat_epoch: line.chat_epoch,
             cseq: line.cseq,
@@ -432,7 +434,7 @@ impl From<&ChatLine> for ChatBody {
             name: line.name.clone(),
             id: (&line.id).into(),
             text: line.text.clone(),
-            loud: line.loud,
+            loud: line.is_announcement,
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::{
     metrics,
     options::{Options, Secret},
     orders::payments::Payments,
-    ports::{Admin, ChatLine, Chats, ClusterMapSource, Freshness, PortError, Recordings, Shards, Streams},
+    ports::{Admin, ChatMessage, Chats, ClusterMapSource, Freshness, PortError, Recordings, Shards, Streams},
     push::PushSender,
     recordings::cache::RecordingCache,
     redis_state::RedisState,
@@ -29,7 +29,7 @@ use crate::{
         single_flight::SingleFlight,
     },
 };
-use auction::{Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, Stamp, Verdict, people, terms};
+use auction::{Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, ShardTime, Verdict, people, terms};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -92,13 +92,13 @@ pub struct Ports {
     /// The payment provider.
     pub payments: Arc<dyn Payments>,
     /// Best-effort state shared between edges.
-    pub commons: RedisState,
+    pub redis: RedisState,
     /// The archive of past auctions. `None` disables search and history.
     pub archive: Option<archive::Archive>,
     /// Write queue of the archive, for audit entries.
-    pub journal: archive::Journal,
+    pub journal: archive::Outbox,
     /// Store for item images and videos. `None` disables uploads and downloads on this node.
-    pub goods: Option<goods::Store>,
+    pub media_store: Option<goods::MediaStore>,
 }
 
 /// The auctions of all shards that are not closed, cached for `list_cache_ms`.
@@ -196,8 +196,8 @@ impl AppState {
         check: impl Fn(&AuctionView) -> Result<(), Problem>,
     ) -> Result<AuctionView, Problem> {
         let mut view = self.routes.read(auction, fresh).await?;
-        if fresh != Freshness::Linear && check(&view).is_err() {
-            view = self.routes.read(auction, Freshness::Linear).await?;
+        if fresh != Freshness::Linearizable && check(&view).is_err() {
+            view = self.routes.read(auction, Freshness::Linearizable).await?;
         }
         check(&view).map(|()| view)
     }
@@ -282,7 +282,7 @@ impl AppState {
             Err(problem) => problem.code,
         };
         if let Ok(Verdict { outcome: Ok(()), .. }) = &verdict {
-            self.index_auction(&who, &auction, people::Ties::BIDS);
+            self.index_auction(&who, &auction, people::Relations::BIDS);
         }
         span.record("outcome", outcome);
         metrics::bid(outcome, started.elapsed());
@@ -298,7 +298,7 @@ impl AppState {
         let outcome = verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted");
         if verdict.outcome.is_ok() {
             // This is a retry. The edge that took the first attempt may have died before it updated the index.
-            self.index_auction(&command.actor.id, &command.auction, people::Ties::BIDS);
+            self.index_auction(&command.actor.id, &command.auction, people::Relations::BIDS);
         }
         metrics::bid(outcome, started.elapsed());
         metrics::local_verdict();
@@ -321,9 +321,9 @@ impl AppState {
 
     /// The shard time at which a command's id was first sent: the client's value capped at the current time, or the
     /// current time if the client gave none. A stalled clock estimate is ignored, because it may be arbitrarily wrong.
-    fn first_sent(&self, command: &Command) -> Option<Stamp> {
+    fn first_sent(&self, command: &Command) -> Option<ShardTime> {
         let clock = self.ports.shards.clock(self.routes.shard_of(&command.auction));
-        let now = clock.filter(|clock| !clock.held).map(|clock| clock.now);
+        let now = clock.filter(|clock| !clock.stalled).map(|clock| clock.now);
         match (command.first_sent, now) {
             (Some(sent), Some(now)) => Some(sent.min(now)),
             (sent, now) => sent.or(now),
@@ -333,7 +333,8 @@ impl AppState {
     /// Submits a command and retries until it has a verdict.
     pub(crate) async fn submit(self: &Arc<Self>, mut command: Command) -> Result<Verdict, Problem> {
         // Older nodes would ignore the new fields or halt on the entry.
-        if command.action.since() >= terms::SINCE && self.routes.map().cluster_version() < BIDDERS_SINCE {
+        if command.action.min_rules_version() >= terms::RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE
+        {
             let problem = Problem::edge(EdgeCode::Unavailable);
             return Err(problem.with_detail("this feature needs cluster version 4"));
         }
@@ -390,20 +391,22 @@ impl AppState {
     pub(crate) async fn account_command(
         &self,
         person: &Id,
-        command: people::Wish,
-    ) -> Result<Arc<people::Person>, Problem> {
+        command: people::AccountOp,
+    ) -> Result<Arc<people::Account>, Problem> {
         let (shard, shards) = (self.routes.shard_of(person), &self.ports.shards);
         let response = self.routes.at_leader(shard, |node| {
             let command = command.clone();
             async move { shards.account_command(node, shard, person, command).await }
         });
         response.await?.map_err(|refusal| match refusal {
-            people::Refusal::NoSuch => Problem::edge(EdgeCode::NoAccount),
-            people::Refusal::Ended | people::Refusal::Reused => Problem::edge(EdgeCode::SessionEnded),
-            people::Refusal::Blocked => Problem::edge(EdgeCode::Blocked),
-            people::Refusal::TooLong => Problem::edge(EdgeCode::TooLarge),
-            people::Refusal::Taken => Problem::edge(EdgeCode::IdentityTaken),
-            people::Refusal::TooMany => {
+            people::AccountError::NotFound => Problem::edge(EdgeCode::NoAccount),
+            people::AccountError::SessionEnded | people::AccountError::TokenReused => {
+                Problem::edge(EdgeCode::SessionEnded)
+            }
+            people::AccountError::Banned => Problem::edge(EdgeCode::Blocked),
+            people::AccountError::TooLong => Problem::edge(EdgeCode::TooLarge),
+            people::AccountError::Taken => Problem::edge(EdgeCode::IdentityTaken),
+            people::AccountError::TooMany => {
                 let most = format!("at most {} linked identities", people::LINKS_MAX);
                 Problem::reason(Reason::Invalid).with_detail(most)
             }
@@ -411,7 +414,7 @@ impl AppState {
     }
 
     /// An account's stored rights, plus the operator role if the configuration grants it.
-    pub(crate) fn rights_of(&self, person: &people::Person) -> Rights {
+    pub(crate) fn rights_of(&self, person: &people::Account) -> Rights {
         let rights = person.rights;
         if self.options.operators.contains(&person.id) {
             rights.and(Rights::OPERATOR)
@@ -426,9 +429,13 @@ impl AppState {
         if !is_registered(person) {
             return Ok(());
         }
-        let account = time::timeout(ACCOUNT_CHECK_TIMEOUT, self.account_command(person, people::Wish::Look)).await;
+        let account = time::timeout(
+            ACCOUNT_CHECK_TIMEOUT,
+            self.account_command(person, people::AccountOp::Read),
+        )
+        .await;
         match account {
-            Ok(Ok(account)) if account.blocked.is_some() => Err(Problem::edge(EdgeCode::Blocked)),
+            Ok(Ok(account)) if account.ban_reason.is_some() => Err(Problem::edge(EdgeCode::Blocked)),
             Ok(Ok(account)) if !account.rights.has(Rights::SELLER) => Err(Problem::reason(Reason::Auth)),
             _ => Ok(()),
         }
@@ -436,7 +443,7 @@ impl AppState {
 
     /// Revokes all of a user's access tokens: immediately on this edge, and within a second on edges that share Redis.
     pub(crate) fn revoke_tokens(&self, person: &Id) {
-        let until_ms = wall_ms() + self.options.access_ms;
+        let until_ms = wall_ms() + self.options.access_token_ttl_ms;
         self.tokens.revoke(person, until_ms);
         let (redis, person) = (self.redis.clone(), person.clone());
         tokio::spawn(async move { redis.publish_revocations(&[(person, until_ms)]).await });
@@ -446,18 +453,18 @@ impl AppState {
     pub(crate) fn audit(&self, who: &User, what: &str, why: Option<&str>) {
         self.ports
             .journal
-            .note(records::audit_entry(wall_ms(), who.id.as_str(), what, why));
+            .push(records::audit_entry(wall_ms(), who.id.as_str(), what, why));
     }
 
     /// Sends a chat message to the shard leader for sequencing.
-    pub(crate) async fn chat(&self, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, Problem> {
+    pub(crate) async fn chat(&self, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, Problem> {
         check_quota("chat", self.limits.chats.lock().take(&line.from, self.now_ms()))?;
         let shard = self.routes.shard_of(auction);
         let chats = &self.ports.chats;
         let response = self.routes.at_leader(shard, |node| {
             let line = line.clone();
             async move {
-                match chats.say(node, auction, line).await {
+                match chats.post(node, auction, line).await {
                     // A rejection with a known code is final and must not be retried.
                     Err(PortError::Refused(code)) => match (parse_reason(&code), EdgeCode::of_chat(&code)) {
                         (Some(reason), _) => Ok(Err(Problem::reason(reason))),
@@ -506,7 +513,7 @@ impl Edge {
         let routes = ShardRouter::new(
             ports.shards.clone(),
             &*ports.map,
-            ms(options.ask_ms),
+            ms(options.node_timeout_ms),
             ms(options.deadline_ms),
         );
         let state = AppState {
@@ -516,8 +523,8 @@ impl Edge {
             names: NameCache::default(),
             index_queue: IndexQueue::default(),
             providers: login::providers(&options.providers),
-            limits: RateLimits::new(&options, ports.commons.is_configured()),
-            redis: ports.commons.clone(),
+            limits: RateLimits::new(&options, ports.redis.is_configured()),
+            redis: ports.redis.clone(),
             routes,
             rooms: Rooms::default(),
             draining: watch::channel(false).0,
@@ -577,11 +584,11 @@ impl Edge {
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let (ports, probes) = (&self.state.ports, self.state.probe_warnings.lock().clone());
-        let archive = ports.archive.as_ref().and_then(archive::Archive::ails);
-        let is_local = ports.goods.as_ref().is_some_and(|store| !store.is_shared());
+        let archive = ports.archive.as_ref().and_then(archive::Archive::warning);
+        let is_local = ports.media_store.as_ref().is_some_and(|store| !store.is_shared());
         let unshared = is_local && self.state.routes.map().nodes.len() > 1;
         let unshared = unshared.then(|| UNSHARED_STORE_WARNING.to_owned());
-        let warnings = ports.commons.warning().into_iter().chain(archive).chain(unshared);
+        let warnings = ports.redis.warning().into_iter().chain(archive).chain(unshared);
         warnings
             .chain(probes)
             .chain(crate::orders::settlement::warning(&self.state))

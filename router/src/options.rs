@@ -56,7 +56,7 @@ pub struct Options {
     /// Signs and verifies tokens. Must be the same on every node of a cluster. Random by default.
     pub token_secret: Secret,
     /// Secrets from before a rotation. They only verify.
-    pub token_secrets_old: Vec<Secret>,
+    pub previous_token_secrets: Vec<Secret>,
     /// Lifetime of guest tokens and stream keys.
     pub token_ttl_ms: u64,
     /// Guests may take the seller's role.
@@ -70,20 +70,20 @@ pub struct Options {
     /// Allowed push services: `HOST`, `*.HOST` or a full origin. Empty disables Web Push.
     pub push_services: Vec<String>,
     /// Polling interval for push notifications. Bids within one interval produce one notification.
-    pub push_look_ms: u64,
+    pub push_poll_ms: u64,
     /// Retry interval for payouts and refunds.
-    pub clearing_ms: u64,
+    pub settlement_retry_ms: u64,
     /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
     pub push_contact: String,
     /// Lifetime of a registered user's access token.
-    pub access_ms: u64,
+    pub access_token_ttl_ms: u64,
     /// Idle timeout of a login session.
-    pub session_ms: u64,
+    pub session_ttl_ms: u64,
 
     /// How long a command is retried before the caller gets `timeout`.
     pub deadline_ms: u64,
     /// Timeout of one request to one node.
-    pub ask_ms: u64,
+    pub node_timeout_ms: u64,
     /// Cap on in-flight bids per shard, whatever its leader grants. As many again may queue, and the rest get `busy`.
     pub shard_bids_max: usize,
 
@@ -92,15 +92,15 @@ pub struct Options {
     /// WebSocket: allowed origins besides the cluster's own. `*` allows any.
     pub origins: Vec<String>,
     /// Base URL of a CDN that fetches `/goods/…` from any node. Empty means that nodes serve item media directly.
-    pub items_url: String,
+    pub media_cdn_url: String,
     /// Signed item media URLs expire after one to two times this many hours. 0 disables signing.
-    pub items_sign_h: u32,
+    pub signed_url_hours: u32,
     /// HTTP: maximum connections, excluding WebSockets. Further ones are closed immediately.
     pub connections_max: usize,
     /// HTTP: timeout for reading a request's headers.
-    pub head_ms: u64,
+    pub header_timeout_ms: u64,
     /// HTTP: maximum size of a request's headers in bytes. At least 8,192.
-    pub head_max: usize,
+    pub header_bytes_max: usize,
     /// HTTP: maximum size of a JSON body in bytes.
     pub body_max: usize,
     /// HTTP: maximum size of an SDP body in bytes.
@@ -108,9 +108,9 @@ pub struct Options {
     /// STUN and TURN servers advertised with each SDP answer.
     pub ice_servers: IceServers,
     /// HTTP: maximum size of an uploaded shard backup in bytes.
-    pub image_max: u64,
+    pub backup_bytes_max: u64,
     /// HTTP: request timeout. Longer than `deadline_ms`.
-    pub request_ms: u64,
+    pub request_timeout_ms: u64,
     /// HTTP: TTL of cached auction lists and search results.
     pub list_cache_ms: u64,
     /// HTTP: maximum page size.
@@ -129,7 +129,7 @@ pub struct Options {
     /// WebSocket: maximum in-flight bids per connection. Further ones get `rate`.
     pub socket_bids_max: usize,
     /// Scheduler lag above which pipelining WebSocket clients are throttled. 0 disables throttling.
-    pub line_ms: u64,
+    pub scheduler_lag_ms: u64,
     /// WebSocket: maximum queued chat messages per connection. Further ones get `rate`.
     pub socket_chats_max: usize,
     /// WebSocket: maximum bytes of unsent verdicts. Above it the connection is closed with 4408.
@@ -142,11 +142,11 @@ pub struct Options {
     /// WebSocket: malformed frames tolerated before the connection is closed with 4400.
     pub strikes_max: u32,
     /// WebSocket: idle time before a ping is sent.
-    pub ping_ms: u64,
+    pub ping_interval_ms: u64,
     /// WebSocket: idle time before the connection is closed.
-    pub silence_ms: u64,
+    pub idle_timeout_ms: u64,
     /// WebSocket: write timeout, after which the connection is closed with 4408.
-    pub send_ms: u64,
+    pub write_timeout_ms: u64,
     /// WebSocket: period over which a drain spreads its closes.
     pub drain_ms: u64,
 
@@ -155,17 +155,17 @@ pub struct Options {
     /// Maximum open rooms.
     pub rooms_max: usize,
     /// Events that a room buffers for resuming viewers.
-    pub room_ring: usize,
+    pub event_buffer_len: usize,
     /// Recent events included in a snapshot.
-    pub recent_max: usize,
+    pub snapshot_events_max: usize,
     /// Chat messages that a room buffers.
-    pub chat_ring: usize,
+    pub chat_buffer_len: usize,
     /// How long a room without viewers keeps its feed.
     pub room_linger_ms: u64,
     /// Interval of clock frames while nothing changes.
-    pub clock_ms: u64,
+    pub clock_interval_ms: u64,
     /// Minimum interval between viewer count frames.
-    pub counts_ms: u64,
+    pub counts_interval_ms: u64,
 
     /// Bids per second per user, with a burst of four times that.
     pub bids_per_s: u32,
@@ -191,7 +191,7 @@ pub struct Options {
 impl Options {
     /// All accepted secrets. The first one signs.
     pub(crate) fn secrets(&self) -> Vec<Secret> {
-        let old = self.token_secrets_old.iter();
+        let old = self.previous_token_secrets.iter();
         std::iter::once(&self.token_secret).chain(old).cloned().collect()
     }
 }
@@ -203,33 +203,33 @@ impl Default for Options {
             demo: false,
             admin: false,
             token_secret: Secret::random(),
-            token_secrets_old: Vec::new(),
+            previous_token_secrets: Vec::new(),
             token_ttl_ms: 12 * 3_600_000,
             guest_sellers: false,
             providers: Vec::new(),
             public_url: String::new(),
             operators: Vec::new(),
             push_services: Vec::new(),
-            push_look_ms: 3_000,
-            clearing_ms: 30_000,
+            push_poll_ms: 3_000,
+            settlement_retry_ms: 30_000,
             push_contact: String::new(),
-            access_ms: 10 * 60_000,
-            session_ms: 30 * 86_400_000,
+            access_token_ttl_ms: 10 * 60_000,
+            session_ttl_ms: 30 * 86_400_000,
             deadline_ms: 5_000,
-            ask_ms: 1_000,
+            node_timeout_ms: 1_000,
             shard_bids_max: 1_024,
             proxies: Proxies::default(),
             origins: Vec::new(),
-            items_url: String::new(),
-            items_sign_h: 0,
+            media_cdn_url: String::new(),
+            signed_url_hours: 0,
             connections_max: 4_000,
-            head_ms: 10_000,
-            head_max: 65_536,
+            header_timeout_ms: 10_000,
+            header_bytes_max: 65_536,
             body_max: 32 * 1024,
             sdp_max: 64 * 1024,
             ice_servers: IceServers::default(),
-            image_max: 4 << 30,
-            request_ms: 15_000,
+            backup_bytes_max: 4 << 30,
+            request_timeout_ms: 15_000,
             list_cache_ms: 250,
             page_max: 500,
             jobs_max: 200,
@@ -238,24 +238,24 @@ impl Default for Options {
             frame_max: 4 * 1024,
             joins_max: 32,
             socket_bids_max: 64,
-            line_ms: 2,
+            scheduler_lag_ms: 2,
             socket_chats_max: 8,
             verdict_bytes_max: 256 * 1024,
             viewer_lag_max: 256,
             frames_per_s: 250,
             strikes_max: 8,
-            ping_ms: 20_000,
-            silence_ms: 50_000,
-            send_ms: 10_000,
+            ping_interval_ms: 20_000,
+            idle_timeout_ms: 50_000,
+            write_timeout_ms: 10_000,
             drain_ms: 2_000,
             cache_bytes: 32 << 20,
             rooms_max: 10_000,
-            room_ring: 1_024,
-            recent_max: 50,
-            chat_ring: 100,
+            event_buffer_len: 1_024,
+            snapshot_events_max: 50,
+            chat_buffer_len: 100,
             room_linger_ms: 30_000,
-            clock_ms: 2_000,
-            counts_ms: 1_000,
+            clock_interval_ms: 2_000,
+            counts_interval_ms: 1_000,
             bids_per_s: 100,
             commands_per_s: 50,
             chats_per_10s: 10,

@@ -6,14 +6,14 @@ use crate::{
     recordings::Recording,
     room::presence::{PresenceReport, RemotePresence},
 };
-use archive::{Entry, Note, Place};
+use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
 use auction::{
-    Actor, AuctionId, AuctionView, Command, FeedItem, Id, Position, Reason, Reply, Stamp, Verdict,
-    goods::{self, Job, Sought},
-    house::{self, House, Ruled},
-    order::{self, Ordered},
-    people::{Person, Told, Wish},
+    Actor, AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reason, Reply, ShardTime, Verdict,
+    goods::{self, JobFilter, MediaJob},
+    house::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+    people::{Account, AccountOp, AccountResult},
 };
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -46,20 +46,20 @@ pub enum PortError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockEstimate {
     /// The estimated current shard time.
-    pub now: Stamp,
+    pub now: ShardTime,
     /// Error bound: half the round-trip time of the underlying sample.
     pub err_ms: u32,
-    /// The clock is stalled: no sample arrived for `hold_ms`, so countdowns must freeze.
-    pub held: bool,
+    /// The clock is stalled: no sample arrived for `max_lead_ms`, so countdowns must freeze.
+    pub stalled: bool,
     /// Time until the clock counts as stalled unless a sample arrives. `None` if it already does.
-    pub held_in_ms: Option<u32>,
+    pub stalls_in_ms: Option<u32>,
 }
 
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
     /// Linearizable: ReadIndex at the leader.
-    Linear,
+    Linearizable,
     /// Any replica that has at least this version of the auction. 0 accepts any version.
     AtLeast(u64),
 }
@@ -110,7 +110,7 @@ pub trait Shards: Send + Sync + 'static {
         node: NodeId,
         shard: ShardId,
         auction: &AuctionId,
-        from: Option<Position>,
+        from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError>;
 
     /// Reads up to `limit` of an auction's events after `after` from `node`'s replica.
@@ -129,18 +129,18 @@ pub trait Shards: Send + Sync + 'static {
         _node: NodeId,
         _shard: ShardId,
         _account: &Id,
-        _command: Wish,
-    ) -> Result<Told, PortError> {
+        _command: AccountOp,
+    ) -> Result<AccountResult, PortError> {
         Err(PortError::NotFound)
     }
 
     /// Accounts with push subscriptions in the shards that this node leads.
-    fn push_subscribers(&self) -> Vec<Arc<Person>> {
+    fn push_subscribers(&self) -> Vec<Arc<Account>> {
         Vec::new()
     }
 
     /// Orders with a pending payout or refund in the shards that this node leads.
-    fn uncleared(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
         Vec::new()
     }
 
@@ -150,30 +150,30 @@ pub trait Shards: Send + Sync + 'static {
         _node: NodeId,
         _shard: ShardId,
         _auction: &AuctionId,
-        _command: Option<order::Ask>,
-    ) -> Result<Ordered, PortError> {
+        _command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, PortError> {
         Ok(Err(Reason::NotFound))
     }
 
     /// Returns an auction's item media from `node`'s replica. With a command, `node` must be the leader and applies it
     /// first. The default has no media.
-    async fn goods(
+    async fn media_command(
         &self,
         _node: NodeId,
         _shard: ShardId,
         _auction: &AuctionId,
-        _command: Option<goods::Ask>,
-    ) -> Result<goods::Shown, PortError> {
+        _command: Option<goods::MediaCommand>,
+    ) -> Result<goods::MediaResult, PortError> {
         Ok(Err(Reason::NotFound))
     }
 
     /// Unclaimed media jobs, according to this node's replicas.
-    fn pending_jobs(&self) -> Vec<Job> {
+    fn pending_jobs(&self) -> Vec<MediaJob> {
         Vec::new()
     }
 
     /// Up to `limit` matching media jobs from the shards that `node` leads.
-    async fn jobs(&self, _node: NodeId, _sought: &Sought, _limit: usize) -> Result<Vec<Job>, PortError> {
+    async fn jobs(&self, _node: NodeId, _sought: &JobFilter, _limit: usize) -> Result<Vec<MediaJob>, PortError> {
         Ok(Vec::new())
     }
 
@@ -198,7 +198,7 @@ pub trait ClusterMapSource: Send + Sync + 'static {
 
 /// A chat message or control event, sequenced by the shard's leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ChatLine {
+pub struct ChatMessage {
     /// Changes with each leader. Messages are ordered within an epoch.
     pub chat_epoch: u64,
     /// Sequence number within the epoch, from 1.
@@ -212,9 +212,9 @@ pub struct ChatLine {
     /// The message text.
     pub text: String,
     /// Set if this is a control event and not a message.
-    pub act: Option<ChatEvent>,
+    pub event: Option<ChatEvent>,
     /// The message is a moderator's announcement.
-    pub loud: bool,
+    pub is_announcement: bool,
     /// Unix time at the leader, or 0 if unknown.
     pub at_ms: u64,
 }
@@ -226,26 +226,26 @@ pub type ReactionCounts = [u64; 4];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChatEvent {
     /// The message at `(chat_epoch, cseq)` was deleted.
-    Gone((u64, u64)),
+    Deleted((u64, u64)),
     /// The current moderation settings.
-    House(Arc<House>),
+    Settings(Arc<ChatModeration>),
     /// Reaction totals across all viewers.
-    Felt(ReactionCounts),
+    Reactions(ReactionCounts),
 }
 
 /// A chat moderation command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ChatOrder {
+pub enum ChatCommand {
     /// Changes the moderation settings.
-    House(house::Ask),
+    Settings(house::ModerationCommand),
     /// Deletes a message.
-    TakeBack {
+    Delete {
         /// The chat's auction.
         auction: AuctionId,
         /// The moderator.
         actor: Actor,
         /// The message's `(chat_epoch, cseq)`.
-        place: (u64, u64),
+        position: (u64, u64),
     },
     /// Posts an announcement.
     Announce {
@@ -254,17 +254,17 @@ pub enum ChatOrder {
         /// The moderator.
         actor: Actor,
         /// The announcement.
-        line: ChatLine,
+        line: ChatMessage,
     },
 }
 
-impl ChatOrder {
+impl ChatCommand {
     /// The chat's auction.
     #[must_use]
     pub fn auction(&self) -> &AuctionId {
         match self {
-            ChatOrder::House(ask) => &ask.auction,
-            ChatOrder::TakeBack { auction, .. } | ChatOrder::Announce { auction, .. } => auction,
+            ChatCommand::Settings(ask) => &ask.auction,
+            ChatCommand::Delete { auction, .. } | ChatCommand::Announce { auction, .. } => auction,
         }
     }
 
@@ -272,8 +272,8 @@ impl ChatOrder {
     #[must_use]
     pub fn actor(&self) -> &Actor {
         match self {
-            ChatOrder::House(ask) => &ask.actor,
-            ChatOrder::TakeBack { actor, .. } | ChatOrder::Announce { actor, .. } => actor,
+            ChatCommand::Settings(ask) => &ask.actor,
+            ChatCommand::Delete { actor, .. } | ChatCommand::Announce { actor, .. } => actor,
         }
     }
 }
@@ -282,14 +282,14 @@ impl ChatOrder {
 #[async_trait]
 pub trait Chats: Send + Sync + 'static {
     /// Posts a message at `node` and returns it with its sequence number.
-    async fn say(&self, node: NodeId, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, PortError>;
+    async fn post(&self, node: NodeId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError>;
     /// Applies a moderation command at `node` and returns the resulting settings. The default rejects all commands.
-    async fn order(&self, _node: NodeId, _order: ChatOrder) -> Result<Ruled, PortError> {
+    async fn moderate(&self, _node: NodeId, _order: ChatCommand) -> Result<ModerationResult, PortError> {
         Ok(Err(Reason::Auth))
     }
     /// Reports this edge's viewers and reactions, and returns the other edges' counts. Reactions are best effort and
     /// are lost while the shard has no leader.
-    async fn react(
+    async fn report_presence(
         &self,
         _node: NodeId,
         _auction: &AuctionId,
@@ -303,34 +303,34 @@ pub trait Chats: Send + Sync + 'static {
         node: NodeId,
         auction: &AuctionId,
         after: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatLine>, PortError>;
-    /// Reads a record list from `node`'s local archive (`archive::Archive::notes`). Empty by default.
-    async fn notes(
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError>;
+    /// Reads a record list from `node`'s local archive (`archive::Archive::archive_records`). Empty by default.
+    async fn archive_records(
         &self,
         _node: NodeId,
         _list: &str,
-        _after: Option<Place>,
+        _after: Option<Cursor>,
         _limit: usize,
-    ) -> Result<Vec<Note>, PortError> {
+    ) -> Result<Vec<Record>, PortError> {
         Ok(Vec::new())
     }
     /// Reads auction lists from `node`'s local archive (`archive::Archive::lists`). Empty by default.
-    async fn listed(
+    async fn archive_lists(
         &self,
         _node: NodeId,
         _lists: &[String],
-        _after: Option<Place>,
+        _after: Option<Cursor>,
         _limit: usize,
-    ) -> Result<Vec<Vec<Entry>>, PortError> {
+    ) -> Result<Vec<Vec<ListEntry>>, PortError> {
         Ok(Vec::new())
     }
     /// Returns the latest `limit` messages. The default collects the history that `follow` delivers immediately.
-    async fn recent(&self, node: NodeId, auction: &AuctionId, limit: usize) -> Result<Vec<ChatLine>, PortError> {
+    async fn recent(&self, node: NodeId, auction: &AuctionId, limit: usize) -> Result<Vec<ChatMessage>, PortError> {
         let mut lines = self.follow(node, auction, None).await?;
         let mut newest = std::collections::VecDeque::new();
         let pause = std::time::Duration::from_millis(100);
         while let Ok(Some(line)) = tokio::time::timeout(pause, futures_util::StreamExt::next(&mut lines)).await {
-            if line.act.is_some() {
+            if line.event.is_some() {
                 continue;
             }
             newest.push_back(line);
@@ -353,22 +353,22 @@ pub struct MediaAnswer {
 
 /// The current mapping from a viewer's RTP timestamps to capture time.
 #[derive(Clone, Debug)]
-pub struct MediaCaptured {
+pub struct CaptureMapping {
     /// RTP timestamp, as the viewer receives it, of a frame captured right now.
     pub rtp: u32,
     /// RTP clock rate in Hz.
     pub rate: u32,
     /// Delay from capture until a frame is complete at each node on the path, from the origin to this node.
-    pub legs_us: Vec<u32>,
+    pub hop_delays_us: Vec<u32>,
 }
 
 /// A viewer's upper bound on the simulcast layer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MediaChoice {
+pub enum LayerLimit {
     /// The best layer that the connection can carry.
     Best,
     /// No more than the viewer's display height needs, in pixels.
-    Rows(u16),
+    MaxHeight(u16),
     /// A layer by its RID.
     Layer(String),
 }
@@ -386,12 +386,12 @@ pub trait Streams: Send + Sync + 'static {
     /// the current one.
     async fn patch(&self, session: &str, fragment: String) -> Result<Option<String>, PortError>;
     /// Selects a viewer's simulcast layer.
-    async fn choose(&self, session: &str, choice: MediaChoice) -> Result<(), PortError>;
+    async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError>;
     /// Ends a session.
     async fn end(&self, session: &str) -> Result<(), PortError>;
     /// Returns a viewer's RTP timestamp mapping, or `None` if the session is unknown or has no video yet. Must not
     /// block.
-    fn captured(&self, _session: &str) -> Option<MediaCaptured> {
+    fn capture_mapping(&self, _session: &str) -> Option<CaptureMapping> {
         None
     }
 }
@@ -400,7 +400,7 @@ pub trait Streams: Send + Sync + 'static {
 #[async_trait]
 pub trait Recordings: Send + Sync + 'static {
     /// Lists an auction's recordings, oldest first.
-    async fn of(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError>;
+    async fn list(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError>;
     /// Reads a non-empty byte range of a file. `name` comes from the recording's manifest.
     async fn file(
         &self,
@@ -410,14 +410,14 @@ pub trait Recordings: Send + Sync + 'static {
         part: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, PortError>;
     /// Whether all nodes share one store. Otherwise each node has only its own recordings.
-    fn shared(&self) -> bool;
+    fn is_shared(&self) -> bool;
 }
 
 /// An operator's request to change the cluster map.
 #[derive(Clone, Debug)]
 pub struct AdminChange {
     /// The change.
-    pub change: placement::Change,
+    pub change: placement::MapChange,
     /// The operator, for the audit log.
     pub who: String,
     /// The reason for overriding safety checks, where they can be overridden.
@@ -427,14 +427,14 @@ pub struct AdminChange {
     /// Plans the change without applying it.
     pub dry_run: bool,
     /// For a joining node: the highest cluster version it supports, or 0 if unspecified.
-    pub newest: u32,
+    pub max_cluster_version: u32,
 }
 
 /// A backup of one shard.
 #[derive(Clone, Debug)]
 pub struct ShardBackup {
     /// The backup's metadata.
-    pub head: serde_json::Value,
+    pub metadata: serde_json::Value,
     /// The shard's state. `None` in a dry run.
     pub body: Option<bytes::Bytes>,
 }
@@ -451,16 +451,16 @@ pub struct RestoreRequest {
     /// Runs the checks only.
     pub dry_run: bool,
     /// The backup to restore. `None` recovers from this node's replica.
-    pub image: Option<bytes::Bytes>,
+    pub backup: Option<bytes::Bytes>,
     /// In an unsafe recovery, accepts the loss of closed auctions whose records are unreadable.
-    pub give_up_unreadable: bool,
+    pub drop_unreadable: bool,
 }
 
 /// A status update from a long-running operation.
 #[derive(Clone, Debug)]
-pub enum AdminStep {
+pub enum AdminProgress {
     /// The operation is still running.
-    Progress(serde_json::Value),
+    Running(serde_json::Value),
     /// The operation succeeded, or would succeed in a dry run.
     Done(serde_json::Value),
     /// The operation failed, with the reason.
@@ -509,22 +509,22 @@ pub trait Admin: Send + Sync + 'static {
         serde_json::Value::Null
     }
     /// Backs up a shard that this node leads. A dry run returns only the metadata.
-    async fn image(&self, _shard: ShardId, _who: &str, _dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
+    async fn backup(&self, _shard: ShardId, _who: &str, _dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
         Err(serde_json::Value::Null)
     }
     /// Restores or recovers a shard on this node. The operation continues if the stream is dropped. The last item is
     /// `Done` or `Refused`.
-    fn restore(&self, _request: RestoreRequest) -> BoxStream<'static, AdminStep> {
+    fn restore(&self, _request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
         Box::pin(futures_util::stream::once(async {
-            AdminStep::Refused(serde_json::Value::Null)
+            AdminProgress::Refused(serde_json::Value::Null)
         }))
     }
     /// Demo only: stops a node's process as if it had crashed.
     async fn stop_node(&self, node: NodeId) -> Result<(), PortError>;
 }
 
-impl From<crate::chat::ChatRefusal> for PortError {
-    fn from(refusal: crate::chat::ChatRefusal) -> PortError {
+impl From<crate::chat::ChatError> for PortError {
+    fn from(refusal: crate::chat::ChatError) -> PortError {
         PortError::Refused(refusal.to_string())
     }
 }

@@ -39,11 +39,11 @@ pub(crate) async fn serve(state: &Arc<AppState>, listener: TcpListener, app: Rou
     let options = &state.options;
     spawn_background_tasks(state);
     let mut http = auto::Builder::new(TokioExecutor::new());
-    let head = Duration::from_millis(options.head_ms);
+    let head = Duration::from_millis(options.header_timeout_ms);
     http.http1()
         .timer(TokioTimer::new())
         .header_read_timeout(head)
-        .max_buf_size(options.head_max);
+        .max_buf_size(options.header_bytes_max);
     http.http2()
         .timer(TokioTimer::new())
         .keep_alive_interval(KEEP_ALIVE)
@@ -100,11 +100,11 @@ pub(crate) async fn serve(state: &Arc<AppState>, listener: TcpListener, app: Rou
 
 /// Spawns the tasks that run for the lifetime of the edge.
 fn spawn_background_tasks(state: &Arc<AppState>) {
-    let push_interval = Duration::from_millis(state.options.push_look_ms);
+    let push_interval = Duration::from_millis(state.options.push_poll_ms);
     tokio::spawn(push::run(Arc::downgrade(state), push_interval));
-    if let Some(goods) = state.ports.goods.clone() {
+    if let Some(goods) = state.ports.media_store.clone() {
         // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
-        tokio::spawn(async move { goods.door("none", 0).await });
+        tokio::spawn(async move { goods.presign("none", 0).await });
         tokio::spawn(worker::run(Arc::downgrade(state)));
     }
     tokio::spawn(dependency_probe::run(Arc::downgrade(state)));

@@ -118,7 +118,7 @@ fn initialize() {
         packets_out(peer, 0);
         retransmitted(peer, 0);
     }
-    for outcome in [Recorded::Stored, Recorded::Dropped, Recorded::Failed] {
+    for outcome in [SegmentOutcome::Stored, SegmentOutcome::Dropped, SegmentOutcome::Failed] {
         counter!(RECORDED, "outcome" => outcome.name()).increment(0);
     }
     for to in ["higher", "lower"] {
@@ -135,23 +135,23 @@ fn initialize() {
 
 /// Outcome of storing a recording segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Recorded {
+pub(crate) enum SegmentOutcome {
     Stored,
     Dropped,
     Failed,
 }
 
-impl Recorded {
+impl SegmentOutcome {
     fn name(self) -> &'static str {
         match self {
-            Recorded::Stored => "stored",
-            Recorded::Dropped => "dropped",
-            Recorded::Failed => "failed",
+            SegmentOutcome::Stored => "stored",
+            SegmentOutcome::Dropped => "dropped",
+            SegmentOutcome::Failed => "failed",
         }
     }
 }
 
-pub(crate) fn recorded(outcome: Recorded) {
+pub(crate) fn recorded(outcome: SegmentOutcome) {
     counter!(RECORDED, "outcome" => outcome.name()).increment(1);
 }
 
@@ -268,14 +268,14 @@ impl ResidenceSampler {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DelayLeg {
     /// From capture until the frame is complete at the origin.
-    UplinkTiming,
+    Uplink,
     /// From complete at the parent until complete on this node.
     Hop,
 }
 
 pub(crate) fn delay(leg: DelayLeg, took: Duration) {
     let leg = match leg {
-        DelayLeg::UplinkTiming => "uplink",
+        DelayLeg::Uplink => "uplink",
         DelayLeg::Hop => "hop",
     };
     histogram!(DELAY, "leg" => leg).record(took.as_secs_f64());

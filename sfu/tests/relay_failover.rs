@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use client::media::{MediaClientError, OnPicture, Publisher, PublisherOptions, Signal, Viewer, ViewerOptions};
 use emulator::LinkProfile;
 use forward::parent::{Member, rank};
-use forward::sequence::Unwrap;
+use forward::sequence::SequenceUnwrapper;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -102,7 +102,7 @@ impl Cluster {
 fn gaps_and_pause(log: &Log, since: Instant) -> (BTreeSet<u64>, Duration) {
     let log = log.lock().unwrap();
     let media: Vec<&CapturedPacket> = log.iter().filter(|h| !h.to_node && !h.is_rtcp()).collect();
-    let mut unwrap = Unwrap::default();
+    let mut unwrap = SequenceUnwrapper::default();
     let video = media.iter().filter(|h| h.head[1] & 0x7f == VP8);
     let numbers: BTreeSet<u64> = video.map(|h| unwrap.extend(h.sequence)).collect();
     let gaps = (*numbers.first().unwrap()..*numbers.last().unwrap()).filter(|n| !numbers.contains(n));

@@ -17,7 +17,7 @@
 use super::{
     doors, nic,
     nic::Nic,
-    node::{self, Start},
+    node::{self, NodeSpec},
 };
 use raft_store::Host;
 use std::{sync::Arc, time::Duration};
@@ -34,14 +34,14 @@ pub(super) const LATENCY_MAX_MS: u64 = 4;
 
 /// A simulated machine: one node process and its clocks.
 pub(super) struct Machine {
-    pub(super) start: Start,
+    pub(super) spec: NodeSpec,
     /// `None` while the process is down.
     process: Option<(Runtime, JoinHandle<String>)>,
-    lives: u64,
+    boots: u64,
     /// Clock drift. Positive is fast.
     pub(super) rate_ppm: i64,
     /// Fraction of a millisecond carried over to the next tick, in millionths.
-    owed: i64,
+    drift_remainder: i64,
     /// The machine's monotonic clock.
     mono_ms: i64,
     /// Offset of the wall clock from true time.
@@ -54,13 +54,13 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    fn new(start: Start) -> Machine {
+    fn new(spec: NodeSpec) -> Machine {
         Machine {
-            start,
+            spec,
             process: None,
-            lives: 0,
+            boots: 0,
             rate_ppm: 0,
-            owed: 0,
+            drift_remainder: 0,
             mono_ms: 0,
             wall_error_ms: 0,
             frozen: false,
@@ -70,20 +70,20 @@ impl Machine {
     }
 
     /// Sets the libc shim to this machine's clocks.
-    fn clocks(&self, now_ms: u64) {
+    fn set_shim_clocks(&self, now_ms: u64) {
         let wall = EPOCH_NS + (now_ms as i64 + self.wall_error_ms) * MS;
         // Give each machine a different monotonic origin.
-        let boot = (self.start.node as i64 + 1) * 1_000_000;
-        doors::set((boot + self.mono_ms) * MS, wall);
+        let boot = (self.spec.node as i64 + 1) * 1_000_000;
+        doors::set_time((boot + self.mono_ms) * MS, wall);
     }
 
     /// Starts the process. Its runtime's RNG is seeded from the run's seed, the node id and the boot count.
     pub(super) fn boot(&mut self, seed: u64, now_ms: u64) -> std::io::Result<()> {
-        self.lives += 1;
-        self.clocks(now_ms);
+        self.boots += 1;
+        self.set_shim_clocks(now_ms);
         let mut bytes = [0; 32];
         for (k, part) in bytes.chunks_mut(8).enumerate() {
-            let salt = [self.start.node, self.lives, k as u64]
+            let salt = [self.spec.node, self.boots, k as u64]
                 .iter()
                 .fold(seed, |h, n| (h ^ n).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29));
             part.copy_from_slice(&salt.to_le_bytes());
@@ -93,7 +93,7 @@ impl Machine {
             .start_paused(true)
             .rng_seed(tokio::runtime::RngSeed::from_bytes(&bytes))
             .build()?;
-        let main = runtime.spawn(node::run(self.start.clone()));
+        let main = runtime.spawn(node::run(self.spec.clone()));
         self.process = Some((runtime, main));
         (self.frozen, self.missed_ms) = (false, 0);
         Ok(())
@@ -104,26 +104,26 @@ impl Machine {
         let Some((runtime, _)) = self.process.take() else {
             return;
         };
-        self.clocks(now_ms);
-        self.start.nic.deaf();
-        *self.start.host.lock() = None;
+        self.set_shim_clocks(now_ms);
+        self.spec.nic.stop_listening();
+        *self.spec.host.lock() = None;
         drop(runtime);
-        self.start.disk = self.start.disk.crash(power);
+        self.spec.disk = self.spec.disk.crash(power);
         (self.frozen, self.missed_ms) = (false, 0);
     }
 
     /// Runs the machine for one millisecond of simulation time.
     fn tick(&mut self, now_ms: u64) {
-        self.owed += 1_000_000 + self.rate_ppm;
-        let ms = (self.owed / 1_000_000).max(0);
-        self.owed -= ms * 1_000_000;
+        self.drift_remainder += 1_000_000 + self.rate_ppm;
+        let ms = (self.drift_remainder / 1_000_000).max(0);
+        self.drift_remainder -= ms * 1_000_000;
         self.mono_ms += ms;
-        let idles = self.frozen || self.stutter.is_some_and(|n| !now_ms.is_multiple_of(n));
-        if idles {
+        let is_paused = self.frozen || self.stutter.is_some_and(|n| !now_ms.is_multiple_of(n));
+        if is_paused {
             self.missed_ms += ms as u64;
             return;
         }
-        self.clocks(now_ms);
+        self.set_shim_clocks(now_ms);
         let missed = std::mem::take(&mut self.missed_ms);
         if let Some((runtime, _)) = &self.process {
             runtime.block_on(async {
@@ -139,7 +139,7 @@ impl Machine {
     }
 
     /// The exit reason, if the process has exited on its own.
-    fn ended(&mut self) -> Option<String> {
+    fn exit_reason(&mut self) -> Option<String> {
         let (runtime, main) = self.process.as_mut()?;
         if !main.is_finished() {
             return None;
@@ -153,15 +153,15 @@ pub(super) struct Cluster {
     pub(super) net: turmoil::Sim<'static>,
     pub(super) machines: Vec<Machine>,
     /// Number of machines that have ever been booted. They are a prefix of `machines`.
-    pub(super) begun: usize,
+    pub(super) booted: usize,
     seed: u64,
     pub(super) now_ms: u64,
 }
 
 impl Cluster {
     /// Creates the cluster with no process running.
-    pub(super) fn new(seed: u64, starts: impl IntoIterator<Item = Start>) -> Cluster {
-        doors::set(MS, EPOCH_NS);
+    pub(super) fn new(seed: u64, specs: impl IntoIterator<Item = NodeSpec>) -> Cluster {
+        doors::set_time(MS, EPOCH_NS);
         let mut net = turmoil::Builder::new()
             .rng_seed(seed)
             .tick_duration(Duration::from_millis(1))
@@ -171,15 +171,15 @@ impl Cluster {
             .tcp_capacity(1 << 20)
             .udp_capacity(1 << 20)
             .build();
-        let machines: Vec<Machine> = starts.into_iter().map(Machine::new).collect();
+        let machines: Vec<Machine> = specs.into_iter().map(Machine::new).collect();
         for machine in &machines {
-            let nic: Arc<Nic> = machine.start.nic.clone();
-            net.host(node::name(machine.start.node), move || nic::run(nic.clone()));
+            let nic: Arc<Nic> = machine.spec.nic.clone();
+            net.host(node::host_name(machine.spec.node), move || nic::run(nic.clone()));
         }
         Cluster {
             net,
             machines,
-            begun: 0,
+            booted: 0,
             seed,
             now_ms: 0,
         }
@@ -187,7 +187,7 @@ impl Cluster {
 
     pub(super) fn boot(&mut self, at: usize) -> std::io::Result<()> {
         let (seed, now) = (self.seed, self.now_ms);
-        self.begun = self.begun.max(at + 1);
+        self.booted = self.booted.max(at + 1);
         self.machines[at].boot(seed, now)
     }
 
@@ -196,16 +196,16 @@ impl Cluster {
         let now = self.now_ms;
         self.machines[at].kill(power, now);
         if power {
-            self.outside();
-            self.net.crash(node::name(self.machines[at].start.node));
+            self.set_true_time();
+            self.net.crash(node::host_name(self.machines[at].spec.node));
         }
     }
 
     /// Restarts a machine after `kill`.
-    pub(super) fn revive(&mut self, at: usize, power: bool) -> std::io::Result<()> {
+    pub(super) fn restart(&mut self, at: usize, power: bool) -> std::io::Result<()> {
         if power {
-            self.outside();
-            self.net.bounce(node::name(self.machines[at].start.node));
+            self.set_true_time();
+            self.net.bounce(node::host_name(self.machines[at].spec.node));
         }
         self.boot(at)
     }
@@ -213,22 +213,22 @@ impl Cluster {
     /// Advances the simulation by 1 ms. Returns the index and exit reason of each process that exited on its own.
     pub(super) fn tick(&mut self) -> Result<Vec<(usize, String)>, String> {
         self.now_ms += 1;
-        self.outside();
+        self.set_true_time();
         self.net.step().map_err(|error| format!("the network: {error}"))?;
         let mut ended = Vec::new();
         for (at, machine) in self.machines.iter_mut().enumerate() {
             machine.tick(self.now_ms);
-            ended.extend(machine.ended().map(|why| (at, why)));
+            ended.extend(machine.exit_reason().map(|reason| (at, reason)));
         }
         Ok(ended)
     }
 
     /// Like `tick`, but any process exit or panic is an error.
-    pub(super) fn calm_tick(&mut self) -> Result<(), String> {
-        if let Some((at, why)) = self.tick()?.first() {
-            return Err(format!("S5: node {} ended by itself: {why}", at + 1));
+    pub(super) fn tick_without_exits(&mut self) -> Result<(), String> {
+        if let Some((at, reason)) = self.tick()?.first() {
+            return Err(format!("S5: node {} ended by itself: {reason}", at + 1));
         }
-        super::panicked().map_or(Ok(()), |panic| Err(format!("S5: panic: {panic}")))
+        super::first_panic().map_or(Ok(()), |panic| Err(format!("S5: panic: {panic}")))
     }
 
     /// Spawns a task on a node's runtime, with access to its `Host`. Returns `None` if the node is down.
@@ -237,34 +237,34 @@ impl Cluster {
         F: Future<Output: Send> + Send + 'static,
     {
         let machine = self.machines.get(at)?;
-        let host = machine.start.host.lock().clone()?;
+        let host = machine.spec.host.lock().clone()?;
         let (runtime, _) = machine.process.as_ref()?;
-        machine.clocks(self.now_ms);
+        machine.set_shim_clocks(self.now_ms);
         let task = runtime.spawn(work(host));
-        self.outside();
+        self.set_true_time();
         Some(task)
     }
 
     /// Sets the libc shim to true time, for code that runs outside any machine.
-    fn outside(&self) {
+    fn set_true_time(&self) {
         let now = self.now_ms as i64 * MS;
-        doors::set(MS + now, EPOCH_NS + now);
+        doors::set_time(MS + now, EPOCH_NS + now);
     }
 
     /// Calls `question` on each node's `Host`, and gives `None` for nodes that are down. The call runs inside the
     /// node's runtime, because the host would otherwise read the wrong clock.
-    pub(super) fn ask<T>(&self, mut question: impl FnMut(u64, &Host) -> T) -> Vec<Option<T>> {
-        let answers = self.machines.iter().map(|machine| {
-            let host = machine.start.host.lock().clone()?;
+    pub(super) fn query_hosts<T>(&self, mut query: impl FnMut(u64, &Host) -> T) -> Vec<Option<T>> {
+        let results = self.machines.iter().map(|machine| {
+            let host = machine.spec.host.lock().clone()?;
             let (runtime, _) = machine.process.as_ref()?;
-            machine.clocks(self.now_ms);
+            machine.set_shim_clocks(self.now_ms);
             let inside = runtime.enter();
-            let answer = question(machine.start.node, &host);
+            let result = query(machine.spec.node, &host);
             drop(inside);
-            Some(answer)
+            Some(result)
         });
-        let answers = answers.collect();
-        self.outside();
-        answers
+        let results = results.collect();
+        self.set_true_time();
+        results
     }
 }

@@ -6,12 +6,12 @@
 //! Caching, fan-out and rate limits are not modelled. `router` tests them.
 
 use super::{
-    mail::{Answer, Ask, Letter, Post},
-    nic::MAIL_PORT,
+    mail::{Message, MessageStore, Request, Response},
+    nic::RPC_PORT,
     node,
-    people::Show,
+    people::Workload,
 };
-use auction::{AuctionId, Command, FeedItem, Position, Reply, Verdict};
+use auction::{AuctionId, Command, FeedItem, FeedPosition, Reply, Verdict};
 use client::Dice;
 use placement::ShardId;
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
@@ -22,19 +22,19 @@ use tokio::{
 use turmoil::net::UdpSocket;
 
 /// Timeout of one attempt.
-const ATTEMPT: Duration = Duration::from_millis(600);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(600);
 /// Delay before retrying a failed attempt.
-const PAUSE: Duration = Duration::from_millis(15);
+const RETRY_DELAY: Duration = Duration::from_millis(15);
 /// A feed is considered dead after this much silence.
-const FEED_SILENCE: Duration = Duration::from_millis(1_000);
+const FEED_TIMEOUT: Duration = Duration::from_millis(1_000);
 
 /// The edge's socket, with the pending calls and open feeds that share it.
-struct Desk {
+struct EdgeState {
     udp: UdpSocket,
-    post: Post,
-    show: Arc<Show>,
-    next: RefCell<u64>,
-    calls: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
+    messages: MessageStore,
+    workload: Arc<Workload>,
+    last_id: RefCell<u64>,
+    calls: RefCell<BTreeMap<u64, oneshot::Sender<Response>>>,
     feeds: RefCell<BTreeMap<u64, mpsc::UnboundedSender<(u64, Option<FeedItem>)>>>,
     /// The last known leader of each shard.
     leaders: RefCell<BTreeMap<ShardId, u64>>,
@@ -42,72 +42,72 @@ struct Desk {
 
 /// A shared handle to one edge.
 #[derive(Clone)]
-pub(super) struct Edge(Rc<Desk>);
+pub(super) struct Edge(Rc<EdgeState>);
 
 impl Edge {
     /// Binds the edge's socket. Must run on a turmoil host.
-    pub(super) async fn open(post: Post, show: Arc<Show>, first: u64) -> std::io::Result<Edge> {
-        let edge = Edge(Rc::new(Desk {
-            udp: UdpSocket::bind(("0.0.0.0", MAIL_PORT)).await?,
-            post,
-            show,
-            next: RefCell::new(first),
+    pub(super) async fn bind(messages: MessageStore, workload: Arc<Workload>, first_id: u64) -> std::io::Result<Edge> {
+        let edge = Edge(Rc::new(EdgeState {
+            udp: UdpSocket::bind(("0.0.0.0", RPC_PORT)).await?,
+            messages,
+            workload,
+            last_id: RefCell::new(first_id),
             calls: RefCell::default(),
             feeds: RefCell::default(),
             leaders: RefCell::default(),
         }));
-        tokio::task::spawn_local(edge.clone().sort());
+        tokio::task::spawn_local(edge.clone().dispatch());
         Ok(edge)
     }
 
     /// Dispatches incoming messages to the waiting calls and feeds.
-    async fn sort(self) {
-        let mut stamp = [0; 8];
-        while self.0.udp.recv_from(&mut stamp).await.is_ok() {
-            match self.0.post.take(stamp) {
-                Some(Letter::Answer(call, answer)) => {
-                    if let Some(waits) = self.0.calls.borrow_mut().remove(&call) {
-                        let _ = waits.send(answer);
+    async fn dispatch(self) {
+        let mut message_id = [0; 8];
+        while self.0.udp.recv_from(&mut message_id).await.is_ok() {
+            match self.0.messages.take(message_id) {
+                Some(Message::Response(call, response)) => {
+                    if let Some(waiter) = self.0.calls.borrow_mut().remove(&call) {
+                        let _ = waiter.send(response);
                     }
                 }
-                Some(Letter::Feed(feed, n, item)) => {
+                Some(Message::Feed(feed, n, item)) => {
                     if let Some(viewer) = self.0.feeds.borrow().get(&feed) {
                         let _ = viewer.send((n, item));
                     }
                 }
                 // Dropping the sender ends the reader's feed.
-                Some(Letter::Over(feed)) => drop(self.0.feeds.borrow_mut().remove(&feed)),
-                Some(Letter::Ask(..)) | None => {}
+                Some(Message::FeedEnded(feed)) => drop(self.0.feeds.borrow_mut().remove(&feed)),
+                Some(Message::Request(..)) | None => {}
             }
         }
     }
 
-    fn number(&self) -> u64 {
-        let mut next = self.0.next.borrow_mut();
+    fn next_id(&self) -> u64 {
+        let mut next = self.0.last_id.borrow_mut();
         *next += 1;
         *next
     }
 
-    async fn send(&self, node: u64, letter: Letter) {
-        let stamp = self.0.post.put(letter);
-        let _ = self.0.udp.send_to(&stamp, (node::name(node), MAIL_PORT)).await;
+    async fn send(&self, node: u64, message: Message) {
+        let message_id = self.0.messages.put(message);
+        let _ = self.0.udp.send_to(&message_id, (node::host_name(node), RPC_PORT)).await;
     }
 
     /// Sends a request to a node. Returns `None` if there is no response within `patience`.
-    pub(super) async fn ask(&self, node: u64, ask: Ask, patience: Duration) -> Option<Answer> {
-        let call = self.number();
-        let (answer, waits) = oneshot::channel();
-        self.0.calls.borrow_mut().insert(call, answer);
-        self.send(node, Letter::Ask(call, ask)).await;
-        let answer = tokio::time::timeout(patience, waits).await;
+    pub(super) async fn call(&self, node: u64, request: Request, timeout: Duration) -> Option<Response> {
+        let call = self.next_id();
+        let (response, waiter) = oneshot::channel();
+        self.0.calls.borrow_mut().insert(call, response);
+        self.send(node, Message::Request(call, request)).await;
+        let response = tokio::time::timeout(timeout, waiter).await;
         self.0.calls.borrow_mut().remove(&call);
-        answer.ok()?.ok()
+        response.ok()?.ok()
     }
 
     /// The last known leader of a shard, or else a random node.
-    pub(super) fn leader(&self, shard: ShardId, dice: &mut Dice) -> u64 {
+    pub(super) fn leader(&self, shard: ShardId, rng: &mut Dice) -> u64 {
         let known = self.0.leaders.borrow().get(&shard).copied();
-        known.unwrap_or_else(|| self.0.show.any_node(dice))
+        known.unwrap_or_else(|| self.0.workload.any_node(rng))
     }
 
     /// Retries a command until it gets a verdict. Returns `None` once the timeout `patience` expires.
@@ -115,36 +115,39 @@ impl Edge {
         &self,
         shard: ShardId,
         command: &Command,
-        patience: Duration,
-        dice: &mut Dice,
+        timeout: Duration,
+        rng: &mut Dice,
     ) -> Option<Verdict> {
-        let until = Instant::now() + patience;
-        while Instant::now() < until {
-            let node = self.leader(shard, dice);
-            let left = until.saturating_duration_since(Instant::now()).min(ATTEMPT);
-            if dice.chance(3) {
+        let deadline = Instant::now() + timeout;
+        while Instant::now() < deadline {
+            let node = self.leader(shard, rng);
+            let left = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_TIMEOUT);
+            if rng.chance(3) {
                 // Simulate a duplicate delivery, whose response is ignored.
-                let echo = self.0.show.any_node(dice);
-                self.send(echo, Letter::Ask(0, Ask::Submit(shard, command.clone())))
-                    .await;
+                let duplicate_to = self.0.workload.any_node(rng);
+                self.send(
+                    duplicate_to,
+                    Message::Request(0, Request::Submit(shard, command.clone())),
+                )
+                .await;
             }
-            let answer = self.ask(node, Ask::Submit(shard, command.clone()), left).await;
-            let wait = match answer {
-                Some(Answer::Reply(Reply::Verdict(verdict))) => {
+            let response = self.call(node, Request::Submit(shard, command.clone()), left).await;
+            let wait = match response {
+                Some(Response::Reply(Reply::Verdict(verdict))) => {
                     self.0.leaders.borrow_mut().insert(shard, node);
                     return Some(verdict);
                 }
-                Some(Answer::Reply(Reply::NotLeader { hint: Some(hint), .. })) if hint != node => {
+                Some(Response::Reply(Reply::NotLeader { hint: Some(hint), .. })) if hint != node => {
                     self.0.leaders.borrow_mut().insert(shard, hint);
                     Duration::from_millis(1)
                 }
-                Some(Answer::Reply(Reply::Busy { retry_after_ms })) => {
+                Some(Response::Reply(Reply::Busy { retry_after_ms })) => {
                     Duration::from_millis(u64::from(retry_after_ms).clamp(1, 100))
                 }
-                Some(Answer::Reply(Reply::NotJudged | Reply::Unknown)) => PAUSE,
+                Some(Response::Reply(Reply::NotExecuted | Reply::Unknown)) => RETRY_DELAY,
                 _ => {
                     self.0.leaders.borrow_mut().remove(&shard);
-                    PAUSE
+                    RETRY_DELAY
                 }
             };
             tokio::time::sleep(wait).await;
@@ -153,18 +156,24 @@ impl Edge {
     }
 
     /// Subscribes to an auction's feed on a node.
-    pub(super) async fn follow(&self, node: u64, shard: ShardId, auction: &AuctionId, from: Option<Position>) -> Feed {
-        let number = self.number();
+    pub(super) async fn follow(
+        &self,
+        node: u64,
+        shard: ShardId,
+        auction: &AuctionId,
+        from: Option<FeedPosition>,
+    ) -> Feed {
+        let number = self.next_id();
         let (items, rx) = mpsc::unbounded_channel();
         self.0.feeds.borrow_mut().insert(number, items);
-        let ask = Ask::Follow(number, shard, auction.clone(), from);
-        self.send(node, Letter::Ask(0, ask)).await;
+        let request = Request::Follow(number, shard, auction.clone(), from);
+        self.send(node, Message::Request(0, request)).await;
         Feed {
             edge: self.clone(),
             node,
-            number,
+            id: number,
             rx,
-            early: BTreeMap::new(),
+            out_of_order: BTreeMap::new(),
             next: 0,
         }
     }
@@ -174,36 +183,38 @@ impl Edge {
 pub(super) struct Feed {
     edge: Edge,
     node: u64,
-    number: u64,
+    id: u64,
     rx: mpsc::UnboundedReceiver<(u64, Option<FeedItem>)>,
-    early: BTreeMap<u64, Option<FeedItem>>,
+    out_of_order: BTreeMap<u64, Option<FeedItem>>,
     next: u64,
 }
 
 impl Feed {
     /// The next item, or `None` if the feed has ended or timed out.
     pub(super) async fn next(&mut self) -> Option<FeedItem> {
-        let until = Instant::now() + FEED_SILENCE;
+        let deadline = Instant::now() + FEED_TIMEOUT;
         loop {
-            while let Some(item) = self.early.remove(&self.next) {
+            while let Some(item) = self.out_of_order.remove(&self.next) {
                 self.next += 1;
                 if item.is_some() {
                     return item;
                 }
             }
             // Items after a gap do not extend the deadline, so a lost datagram ends the feed.
-            let (n, item) = tokio::time::timeout_at(until, self.rx.recv()).await.ok()??;
-            self.early.insert(n, item);
-            if n == self.next && self.early[&n].is_none() {
-                self.early.remove(&n);
+            let (n, item) = tokio::time::timeout_at(deadline, self.rx.recv()).await.ok()??;
+            self.out_of_order.insert(n, item);
+            if n == self.next && self.out_of_order[&n].is_none() {
+                self.out_of_order.remove(&n);
                 self.next += 1;
                 return Box::pin(self.next()).await;
             }
         }
     }
 
-    pub(super) async fn leave(self) {
-        self.edge.0.feeds.borrow_mut().remove(&self.number);
-        self.edge.send(self.node, Letter::Ask(0, Ask::Leave(self.number))).await;
+    pub(super) async fn unsubscribe(self) {
+        self.edge.0.feeds.borrow_mut().remove(&self.id);
+        self.edge
+            .send(self.node, Message::Request(0, Request::Unfollow(self.id)))
+            .await;
     }
 }

@@ -6,68 +6,68 @@
 //!
 //! The message of a dropped datagram is never freed, which is acceptable in a run of a few seconds.
 
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, Position, Reply};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Reply};
 use parking_lot::Mutex;
-use placement::{Change, ShardId};
+use placement::{MapChange, ShardId};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// A message id, which is the entire payload of a datagram.
-pub(super) type Stamp = [u8; 8];
+pub(super) type MessageId = [u8; 8];
 
 /// A request from an edge to a node.
 #[derive(Clone, Debug)]
-pub(super) enum Ask {
+pub(super) enum Request {
     Submit(ShardId, Command),
     /// A linearizable read.
     Read(ShardId, AuctionId),
     /// Reads the local replica's events after a version, up to a limit.
     Export(ShardId, AuctionId, u64, usize),
     /// Opens a feed with the given id, starting from a position.
-    Follow(u64, ShardId, AuctionId, Option<Position>),
-    Leave(u64),
+    Follow(u64, ShardId, AuctionId, Option<FeedPosition>),
+    Unfollow(u64),
     /// An operator's change to the cluster map.
-    Steer(Box<Change>),
+    ChangeMap(Box<MapChange>),
     /// Transfers a shard's leadership to the given node.
-    HandOver(ShardId, u64),
+    TransferLeader(ShardId, u64),
 }
 
 /// A node's response.
 #[derive(Clone, Debug)]
-pub(super) enum Answer {
+pub(super) enum Response {
     Reply(Reply),
     View(Option<Box<AuctionView>>),
     /// A linearizable read found no such auction.
-    NoSuch,
+    NotFound,
     Events(Option<Vec<Arc<Event>>>),
     /// Whether an operator's request succeeded.
     Done(bool),
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Letter {
-    Ask(u64, Ask),
-    Answer(u64, Answer),
+pub(super) enum Message {
+    Request(u64, Request),
+    Response(u64, Response),
     /// Feed id, sequence number and item. `None` is a keep-alive.
     Feed(u64, u64, Option<FeedItem>),
     /// The feed could not be opened or has ended, for example because the replica moved.
-    Over(u64),
+    FeedEnded(u64),
 }
 
 /// The store of messages in flight, by id.
 #[derive(Clone, Default)]
-pub(super) struct Post(Arc<Mutex<(u64, BTreeMap<u64, Letter>)>>);
+pub(super) struct MessageStore(Arc<Mutex<(u64, BTreeMap<u64, Message>)>>);
 
-impl Post {
-    pub(super) fn put(&self, letter: Letter) -> Stamp {
-        let mut post = self.0.lock();
-        post.0 += 1;
-        let n = post.0;
-        post.1.insert(n, letter);
+impl MessageStore {
+    pub(super) fn put(&self, message: Message) -> MessageId {
+        let mut store = self.0.lock();
+        store.0 += 1;
+        let n = store.0;
+        store.1.insert(n, message);
         n.to_le_bytes()
     }
 
     /// Removes and returns a message. A duplicated datagram gets `None`.
-    pub(super) fn take(&self, stamp: Stamp) -> Option<Letter> {
-        self.0.lock().1.remove(&u64::from_le_bytes(stamp))
+    pub(super) fn take(&self, id: MessageId) -> Option<Message> {
+        self.0.lock().1.remove(&u64::from_le_bytes(id))
     }
 }

@@ -90,7 +90,7 @@ struct SimOptions {
     narrow: bool,
     /// Something that happens in a given way, in place of people and faults.
     #[arg(long)]
-    scene: Option<Scene>,
+    scene: Option<Scenario>,
     /// Each seed runs twice, and must have the same trace twice.
     #[arg(long)]
     twice: bool,
@@ -107,16 +107,16 @@ struct SimOptions {
 
 /// What happens in a given way; the seed says when, and to whom.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
-enum Scene {
+enum Scenario {
     /// All shards rest, and a machine loses its power without a word.
     Dark,
     /// A crowd bids on one auction beside others in its shard, and nothing is broken.
     Storm,
 }
 
-impl Scene {
+impl Scenario {
     /// The scenario's name on the command line.
-    fn word(self) -> String {
+    fn name(self) -> String {
         self.to_possible_value()
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
@@ -124,7 +124,7 @@ impl Scene {
 
 /// The result of one seed, printed as a line of JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Line {
+struct SeedResult {
     seed: u64,
     passed: bool,
     failed: Vec<String>,
@@ -146,7 +146,7 @@ type Counts = BTreeMap<String, u64>;
 static PANIC: Mutex<Option<String>> = Mutex::new(None);
 
 /// The message of the first panic in this process, if any.
-fn panicked() -> Option<String> {
+fn first_panic() -> Option<String> {
     PANIC.lock().clone()
 }
 
@@ -172,21 +172,21 @@ fn main() -> ExitCode {
 /// Runs the seeds that the options select and writes the report to `out`.
 fn sim(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     match (options.seed, options.plant.as_deref()) {
-        (Some(seed), plant) => one(seed, plant, options, out),
-        (None, Some("all")) => plants::all(options, out),
-        (None, Some(plant)) => plants::one(plant, options, out),
-        (None, None) => many(options, out),
+        (Some(seed), plant) => run_seed(seed, plant, options, out),
+        (None, Some("all")) => plants::run_all(options, out),
+        (None, Some(plant)) => plants::run_one(plant, options, out),
+        (None, None) => run_seeds(options, out),
     }
 }
 
-fn one(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
+fn run_seed(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     std::panic::set_hook(Box::new(|info| {
         PANIC.lock().get_or_insert_with(|| info.to_string());
     }));
     if let Some(plant) = plant {
-        plants::sow(plant)?;
+        plants::enable(plant)?;
     }
-    let begin = run::Options {
+    let begin = run::RunOptions {
         seed,
         seconds: options.seconds,
         verbose: options.verbose,
@@ -194,24 +194,24 @@ fn one(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut String) -
     };
     let scene = options.scene;
     // Use a new thread: this one's `HashMap` keys were generated before seeding.
-    doors::begin(seed);
+    doors::enable(seed);
     let ran = std::thread::Builder::new()
         .name("sim".into())
         .spawn(move || match scene {
-            Some(Scene::Dark) => dark::run(seed),
-            Some(Scene::Storm) => storm::run(seed),
+            Some(Scenario::Dark) => dark::run(seed),
+            Some(Scenario::Storm) => storm::run(seed),
             None => run::run(&begin),
         })?;
     let ran = ran
         .join()
-        .map_err(|_| anyhow::anyhow!("seed {seed}: {}", panicked().unwrap_or_default()))?;
+        .map_err(|_| anyhow::anyhow!("seed {seed}: {}", first_panic().unwrap_or_default()))?;
     out.push_str(&ran.text);
     if let Some(dir) = &options.out
         && !(options.only_failed && ran.passed)
     {
-        keep(dir, seed, &ran.history)?;
+        save_history(dir, seed, &ran.history)?;
     }
-    let line = Line {
+    let line = SeedResult {
         seed,
         passed: ran.passed,
         failed: ran.failed,
@@ -220,9 +220,9 @@ fn one(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut String) -
         bids: ran.bids,
         faults: ran.faults,
         moves: ran.moves,
-        pieces: ran.pieces,
+        pieces: ran.snapshot_chunks,
         cold: owned(ran.cold),
-        again: owned(ran.again),
+        again: owned(ran.resent),
     };
     writeln!(out, "{}", serde_json::to_string(&line)?)?;
     Ok(if line.passed { Status::Pass } else { Status::Fail })
@@ -232,7 +232,7 @@ fn owned(counts: BTreeMap<&'static str, u64>) -> Counts {
     counts.into_iter().map(|(what, n)| (what.to_owned(), n)).collect()
 }
 
-fn keep(dir: &Path, seed: u64, history: &[Record]) -> anyhow::Result<()> {
+fn save_history(dir: &Path, seed: u64, history: &[Record]) -> anyhow::Result<()> {
     std::fs::create_dir_all(dir)?;
     let mut writer = Writer::create(&dir.join(format!("seed-{seed}.jsonl")))?;
     for record in history {
@@ -242,42 +242,42 @@ fn keep(dir: &Path, seed: u64, history: &[Record]) -> anyhow::Result<()> {
 }
 
 /// The command-line arguments that run one seed.
-fn words(seed: u64, plant: Option<&str>, options: &SimOptions) -> Vec<String> {
-    let mut words = vec![
+fn seed_args(seed: u64, plant: Option<&str>, options: &SimOptions) -> Vec<String> {
+    let mut args = vec![
         "--seed".into(),
         seed.to_string(),
         "--seconds".into(),
         options.seconds.to_string(),
     ];
     if options.narrow {
-        words.push("--narrow".into());
+        args.push("--narrow".into());
     }
     if let Some(scene) = options.scene {
-        words.extend(["--scene".into(), scene.word()]);
+        args.extend(["--scene".into(), scene.name()]);
     }
     if let Some(plant) = plant {
-        words.extend(["--plant".into(), plant.into()]);
+        args.extend(["--plant".into(), plant.into()]);
     }
-    words
+    args
 }
 
 /// The command that replays one seed.
-fn replay(seed: u64, plant: Option<&str>, options: &SimOptions) -> String {
-    format!("chaos-sim {}", words(seed, plant, options).join(" "))
+fn replay_command(seed: u64, plant: Option<&str>, options: &SimOptions) -> String {
+    format!("chaos-sim {}", seed_args(seed, plant, options).join(" "))
 }
 
 /// Runs a seed in a child process. Returns its parsed result and its full output.
-fn child(seed: u64, plant: Option<&str>, options: &SimOptions) -> anyhow::Result<(Option<Line>, String)> {
+fn run_in_child(seed: u64, plant: Option<&str>, options: &SimOptions) -> anyhow::Result<(Option<SeedResult>, String)> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(words(seed, plant, options));
+    command.args(seed_args(seed, plant, options));
     if let (Some(out), None) = (&options.out, plant) {
         command.arg("--only-failed").arg("--out").arg(out);
     }
     let done = command.env("RUSHROOM_LOG", "off").stdin(Stdio::null()).output()?;
-    let said = String::from_utf8_lossy(&done.stdout).into_owned();
-    let line = said.lines().last().and_then(|line| serde_json::from_str(line).ok());
-    let told = format!("{said}{}", String::from_utf8_lossy(&done.stderr));
-    Ok((line, told))
+    let stdout = String::from_utf8_lossy(&done.stdout).into_owned();
+    let line = stdout.lines().last().and_then(|line| serde_json::from_str(line).ok());
+    let output = format!("{stdout}{}", String::from_utf8_lossy(&done.stderr));
+    Ok((line, output))
 }
 
 /// Number of seeds to run in parallel.
@@ -288,60 +288,62 @@ fn jobs(options: &SimOptions) -> usize {
 
 /// Totals over many seeds.
 #[derive(Default)]
-struct Sum {
+struct Totals {
     passed: u64,
     sim_ms: u64,
     bids: u64,
     faults: u64,
     moves: u64,
-    pieces: u64,
+    snapshot_chunks: u64,
     cold: Counts,
-    again: Counts,
+    resent: Counts,
     /// Ordered by seed, so that the report does not depend on scheduling.
     failed: BTreeMap<u64, String>,
 }
 
-fn many(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
-    let (began, next) = (Instant::now(), AtomicU64::new(0));
-    let sum = Mutex::new(Sum::default());
+fn run_seeds(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
+    let (started, next) = (Instant::now(), AtomicU64::new(0));
+    let totals = Mutex::new(Totals::default());
     let jobs = jobs(options);
     std::thread::scope(|scope| {
         for _ in 0..jobs {
             scope.spawn(|| {
                 loop {
                     let n = next.fetch_add(1, Ordering::Relaxed);
-                    let late = options.within.is_some_and(|within| began.elapsed().as_secs() >= within);
+                    let late = options
+                        .within
+                        .is_some_and(|within| started.elapsed().as_secs() >= within);
                     if n >= options.seeds || late {
                         return;
                     }
-                    seed(options.from + n, options, &sum);
+                    seed(options.from + n, options, &totals);
                 }
             });
         }
     });
-    let sum = sum.into_inner();
-    for (seed, why) in &sum.failed {
+    let totals = totals.into_inner();
+    for (seed, reason) in &totals.failed {
         writeln!(
             out,
-            "seed {seed} failed; replay: {}\n{why}",
-            replay(*seed, None, options)
+            "seed {seed} failed; replay: {}\n{reason}",
+            replay_command(*seed, None, options)
         )?;
     }
-    let wall = began.elapsed().as_secs_f64();
-    let ran = sum.passed + sum.failed.len() as u64;
+    let wall = started.elapsed().as_secs_f64();
+    let ran = totals.passed + totals.failed.len() as u64;
     let figures = serde_json::json!({
-        "sim_seeds": ran, "sim_passed": sum.passed, "sim_failed": sum.failed.len(), "from": options.from,
-        "sim_seconds": sum.sim_ms / 1_000, "wall_seconds": wall.round(), "seeds_per_min": (ran as f64 * 60.0 / wall).round(),
-        "sim_seconds_per_wall_second_and_job": (sum.sim_ms as f64 / 1e3 / wall / jobs as f64).round(),
-        "bids": sum.bids, "faults": sum.faults, "moves": sum.moves, "snapshot_pieces": sum.pieces,
-        "cold_met": sum.cold, "old_ids": sum.again,
+        "sim_seeds": ran, "sim_passed": totals.passed, "sim_failed": totals.failed.len(), "from": options.from,
+        "sim_seconds": totals.sim_ms / 1_000, "wall_seconds": wall.round(), "seeds_per_min": (ran as f64 * 60.0 / wall).round(),
+        "sim_seconds_per_wall_second_and_job": (totals.sim_ms as f64 / 1e3 / wall / jobs as f64).round(),
+        "bids": totals.bids, "faults": totals.faults, "moves": totals.moves, "snapshot_pieces": totals.snapshot_chunks,
+        "cold_met": totals.cold, "old_ids": totals.resent,
     });
-    let missed = unreached(&sum, ran, options);
+    let missed = missed_floors(&totals, ran, options);
     for what in &missed {
         writeln!(out, "reached too little: {what}")?;
     }
-    let failed = sum.failed.len() + missed.len();
-    writeln!(out, "# pass {}\n# fail {failed}\n{figures}", sum.passed)?;
+    let failed = totals.failed.len() + missed.len();
+    writeln!(out, "# pass {}\n# fail {failed}\n{figures}", totals.passed)?;
     Ok(if failed == 0 && ran > 0 {
         Status::Pass
     } else {
@@ -349,79 +351,79 @@ fn many(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     })
 }
 
-fn add(sum: &mut Counts, some: &Counts) {
+fn add_counts(totals: &mut Counts, some: &Counts) {
     for (what, n) in some {
-        *sum.entry(what.clone()).or_default() += n;
+        *totals.entry(what.clone()).or_default() += n;
     }
 }
 
 /// Coverage floors: how often each case must occur per 100 seeds, or the run has not really tested it. Each floor is at
 /// most a fifth of the typical count.
-const REACHED: &[(&str, Of, u64)] = &[
-    ("command", Of::Cold, 300),
-    ("view", Of::Cold, 150),
-    ("events", Of::Cold, 1_000),
-    ("taken", Of::Cold, 30),
-    ("damaged", Of::Cold, 30),
-    ("accepted", Of::Again, 2_000),
-    ("refused_as_before", Of::Again, 300),
-    ("refused_for_good", Of::Again, 500),
-    ("expired", Of::Again, 20),
+const COVERAGE_FLOORS: &[(&str, CountSource, u64)] = &[
+    ("command", CountSource::Cold, 300),
+    ("view", CountSource::Cold, 150),
+    ("events", CountSource::Cold, 1_000),
+    ("taken", CountSource::Cold, 30),
+    ("damaged", CountSource::Cold, 30),
+    ("accepted", CountSource::Resent, 2_000),
+    ("refused_as_before", CountSource::Resent, 300),
+    ("refused_for_good", CountSource::Resent, 500),
+    ("expired", CountSource::Resent, 20),
 ];
 
 /// The source of a coverage count: cold-store accesses (`raft_store::sim::cold`) or resent commands (`past`).
 #[derive(Clone, Copy)]
-enum Of {
+enum CountSource {
     Cold,
-    Again,
+    Resent,
 }
 
 /// The coverage floors that were missed. Scenarios and small or short runs are exempt.
-fn unreached(sum: &Sum, ran: u64, options: &SimOptions) -> Vec<String> {
+fn missed_floors(totals: &Totals, ran: u64, options: &SimOptions) -> Vec<String> {
     if ran < 20 || options.seconds < 15 || options.scene.is_some() {
         return Vec::new();
     }
-    let few = REACHED.iter().filter_map(|(what, of, least)| {
+    let few = COVERAGE_FLOORS.iter().filter_map(|(what, of, floor)| {
         let counts = match of {
-            Of::Cold => &sum.cold,
-            Of::Again => &sum.again,
+            CountSource::Cold => &totals.cold,
+            CountSource::Resent => &totals.resent,
         };
-        let (n, least) = (counts.get(*what).copied().unwrap_or(0), least * ran / 100);
-        (n < least).then(|| format!("{what}: {n} in {ran} seeds, not {least}"))
+        let (n, floor) = (counts.get(*what).copied().unwrap_or(0), floor * ran / 100);
+        (n < floor).then(|| format!("{what}: {n} in {ran} seeds, not {floor}"))
     });
     few.collect()
 }
 
-fn seed(seed: u64, options: &SimOptions, sum: &Mutex<Sum>) {
-    let first = child(seed, None, options);
-    let again = options.twice.then(|| child(seed, None, options));
-    let mut sum = sum.lock();
+fn seed(seed: u64, options: &SimOptions, totals: &Mutex<Totals>) {
+    let first = run_in_child(seed, None, options);
+    let again = options.twice.then(|| run_in_child(seed, None, options));
+    let mut totals = totals.lock();
     match first {
-        Ok((Some(line), told)) => {
-            sum.sim_ms += line.sim_ms;
-            sum.bids += line.bids;
-            sum.faults += line.faults;
-            sum.moves += line.moves;
-            sum.pieces += line.pieces;
-            add(&mut sum.cold, &line.cold);
-            add(&mut sum.again, &line.again);
+        Ok((Some(line), output)) => {
+            totals.sim_ms += line.sim_ms;
+            totals.bids += line.bids;
+            totals.faults += line.faults;
+            totals.moves += line.moves;
+            totals.snapshot_chunks += line.pieces;
+            add_counts(&mut totals.cold, &line.cold);
+            add_counts(&mut totals.resent, &line.again);
             let same = match again {
                 Some(Ok((Some(again), _))) => again.hash == line.hash,
                 Some(_) => false,
                 None => true,
             };
             if line.passed && same {
-                sum.passed += 1;
+                totals.passed += 1;
             } else {
-                let why = if same {
-                    told
+                let reason = if same {
+                    output
                 } else {
-                    format!("another trace at the second time\n{told}")
+                    format!("another trace at the second time\n{output}")
                 };
-                sum.failed.insert(seed, why);
+                totals.failed.insert(seed, reason);
             }
         }
-        Ok((None, told)) => drop(sum.failed.insert(seed, format!("it broke off: {told}"))),
-        Err(error) => drop(sum.failed.insert(seed, error.to_string())),
+        Ok((None, output)) => drop(totals.failed.insert(seed, format!("it broke off: {output}"))),
+        Err(error) => drop(totals.failed.insert(seed, error.to_string())),
     }
 }

@@ -8,7 +8,7 @@
 //! No clock runs faster than G5 tolerates: nothing is guaranteed for such a clock until it is detected, and the
 //! checkers would report violations.
 
-use super::{cluster::Cluster, node::name, record::Pen};
+use super::{cluster::Cluster, node::host_name, record::Recorder};
 use client::Dice;
 use futures_util::FutureExt;
 use judge::history::{FaultEvent, Record};
@@ -87,7 +87,7 @@ enum Fault {
 }
 
 impl Fault {
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Fault::Kill { power: false, .. } => "kill",
             Fault::Kill { power: true, .. } => "power",
@@ -109,7 +109,7 @@ impl Fault {
         }
     }
 
-    fn of_network(self) -> bool {
+    fn is_network(self) -> bool {
         matches!(
             self,
             Fault::Cut { .. }
@@ -122,7 +122,7 @@ impl Fault {
     }
 
     /// Whether this fault stops or stalls the process on `machine`.
-    fn takes(self, machine: usize) -> bool {
+    fn stops_process(self, machine: usize) -> bool {
         match self {
             Fault::Kill { at, .. }
             | Fault::Depose { at }
@@ -141,7 +141,7 @@ impl Fault {
 }
 
 /// An active fault.
-struct Going {
+struct ActiveFault {
     id: u64,
     fault: Fault,
     until_ms: u64,
@@ -159,82 +159,82 @@ enum DiskLossPlan {
 
 /// Generates the fault schedule as the run proceeds.
 pub(super) struct Nemesis {
-    dice: Dice,
-    pen: Pen,
+    rng: Dice,
+    recorder: Recorder,
     edges: Vec<String>,
     next_ms: u64,
-    going: Vec<Going>,
+    active: Vec<ActiveFault>,
     /// When to attempt bit rot, if at all. At most once in a run: a shard tolerates only one corrupt replica.
-    rots_ms: Option<u64>,
+    rot_at_ms: Option<u64>,
     /// The machine that had bit rot.
-    rotten: Option<usize>,
+    rotted: Option<usize>,
     /// At most once in a run, and never in a run with rot: a shard tolerates the loss of only one replica.
     disk_loss: Option<DiskLossPlan>,
     /// The deposed leader, and when to kill it.
     deposed: Option<(usize, u64)>,
-    done: u64,
+    injected: u64,
     /// Number of faults injected, by kind.
     pub(super) count: std::collections::BTreeMap<&'static str, u64>,
 }
 
 /// Range of the delay between the starts of faults.
 const GAP_MS: [u64; 2] = [100, 1_800];
-const GOING_MAX: usize = 3;
+const ACTIVE_MAX: usize = 3;
 /// The share of runs with bit rot.
-const ROTS_PERCENT: u64 = 40;
+const ROT_PERCENT: u64 = 40;
 /// Range of the delay from the start of the fault phase to the first attempt at bit rot.
-const ROTS_AFTER_MS: [u64; 2] = [5_000, 11_000];
-const ROTS_AGAIN_MS: u64 = 300;
+const ROT_AFTER_MS: [u64; 2] = [5_000, 11_000];
+const ROT_RETRY_MS: u64 = 300;
 /// The share of the runs without rot in which a disk is lost.
 const DISK_LOSS_PERCENT: u64 = 50;
 
 impl Nemesis {
-    pub(super) fn new(mut dice: Dice, pen: Pen, edges: Vec<String>, first_ms: u64) -> Nemesis {
-        let rots = dice.chance(ROTS_PERCENT);
-        let loses_disk = !rots && dice.fork(1).chance(DISK_LOSS_PERCENT);
+    pub(super) fn new(mut rng: Dice, recorder: Recorder, edges: Vec<String>, first_ms: u64) -> Nemesis {
+        let has_rot = rng.chance(ROT_PERCENT);
+        let loses_disk = !has_rot && rng.fork(1).chance(DISK_LOSS_PERCENT);
         Nemesis {
-            dice,
-            pen,
+            rng,
+            recorder,
             edges,
             next_ms: first_ms,
-            going: Vec::new(),
-            rots_ms: rots.then_some(first_ms),
-            rotten: None,
+            active: Vec::new(),
+            rot_at_ms: has_rot.then_some(first_ms),
+            rotted: None,
             disk_loss: loses_disk.then_some(DiskLossPlan::Isolate { from_ms: first_ms }),
             deposed: None,
-            done: 0,
+            injected: 0,
             count: std::collections::BTreeMap::new(),
         }
     }
 
     /// Whether an active fault explains a process exit. Bit rot does not, because it must stop only the replica.
-    pub(super) fn excuses(&self, at: usize) -> bool {
-        self.going.iter().any(|going| going.fault == Fault::BadDisk { at })
+    pub(super) fn explains_exit(&self, at: usize) -> bool {
+        self.active.iter().any(|active| active.fault == Fault::BadDisk { at })
     }
 
     /// Starts the fault phase at `ms`.
     pub(super) fn begin_at(&mut self, ms: u64) {
         self.next_ms = ms;
-        let after = self.dice.between(ROTS_AFTER_MS[0], ROTS_AFTER_MS[1]);
-        self.rots_ms = self.rots_ms.map(|_| ms + after);
-        let from_ms = ms + after - ROTS_AFTER_MS[0];
+        let after = self.rng.between(ROT_AFTER_MS[0], ROT_AFTER_MS[1]);
+        self.rot_at_ms = self.rot_at_ms.map(|_| ms + after);
+        let from_ms = ms + after - ROT_AFTER_MS[0];
         self.disk_loss = self.disk_loss.map(|_| DiskLossPlan::Isolate { from_ms });
     }
 
     /// Starts and stops the faults that are due.
-    pub(super) fn play(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+    pub(super) fn step(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         let now = cluster.now_ms;
-        self.stop(cluster, |going| going.until_ms <= now)?;
-        self.rot(cluster);
+        self.stop_due(cluster, |active| active.until_ms <= now)?;
+        self.inject_rot(cluster);
         if let Some((at, _)) = self.deposed.take_if(|(_, due)| *due <= now) {
-            let power = self.dice.chance(50);
+            let power = self.rng.chance(50);
             self.start(cluster, Fault::Kill { at, power });
         }
         if self.lose_disk(cluster) || now < self.next_ms {
             return Ok(());
         }
-        self.next_ms = now + self.dice.between(GAP_MS[0], GAP_MS[1]);
-        if self.going.len() < GOING_MAX
+        self.next_ms = now + self.rng.between(GAP_MS[0], GAP_MS[1]);
+        if self.active.len() < ACTIVE_MAX
             && let Some(fault) = self.pick(cluster)
         {
             self.start(cluster, fault);
@@ -243,28 +243,28 @@ impl Nemesis {
     }
 
     /// Injects bit rot when due. Tries again later if the chosen machine has no cold records yet.
-    fn rot(&mut self, cluster: &mut Cluster) {
+    fn inject_rot(&mut self, cluster: &mut Cluster) {
         let now = cluster.now_ms;
-        if self.rots_ms.is_none_or(|from| now < from) {
+        if self.rot_at_ms.is_none_or(|from| now < from) {
             return;
         }
-        let at = self.dice.below(cluster.begun as u64) as usize;
-        if cluster.machines[at].start.disk.rot_cold() {
-            (self.rots_ms, self.rotten) = (None, Some(at));
+        let at = self.rng.below(cluster.booted as u64) as usize;
+        if cluster.machines[at].spec.disk.corrupt_cold_record() {
+            (self.rot_at_ms, self.rotted) = (None, Some(at));
             self.start(cluster, Fault::Rot { at });
         } else {
-            self.rots_ms = Some(now + ROTS_AGAIN_MS);
+            self.rot_at_ms = Some(now + ROT_RETRY_MS);
         }
     }
 
     /// Advances the disk loss plan. Returns true while no other fault may start.
     fn lose_disk(&mut self, cluster: &mut Cluster) -> bool {
         let now = cluster.now_ms;
-        let members = cluster.machines[0].start.founders as usize;
+        let members = cluster.machines[0].spec.initial_members as usize;
         match self.disk_loss {
             Some(DiskLossPlan::Isolate { from_ms }) if from_ms <= now => {
-                if self.rests() {
-                    let (lagging, length) = (self.dice.below(members as u64) as usize, self.dice.between(500, 2_000));
+                if self.is_idle() {
+                    let (lagging, length) = (self.rng.below(members as u64) as usize, self.rng.between(500, 2_000));
                     self.start_for(cluster, Fault::Cut { at: lagging }, length);
                     let at_ms = now + length;
                     self.disk_loss = Some(DiskLossPlan::Crash { at_ms, lagging });
@@ -274,7 +274,7 @@ impl Nemesis {
             Some(DiskLossPlan::Crash { at_ms, lagging }) => {
                 if at_ms <= now {
                     let [wiped, survivor] = [1, 2].map(|step| (lagging + step) % members);
-                    let (at, power, length) = (survivor, false, self.dice.between(1_500, 3_500));
+                    let (at, power, length) = (survivor, false, self.rng.between(1_500, 3_500));
                     self.start_for(cluster, Fault::Kill { at, power }, length);
                     self.start(cluster, Fault::DiskLoss { at: wiped });
                     self.disk_loss = None;
@@ -286,34 +286,34 @@ impl Nemesis {
     }
 
     fn start(&mut self, cluster: &mut Cluster, fault: Fault) {
-        let length = self.length(fault);
+        let length = self.pick_duration_ms(fault);
         self.start_for(cluster, fault, length);
     }
 
     fn start_for(&mut self, cluster: &mut Cluster, fault: Fault, length_ms: u64) {
         let until_ms = cluster.now_ms + length_ms;
-        self.begin(cluster, fault);
-        self.done += 1;
-        *self.count.entry(fault.word()).or_default() += 1;
-        self.line(self.done, fault, "start");
-        self.going.push(Going {
-            id: self.done,
+        self.inject(cluster, fault);
+        self.injected += 1;
+        *self.count.entry(fault.name()).or_default() += 1;
+        self.record(self.injected, fault, "start");
+        self.active.push(ActiveFault {
+            id: self.injected,
             fault,
             until_ms,
         });
     }
 
     /// Whether no fault is active or pending.
-    pub(super) fn rests(&self) -> bool {
-        self.going.is_empty() && self.deposed.is_none()
+    pub(super) fn is_idle(&self) -> bool {
+        self.active.is_empty() && self.deposed.is_none()
     }
 
     /// Ends all faults.
     pub(super) fn heal(&mut self, cluster: &mut Cluster) -> Result<(), String> {
-        self.stop(cluster, |going| !matches!(going.fault, Fault::Rot { .. }))?;
+        self.stop_due(cluster, |active| !matches!(active.fault, Fault::Rot { .. }))?;
         // Bit rot ends last, because the scrub needs its machine to be up.
-        self.stop(cluster, |_| true)?;
-        (self.deposed, self.rots_ms, self.disk_loss) = (None, None, None);
+        self.stop_due(cluster, |_| true)?;
+        (self.deposed, self.rot_at_ms, self.disk_loss) = (None, None, None);
         for machine in &mut cluster.machines {
             machine.rate_ppm = 0;
             machine.wall_error_ms = 0;
@@ -323,48 +323,48 @@ impl Nemesis {
 
     /// Scrubs the machine that had bit rot again, since the replica may not have been open for the first scrub, and
     /// kills it until the next `heal`. Call it once all machines are up. Returns false if there was no bit rot.
-    pub(super) fn inspect(&mut self, cluster: &mut Cluster) -> bool {
-        let Some(at) = self.rotten.take() else { return false };
-        read_all(cluster, at);
+    pub(super) fn scrub_again(&mut self, cluster: &mut Cluster) -> bool {
+        let Some(at) = self.rotted.take() else { return false };
+        scrub(cluster, at);
         self.start(cluster, Fault::Kill { at, power: false });
         true
     }
 
-    fn stop(&mut self, cluster: &mut Cluster, due: impl Fn(&Going) -> bool) -> Result<(), String> {
-        let taken = |at: usize| self.going.iter().any(|going| going.fault.takes(at));
+    fn stop_due(&mut self, cluster: &mut Cluster, due: impl Fn(&ActiveFault) -> bool) -> Result<(), String> {
+        let taken = |at: usize| self.active.iter().any(|active| active.fault.stops_process(at));
         // Do not end bit rot, which restarts the machine, while another fault has it down or frozen.
-        let due = |going: &Going| due(going) && !matches!(going.fault, Fault::Rot { at } if taken(at));
-        let all = self.going.iter().map(due).collect::<Vec<_>>();
+        let due = |active: &ActiveFault| due(active) && !matches!(active.fault, Fault::Rot { at } if taken(at));
+        let all = self.active.iter().map(due).collect::<Vec<_>>();
         let mut due = all.into_iter();
-        let (over, going): (Vec<_>, Vec<_>) = std::mem::take(&mut self.going)
+        let (expired, active): (Vec<_>, Vec<_>) = std::mem::take(&mut self.active)
             .into_iter()
             .partition(|_| due.next() == Some(true));
-        self.going = going;
-        for going in over {
-            self.end(cluster, going.fault)?;
-            self.line(going.id, going.fault, "stop");
+        self.active = active;
+        for active in expired {
+            self.revert(cluster, active.fault)?;
+            self.record(active.id, active.fault, "stop");
         }
         Ok(())
     }
 
     fn pick(&mut self, cluster: &Cluster) -> Option<Fault> {
-        let machines = cluster.begun;
-        let at = self.dice.below(machines as u64) as usize;
-        let other = (at + 1 + self.dice.below(machines as u64 - 1) as usize) % machines;
-        let ppm = match self.dice.below(4) {
-            0 => self.dice.between(50, 500) as i64,
-            1 => -(self.dice.between(1_000, 50_000) as i64),
-            _ => -(self.dice.between(50, 500) as i64),
+        let machines = cluster.booted;
+        let at = self.rng.below(machines as u64) as usize;
+        let other = (at + 1 + self.rng.below(machines as u64 - 1) as usize) % machines;
+        let ppm = match self.rng.below(4) {
+            0 => self.rng.between(50, 500) as i64,
+            1 => -(self.rng.between(1_000, 50_000) as i64),
+            _ => -(self.rng.between(50, 500) as i64),
         };
-        let step = self.dice.between(1, 7_200_000) as i64;
-        let fault = match self.dice.below(100) {
+        let step = self.rng.between(1, 7_200_000) as i64;
+        let fault = match self.rng.below(100) {
             0..12 => Fault::Kill { at, power: false },
             12..24 => Fault::Kill { at, power: true },
             24..27 => Fault::Blackout,
             27..37 => Fault::Freeze { at },
             37..41 => Fault::Stutter {
                 at,
-                nth: self.dice.between(10, 60),
+                nth: self.rng.between(10, 60),
             },
             41..47 => Fault::Cut { at },
             47..50 => Fault::Depose {
@@ -375,140 +375,145 @@ impl Nemesis {
             63..71 => Fault::OneWay { from: at, to: other },
             71..76 => Fault::Far {
                 at,
-                ms: self.dice.between(15, 120),
+                ms: self.rng.between(15, 120),
             },
             76..83 => Fault::ClockRate { at, ppm },
             83..88 => Fault::WallStep {
                 at,
-                ms: if self.dice.chance(50) { step } else { -step },
+                ms: if self.rng.chance(50) { step } else { -step },
             },
             88..95 => Fault::SlowDisk {
                 at,
-                ms: self.dice.between(20, 400),
+                ms: self.rng.between(20, 400),
             },
             _ => Fault::BadDisk { at },
         };
-        let clash = self.going.iter().any(|going| {
-            (going.fault.of_network() && fault.of_network())
-                || (0..machines).any(|m| going.fault.takes(m) && fault.takes(m))
-                || (fault == Fault::Blackout && going.fault.of_network())
+        let clash = self.active.iter().any(|active| {
+            (active.fault.is_network() && fault.is_network())
+                || (0..machines).any(|m| active.fault.stops_process(m) && fault.stops_process(m))
+                || (fault == Fault::Blackout && active.fault.is_network())
         });
         let clash = clash || self.deposed.is_some();
         (!clash).then_some(fault)
     }
 
-    fn length(&mut self, fault: Fault) -> u64 {
+    fn pick_duration_ms(&mut self, fault: Fault) -> u64 {
         match fault {
-            Fault::ClockRate { .. } | Fault::WallStep { .. } => self.dice.between(1_000, 6_000),
-            Fault::Blackout | Fault::DiskLoss { .. } => self.dice.between(200, 900),
-            Fault::Depose { .. } => self.dice.between(300, 800),
-            Fault::BadDisk { .. } => self.dice.between(1_000, 2_500),
-            Fault::Rot { .. } => self.dice.between(500, 6_000),
-            _ => match self.dice.below(3) {
-                0 => self.dice.between(20, 250),
-                1 => self.dice.between(200, 1_200),
-                _ => self.dice.between(1_000, 3_500),
+            Fault::ClockRate { .. } | Fault::WallStep { .. } => self.rng.between(1_000, 6_000),
+            Fault::Blackout | Fault::DiskLoss { .. } => self.rng.between(200, 900),
+            Fault::Depose { .. } => self.rng.between(300, 800),
+            Fault::BadDisk { .. } => self.rng.between(1_000, 2_500),
+            Fault::Rot { .. } => self.rng.between(500, 6_000),
+            _ => match self.rng.below(3) {
+                0 => self.rng.between(20, 250),
+                1 => self.rng.between(200, 1_200),
+                _ => self.rng.between(1_000, 3_500),
             },
         }
     }
 
-    fn begin(&mut self, cluster: &mut Cluster, fault: Fault) {
-        let all = 0..cluster.begun;
+    fn inject(&mut self, cluster: &mut Cluster, fault: Fault) {
+        let all = 0..cluster.booted;
         match fault {
             Fault::Kill { at, power } => cluster.kill(at, power),
             Fault::Blackout => all.for_each(|at| cluster.kill(at, true)),
             Fault::Freeze { at } => cluster.machines[at].frozen = true,
             Fault::Stutter { at, nth } => cluster.machines[at].stutter = Some(nth),
-            Fault::Cut { at } | Fault::Depose { at } => each(cluster, at, &[], |net, a, b| net.partition(a, b)),
-            Fault::Alone { at } => each(cluster, at, &self.edges, |net, a, b| net.partition(a, b)),
-            Fault::Held { at } => each(cluster, at, &[], |net, a, b| net.hold(a, b)),
-            Fault::OneWay { from, to } => {
-                let (from, to) = (cluster.machines[from].start.node, cluster.machines[to].start.node);
-                cluster.net.partition_oneway(name(from), name(to));
+            Fault::Cut { at } | Fault::Depose { at } => {
+                for_each_link(cluster, at, &[], |net, a, b| net.partition(a, b))
             }
-            Fault::Far { at, ms } => each(cluster, at, &self.edges, |net, a, b| {
+            Fault::Alone { at } => for_each_link(cluster, at, &self.edges, |net, a, b| net.partition(a, b)),
+            Fault::Held { at } => for_each_link(cluster, at, &[], |net, a, b| net.hold(a, b)),
+            Fault::OneWay { from, to } => {
+                let (from, to) = (cluster.machines[from].spec.node, cluster.machines[to].spec.node);
+                cluster.net.partition_oneway(host_name(from), host_name(to));
+            }
+            Fault::Far { at, ms } => for_each_link(cluster, at, &self.edges, |net, a, b| {
                 net.set_link_latency(a, b, Duration::from_millis(ms));
             }),
             Fault::ClockRate { at, ppm } => cluster.machines[at].rate_ppm = ppm,
             Fault::WallStep { at, ms } => cluster.machines[at].wall_error_ms = ms,
             Fault::SlowDisk { at, ms } => {
                 let lag = Duration::from_millis(ms);
-                cluster.machines[at].start.disk.set_lag(lag / 4, lag);
+                cluster.machines[at].spec.disk.set_sync_latency(lag / 4, lag);
             }
-            Fault::BadDisk { at } => cluster.machines[at].start.disk.fail_next_sync(),
+            Fault::BadDisk { at } => cluster.machines[at].spec.disk.fail_next_sync(),
             Fault::DiskLoss { at } => {
                 cluster.kill(at, true);
-                cluster.machines[at].start.disk = raft_store::sim::Disk::new(self.dice.roll());
+                cluster.machines[at].spec.disk = raft_store::sim::SimulatedDisk::new(self.rng.roll());
             }
             // `rot` has already corrupted the disk.
             Fault::Rot { .. } => {}
         }
     }
 
-    fn end(&mut self, cluster: &mut Cluster, fault: Fault) -> Result<(), String> {
-        let up = |error: std::io::Error| format!("a machine doesn't boot: {error}");
+    fn revert(&mut self, cluster: &mut Cluster, fault: Fault) -> Result<(), String> {
+        let boot_error = |error: std::io::Error| format!("a machine doesn't boot: {error}");
         match fault {
-            Fault::Kill { at, power } => cluster.revive(at, power).map_err(up)?,
-            Fault::DiskLoss { at } => cluster.revive(at, true).map_err(up)?,
+            Fault::Kill { at, power } => cluster.restart(at, power).map_err(boot_error)?,
+            Fault::DiskLoss { at } => cluster.restart(at, true).map_err(boot_error)?,
             Fault::Blackout => {
-                for at in 0..cluster.begun {
-                    cluster.revive(at, true).map_err(up)?;
+                for at in 0..cluster.booted {
+                    cluster.restart(at, true).map_err(boot_error)?;
                 }
             }
             Fault::Freeze { at } => cluster.machines[at].frozen = false,
             Fault::Stutter { at, .. } => cluster.machines[at].stutter = None,
             Fault::Cut { at } | Fault::Depose { at } => {
-                each(cluster, at, &[], |net, a, b| net.repair(a, b));
-                cluster.machines[at].start.nic.reset();
+                for_each_link(cluster, at, &[], |net, a, b| net.repair(a, b));
+                cluster.machines[at].spec.nic.reset();
                 if let Fault::Depose { at } = fault {
-                    self.deposed = Some((at, cluster.now_ms + self.dice.between(2, 90)));
+                    self.deposed = Some((at, cluster.now_ms + self.rng.between(2, 90)));
                 }
             }
             Fault::Alone { at } => {
-                each(cluster, at, &self.edges, |net, a, b| net.repair(a, b));
-                cluster.machines[at].start.nic.reset();
+                for_each_link(cluster, at, &self.edges, |net, a, b| net.repair(a, b));
+                cluster.machines[at].spec.nic.reset();
             }
-            Fault::Held { at } => each(cluster, at, &[], |net, a, b| net.release(a, b)),
+            Fault::Held { at } => for_each_link(cluster, at, &[], |net, a, b| net.release(a, b)),
             Fault::OneWay { from, to } => {
-                let [a, b] = [from, to].map(|at| cluster.machines[at].start.node);
-                cluster.net.repair_oneway(name(a), name(b));
-                cluster.machines[from].start.nic.reset();
+                let [a, b] = [from, to].map(|at| cluster.machines[at].spec.node);
+                cluster.net.repair_oneway(host_name(a), host_name(b));
+                cluster.machines[from].spec.nic.reset();
             }
-            Fault::Far { at, .. } => each(cluster, at, &self.edges, |net, a, b| {
+            Fault::Far { at, .. } => for_each_link(cluster, at, &self.edges, |net, a, b| {
                 net.set_link_latency(a, b, Duration::from_millis(2));
             }),
             Fault::ClockRate { at, .. } => cluster.machines[at].rate_ppm = 0,
             Fault::WallStep { at, .. } => cluster.machines[at].wall_error_ms = 0,
             Fault::SlowDisk { at, .. } => {
                 let (least, most) = (Duration::from_micros(500), Duration::from_millis(2));
-                cluster.machines[at].start.disk.set_lag(least, most);
+                cluster.machines[at].spec.disk.set_sync_latency(least, most);
             }
             Fault::BadDisk { at } => {
                 // The node has stopped itself, unless it never synced during the fault. Kill it in either case.
                 cluster.kill(at, true);
-                cluster.revive(at, true).map_err(up)?;
+                cluster.restart(at, true).map_err(boot_error)?;
             }
             Fault::Rot { at } => {
-                read_all(cluster, at);
+                scrub(cluster, at);
                 cluster.kill(at, false);
-                cluster.revive(at, false).map_err(up)?;
+                cluster.restart(at, false).map_err(boot_error)?;
             }
         }
         Ok(())
     }
 
-    fn line(&self, id: u64, fault: Fault, ev: &str) {
+    fn record(&self, id: u64, fault: Fault, ev: &str) {
         let tgt = match fault {
             Fault::Blackout => Vec::new(),
             Fault::OneWay { from, to } => vec![from as u64 + 1, to as u64 + 1],
-            fault => (0..8).filter(|m| fault.takes(*m)).map(|m| m as u64 + 1).collect(),
+            fault => (0..8)
+                .filter(|m| fault.stops_process(*m))
+                .map(|m| m as u64 + 1)
+                .collect(),
         };
-        self.pen.write(|t| {
+        self.recorder.write(|t| {
             Record::FaultEvent(FaultEvent {
                 t,
                 id,
                 ev: ev.into(),
-                f: fault.word().into(),
+                f: fault.name().into(),
                 tgt,
                 d: fault.details(),
                 eff: "installed".into(),
@@ -518,16 +523,16 @@ impl Nemesis {
 }
 
 /// Scrubs a node: reads every finished auction, so that it detects any corruption.
-fn read_all(cluster: &Cluster, at: usize) {
-    let name = cluster.machines[at].start.node;
-    cluster.ask(|node, host| {
+fn scrub(cluster: &Cluster, at: usize) {
+    let name = cluster.machines[at].spec.node;
+    cluster.query_hosts(|node, host| {
         for shard in host
             .status()
             .into_iter()
             .filter(|_| node == name)
             .map(|group| group.shard)
         {
-            for auction in host.over(shard, None, usize::MAX).unwrap_or_default() {
+            for auction in host.list_finished(shard, None, usize::MAX).unwrap_or_default() {
                 // The simulated disk responds immediately, so a single poll completes the read.
                 let _ = host.events(shard, &auction, 0, usize::MAX).now_or_never();
             }
@@ -541,18 +546,18 @@ fn leader(cluster: &Cluster) -> Option<usize> {
         let mut leaders = host.leaders().into_iter();
         leaders.any(|(shard, _, leader)| shard.0 > 0 && leader.is_some_and(|leader| leader.0 == node))
     };
-    cluster.ask(leads).iter().position(|leads| *leads == Some(true))
+    cluster.query_hosts(leads).iter().position(|leads| *leads == Some(true))
 }
 
 /// Applies `act` to the link from machine `at` to every other machine and to each of `edges`.
-pub(super) fn each(
+pub(super) fn for_each_link(
     cluster: &Cluster,
     at: usize,
     edges: &[String],
     act: impl Fn(&turmoil::Sim<'static>, String, String),
 ) {
-    let me = name(cluster.machines[at].start.node);
-    let others = cluster.machines.iter().map(|machine| name(machine.start.node));
+    let me = host_name(cluster.machines[at].spec.node);
+    let others = cluster.machines.iter().map(|machine| host_name(machine.spec.node));
     for other in others.filter(|other| *other != me).chain(edges.iter().cloned()) {
         act(&cluster.net, me.clone(), other);
     }

@@ -13,10 +13,10 @@
 //!
 //! Bandwidth is not modelled. Pipes buffer 64 KiB, so a process that stops reading applies backpressure, as with TCP.
 
-use super::mail::Stamp;
+use super::mail::MessageId;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use raft_store::Dial;
+use raft_store::Connector;
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -32,14 +32,14 @@ use turmoil::net::{TcpListener, TcpStream, UdpSocket};
 /// TCP port for gRPC between nodes.
 pub(super) const RAFT_PORT: u16 = 7001;
 /// UDP port for simulated RPC between edges and nodes.
-pub(super) const MAIL_PORT: u16 = 7002;
+pub(super) const RPC_PORT: u16 = 7002;
 /// Capacity of the queues between kernel and process. Further datagrams are dropped.
-const QUEUE: usize = 4096;
-const PIPE: usize = 64 * 1024;
-const CONNECT_WITHIN: Duration = Duration::from_millis(500);
+const QUEUE_CAPACITY: usize = 4096;
+const PIPE_BYTES: usize = 64 * 1024;
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-type Dialled = (String, oneshot::Sender<io::Result<DuplexStream>>);
-type Datagram = (Stamp, SocketAddr);
+type DialRequest = (String, oneshot::Sender<io::Result<DuplexStream>>);
+type Datagram = (MessageId, SocketAddr);
 
 /// A process's listening sockets.
 struct Sockets {
@@ -49,8 +49,8 @@ struct Sockets {
 
 /// The channels between a process and its kernel.
 pub(super) struct Nic {
-    dial: mpsc::Sender<Dialled>,
-    dialled: tokio::sync::Mutex<mpsc::Receiver<Dialled>>,
+    dial: mpsc::Sender<DialRequest>,
+    dial_requests: tokio::sync::Mutex<mpsc::Receiver<DialRequest>>,
     outbox: mpsc::Sender<Datagram>,
     out: tokio::sync::Mutex<mpsc::Receiver<Datagram>>,
     sockets: Mutex<Option<Sockets>>,
@@ -60,11 +60,11 @@ pub(super) struct Nic {
 
 impl Nic {
     pub(super) fn new() -> Arc<Nic> {
-        let (dial, dialled) = mpsc::channel(QUEUE);
-        let (outbox, out) = mpsc::channel(QUEUE);
+        let (dial, dial_requests) = mpsc::channel(QUEUE_CAPACITY);
+        let (outbox, out) = mpsc::channel(QUEUE_CAPACITY);
         Arc::new(Nic {
             dial,
-            dialled: tokio::sync::Mutex::new(dialled),
+            dial_requests: tokio::sync::Mutex::new(dial_requests),
             outbox,
             out: tokio::sync::Mutex::new(out),
             sockets: Mutex::new(None),
@@ -80,21 +80,21 @@ impl Nic {
 
     /// Starts listening. Returns the process's incoming connections and datagrams.
     pub(super) fn listen(&self) -> (mpsc::Receiver<io::Result<DuplexStream>>, mpsc::Receiver<Datagram>) {
-        let (accept, accepted) = mpsc::channel(QUEUE);
-        let (inbox, mail) = mpsc::channel(QUEUE);
+        let (accept, accepted) = mpsc::channel(QUEUE_CAPACITY);
+        let (inbox, datagrams) = mpsc::channel(QUEUE_CAPACITY);
         *self.sockets.lock() = Some(Sockets { accept, inbox });
-        (accepted, mail)
+        (accepted, datagrams)
     }
 
     /// Stops listening, because the process has died.
-    pub(super) fn deaf(&self) {
+    pub(super) fn stop_listening(&self) {
         *self.sockets.lock() = None;
     }
 
     /// A gRPC connector that dials through this machine's kernel.
-    pub(super) fn dialler(self: &Arc<Nic>) -> Dial {
+    pub(super) fn dialler(self: &Arc<Nic>) -> Connector {
         let nic = self.clone();
-        Dial::by(move |_, endpoint| {
+        Connector::new(move |_, endpoint| {
             let dial = nic.dial.clone();
             let wire = move |to: tonic::codegen::http::Uri| {
                 let (dial, to) = (dial.clone(), to.authority().map(ToString::to_string));
@@ -105,16 +105,16 @@ impl Nic {
     }
 
     /// Sends a datagram, or drops it if the queue is full.
-    pub(super) fn send(&self, stamp: Stamp, to: SocketAddr) {
-        let _ = self.outbox.try_send((stamp, to));
+    pub(super) fn send(&self, message_id: MessageId, to: SocketAddr) {
+        let _ = self.outbox.try_send((message_id, to));
     }
 }
 
 /// Asks the kernel to connect to an address.
-async fn open(dial: mpsc::Sender<Dialled>, to: String) -> io::Result<DuplexStream> {
+async fn open(dial: mpsc::Sender<DialRequest>, to: String) -> io::Result<DuplexStream> {
     let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-    let (answer, wire) = oneshot::channel();
-    dial.send((to, answer)).await.map_err(|_| refused())?;
+    let (reply, wire) = oneshot::channel();
+    dial.send((to, reply)).await.map_err(|_| refused())?;
     wire.await.map_err(|_| refused())?
 }
 
@@ -122,22 +122,22 @@ async fn open(dial: mpsc::Sender<Dialled>, to: String) -> io::Result<DuplexStrea
 pub(super) async fn run(nic: Arc<Nic>) -> turmoil::Result {
     let any = |port| SocketAddr::from((IpAddr::from(Ipv4Addr::UNSPECIFIED), port));
     let listener = TcpListener::bind(any(RAFT_PORT)).await?;
-    let udp = UdpSocket::bind(any(MAIL_PORT)).await?;
-    let (mut dialled, mut out) = (nic.dialled.lock().await, nic.out.lock().await);
+    let udp = UdpSocket::bind(any(RPC_PORT)).await?;
+    let (mut dial_requests, mut out) = (nic.dial_requests.lock().await, nic.out.lock().await);
     let mut buffer = [0; 8];
     loop {
         tokio::select! {
             biased;
             accepted = listener.accept() => {
-                let (far, _) = accepted?;
-                let (mine, theirs) = tokio::io::duplex(PIPE);
-                let taken = nic.sockets.lock().as_ref().is_some_and(|s| s.accept.try_send(Ok(theirs)).is_ok());
+                let (remote, _) = accepted?;
+                let (kernel_end, process_end) = tokio::io::duplex(PIPE_BYTES);
+                let taken = nic.sockets.lock().as_ref().is_some_and(|s| s.accept.try_send(Ok(process_end)).is_ok());
                 if taken {
-                    tokio::task::spawn_local(carry(far, mine, nic.resets.subscribe()));
+                    tokio::task::spawn_local(forward(remote, kernel_end, nic.resets.subscribe()));
                 }
             }
-            Some((address, answer)) = dialled.recv() => {
-                tokio::task::spawn_local(connect(address, answer, nic.resets.subscribe()));
+            Some((address, reply)) = dial_requests.recv() => {
+                tokio::task::spawn_local(connect(address, reply, nic.resets.subscribe()));
             }
             got = udp.recv_from(&mut buffer) => {
                 let (_, from) = got?;
@@ -145,34 +145,34 @@ pub(super) async fn run(nic: Arc<Nic>) -> turmoil::Result {
                     let _ = sockets.inbox.try_send((buffer, from));
                 }
             }
-            Some((stamp, to)) = out.recv() => {
-                let _ = udp.send_to(&stamp, to).await;
+            Some((message_id, to)) = out.recv() => {
+                let _ = udp.send_to(&message_id, to).await;
             }
         }
     }
 }
 
-async fn carry(mut far: TcpStream, mut mine: DuplexStream, mut resets: watch::Receiver<u64>) {
+async fn forward(mut remote: TcpStream, mut kernel_end: DuplexStream, mut resets: watch::Receiver<u64>) {
     tokio::select! {
         biased;
         _ = resets.changed() => {}
-        _ = tokio::io::copy_bidirectional(&mut far, &mut mine) => {}
+        _ = tokio::io::copy_bidirectional(&mut remote, &mut kernel_end) => {}
     }
 }
 
-async fn connect(address: String, answer: oneshot::Sender<io::Result<DuplexStream>>, resets: watch::Receiver<u64>) {
-    let wire = match tokio::time::timeout(CONNECT_WITHIN, TcpStream::connect(address)).await {
+async fn connect(address: String, reply: oneshot::Sender<io::Result<DuplexStream>>, resets: watch::Receiver<u64>) {
+    let wire = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Ok(wire)) => Ok(wire),
         Ok(Err(error)) => Err(error),
         Err(_) => Err(io::ErrorKind::TimedOut.into()),
     };
     match wire {
-        Ok(far) => {
-            let (mine, theirs) = tokio::io::duplex(PIPE);
-            if answer.send(Ok(theirs)).is_ok() {
-                carry(far, mine, resets).await;
+        Ok(remote) => {
+            let (kernel_end, process_end) = tokio::io::duplex(PIPE_BYTES);
+            if reply.send(Ok(process_end)).is_ok() {
+                forward(remote, kernel_end, resets).await;
             }
         }
-        Err(error) => drop(answer.send(Err(error))),
+        Err(error) => drop(reply.send(Err(error))),
     }
 }

@@ -6,28 +6,30 @@
 //! ```
 //!
 //! The handler (`clerk`) replaces the `node` crate's gRPC API and never retries. When a command is rejected because the
-//! auction is closed, it records the shard time at which the command arrived (`Witness`), for invariant S4.
+//! auction is closed, it records the shard time at which the command arrived (`Observations`), for invariant S4.
 
 use super::{
-    mail::{Answer, Ask, Letter, Post},
+    mail::{Message, MessageStore, Request, Response},
     nic::Nic,
 };
-use auction::{AuctionId, Command, Limits, Reason, Reply};
+use auction::{AuctionId, Command, Reason, RejectionLimits, Reply};
 use client::Dice;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use placement::{Node, NodeId, ReplicaId, ShardId, mover};
-use raft_store::{Fresh, Host, Options, RaftOptions, ReadError, World, clock::lanes, mover::Pace, wal};
+use raft_store::{
+    Host, IoEnv, Options, RaftOptions, ReadConsistency, ReadError, clock::lanes, mover::PollIntervals, wal,
+};
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
 /// Interval of keep-alives on each feed.
-const FEED_BEAT: Duration = Duration::from_millis(300);
+const FEED_KEEP_ALIVE: Duration = Duration::from_millis(300);
 
 /// A command that arrived at shard time `now` and was rejected because its auction was closed.
 #[derive(Clone, Debug)]
-pub(super) struct ToldClosed {
+pub(super) struct ClosedRejection {
     pub(super) auction: AuctionId,
     pub(super) now: u64,
     pub(super) node: u64,
@@ -35,243 +37,252 @@ pub(super) struct ToldClosed {
 
 /// Observations made inside nodes, which the history does not contain.
 #[derive(Default)]
-pub(super) struct Witness {
-    pub(super) told_closed: Mutex<Vec<ToldClosed>>,
+pub(super) struct Observations {
+    pub(super) closed_rejections: Mutex<Vec<ClosedRejection>>,
 }
 
 /// A shard's retention settings, which vary by seed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Memory {
+pub(super) struct Retention {
     /// How long a finalized auction stays in memory before it moves to the cold store.
     pub(super) cold_after_ms: u64,
     /// How long a rejection stays in the idempotency table.
-    pub(super) refusals_ms: u64,
+    pub(super) rejections_ms: u64,
 }
 
-impl Default for Memory {
-    fn default() -> Memory {
-        Memory {
+impl Default for Retention {
+    fn default() -> Retention {
+        Retention {
             cold_after_ms: 400,
-            refusals_ms: Limits::default().refusals_ms,
+            rejections_ms: RejectionLimits::default().retention_ms,
         }
     }
 }
 
 /// The configuration and simulated devices of a node. They survive restarts of its process.
 #[derive(Clone)]
-pub(super) struct Start {
+pub(super) struct NodeSpec {
     pub(super) node: u64,
     /// Number of initial members. Their ids are `1..=founders`.
-    pub(super) founders: u64,
+    pub(super) initial_members: u64,
     /// The meta replica id assigned when the node joined. `None` for an initial member.
     pub(super) joined: Option<ReplicaId>,
-    pub(super) lanes: lanes::Options,
-    pub(super) memory: Memory,
+    pub(super) proposer: lanes::Options,
+    pub(super) retention: Retention,
     pub(super) shards: u32,
     /// Maximum number of elections that the node starts per tick.
-    pub(super) at_once: usize,
+    pub(super) elections_per_tick: usize,
     pub(super) nic: Arc<Nic>,
-    pub(super) disk: raft_store::sim::Disk,
-    pub(super) post: Post,
-    pub(super) witness: Arc<Witness>,
+    pub(super) disk: raft_store::sim::SimulatedDisk,
+    pub(super) messages: MessageStore,
+    pub(super) observations: Arc<Observations>,
     /// The running `Host`, published for the harness to inspect.
     pub(super) host: Arc<Mutex<Option<Host>>>,
 }
 
-impl Start {
+impl NodeSpec {
     /// A machine with an empty disk and default settings.
     pub(super) fn new(
         node: u64,
-        founders: u64,
+        initial_members: u64,
         shards: u32,
-        dice: &Dice,
-        post: &Post,
-        witness: &Arc<Witness>,
-    ) -> Start {
-        Start {
+        rng: &Dice,
+        messages: &MessageStore,
+        observations: &Arc<Observations>,
+    ) -> NodeSpec {
+        NodeSpec {
             node,
-            founders,
+            initial_members,
             joined: None,
-            lanes: lanes::Options::default(),
-            memory: Memory::default(),
+            proposer: lanes::Options::default(),
+            retention: Retention::default(),
             shards,
-            at_once: 64,
+            elections_per_tick: 64,
             nic: Nic::new(),
-            disk: raft_store::sim::Disk::new(dice.fork(node).roll()),
-            post: post.clone(),
-            witness: witness.clone(),
+            disk: raft_store::sim::SimulatedDisk::new(rng.fork(node).roll()),
+            messages: messages.clone(),
+            observations: observations.clone(),
             host: Arc::default(),
         }
     }
 }
 
 /// A machine's host name on the simulated network.
-pub(super) fn name(node: u64) -> String {
+pub(super) fn host_name(node: u64) -> String {
     format!("node-{node}")
 }
 
 /// The process's main function. It returns only on failure, with the reason.
-pub(super) async fn run(start: Start) -> String {
-    let world = World::simulated(&start.disk);
-    let host = match Host::open_in(options(&start), world).await {
+pub(super) async fn run(spec: NodeSpec) -> String {
+    let world = IoEnv::simulated(&spec.disk);
+    let host = match Host::open_in(host_options(&spec), world).await {
         Ok(host) => host,
         Err(error) => return format!("can't open: {error}"),
     };
-    let (accepted, mail) = start.nic.listen();
-    *start.host.lock() = Some(host.clone());
+    let (accepted, datagrams) = spec.nic.listen();
+    *spec.host.lock() = Some(host.clone());
     let server = tonic::transport::Server::builder()
         .add_service(host.raft_service())
         .add_service(host.moves_service())
         .serve_with_incoming(ReceiverStream::new(accepted));
     tokio::spawn(server);
-    tokio::spawn(clerk(start.clone(), host.clone(), mail));
+    tokio::spawn(serve_edges(spec.clone(), host.clone(), datagrams));
     host.failed().await
 }
 
 /// A node's entry in the cluster map.
-pub(super) fn entry(id: u64) -> Node {
+pub(super) fn map_entry(id: u64) -> Node {
     Node {
         id: NodeId(id),
         zone: format!("zone-{id}"),
         region: "here".into(),
         weight: 1,
-        grpc: format!("{}:{}", name(id), super::nic::RAFT_PORT),
+        grpc: format!("{}:{}", host_name(id), super::nic::RAFT_PORT),
         http: String::new(),
         trunk: String::new(),
     }
 }
 
 /// Raft options with real timeouts but small size limits, so that snapshots are taken and sent within seconds.
-pub(super) fn raft(start: &Start) -> RaftOptions {
+pub(super) fn raft_options(spec: &NodeSpec) -> RaftOptions {
     RaftOptions {
-        at_once: start.at_once,
+        max_elections_per_tick: spec.elections_per_tick,
         snapshot_bytes: 48 * 1024,
         snapshot_age: Duration::from_secs(6),
         keep_bytes: 12 * 1024,
-        snapshot_piece: 4 * 1024,
-        cold_after: Duration::from_millis(start.memory.cold_after_ms),
+        snapshot_chunk_bytes: 4 * 1024,
+        cold_after: Duration::from_millis(spec.retention.cold_after_ms),
         ..RaftOptions::default()
     }
 }
 
-fn options(start: &Start) -> Options {
-    let founders = if start.joined.is_some() { 0 } else { start.founders };
+fn host_options(spec: &NodeSpec) -> Options {
+    let initial_members = if spec.joined.is_some() { 0 } else { spec.initial_members };
     Options {
-        node: NodeId(start.node),
+        node: NodeId(spec.node),
         dir: "/node".into(),
-        shards: start.shards,
-        founders: (1..=founders).map(entry).collect(),
-        joined: start.joined,
-        dial: start.nic.dialler(),
-        lanes: start.lanes,
-        limits: Limits {
-            refusals_ms: start.memory.refusals_ms,
-            ..Limits::default()
+        shards: spec.shards,
+        initial_members: (1..=initial_members).map(map_entry).collect(),
+        joined_replica: spec.joined,
+        connector: spec.nic.dialler(),
+        queue: spec.proposer,
+        limits: RejectionLimits {
+            retention_ms: spec.retention.rejections_ms,
+            ..RejectionLimits::default()
         },
         // Auctions last only seconds here. With the real limit, an imminent close would always block a move.
-        moves: mover::Limits {
-            hot_ms: 400,
-            ..mover::Limits::default()
+        moves: mover::MoveLimits {
+            close_guard_ms: 400,
+            ..mover::MoveLimits::default()
         },
-        pace: Pace {
+        reconcile_intervals: PollIntervals {
             busy: Duration::from_millis(40),
             idle: Duration::from_millis(300),
         },
         // Small segments, to exercise rollover.
-        wal: wal::Options {
+        wal: wal::WalOptions {
             segment_bytes: 128 * 1024,
             tally_bytes: 16 * 1024,
             preallocate: false,
             reserve_segments: 0,
             low_water_bytes: 0,
-            ..wal::Options::default()
+            ..wal::WalOptions::default()
         },
-        raft: raft(start),
+        raft: raft_options(spec),
         ..Options::default()
     }
 }
 
 type Feeds = Arc<Mutex<BTreeMap<u64, CancellationToken>>>;
 
-async fn clerk(start: Start, host: Host, mut mail: tokio::sync::mpsc::Receiver<(super::mail::Stamp, SocketAddr)>) {
+async fn serve_edges(
+    spec: NodeSpec,
+    host: Host,
+    mut datagrams: tokio::sync::mpsc::Receiver<(super::mail::MessageId, SocketAddr)>,
+) {
     let feeds = Feeds::default();
-    while let Some((stamp, from)) = mail.recv().await {
-        let Some(Letter::Ask(call, ask)) = start.post.take(stamp) else {
+    while let Some((message_id, from)) = datagrams.recv().await {
+        let Some(Message::Request(call, request)) = spec.messages.take(message_id) else {
             continue;
         };
-        let (start, host, feeds) = (start.clone(), host.clone(), feeds.clone());
+        let (spec, host, feeds) = (spec.clone(), host.clone(), feeds.clone());
         tokio::spawn(async move {
-            let answer = match ask {
-                Ask::Submit(shard, command) => Answer::Reply(submit(&start, &host, shard, command).await),
-                Ask::Read(shard, auction) => match host.read(shard, &auction, Fresh::Linear).await {
-                    Ok(view) => Answer::View(Some(Box::new(view))),
-                    Err(ReadError::NotFound) => Answer::NoSuch,
-                    Err(_) => Answer::View(None),
-                },
-                Ask::Export(shard, auction, after, limit) => {
-                    let events = host.events(shard, &auction, after, limit).await;
-                    Answer::Events(events.ok())
-                }
-                Ask::Follow(feed, shard, auction, position) => {
-                    if let Ok(items) = host.follow(shard, &auction, position).await {
-                        let over = CancellationToken::new();
-                        feeds.lock().insert(feed, over.clone());
-                        feed_to(&start, feed, items, from, &over).await;
+            let response = match request {
+                Request::Submit(shard, command) => Response::Reply(submit(&spec, &host, shard, command).await),
+                Request::Read(shard, auction) => {
+                    match host.read(shard, &auction, ReadConsistency::Linearizable).await {
+                        Ok(view) => Response::View(Some(Box::new(view))),
+                        Err(ReadError::NotFound) => Response::NotFound,
+                        Err(_) => Response::View(None),
                     }
-                    start.nic.send(start.post.put(Letter::Over(feed)), from);
+                }
+                Request::Export(shard, auction, after, limit) => {
+                    let events = host.events(shard, &auction, after, limit).await;
+                    Response::Events(events.ok())
+                }
+                Request::Follow(feed, shard, auction, position) => {
+                    if let Ok(items) = host.subscribe(shard, &auction, position).await {
+                        let cancel = CancellationToken::new();
+                        feeds.lock().insert(feed, cancel.clone());
+                        stream_feed(&spec, feed, items, from, &cancel).await;
+                    }
+                    spec.nic.send(spec.messages.put(Message::FeedEnded(feed)), from);
                     return;
                 }
-                Ask::Steer(change) => Answer::Done(super::operator::steer(&host, *change).await),
-                Ask::HandOver(shard, to) => Answer::Done(super::operator::hand_over(&host, shard, to).await),
-                Ask::Leave(feed) => {
-                    if let Some(over) = feeds.lock().remove(&feed) {
-                        over.cancel();
+                Request::ChangeMap(change) => Response::Done(super::operator::change_map(&host, *change).await),
+                Request::TransferLeader(shard, to) => {
+                    Response::Done(super::operator::transfer_leader(&host, shard, to).await)
+                }
+                Request::Unfollow(feed) => {
+                    if let Some(cancel) = feeds.lock().remove(&feed) {
+                        cancel.cancel();
                     }
                     return;
                 }
             };
-            start.nic.send(start.post.put(Letter::Answer(call, answer)), from);
+            spec.nic
+                .send(spec.messages.put(Message::Response(call, response)), from);
         });
     }
 }
 
-async fn submit(start: &Start, host: &Host, shard: ShardId, command: Command) -> Reply {
+async fn submit(spec: &NodeSpec, host: &Host, shard: ShardId, command: Command) -> Reply {
     let auction = command.auction.clone();
-    let reading = host.readings().into_iter().find(|reading| reading.shard == shard);
+    let reading = host.clock_readings().into_iter().find(|reading| reading.shard == shard);
     let epoch = host.map().borrow().epoch;
     // `submit` timestamps the command in its first poll, so its arrival time equals this reading.
     let reply = host.submit(shard, epoch, command).await;
     if let (Reply::Verdict(verdict), Some(reading)) = (&reply, reading)
         && verdict.outcome == Err(Reason::Closed)
-        && !verdict.dup
+        && !verdict.duplicate
     {
-        start.witness.told_closed.lock().push(ToldClosed {
+        spec.observations.closed_rejections.lock().push(ClosedRejection {
             auction,
             now: reading.now.0,
-            node: start.node,
+            node: spec.node,
         });
     }
     reply
 }
 
-async fn feed_to(
-    start: &Start,
+async fn stream_feed(
+    spec: &NodeSpec,
     feed: u64,
     mut items: futures_util::stream::BoxStream<'static, auction::FeedItem>,
     to: SocketAddr,
-    over: &CancellationToken,
+    cancel: &CancellationToken,
 ) {
-    let mut beat = tokio::time::interval(FEED_BEAT);
+    let mut keep_alive = tokio::time::interval(FEED_KEEP_ALIVE);
     for n in 0.. {
         let item = tokio::select! {
             biased;
-            () = over.cancelled() => return,
+            () = cancel.cancelled() => return,
             item = items.next() => match item {
                 Some(item) => Some(item),
                 None => return,
             },
-            _ = beat.tick() => None,
+            _ = keep_alive.tick() => None,
         };
-        start.nic.send(start.post.put(Letter::Feed(feed, n, item)), to);
+        spec.nic.send(spec.messages.put(Message::Feed(feed, n, item)), to);
     }
 }

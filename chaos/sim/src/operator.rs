@@ -7,113 +7,118 @@
 
 use super::{
     edge::Edge,
-    mail::{Answer, Ask},
+    mail::{Request, Response},
     node,
-    people::Person,
+    people::SimClient,
 };
-use placement::{Change, NodeId, ShardId, Standing};
+use placement::{MapChange, NodeId, NodeState, ShardId};
 use raft_store::Host;
 use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 
 /// Request timeout. Longer than a host's own retries.
-const PATIENCE: Duration = Duration::from_secs(12);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Handles a change to the cluster map on a node. Returns whether it was committed.
-pub(super) async fn steer(host: &Host, change: Change) -> bool {
-    let ask = raft_store::Ask {
+pub(super) async fn change_map(host: &Host, change: MapChange) -> bool {
+    let request = raft_store::ChangeRequest {
         change,
-        who: "operator".into(),
+        requester: "operator".into(),
         force: None,
         version: None,
         dry_run: false,
-        newest: raft_store::versions::NEWEST,
+        max_cluster_version: raft_store::versions::MAX_CLUSTER_VERSION,
     };
-    host.steer(ask).await.is_ok()
+    host.apply_change(request).await.is_ok()
 }
 
 /// Transfers a shard's leadership to `to`, from the leader that this host knows.
-pub(super) async fn hand_over(host: &Host, shard: ShardId, to: u64) -> bool {
+pub(super) async fn transfer_leader(host: &Host, shard: ShardId, to: u64) -> bool {
     let leader = host
         .leaders()
         .into_iter()
         .find_map(|(led, _, leader)| leader.filter(|_| led == shard));
     match leader {
-        Some(leader) => host.hand_over(shard, leader, Some(NodeId(to))).await.is_ok(),
+        Some(leader) => host.transfer_leadership(shard, leader, Some(NodeId(to))).await.is_ok(),
         None => false,
     }
 }
 
 /// Whether the cluster has converged: nothing is moving or paused, and every node is active and matches the newest map.
-pub(super) fn has_settled(hosts: &[Host]) -> bool {
+pub(super) fn has_converged(hosts: &[Host]) -> bool {
     let maps = hosts.iter().map(|host| host.map().borrow().clone());
-    let Some(map) = maps.max_by_key(|map| map.steering.version) else {
+    let Some(map) = maps.max_by_key(|map| map.rebalance.version) else {
         return false;
     };
-    let steering = &map.steering;
-    let quiet = steering.goal.is_empty() && steering.moves.is_empty() && !steering.paused;
+    let steering = &map.rebalance;
+    let quiet = steering.target.is_empty() && steering.moves.is_empty() && !steering.paused;
     quiet
         && hosts.iter().all(|host| {
-            let has: BTreeSet<ShardId> = host.status().iter().map(|group| group.shard).collect();
-            let gets: BTreeSet<ShardId> = map.seats_on(host.node()).map(|seat| seat.0).collect();
-            has == gets && *host.map().borrow() == map && map.standing(host.node()) == Standing::Active
+            let hosted: BTreeSet<ShardId> = host.status().iter().map(|group| group.shard).collect();
+            let assigned: BTreeSet<ShardId> = map.assigned_replicas(host.node()).map(|seat| seat.0).collect();
+            hosted == assigned && *host.map().borrow() == map && map.node_state(host.node()) == NodeState::Active
         })
 }
 
-impl Person {
+impl SimClient {
     /// Issues random changes until the workload ends. The cluster has `founders` initial members, and `more` nodes
     /// join.
-    pub(super) async fn operate(mut self, founders: u64, more: u64) {
-        self.show.unanswered.fetch_add(1, Ordering::Relaxed);
-        let (all, shards) = (founders + more, u64::from(self.show.shards));
-        let mut waiting: Vec<u64> = (founders + 1..=all).collect();
+    pub(super) async fn operate(mut self, initial_members: u64, joining: u64) {
+        self.workload.pending.fetch_add(1, Ordering::Relaxed);
+        let (all, shards) = (initial_members + joining, u64::from(self.workload.shards));
+        let mut waiting: Vec<u64> = (initial_members + 1..=all).collect();
         let mut drained: BTreeSet<u64> = BTreeSet::new();
         let mut paused = false;
         while self.think(400, 2_500).await {
             if let Some(node) = waiting.last().copied() {
-                if self.told(Change::Join(node::entry(node))).await {
+                if self.request_change(MapChange::Join(node::map_entry(node))).await {
                     waiting.pop();
                 }
                 continue;
             }
-            let (from, to) = (self.dice.between(1, all), self.dice.between(1, all));
-            let shard = ShardId(self.dice.between(0, shards) as u32);
-            match self.dice.below(20) {
+            let (from, to) = (self.rng.between(1, all), self.rng.between(1, all));
+            let shard = ShardId(self.rng.between(0, shards) as u32);
+            match self.rng.below(20) {
                 0..10 => {
                     let owner = "operator".into();
                     let (from, to) = (NodeId(from), NodeId(to));
-                    self.told(Change::Move { shard, from, to, owner }).await;
+                    self.request_change(MapChange::Move { shard, from, to, owner }).await;
                 }
                 10..12 if drained.is_empty() => {
-                    self.told(Change::Drain(NodeId(from))).await;
+                    self.request_change(MapChange::Drain(NodeId(from))).await;
                     drained.insert(from);
                 }
                 10..14 => {
                     if let Some(node) = drained.first().copied()
-                        && self.told(Change::Resume(NodeId(node))).await
+                        && self.request_change(MapChange::Resume(NodeId(node))).await
                     {
                         drained.remove(&node);
                     }
                 }
-                14 => drop(self.told(Change::Rebalance).await),
-                15 => drop(self.told(Change::Cancel(None)).await),
+                14 => drop(self.request_change(MapChange::Rebalance).await),
+                15 => drop(self.request_change(MapChange::Cancel(None)).await),
                 16 => {
                     paused = !paused;
-                    self.told(if paused { Change::Pause } else { Change::Go }).await;
+                    self.request_change(if paused {
+                        MapChange::PauseRebalance
+                    } else {
+                        MapChange::ResumeRebalance
+                    })
+                    .await;
                 }
-                _ => drop(self.wish(Ask::HandOver(shard, to)).await),
+                _ => drop(self.send_admin(Request::TransferLeader(shard, to)).await),
             }
         }
-        self.leave(all).await;
-        self.show.unanswered.fetch_sub(1, Ordering::Relaxed);
+        self.resume_all(all).await;
+        self.workload.pending.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Resumes every node, and rebalancing.
-    async fn leave(&mut self, all: u64) {
-        let nodes = (1..=all).map(|node| Change::Resume(NodeId(node)));
-        for change in nodes.chain([Change::Go]) {
+    async fn resume_all(&mut self, all: u64) {
+        let nodes = (1..=all).map(|node| MapChange::Resume(NodeId(node)));
+        for change in nodes.chain([MapChange::ResumeRebalance]) {
             // A rejection (nothing to resume) looks the same as a timeout here, so the retries are bounded.
             for _ in 0..3 {
-                if self.told(change.clone()).await {
+                if self.request_change(change.clone()).await {
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(100)).await;
@@ -121,13 +126,16 @@ impl Person {
         }
     }
 
-    async fn told(&mut self, change: Change) -> bool {
-        self.wish(Ask::Steer(Box::new(change))).await
+    async fn request_change(&mut self, change: MapChange) -> bool {
+        self.send_admin(Request::ChangeMap(Box::new(change))).await
     }
 
-    async fn wish(&mut self, ask: Ask) -> bool {
-        let node = self.show.any_node(&mut self.dice);
-        let way: &Edge = &self.edge;
-        matches!(way.ask(node, ask, PATIENCE).await, Some(Answer::Done(true)))
+    async fn send_admin(&mut self, request: Request) -> bool {
+        let node = self.workload.any_node(&mut self.rng);
+        let edge: &Edge = &self.edge;
+        matches!(
+            edge.call(node, request, REQUEST_TIMEOUT).await,
+            Some(Response::Done(true))
+        )
     }
 }

@@ -13,7 +13,7 @@
 //! | S4 | no command that arrived before the close is rejected as closed | G3 |
 //! | S5 | no process panics, and none exits unless its disk has failed | |
 //! | S6 | a shard with live auctions does not stall after 3 s without faults | liveness, G4 |
-//! | S7 | an outage consumes at most `hold_ms` of bidding time | G5 |
+//! | S7 | an outage consumes at most `max_lead_ms` of bidding time | G5 |
 //! | S8 | a command id produces at most one event, and none if it was rejected | G6 |
 //! | S9 | no timestamp is clamped when it is applied | G3 |
 //! | S10 | skew detection flags the faulty clock and no other (`clocks`) | G5 |
@@ -26,7 +26,7 @@
 //!
 //! Only a violation fails a seed. Short runs often leave C8 or C13 inconclusive, which counts as a pass.
 
-use super::{node::ToldClosed, record::Pen, words};
+use super::{node::ClosedRejection, record::Recorder, words};
 use auction::{AuctionId, Event};
 use judge::{
     check::{Status, check},
@@ -40,107 +40,107 @@ use std::{
 
 /// The state of the invariant checks, and the violations found so far.
 #[derive(Default)]
-pub(super) struct Seen {
-    pub(super) findings: Vec<String>,
+pub(super) struct Invariants {
+    pub(super) violations: Vec<String>,
     /// The leader of each epoch: (shard, term, turn) -> node.
-    offices: BTreeMap<(u32, u64, u32), u64>,
+    epoch_leaders: BTreeMap<(u32, u64, u32), u64>,
     /// Each shard's newest timestamp on any replica, and the simulation time at which it last advanced.
-    tops: BTreeMap<u32, (u64, u64)>,
-    standstills: u64,
+    newest_timestamps: BTreeMap<u32, (u64, u64)>,
+    stall_count: u64,
     clamps: BTreeSet<u32>,
     /// Stalls already reported, as (shard, start time).
-    stood: BTreeSet<(u32, u64)>,
+    reported_stalls: BTreeSet<(u32, u64)>,
     /// The last time at which a fault was active, in ms.
-    well_since: u64,
+    last_fault_ms: u64,
 }
 
 /// A shard is stalled if its newest timestamp has not advanced for this long: three tick entries.
-const STILL_MS: u64 = 300;
+const STALL_MS: u64 = 300;
 /// The longest stall allowed for a planned leadership transfer (G9), which can still happen after all faults have
 /// ended. It covers one tick interval, the transfer, and the new epoch's grace period and first commit.
-const PLANNED_MS: u64 = 500;
-/// Shard time that an outage may consume: `hold_ms`, one clock step and the harness's sampling gap.
-const OUTAGE_EATS_MS: u64 = 200 + 50 + 30;
+const PLANNED_STALL_MAX_MS: u64 = 500;
+/// Shard time that an outage may consume: `max_lead_ms`, one clock step and the harness's sampling gap.
+const OUTAGE_COST_MAX_MS: u64 = 200 + 50 + 30;
 /// Deadline for a shard to make progress after the last fault.
-const RECOVERED_MS: u64 = 3_000;
+const RECOVERY_DEADLINE_MS: u64 = 3_000;
 
-impl Seen {
-    pub(super) fn find(&mut self, what: String) {
-        if self.findings.len() < 20 {
-            self.findings.push(what);
+impl Invariants {
+    pub(super) fn report(&mut self, what: String) {
+        if self.violations.len() < 20 {
+            self.violations.push(what);
         }
     }
 
     /// S3: records that a node leads an epoch. Terms alone would not do: openraft allows two leaders in one term.
-    pub(super) fn office(&mut self, shard: u32, office: auction::Office, node: u64) {
-        let key = (shard, office.term, office.turn);
-        let first = *self.offices.entry(key).or_insert(node);
+    pub(super) fn check_single_leader(&mut self, shard: u32, epoch: auction::LeaderEpoch, node: u64) {
+        let key = (shard, epoch.term, epoch.sub_epoch);
+        let first = *self.epoch_leaders.entry(key).or_insert(node);
         if first != node {
-            self.find(format!(
-                "S3: nodes {first} and {node} both hold office {office:?} of shard {shard}"
+            self.report(format!(
+                "S3: nodes {first} and {node} both hold office {epoch:?} of shard {shard}"
             ));
-            self.offices.insert(key, node);
+            self.epoch_leaders.insert(key, node);
         }
     }
 
     /// Records that a fault is active.
-    pub(super) fn wrong(&mut self, now_ms: u64) {
-        self.well_since = now_ms;
+    pub(super) fn fault_active(&mut self, now_ms: u64) {
+        self.last_fault_ms = now_ms;
     }
 
     /// S6 and S7: samples a shard's newest timestamp, which must keep advancing if `timers` is set. A finished stall is
     /// recorded in the history like a fault, so that C9 lets the clock fall behind by its duration.
-    pub(super) fn top(&mut self, pen: &Pen, shard: u32, top: u64, timers: bool) {
-        let now = pen.now_ms();
-        let (before, since) = *self.tops.entry(shard).or_insert((top, now));
-        let still = now - since;
-        if top > before {
-            self.tops.insert(shard, (top, now));
-            if still > STILL_MS {
-                if top - before > OUTAGE_EATS_MS {
-                    self.find(format!(
-                        "S7: shard {shard} stood for {still} ms at {now}, and then ate {} ms",
-                        top - before
+    pub(super) fn check_progress(&mut self, recorder: &Recorder, shard: u32, newest: u64, timers: bool) {
+        let now = recorder.now_ms();
+        let (before, since) = *self.newest_timestamps.entry(shard).or_insert((newest, now));
+        let stalled_ms = now - since;
+        if newest > before {
+            self.newest_timestamps.insert(shard, (newest, now));
+            if stalled_ms > STALL_MS {
+                if newest - before > OUTAGE_COST_MAX_MS {
+                    self.report(format!(
+                        "S7: shard {shard} stood for {stalled_ms} ms at {now}, and then ate {} ms",
+                        newest - before
                     ));
                 }
-                self.standstills += 1;
-                let id = 1_000_000 + self.standstills;
-                interval(pen, id, since, now, shard);
+                self.stall_count += 1;
+                let id = 1_000_000 + self.stall_count;
+                record_stall(recorder, id, since, now, shard);
             }
         } else if timers
-            && still > PLANNED_MS
-            && now.saturating_sub(self.well_since) >= RECOVERED_MS
-            && self.stood.insert((shard, since))
+            && stalled_ms > PLANNED_STALL_MAX_MS
+            && now.saturating_sub(self.last_fault_ms) >= RECOVERY_DEADLINE_MS
+            && self.reported_stalls.insert((shard, since))
         {
-            self.find(format!(
-                "S6: shard {shard} stands still for {still} ms at {now}, and nothing was wrong for {RECOVERED_MS} ms"
+            self.report(format!(
+                "S6: shard {shard} stands still for {stalled_ms} ms at {now}, and nothing was wrong for {RECOVERY_DEADLINE_MS} ms"
             ));
         }
     }
 
     /// S9: reports that a replica clamped timestamps, once per shard.
-    pub(super) fn clamped(&mut self, shard: u32, node: u64, n: u64) {
+    pub(super) fn report_clamped(&mut self, shard: u32, node: u64, n: u64) {
         if self.clamps.insert(shard) {
-            self.find(format!("S9: node {node} corrected {n} stamps of shard {shard}"));
+            self.report(format!("S9: node {node} corrected {n} stamps of shard {shard}"));
         }
     }
 
     /// S8: no command takes effect twice, or after being rejected. Command ids are unique across a run.
-    pub(super) fn once(&mut self, records: &[Record], logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>) {
-        let mut made: BTreeMap<&str, u64> = BTreeMap::new();
+    pub(super) fn check_exactly_once(&mut self, records: &[Record], logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>) {
+        let mut event_counts: BTreeMap<&str, u64> = BTreeMap::new();
         for id in logs.values().flatten().filter_map(|event| event.id.as_ref()) {
-            *made.entry(id.as_str()).or_default() += 1;
+            *event_counts.entry(id.as_str()).or_default() += 1;
         }
-        for (id, n) in made.iter().filter(|(_, n)| **n > 1) {
-            self.find(format!("S8: command {id} made {n} events"));
+        for (id, n) in event_counts.iter().filter(|(_, n)| **n > 1) {
+            self.report(format!("S8: command {id} made {n} events"));
         }
-        let mut asked: BTreeMap<u64, &str> = BTreeMap::new();
+        let mut command_ids: BTreeMap<u64, &str> = BTreeMap::new();
         for record in records {
             match record {
-                Record::Invocation(inv) => drop(inv.idem.as_ref().map(|idem| asked.insert(inv.op, idem))),
+                Record::Invocation(inv) => drop(inv.idem.as_ref().map(|idem| command_ids.insert(inv.op, idem))),
                 Record::Completion(ret) if ret.st == "fail" => {
-                    if let Some(id) = asked.get(&ret.op).filter(|id| made.contains_key(**id)) {
-                        self.find(format!(
+                    if let Some(id) = command_ids.get(&ret.op).filter(|id| event_counts.contains_key(**id)) {
+                        self.report(format!(
                             "S8: command {id} was refused ({:?}), and is in the log",
                             ret.code
                         ));
@@ -152,26 +152,30 @@ impl Seen {
     }
 
     /// S4: checks each rejection for a closed auction against the close time in the log.
-    pub(super) fn told_closed(&mut self, told: &[ToldClosed], logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>) {
-        for one in told {
+    pub(super) fn check_closed_rejections(
+        &mut self,
+        rejections: &[ClosedRejection],
+        logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>,
+    ) {
+        for rejection in rejections {
             let close = logs
-                .get(&one.auction)
-                .and_then(|log| log.iter().find(|e| e.kind.ty() == "close"));
+                .get(&rejection.auction)
+                .and_then(|log| log.iter().find(|e| e.kind.type_name() == "close"));
             match close {
-                Some(close) if words::is_cancel(close) || one.now >= close.ct.0 => {}
-                Some(close) => self.find(format!(
+                Some(close) if words::is_cancel(close) || rejection.now >= close.shard_time.0 => {}
+                Some(close) => self.report(format!(
                     "S4: node {} told someone at {} that {} is closed; it closed at {}",
-                    one.node, one.now, one.auction, close.ct.0
+                    rejection.node, rejection.now, rejection.auction, close.shard_time.0
                 )),
-                None => self.find(format!("S4: {} was told closed and never closed", one.auction)),
+                None => self.report(format!("S4: {} was told closed and never closed", rejection.auction)),
             }
         }
     }
 }
 
-fn interval(pen: &Pen, id: u64, from_ms: u64, to_ms: u64, shard: u32) {
+fn record_stall(recorder: &Recorder, id: u64, from_ms: u64, to_ms: u64, shard: u32) {
     for (ev, ms) in [("start", from_ms), ("stop", to_ms)] {
-        pen.write(|_| {
+        recorder.write(|_| {
             Record::FaultEvent(FaultEvent {
                 t: ms as i64 * 1_000_000,
                 id,
@@ -186,7 +190,7 @@ fn interval(pen: &Pen, id: u64, from_ms: u64, to_ms: u64, shard: u32) {
 }
 
 /// Converts a replica's events of one auction to history records.
-pub(super) fn lines(node: u64, shard: u32, auction: &AuctionId, events: &[Arc<Event>]) -> Vec<Record> {
+pub(super) fn log_records(node: u64, shard: u32, auction: &AuctionId, events: &[Arc<Event>]) -> Vec<Record> {
     let line = |event: &Arc<Event>| {
         Record::Log(Log {
             node,
@@ -199,23 +203,23 @@ pub(super) fn lines(node: u64, shard: u32, auction: &AuctionId, events: &[Arc<Ev
 }
 
 /// Runs the checkers and writes each violation, with its evidence, to `out`. Returns true if there is none.
-pub(super) fn judge(history: &History, seen: &Seen, verbose: bool, out: &mut String) -> bool {
+pub(super) fn check_history(history: &History, invariants: &Invariants, verbose: bool, out: &mut String) -> bool {
     let report = check(history);
     let failed = report.status() == Status::Fail;
     if failed || verbose {
         let _ = report.print(history, out);
     }
-    for finding in &seen.findings {
-        let _ = writeln!(out, "    fail: {finding}");
+    for violation in &invariants.violations {
+        let _ = writeln!(out, "    fail: {violation}");
     }
-    !failed && seen.findings.is_empty()
+    !failed && invariants.violations.is_empty()
 }
 
 /// The ids of the failed checks.
-pub(super) fn failed(history: &History, seen: &Seen) -> Vec<String> {
+pub(super) fn failed(history: &History, invariants: &Invariants) -> Vec<String> {
     let checks = check(history).failed().into_iter().map(String::from);
-    let ours = seen
-        .findings
+    let ours = invariants
+        .violations
         .iter()
         .filter_map(|f| f.split(':').next())
         .map(String::from);

@@ -6,13 +6,13 @@
 
 use super::{
     edge::Edge,
-    mail::{Answer, Ask},
-    past::Past,
-    record::Pen,
+    mail::{Request, Response},
+    past::ClientKnowledge,
+    record::Recorder,
     words,
 };
 use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, Currency, Definition, FeedItem, Id, Phase, Position, Reason,
+    Action, Actor, AuctionId, AuctionView, Command, Currency, Definition, FeedItem, FeedPosition, Id, Phase, Reason,
     Rights, Terms, TimeRule, Verdict, terms::Rush,
 };
 use client::Dice;
@@ -29,7 +29,7 @@ use std::{
 };
 
 /// The rush rule of all simulated auctions.
-pub(super) const RULE: Rush = Rush {
+pub(super) const RUSH_RULE: Rush = Rush {
     cut_ppm_max: 200_000,
     cut_per_raise_ppm: 400_000,
     floor_ms: 3_000,
@@ -38,7 +38,7 @@ pub(super) const START_PRICE: u64 = 10_000;
 pub(super) const MIN_INC: u64 = 100;
 
 #[derive(Clone, Default)]
-struct Known {
+struct KnownAuction {
     seq: u64,
     price: u64,
     leader: Option<String>,
@@ -48,47 +48,47 @@ struct Known {
 
 /// The phase of the workload.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Stage {
-    Acting,
+pub(super) enum WorkloadStage {
+    Running,
     /// Clients start no new commands, but keep retrying pending ones.
-    Ending,
+    Draining,
     /// All commands have completed and all auctions have closed, so viewers can stop.
-    Over,
+    Finished,
 }
 
 /// State shared by all clients: the workload's phase and what they have observed.
-pub(super) struct Show {
-    pub(super) pen: Pen,
+pub(super) struct Workload {
+    pub(super) recorder: Recorder,
     pub(super) shards: u32,
-    pub(super) stage: Mutex<Stage>,
-    known: Mutex<BTreeMap<AuctionId, Known>>,
-    pub(super) past: Past,
+    pub(super) stage: Mutex<WorkloadStage>,
+    known: Mutex<BTreeMap<AuctionId, KnownAuction>>,
+    pub(super) knowledge: ClientKnowledge,
     /// Number of commands that have no verdict yet.
-    pub(super) unanswered: AtomicU64,
+    pub(super) pending: AtomicU64,
     /// Number of nodes in the cluster. Their ids are `1..=nodes`.
     pub(super) nodes: AtomicU64,
 }
 
-impl Show {
-    pub(super) fn new(pen: Pen, shards: u32, nodes: u64) -> Arc<Show> {
-        Arc::new(Show {
-            pen,
+impl Workload {
+    pub(super) fn new(recorder: Recorder, shards: u32, nodes: u64) -> Arc<Workload> {
+        Arc::new(Workload {
+            recorder,
             shards,
-            stage: Mutex::new(Stage::Acting),
+            stage: Mutex::new(WorkloadStage::Running),
             known: Mutex::default(),
-            past: Past::default(),
-            unanswered: AtomicU64::new(0),
+            knowledge: ClientKnowledge::default(),
+            pending: AtomicU64::new(0),
             nodes: AtomicU64::new(nodes),
         })
     }
 
     /// A random node of the cluster.
-    pub(super) fn any_node(&self, dice: &mut Dice) -> u64 {
-        dice.between(1, self.nodes.load(Ordering::Relaxed))
+    pub(super) fn any_node(&self, rng: &mut Dice) -> u64 {
+        rng.between(1, self.nodes.load(Ordering::Relaxed))
     }
 
-    pub(super) fn acting(&self) -> bool {
-        *self.stage.lock() == Stage::Acting
+    pub(super) fn is_running(&self) -> bool {
+        *self.stage.lock() == WorkloadStage::Running
     }
 
     pub(super) fn shard(&self, auction: &AuctionId) -> ShardId {
@@ -110,10 +110,10 @@ impl Show {
     }
 
     /// Auctions that some client has observed as closed.
-    pub(super) fn over(&self) -> Vec<AuctionId> {
+    pub(super) fn closed(&self) -> Vec<AuctionId> {
         let known = self.known.lock();
-        let over = known.iter().filter(|(_, k)| k.closed);
-        over.map(|(a, _)| a.clone()).collect()
+        let closed = known.iter().filter(|(_, k)| k.closed);
+        closed.map(|(a, _)| a.clone()).collect()
     }
 
     pub(super) fn is_closed(&self, auction: &AuctionId) -> bool {
@@ -141,41 +141,41 @@ impl Show {
         }
     }
 
-    fn wish(&self, dice: &mut Dice) -> Option<(AuctionId, u64, Option<String>)> {
+    fn pick_auction(&self, rng: &mut Dice) -> Option<(AuctionId, u64, Option<String>)> {
         let known = self.known.lock();
         let all: Vec<_> = known.iter().filter(|(_, k)| k.seq > 0).collect();
         let live: Vec<_> = all.iter().filter(|(_, k)| k.live && !k.closed).collect();
         let (auction, known) = match live.first() {
-            _ if dice.chance(3) || live.is_empty() => dice.pick(&all)?,
-            Some(hot) if dice.chance(35) => *hot,
-            _ => *dice.pick(&live)?,
+            _ if rng.chance(3) || live.is_empty() => rng.pick(&all)?,
+            Some(hot) if rng.chance(35) => *hot,
+            _ => *rng.pick(&live)?,
         };
-        let least = known.price + if known.leader.is_some() { MIN_INC } else { 0 };
-        Some(((*auction).clone(), least, known.leader.clone()))
+        let min_bid = known.price + if known.leader.is_some() { MIN_INC } else { 0 };
+        Some(((*auction).clone(), min_bid, known.leader.clone()))
     }
 }
 
 /// One sequential client.
-pub(super) struct Person {
-    pub(super) show: Arc<Show>,
+pub(super) struct SimClient {
+    pub(super) workload: Arc<Workload>,
     pub(super) edge: Edge,
-    pub(super) dice: Dice,
+    pub(super) rng: Dice,
     pub(super) id: Id,
-    p: u64,
+    process_id: u64,
     /// Earlier commands, kept for resending.
     pub(super) sent: Vec<(Invocation, Command)>,
 }
 
-impl Person {
-    pub(super) fn new(show: Arc<Show>, edge: Edge, dice: Dice, id: &str) -> Option<Person> {
-        let p = show.pen.person();
+impl SimClient {
+    pub(super) fn new(workload: Arc<Workload>, edge: Edge, rng: Dice, id: &str) -> Option<SimClient> {
+        let p = workload.recorder.next_id();
         let id = Id::parse(id)?;
-        Some(Person {
-            show,
+        Some(SimClient {
+            workload,
             edge,
-            dice,
+            rng,
             id,
-            p,
+            process_id: p,
             sent: Vec::new(),
         })
     }
@@ -189,73 +189,77 @@ impl Person {
                 rights,
             },
             id: Some(id),
-            first_sent: self.show.past.newest(self.show.shard(auction)),
+            first_sent: self.workload.knowledge.newest(self.workload.shard(auction)),
             action,
         }
     }
 
     pub(super) async fn think(&mut self, from: u64, to: u64) -> bool {
-        let ms = self.dice.between(from, to);
+        let ms = self.rng.between(from, to);
         tokio::time::sleep(Duration::from_millis(ms)).await;
-        self.show.acting()
+        self.workload.is_running()
     }
 
-    fn idem(&mut self) -> Option<Id> {
-        Id::parse(&self.dice.id("i-"))
+    fn new_command_id(&mut self) -> Option<Id> {
+        Id::parse(&self.rng.id("i-"))
     }
 
     /// Continues under a new process id in the history.
-    pub(super) fn turn_new(&mut self) {
-        self.p = self.show.pen.person();
+    pub(super) fn renew_process_id(&mut self) {
+        self.process_id = self.workload.recorder.next_id();
     }
 
     /// Retries a command until it gets a verdict, and records each attempt in the history.
-    pub(super) async fn until_told(&mut self, inv: Invocation, command: Command) -> Verdict {
-        self.show.unanswered.fetch_add(1, Ordering::Relaxed);
-        let shard = self.show.shard(&command.auction);
+    pub(super) async fn submit_until_verdict(&mut self, inv: Invocation, command: Command) -> Verdict {
+        self.workload.pending.fetch_add(1, Ordering::Relaxed);
+        let shard = self.workload.shard(&command.auction);
         let inv = Invocation {
             sent: command.first_sent.map(|sent| sent.0),
             ..inv
         };
         loop {
-            let patience = Duration::from_millis(self.dice.between(400, 3_000));
-            let made = self.show.past.is_made(&command.auction);
-            let called = self.show.pen.call(self.p, inv.clone());
-            let told = self.edge.command(shard, &command, patience, &mut self.dice).await;
-            if let Some(verdict) = told {
-                self.show.pen.answer(called, words::judged(&verdict));
+            let timeout = Duration::from_millis(self.rng.between(400, 3_000));
+            let created = self.workload.knowledge.is_created(&command.auction);
+            let pending_op = self.workload.recorder.invoke(self.process_id, inv.clone());
+            let response = self.edge.command(shard, &command, timeout, &mut self.rng).await;
+            if let Some(verdict) = response {
+                self.workload
+                    .recorder
+                    .complete(pending_op, words::verdict_completion(&verdict));
                 let Verdict { seq, phase, price, .. } = verdict;
-                self.show.past.judged(shard, &command, made, &verdict);
-                self.show
+                self.workload
+                    .knowledge
+                    .observe_verdict(shard, &command, created, &verdict);
+                self.workload
                     .learn(&command.auction, seq, Some(phase), price, verdict.leader.as_ref());
-                self.show.unanswered.fetch_sub(1, Ordering::Relaxed);
+                self.workload.pending.fetch_sub(1, Ordering::Relaxed);
                 self.remember(inv, command);
                 return verdict;
             }
-            self.show.pen.answer(called, words::unknown());
+            self.workload.recorder.complete(pending_op, words::unknown_completion());
             // The timed-out call may still take effect, so its process id must not be used again.
-            self.turn_new();
+            self.renew_process_id();
         }
     }
 
     pub(super) async fn bid(mut self) {
         while self.think(5, 90).await {
-            if self.dice.chance(10) {
-                self.again().await;
+            if self.rng.chance(10) {
+                self.resend_old_command().await;
                 continue;
             }
-            let Some((auction, least, leader)) = self.show.wish(&mut self.dice) else {
+            let Some((auction, min_bid, leader)) = self.workload.pick_auction(&mut self.rng) else {
                 continue;
             };
-            if leader.as_deref() == Some(self.id.as_str()) && !self.dice.chance(5) {
+            if leader.as_deref() == Some(self.id.as_str()) && !self.rng.chance(5) {
                 continue;
             }
-            let amount = match self.dice.below(100) {
-                0..8 => least.saturating_sub(MIN_INC),
-                8..12 => least + 20 * MIN_INC,
-                _ => least + self.dice.below(4) * MIN_INC,
+            let amount = match self.rng.below(100) {
+                0..8 => min_bid.saturating_sub(MIN_INC),
+                8..12 => min_bid + 20 * MIN_INC,
+                _ => min_bid + self.rng.below(4) * MIN_INC,
             };
-            let Some(id) = self.idem() else { continue };
+            let Some(id) = self.new_command_id() else { continue };
             let inv = Invocation {
                 f: "bid".into(),
                 a: auction.to_string(),
@@ -265,65 +269,69 @@ impl Person {
                 ..Invocation::default()
             };
             let command = self.command(&auction, id, Action::Bid { amount });
-            self.until_told(inv, command).await;
+            self.submit_until_verdict(inv, command).await;
         }
     }
 
     /// Runs one auction after another until the workload ends.
-    pub(super) async fn sell(mut self, stall: u64) {
+    pub(super) async fn sell(mut self, seller_index: u64) {
         for n in 0.. {
             if !self.think(1, 400).await {
                 return;
             }
-            let Some(auction) = Id::parse(&format!("lot-{stall}-{n}")) else {
+            let Some(auction) = Id::parse(&format!("lot-{seller_index}-{n}")) else {
                 return;
             };
-            let duration_ms = self.dice.between(3_500, 9_000);
-            self.act(
+            let duration_ms = self.rng.between(3_500, 9_000);
+            self.seller_command(
                 &auction,
                 "create",
                 None,
                 Action::Create(Box::new(definition(&self.id, duration_ms))),
             )
             .await;
-            self.act(&auction, "open", None, Action::Start { schedule_version: None })
+            self.seller_command(&auction, "open", None, Action::Start { schedule_version: None })
                 .await;
-            self.hold(&auction).await;
+            self.manage_auction(&auction).await;
         }
     }
 
     /// Randomly pauses, resumes, extends or cancels the auction until it closes.
-    async fn hold(&mut self, auction: &AuctionId) {
+    async fn manage_auction(&mut self, auction: &AuctionId) {
         while self.think(300, 2_500).await {
-            let known = self.show.known.lock().get(auction).cloned().unwrap_or_default();
+            let known = self.workload.known.lock().get(auction).cloned().unwrap_or_default();
             if known.closed {
                 return;
             }
-            match self.dice.below(20) {
+            match self.rng.below(20) {
                 0..3 => {
-                    let for_ms = Some(self.dice.between(1_000, 1_800));
-                    self.act(auction, "admin", Some("pause"), Action::Pause { for_ms })
+                    let for_ms = Some(self.rng.between(1_000, 1_800));
+                    self.seller_command(auction, "admin", Some("pause"), Action::Pause { for_ms })
                         .await;
                 }
-                3 => self.act(auction, "admin", Some("resume"), Action::Resume).await,
+                3 => {
+                    self.seller_command(auction, "admin", Some("resume"), Action::Resume)
+                        .await
+                }
                 4..7 => {
-                    let ms = self.dice.between(200, 2_000);
-                    self.act(auction, "admin", Some("extend"), Action::Extend { ms }).await;
+                    let ms = self.rng.between(200, 2_000);
+                    self.seller_command(auction, "admin", Some("extend"), Action::Extend { ms })
+                        .await;
                 }
                 7 => {
                     let reason = "it broke".into();
-                    self.act(auction, "admin", Some("cancel"), Action::Cancel { reason })
+                    self.seller_command(auction, "admin", Some("cancel"), Action::Cancel { reason })
                         .await;
                 }
-                8..12 => self.again().await,
+                8..12 => self.resend_old_command().await,
                 _ => {}
             }
         }
     }
 
-    async fn act(&mut self, auction: &AuctionId, f: &str, arg: Option<&str>, action: Action) {
+    async fn seller_command(&mut self, auction: &AuctionId, f: &str, arg: Option<&str>, action: Action) {
         // On `Expired`, send a new command. The rejection has refreshed the shard time used for `first_sent`.
-        while let Some(id) = self.idem() {
+        while let Some(id) = self.new_command_id() {
             let inv = Invocation {
                 f: f.into(),
                 a: auction.to_string(),
@@ -332,7 +340,7 @@ impl Person {
                 ..Invocation::default()
             };
             let command = self.command(auction, id, action.clone());
-            if self.until_told(inv, command).await.outcome != Err(Reason::Expired) {
+            if self.submit_until_verdict(inv, command).await.outcome != Err(Reason::Expired) {
                 return;
             }
         }
@@ -340,8 +348,8 @@ impl Person {
 
     pub(super) async fn read(mut self) {
         while self.think(20, 250).await {
-            let auctions = self.show.auctions();
-            let Some(auction) = self.dice.pick(&auctions).cloned() else {
+            let auctions = self.workload.auctions();
+            let Some(auction) = self.rng.pick(&auctions).cloned() else {
                 continue;
             };
             self.read_one(&auction).await;
@@ -349,7 +357,7 @@ impl Person {
     }
 
     pub(super) async fn read_one(&mut self, auction: &AuctionId) {
-        let node = self.show.any_node(&mut self.dice);
+        let node = self.workload.any_node(&mut self.rng);
         let inv = Invocation {
             f: "read".into(),
             a: auction.to_string(),
@@ -357,65 +365,69 @@ impl Person {
             node: Some(node),
             ..Invocation::default()
         };
-        let made = self.show.past.is_made(auction);
-        let called = self.show.pen.call(self.p, inv);
-        let ask = Ask::Read(self.show.shard(auction), auction.clone());
-        match self.edge.ask(node, ask, Duration::from_millis(1_500)).await {
-            Some(Answer::View(Some(view))) => {
-                self.saw(&view);
-                self.show.pen.answer(called, words::version(&view));
+        let created = self.workload.knowledge.is_created(auction);
+        let pending_op = self.workload.recorder.invoke(self.process_id, inv);
+        let request = Request::Read(self.workload.shard(auction), auction.clone());
+        match self.edge.call(node, request, Duration::from_millis(1_500)).await {
+            Some(Response::View(Some(view))) => {
+                self.observe_view(&view);
+                self.workload
+                    .recorder
+                    .complete(pending_op, words::read_completion(&view));
             }
-            told => {
-                if made && matches!(told, Some(Answer::NoSuch)) {
+            response => {
+                if created && matches!(response, Some(Response::NotFound)) {
                     let what = format!("{auction} was made, and node {node} says that there is none");
-                    self.show.past.miss(what);
+                    self.workload.knowledge.report_missing(what);
                 }
-                self.show.pen.answer(called, words::unknown());
-                self.turn_new();
+                self.workload.recorder.complete(pending_op, words::unknown_completion());
+                self.renew_process_id();
             }
         }
     }
 
-    fn saw(&self, view: &AuctionView) {
-        self.show.past.hear(self.show.shard(&view.id), view.ct);
-        self.show
+    fn observe_view(&self, view: &AuctionView) {
+        self.workload
+            .knowledge
+            .observe_time(self.workload.shard(&view.id), view.shard_time);
+        self.workload
             .learn(&view.id, view.seq, Some(view.phase), view.price, view.leader.as_ref());
     }
 
     /// Follows one auction until the end of the run, reconnecting to a random node from time to time.
     pub(super) async fn watch(mut self, auction: AuctionId) {
-        let mut seen: Option<Position> = None;
-        while *self.show.stage.lock() != Stage::Over {
-            let node = self.show.any_node(&mut self.dice);
-            let shard = self.show.shard(&auction);
+        let mut seen: Option<FeedPosition> = None;
+        while *self.workload.stage.lock() != WorkloadStage::Finished {
+            let node = self.workload.any_node(&mut self.rng);
+            let shard = self.workload.shard(&auction);
             let mut feed = self.edge.follow(node, shard, &auction, seen).await;
-            let stay = tokio::time::Instant::now() + Duration::from_millis(self.dice.between(1_500, 6_000));
+            let stay = tokio::time::Instant::now() + Duration::from_millis(self.rng.between(1_500, 6_000));
             let mut sub = None;
             loop {
-                let quiet = *self.show.stage.lock() != Stage::Acting;
+                let quiet = *self.workload.stage.lock() != WorkloadStage::Running;
                 let next = tokio::select! {
                     biased;
                     item = feed.next() => item,
                     () = tokio::time::sleep_until(stay), if !quiet => None,
                 };
                 let Some(item) = next else { break };
-                if !self.take(&auction, item, &mut seen, &mut sub, node) {
+                if !self.record_feed_item(&auction, item, &mut seen, &mut sub, node) {
                     break;
                 }
-                if *self.show.stage.lock() == Stage::Over {
+                if *self.workload.stage.lock() == WorkloadStage::Finished {
                     return;
                 }
             }
-            feed.leave().await;
-            self.line(&auction, sub, "close", 0, node);
-            tokio::time::sleep(Duration::from_millis(self.dice.between(5, 120))).await;
+            feed.unsubscribe().await;
+            self.record_subscription(&auction, sub, "close", 0, node);
+            tokio::time::sleep(Duration::from_millis(self.rng.between(5, 120))).await;
         }
     }
 
-    pub(super) fn line(&self, auction: &AuctionId, sub: Option<u64>, ev: &str, from: u64, node: u64) {
+    pub(super) fn record_subscription(&self, auction: &AuctionId, sub: Option<u64>, ev: &str, from: u64, node: u64) {
         let Some(sub) = sub else { return };
-        let (p, a, ev) = (self.p, auction.to_string(), ev.into());
-        self.show.pen.write(|t| {
+        let (p, a, ev) = (self.process_id, auction.to_string(), ev.into());
+        self.workload.recorder.write(|t| {
             Record::Subscription(Subscription {
                 t,
                 p,
@@ -429,19 +441,19 @@ impl Person {
     }
 
     /// Records a feed item. Returns false if the node is behind what this viewer has already seen.
-    pub(super) fn take(
+    pub(super) fn record_feed_item(
         &mut self,
         auction: &AuctionId,
         item: FeedItem,
-        seen: &mut Option<Position>,
+        seen: &mut Option<FeedPosition>,
         sub: &mut Option<u64>,
         node: u64,
     ) -> bool {
-        let (p, a) = (self.p, auction.to_string());
+        let (p, a) = (self.process_id, auction.to_string());
         let evt = match &item {
             FeedItem::Changed(_) => return true,
             FeedItem::Snapshot { position, view } => {
-                self.saw(view);
+                self.observe_view(view);
                 if position.offset == 0 {
                     *seen = seen.or(Some(*position));
                     return true;
@@ -449,32 +461,36 @@ impl Person {
                 if seen.is_some_and(|seen| seen.offset > position.offset) {
                     return false;
                 }
-                words::snap(position.offset, view)
+                words::snapshot_record(position.offset, view)
             }
             FeedItem::Event(event) => {
-                self.show.past.hear(self.show.shard(auction), event.ct);
+                self.workload
+                    .knowledge
+                    .observe_time(self.workload.shard(auction), event.shard_time);
                 let phase = words::phase_after(event);
-                self.show
+                self.workload
                     .learn(auction, event.seq, phase, event.price, event.leader.as_ref());
-                if let auction::EventKind::Held { dms } = event.kind {
-                    self.show.pen.held(self.show.shard(auction).0, event.ct.0, dms);
+                if let auction::EventKind::ClockStall { duration_ms: dms } = event.kind {
+                    self.workload
+                        .recorder
+                        .clock_stall(self.workload.shard(auction).0, event.shard_time.0, dms);
                 }
                 words::event(event)
             }
         };
         if sub.is_none() {
-            *sub = Some(self.show.pen.person());
+            *sub = Some(self.workload.recorder.next_id());
             let from = seen.map_or(0, |seen| seen.offset);
-            self.line(auction, *sub, "open", from, node);
+            self.record_subscription(auction, *sub, "open", from, node);
         }
         let epoch = match &item {
             FeedItem::Snapshot { position, .. } => position.epoch,
             _ => seen.map_or(1, |seen| seen.epoch),
         };
-        *seen = Some(Position { epoch, offset: evt.seq });
+        *seen = Some(FeedPosition { epoch, offset: evt.seq });
         let sub = sub.unwrap_or_default();
-        self.show
-            .pen
+        self.workload
+            .recorder
             .write(|t| Record::ViewerEvent(ViewerEvent { t, p, sub, a, ..evt }));
         true
     }
@@ -485,7 +501,7 @@ pub(super) fn definition(seller: &Id, duration_ms: u64) -> Definition {
         seller: seller.clone(),
         title: "a lot".into(),
         description: String::new(),
-        again_of: None,
+        relist_of: None,
         terms: Terms {
             currency: Currency(*b"KRW"),
             start_price: START_PRICE,
@@ -493,7 +509,7 @@ pub(super) fn definition(seller: &Id, duration_ms: u64) -> Definition {
             reserve: None,
             duration_ms,
             time: TimeRule {
-                rush: Some(RULE),
+                rush: Some(RUSH_RULE),
                 soft_close: None,
             },
             guests: true,

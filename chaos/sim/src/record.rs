@@ -14,32 +14,32 @@ use std::{
 };
 
 #[derive(Default)]
-struct Page {
-    lines: Vec<Record>,
+struct RecorderState {
+    records: Vec<Record>,
     ms: u64,
-    within: i64,
+    counter: i64,
     ops: u64,
-    people: u64,
-    held: BTreeSet<(u32, u64)>,
+    last_id: u64,
+    clock_stalls: BTreeSet<(u32, u64)>,
     /// Backlogs already recorded, as (node, shard, leader epoch, auction).
-    behind: BTreeSet<(u64, u32, (u64, u32), String)>,
+    backlogs: BTreeSet<(u64, u32, (u64, u32), String)>,
 }
 
 /// A shared handle to the history recorder.
 #[derive(Clone, Default)]
-pub(super) struct Pen {
-    page: Arc<Mutex<Page>>,
+pub(super) struct Recorder {
+    state: Arc<Mutex<RecorderState>>,
     /// The global simulation time.
     now_ms: Arc<AtomicU64>,
 }
 
 /// An operation that has been invoked and has not completed.
-pub(super) struct Called {
+pub(super) struct PendingOp {
     p: u64,
     op: u64,
 }
 
-impl Pen {
+impl Recorder {
     pub(super) fn set_now(&self, ms: u64) {
         self.now_ms.store(ms, Ordering::Relaxed);
     }
@@ -48,62 +48,62 @@ impl Pen {
         self.now_ms.load(Ordering::Relaxed)
     }
 
-    fn moment(&self, page: &mut Page) -> Nanos {
+    fn timestamp(&self, state: &mut RecorderState) -> Nanos {
         let ms = self.now_ms();
-        if page.ms != ms {
-            (page.ms, page.within) = (ms, 0);
+        if state.ms != ms {
+            (state.ms, state.counter) = (ms, 0);
         }
-        page.within += 1;
-        ms as i64 * 1_000_000 + page.within
+        state.counter += 1;
+        ms as i64 * 1_000_000 + state.counter
     }
 
     pub(super) fn write(&self, record: impl FnOnce(Nanos) -> Record) {
-        let mut page = self.page.lock();
-        let t = self.moment(&mut page);
-        page.lines.push(record(t));
+        let mut state = self.state.lock();
+        let t = self.timestamp(&mut state);
+        state.records.push(record(t));
     }
 
     /// Allocates an id for a sequential client, a viewer or a subscription.
-    pub(super) fn person(&self) -> u64 {
-        let mut page = self.page.lock();
-        page.people += 1;
-        page.people
+    pub(super) fn next_id(&self) -> u64 {
+        let mut state = self.state.lock();
+        state.last_id += 1;
+        state.last_id
     }
 
     pub(super) fn ops(&self) -> u64 {
-        self.page.lock().ops
+        self.state.lock().ops
     }
 
-    pub(super) fn call(&self, p: u64, inv: Invocation) -> Called {
+    pub(super) fn invoke(&self, p: u64, inv: Invocation) -> PendingOp {
         let op = {
-            let mut page = self.page.lock();
-            page.ops += 1;
-            page.ops
+            let mut state = self.state.lock();
+            state.ops += 1;
+            state.ops
         };
         self.write(|t| Record::Invocation(Invocation { t, p, op, ..inv }));
-        Called { p, op }
+        PendingOp { p, op }
     }
 
-    pub(super) fn answer(&self, called: Called, ret: Completion) {
-        let Called { p, op } = called;
+    pub(super) fn complete(&self, pending: PendingOp, ret: Completion) {
+        let PendingOp { p, op } = pending;
         self.write(|t| Record::Completion(Completion { t, p, op, ..ret }));
     }
 
     /// Records a clock stall, the first time that any viewer observes it.
-    pub(super) fn held(&self, shard: u32, stamp: u64, dms: u64) {
-        let first = self.page.lock().held.insert((shard, stamp));
+    pub(super) fn clock_stall(&self, shard: u32, stamp: u64, dms: u64) {
+        let first = self.state.lock().clock_stalls.insert((shard, stamp));
         if first {
             self.write(|t| Record::ClockStall(ClockStall { t, node: 0, shard, dms }));
         }
     }
 
     /// Records an auction's backlog at a leader change, once per replica.
-    pub(super) fn behind(&self, node: u64, shard: u32, b: &raft_store::Behind) {
-        let (office, a) = ((b.office.term, b.office.turn), b.auction.to_string());
-        let first = self.page.lock().behind.insert((node, shard, office, a.clone()));
+    pub(super) fn backlog(&self, node: u64, shard: u32, b: &raft_store::EpochBacklog) {
+        let (epoch, a) = ((b.epoch.term, b.epoch.sub_epoch), b.auction.to_string());
+        let first = self.state.lock().backlogs.insert((node, shard, epoch, a.clone()));
         if first {
-            let ((term, turn), base) = (office, b.base.0);
-            let (ct, seq) = (b.stamp.0, b.seq);
+            let ((term, turn), base) = (epoch, b.base.0);
+            let (ct, seq) = (b.watermark.0, b.seq);
             self.write(|t| {
                 Record::Backlog(Backlog {
                     t,
@@ -121,6 +121,6 @@ impl Pen {
     }
 
     pub(super) fn take(&self) -> Vec<Record> {
-        std::mem::take(&mut self.page.lock().lines)
+        std::mem::take(&mut self.state.lock().records)
     }
 }

@@ -22,9 +22,9 @@
 
 use super::{
     cluster::Cluster,
-    dark::TRIP_MS,
-    mail::Post,
-    node::{Start, Witness},
+    dark::ROUND_TRIP_MS,
+    mail::MessageStore,
+    node::{NodeSpec, Observations},
     people::{self, MIN_INC, START_PRICE},
     run, words,
 };
@@ -50,160 +50,169 @@ const NODES: u64 = 3;
 const SHARD: ShardId = ShardId(1);
 const NEIGHBOURS: u64 = 6;
 /// Clients of the hot auction, each with one bid in flight.
-const CROWD: u64 = 1_000;
+const HOT_BIDDERS: u64 = 1_000;
 /// Maximum number of commands in flight, and per entry.
 const WINDOW: usize = 32;
 /// Deadline for the shard to reach its preferred leader.
-const SETTLED_MS: u64 = 60_000;
+const SETTLE_DEADLINE_MS: u64 = 60_000;
 /// How long the neighbours run before the load starts.
-const QUIET_MS: u64 = 1_000;
+const BASELINE_MS: u64 = 1_000;
 /// Duration of the hot auction. Most neighbours close earlier.
 const HOT_MS: u64 = 5_000;
 /// Maximum delay of a close (G4).
-const CLOSE_MS: u64 = 100;
+const CLOSE_DELAY_MAX_MS: u64 = 100;
 /// Time that a healthy shard's clock may appear to lose: one polling interval at each end of the measurement.
-const LOST_MS: u64 = 20;
+const CLOCK_SLACK_MS: u64 = 20;
 
 /// Measurements and violations, shared by all tasks.
 #[derive(Default)]
-struct Board {
+struct Measurements {
     /// The amount of the next bid on the hot auction.
-    next: AtomicU64,
-    stormy: AtomicBool,
+    next_amount: AtomicU64,
+    under_load: AtomicBool,
     /// Bids on the hot auction that got a verdict. `busy` counts those that were shed.
-    judged: AtomicU64,
-    busy: AtomicU64,
+    decided: AtomicU64,
+    shed: AtomicU64,
     /// The highest bid latency of any neighbour before and during the load, in ms.
-    waits: Mutex<[u64; 2]>,
+    max_latency_ms: Mutex<[u64; 2]>,
     /// The delay of each close, in ms.
-    closes: Mutex<BTreeMap<AuctionId, u64>>,
-    findings: Mutex<Vec<String>>,
+    close_delays: Mutex<BTreeMap<AuctionId, u64>>,
+    violations: Mutex<Vec<String>>,
 }
 
-impl Board {
-    fn find(&self, what: String) {
-        let mut findings = self.findings.lock();
-        if findings.len() < 20 {
-            findings.push(what);
+impl Measurements {
+    fn report(&self, what: String) {
+        let mut violations = self.violations.lock();
+        if violations.len() < 20 {
+            violations.push(what);
         }
     }
 }
 
-struct Storm {
+struct HotAuction {
     cluster: Cluster,
-    dice: Dice,
-    board: Arc<Board>,
+    rng: Dice,
+    stats: Arc<Measurements>,
     /// Baseline for T3: a simulation time and the shard time at that moment, in ms.
     since: Option<(u64, u64)>,
 }
 
-/// Runs the scenario for one seed. Call it once per process, on a new thread, after `doors::begin`.
-pub(super) fn run(seed: u64) -> run::Outcome {
-    raft_store::sim::begin();
-    let mut storm = Storm::new(seed);
-    if let Err(why) = storm.act() {
-        storm.board.find(why);
+/// Runs the scenario for one seed. Call it once per process, on a new thread, after `doors::start_simulation`.
+pub(super) fn run(seed: u64) -> run::RunOutcome {
+    raft_store::sim::start_simulation();
+    let mut scenario = HotAuction::new(seed);
+    if let Err(reason) = scenario.run() {
+        scenario.stats.report(reason);
     }
-    let (text, findings) = (storm.tell(), storm.board.findings.lock().clone());
+    let (text, violations) = (scenario.summary(), scenario.stats.violations.lock().clone());
     let mut trace = Sha256::new();
     trace.update(&text);
-    let bids = storm.board.judged.load(Ordering::Relaxed);
-    run::Outcome {
+    let bids = scenario.stats.decided.load(Ordering::Relaxed);
+    run::RunOutcome {
         bids,
-        ..run::Outcome::of_scene(storm.cluster.now_ms, trace, text, &findings)
+        ..run::RunOutcome::of_scenario(scenario.cluster.now_ms, trace, text, &violations)
     }
 }
 
-impl Storm {
-    fn new(seed: u64) -> Storm {
-        let dice = Dice::new(seed);
-        let (post, witness) = (Post::default(), Arc::new(Witness::default()));
-        let starts = (1..=NODES).map(|node| Start {
-            lanes: lanes::Options {
-                window: WINDOW,
-                entry_max: WINDOW,
+impl HotAuction {
+    fn new(seed: u64) -> HotAuction {
+        let rng = Dice::new(seed);
+        let (messages, observations) = (MessageStore::default(), Arc::new(Observations::default()));
+        let specs = (1..=NODES).map(|node| NodeSpec {
+            proposer: lanes::Options {
+                max_in_flight: WINDOW,
+                max_batch: WINDOW,
                 ..lanes::Options::default()
             },
-            ..Start::new(node, NODES, SHARD.0, &dice, &post, &witness)
+            ..NodeSpec::new(node, NODES, SHARD.0, &rng, &messages, &observations)
         });
-        Storm {
-            cluster: Cluster::new(seed, starts),
-            dice: dice.fork(7),
-            board: Arc::default(),
+        HotAuction {
+            cluster: Cluster::new(seed, specs),
+            rng: rng.fork(7),
+            stats: Arc::default(),
             since: None,
         }
     }
 
-    fn until(&mut self, ms: u64, what: &str, so: impl Fn(&Storm) -> bool) -> Result<(), String> {
-        let until = self.cluster.now_ms + ms;
-        while !so(self) {
-            if self.cluster.now_ms >= until {
+    fn run_until(&mut self, ms: u64, what: &str, condition: impl Fn(&HotAuction) -> bool) -> Result<(), String> {
+        let deadline = self.cluster.now_ms + ms;
+        while !condition(self) {
+            if self.cluster.now_ms >= deadline {
                 return Err(format!("{what} not within {ms} ms"));
             }
-            self.cluster.calm_tick()?;
-            self.pace();
+            self.cluster.tick_without_exits()?;
+            self.check_clock();
         }
         Ok(())
     }
 
-    fn act(&mut self) -> Result<(), String> {
+    fn run(&mut self) -> Result<(), String> {
         for at in 0..NODES as usize {
             self.cluster.boot(at).map_err(|error| error.to_string())?;
         }
-        self.until(SETTLED_MS, "S1: led from home", |storm| storm.leader().is_some())?;
+        self.run_until(SETTLE_DEADLINE_MS, "S1: led from home", |scenario| {
+            scenario.leader().is_some()
+        })?;
         let leader = self.leader().unwrap_or_default();
-        self.board.next.store(START_PRICE, Ordering::Relaxed);
+        self.stats.next_amount.store(START_PRICE, Ordering::Relaxed);
         for n in 0..NEIGHBOURS {
-            let (lot, lasts) = (lot(&format!("lot-{n}")), self.dice.between(2_500, HOT_MS + 1_500));
-            let (board, dice) = (self.board.clone(), self.dice.fork(n));
+            let (lot, duration_ms) = (lot(&format!("lot-{n}")), self.rng.between(2_500, HOT_MS + 1_500));
+            let (stats, rng) = (self.stats.clone(), self.rng.fork(n));
             self.cluster.spawn(leader, move |host| async move {
-                sell(&host, &board, &lot, lasts).await;
-                tokio::spawn(watch(host.clone(), board.clone(), lot.clone()));
-                neighbour(&host, &board, &lot, dice).await;
+                create_and_start(&host, &stats, &lot, duration_ms).await;
+                tokio::spawn(measure_close(host.clone(), stats.clone(), lot.clone()));
+                bid_on_neighbour(&host, &stats, &lot, rng).await;
             });
         }
-        self.until(2 * QUIET_MS, "T3: a second of the clock", |storm| storm.quiet_is_over())?;
-        self.board.stormy.store(true, Ordering::Relaxed);
-        let board = self.board.clone();
+        self.run_until(2 * BASELINE_MS, "T3: a second of the clock", |scenario| {
+            scenario.baseline_is_over()
+        })?;
+        self.stats.under_load.store(true, Ordering::Relaxed);
+        let stats = self.stats.clone();
         self.cluster.spawn(leader, move |host| async move {
             let hot = lot("hot");
-            sell(&host, &board, &hot, HOT_MS).await;
-            tokio::spawn(watch(host.clone(), board.clone(), hot.clone()));
-            for n in 0..CROWD {
-                tokio::spawn(crowd(host.clone(), board.clone(), hot.clone(), n));
+            create_and_start(&host, &stats, &hot, HOT_MS).await;
+            tokio::spawn(measure_close(host.clone(), stats.clone(), hot.clone()));
+            for n in 0..HOT_BIDDERS {
+                tokio::spawn(bid_on_hot(host.clone(), stats.clone(), hot.clone(), n));
             }
         });
         // Bids can only shorten the neighbours' auctions, so the configured durations bound this wait.
-        self.until(HOT_MS + 3_000, "T2: all closed", |storm| {
-            storm.board.closes.lock().len() as u64 == NEIGHBOURS + 1
+        self.run_until(HOT_MS + 3_000, "T2: all closed", |scenario| {
+            scenario.stats.close_delays.lock().len() as u64 == NEIGHBOURS + 1
         })?;
-        self.judge();
+        self.check_limits();
         Ok(())
     }
 
     /// The index of the shard's leader, once all nodes agree that it is the preferred one.
     fn leader(&self) -> Option<usize> {
-        let home = |_, host: &Host| {
-            let home = host.map().borrow().preferred_leader(SHARD);
+        let preferred = |_, host: &Host| {
+            let preferred = host.map().borrow().preferred_leader(SHARD);
             let mut leaders = host.leaders().into_iter();
-            home.filter(|_| leaders.any(|(shard, _, leader)| shard == SHARD && leader == home))
+            preferred.filter(|_| leaders.any(|(shard, _, leader)| shard == SHARD && leader == preferred))
         };
-        let homes: Option<Vec<_>> = self.cluster.ask(home).into_iter().map(Option::flatten).collect();
-        Some(homes?.first()?.0 as usize - 1)
+        let agreed: Option<Vec<_>> = self
+            .cluster
+            .query_hosts(preferred)
+            .into_iter()
+            .map(Option::flatten)
+            .collect();
+        Some(agreed?.first()?.0 as usize - 1)
     }
 
-    fn quiet_is_over(&self) -> bool {
+    fn baseline_is_over(&self) -> bool {
         self.since
-            .is_some_and(|(since, _)| self.cluster.now_ms >= since + QUIET_MS)
+            .is_some_and(|(since, _)| self.cluster.now_ms >= since + BASELINE_MS)
     }
 
     /// T3: checks that entries commit at the tick rate, and that the shard clock keeps up with simulation time.
-    fn pace(&mut self) {
-        let reading = |_, host: &Host| host.readings().into_iter().find(|reading| reading.shard == SHARD);
-        let Some(reading) = self.cluster.ask(reading).into_iter().flatten().flatten().next() else {
+    fn check_clock(&mut self) {
+        let reading = |_, host: &Host| host.clock_readings().into_iter().find(|reading| reading.shard == SHARD);
+        let Some(reading) = self.cluster.query_hosts(reading).into_iter().flatten().flatten().next() else {
             return;
         };
-        if !reading.timers {
+        if !reading.has_timers {
             return;
         }
         let now = self.cluster.now_ms;
@@ -212,46 +221,56 @@ impl Storm {
         let (since, at) = moved.unwrap_or((now, reading.now.0));
         self.since = Some((since, at));
         let (real, clock) = (now - since, reading.now.0 - at);
-        if real > clock + LOST_MS {
-            self.board
-                .find(format!("T3: at {now} the clock has lost {} ms", real - clock));
+        if real > clock + CLOCK_SLACK_MS {
+            self.stats
+                .report(format!("T3: at {now} the clock has lost {} ms", real - clock));
         }
         let old = reading.now.since(reading.top);
-        let pace = 2 * clock::Options::default().beat_ms;
+        let pace = 2 * clock::Options::default().tick_ms;
         if old > pace {
-            self.board.find(format!(
+            self.stats.report(format!(
                 "T3: at {now} the newest entry is {old} ms old, {pace} are allowed"
             ));
         }
     }
 
-    fn judge(&self) {
-        let [quiet, beside] = *self.board.waits.lock();
+    fn check_limits(&self) {
+        let [baseline, loaded] = *self.stats.max_latency_ms.lock();
         // One round trip for the entry in flight, one for the bid's own entry, and one polling interval.
-        let most = 2 * TRIP_MS + clock::Options::default().look_ms;
-        if beside > most {
-            let what = format!("T1: a neighbour's bid waited {beside} ms, {most} are allowed; {quiet} in the quiet");
-            self.board.find(what);
+        let limit = 2 * ROUND_TRIP_MS + clock::Options::default().poll_ms;
+        if loaded > limit {
+            let what =
+                format!("T1: a neighbour's bid waited {loaded} ms, {limit} are allowed; {baseline} in the quiet");
+            self.stats.report(what);
         }
-        for (auction, late) in self.board.closes.lock().iter().filter(|(_, late)| **late > CLOSE_MS) {
-            self.board.find(format!("T2: {auction} closed {late} ms late"));
+        for (auction, late) in self
+            .stats
+            .close_delays
+            .lock()
+            .iter()
+            .filter(|(_, late)| **late > CLOSE_DELAY_MAX_MS)
+        {
+            self.stats.report(format!("T2: {auction} closed {late} ms late"));
         }
-        if self.board.busy.load(Ordering::Relaxed) == 0 {
-            self.board
-                .find("T1: the crowd wasn't told that there is no room: too tame".into());
+        if self.stats.shed.load(Ordering::Relaxed) == 0 {
+            self.stats
+                .report("T1: the crowd wasn't told that there is no room: too tame".into());
         }
     }
 
-    fn tell(&self) -> String {
-        let (board, mut text) = (&self.board, String::new());
-        let [quiet, beside] = *board.waits.lock();
-        let (judged, busy) = (board.judged.load(Ordering::Relaxed), board.busy.load(Ordering::Relaxed));
+    fn summary(&self) -> String {
+        let (stats, mut text) = (&self.stats, String::new());
+        let [baseline, loaded] = *stats.max_latency_ms.lock();
+        let (decided, shed) = (
+            stats.decided.load(Ordering::Relaxed),
+            stats.shed.load(Ordering::Relaxed),
+        );
         let _ = writeln!(
             text,
-            "neighbours' bids took {quiet} ms at most in the quiet, {beside} in the storm"
+            "neighbours' bids took {baseline} ms at most in the quiet, {loaded} in the storm"
         );
-        let _ = writeln!(text, "the crowd's: {judged} judged, {busy} turned away");
-        let _ = writeln!(text, "closes were late by, ms: {:?}", board.closes.lock());
+        let _ = writeln!(text, "the crowd's: {decided} judged, {shed} turned away");
+        let _ = writeln!(text, "closes were late by, ms: {:?}", stats.close_delays.lock());
         text
     }
 }
@@ -260,7 +279,7 @@ fn lot(name: &str) -> AuctionId {
     Id::parse(name).unwrap_or_else(|| unreachable!("{name:?} is an id"))
 }
 
-async fn ask(host: &Host, lot: &AuctionId, who: &str, id: &str, action: Action) -> Reply {
+async fn submit(host: &Host, lot: &AuctionId, who: &str, id: &str, action: Action) -> Reply {
     let epoch = host.map().borrow().epoch;
     let command = Command {
         auction: lot.clone(),
@@ -275,33 +294,33 @@ async fn ask(host: &Host, lot: &AuctionId, who: &str, id: &str, action: Action) 
     host.submit(SHARD, epoch, command).await
 }
 
-async fn sell(host: &Host, board: &Board, lot: &AuctionId, lasts: u64) {
-    let mut definition = people::definition(&self::lot("seller"), lasts);
+async fn create_and_start(host: &Host, stats: &Measurements, lot: &AuctionId, duration_ms: u64) {
+    let mut definition = people::definition(&self::lot("seller"), duration_ms);
     // Disable the rush rule for the hot auction, so that bids do not shorten it.
     definition.terms.time.rush = definition.terms.time.rush.filter(|_| lot.as_str() != "hot");
     let create = Action::Create(Box::new(definition));
     for (id, action) in [("create", create), ("start", Action::Start { schedule_version: None })] {
-        let reply = ask(host, lot, "seller", &format!("{id}-{lot}"), action).await;
+        let reply = submit(host, lot, "seller", &format!("{id}-{lot}"), action).await;
         if !matches!(&reply, Reply::Verdict(verdict) if verdict.outcome.is_ok()) {
-            board.find(format!("S1: {id} of {lot}: {reply:?}"));
+            stats.report(format!("S1: {id} of {lot}: {reply:?}"));
         }
     }
 }
 
 /// Bids on a neighbouring auction until it closes, and records the latency.
-async fn neighbour(host: &Host, board: &Board, lot: &AuctionId, mut dice: Dice) {
+async fn bid_on_neighbour(host: &Host, stats: &Measurements, lot: &AuctionId, mut rng: Dice) {
     let mut price = START_PRICE;
     for turn in 0.. {
-        tokio::time::sleep(Duration::from_millis(dice.between(10, 90))).await;
-        let (stormy, asked) = (board.stormy.load(Ordering::Relaxed), Instant::now());
+        tokio::time::sleep(Duration::from_millis(rng.between(10, 90))).await;
+        let (under_load, sent) = (stats.under_load.load(Ordering::Relaxed), Instant::now());
         let (who, amount) = (["ann", "bob"][turn % 2], price + MIN_INC);
-        let reply = ask(host, lot, who, &format!("{lot}-{turn}"), Action::Bid { amount }).await;
+        let reply = submit(host, lot, who, &format!("{lot}-{turn}"), Action::Bid { amount }).await;
         let Reply::Verdict(verdict) = reply else {
-            board.find(format!("T1: a bid on {lot} was told {reply:?}"));
+            stats.report(format!("T1: a bid on {lot} was told {reply:?}"));
             return;
         };
-        let longest = &mut board.waits.lock()[usize::from(stormy)];
-        *longest = (*longest).max(asked.elapsed().as_millis() as u64);
+        let longest = &mut stats.max_latency_ms.lock()[usize::from(under_load)];
+        *longest = (*longest).max(sent.elapsed().as_millis() as u64);
         if words::is_closed(verdict.phase) {
             return;
         }
@@ -310,35 +329,35 @@ async fn neighbour(host: &Host, board: &Board, lot: &AuctionId, mut dice: Dice) 
 }
 
 /// A closed-loop client that bids on the hot auction until it closes.
-async fn crowd(host: Host, board: Arc<Board>, hot: AuctionId, n: u64) {
+async fn bid_on_hot(host: Host, stats: Arc<Measurements>, hot: AuctionId, n: u64) {
     let who = format!("one-{n}");
     loop {
-        let amount = board.next.fetch_add(MIN_INC, Ordering::Relaxed);
-        match ask(&host, &hot, &who, &format!("{who}-{amount}"), Action::Bid { amount }).await {
+        let amount = stats.next_amount.fetch_add(MIN_INC, Ordering::Relaxed);
+        match submit(&host, &hot, &who, &format!("{who}-{amount}"), Action::Bid { amount }).await {
             Reply::Verdict(verdict) if words::is_closed(verdict.phase) => return,
-            Reply::Verdict(_) => drop(board.judged.fetch_add(1, Ordering::Relaxed)),
+            Reply::Verdict(_) => drop(stats.decided.fetch_add(1, Ordering::Relaxed)),
             Reply::Busy { retry_after_ms } => {
-                board.busy.fetch_add(1, Ordering::Relaxed);
+                stats.shed.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(Duration::from_millis(retry_after_ms.into())).await;
             }
-            other => return board.find(format!("T1: one of the crowd was told {other:?}")),
+            other => return stats.report(format!("T1: one of the crowd was told {other:?}")),
         }
     }
 }
 
 /// Records the delay of an auction's close: the shard time at which the event is delivered, minus its timestamp.
-async fn watch(host: Host, board: Arc<Board>, lot: AuctionId) {
-    let Ok(mut feed) = host.follow(SHARD, &lot, None).await else {
-        return board.find(format!("S1: {lot} can't be followed"));
+async fn measure_close(host: Host, stats: Arc<Measurements>, lot: AuctionId) {
+    let Ok(mut feed) = host.subscribe(SHARD, &lot, None).await else {
+        return stats.report(format!("S1: {lot} can't be followed"));
     };
     while let Some(item) = feed.next().await {
         let FeedItem::Event(event) = item else { continue };
         if let EventKind::Close { .. } = event.kind {
-            let now = host.readings().into_iter().find(|reading| reading.shard == SHARD);
+            let now = host.clock_readings().into_iter().find(|reading| reading.shard == SHARD);
             let Some(now) = now else {
-                return board.find(format!("T3: no clock where {lot} closed"));
+                return stats.report(format!("T3: no clock where {lot} closed"));
             };
-            board.closes.lock().insert(lot, now.now.since(event.ct));
+            stats.close_delays.lock().insert(lot, now.now.since(event.shard_time));
             return;
         }
     }

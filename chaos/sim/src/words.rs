@@ -8,23 +8,23 @@ pub(super) fn is_closed(phase: Phase) -> bool {
 }
 
 /// The completion record of a command.
-pub(super) fn judged(verdict: &Verdict) -> Completion {
+pub(super) fn verdict_completion(verdict: &Verdict) -> Completion {
     Completion {
         st: if verdict.outcome.is_ok() { "ok" } else { "fail" }.into(),
         seq: Some(verdict.seq).filter(|seq| *seq > 0),
         hi: Some(verdict.price),
         ldr: verdict.leader.as_ref().map(ToString::to_string),
-        ph: Some(verdict.phase.word().into()),
-        ct: Some(verdict.ct.0),
+        ph: Some(verdict.phase.as_str().into()),
+        ct: Some(verdict.shard_time.0),
         dl: verdict.ends_at.map(|stamp| stamp.0),
         h: Some(hex::encode(verdict.hash)).filter(|_| verdict.hash != chain::genesis()),
-        dup: verdict.dup,
+        dup: verdict.duplicate,
         code: verdict.outcome.err().map(|reason| reason.code().into()),
         ..Completion::default()
     }
 }
 
-pub(super) fn unknown() -> Completion {
+pub(super) fn unknown_completion() -> Completion {
     Completion {
         st: "unk".into(),
         ..Completion::default()
@@ -32,26 +32,26 @@ pub(super) fn unknown() -> Completion {
 }
 
 /// The completion record of a read.
-pub(super) fn version(view: &AuctionView) -> Completion {
+pub(super) fn read_completion(view: &AuctionView) -> Completion {
     Completion {
         st: "ok".into(),
         seq: Some(view.seq).filter(|seq| *seq > 0),
         hi: Some(view.price),
         ldr: view.leader.as_ref().map(ToString::to_string),
-        ph: Some(view.phase.word().into()),
-        ct: Some(view.ct.0),
+        ph: Some(view.phase.as_str().into()),
+        ct: Some(view.shard_time.0),
         dl: view.ends_at.map(|stamp| stamp.0),
         h: Some(hex::encode(view.hash)),
         ..Completion::default()
     }
 }
 
-pub(super) fn snap(seq: u64, view: &AuctionView) -> ViewerEvent {
+pub(super) fn snapshot_record(seq: u64, view: &AuctionView) -> ViewerEvent {
     ViewerEvent {
         seq,
         ty: "snap".into(),
         h: hex::encode(view.hash),
-        ct: Some(view.ct.0),
+        ct: Some(view.shard_time.0),
         dl: view.ends_at.map(|stamp| stamp.0),
         ..ViewerEvent::default()
     }
@@ -87,16 +87,20 @@ pub(super) fn event(event: &Event) -> ViewerEvent {
 pub(super) fn log(event: &Event) -> Log {
     let line = chain::line(event);
     let amt = match line.amt {
-        chain::Amt::Money(amount) | chain::Amt::Answered(amount, ..) | chain::Amt::Sealed(amount, ..) => Some(amount),
-        chain::Amt::Empty => None,
+        chain::AmountField::Money(amount)
+        | chain::AmountField::Outbid(amount, ..)
+        | chain::AmountField::Proxy(amount, ..) => Some(amount),
+        chain::AmountField::Empty => None,
     };
     let idem = match line.idem {
-        chain::Idem::Id(id) => id.to_owned(),
-        chain::Idem::Digest(digest) => hex::encode(digest),
-        chain::Idem::Empty => String::new(),
+        chain::IdField::Id(id) => id.to_owned(),
+        chain::IdField::Digest(digest) => hex::encode(digest),
+        chain::IdField::Empty => String::new(),
     };
     let dms = match event.kind {
-        EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => Some(dms),
+        EventKind::Resume { duration_ms: dms }
+        | EventKind::Extend { duration_ms: dms }
+        | EventKind::ClockStall { duration_ms: dms } => Some(dms),
         _ => None,
     };
     Log {

@@ -7,19 +7,20 @@
 use std::process::Command;
 
 /// Runs `chaos-sim`, asserts that it succeeds, and returns its counts of passed and failed seeds.
-fn sim(words: &str) -> (String, String) {
+fn sim(args: &str) -> (String, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_chaos-sim"))
-        .args(words.split(' '))
+        .args(args.split(' '))
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(
         output.status.success(),
-        "{words}: {said}\n{}",
+        "{args}: {stdout}\n{}",
         String::from_utf8_lossy(&output.stderr)
     );
     let counted = |of: &str| {
-        said.lines()
+        stdout
+            .lines()
             .find_map(|line| line.strip_prefix(of))
             .unwrap_or_default()
             .to_owned()
@@ -28,12 +29,12 @@ fn sim(words: &str) -> (String, String) {
 }
 
 #[test]
-fn a_seed_is_the_same_world_each_time() {
+fn a_seed_always_produces_the_same_trace() {
     assert_eq!(sim("--seeds 10 --twice"), ("10".into(), "0".into()));
 }
 
 /// `chaos-sim` exits with an error unless a seed detects the mutant.
 #[test]
-fn a_planted_mistake_is_found() {
+fn a_mutant_is_detected() {
     sim("--plant ack-before-fsync");
 }

@@ -1,6 +1,6 @@
 //! Command-line arguments of `rushroom admin`.
 
-use crate::tls::{Tls, TlsFault};
+use crate::tls::{Tls, TlsError};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ pub(crate) struct AdminArgs {
     )]
     pub(super) node: String,
     #[command(flatten)]
-    pub(super) papers: Papers,
+    pub(super) papers: TlsArgs,
     /// Answers as JSON.
     #[arg(long, global = true)]
     pub(super) json: bool,
@@ -25,12 +25,12 @@ pub(crate) struct AdminArgs {
     #[arg(long, value_name = "NAME", env = "USER", default_value = "operator", global = true)]
     pub(super) who: String,
     #[command(subcommand)]
-    pub(super) command: Command,
+    pub(super) command: AdminCommand,
 }
 
 /// By what an operator is known to a cluster that speaks TLS, as `rushroom node cert --operator NAME` makes it.
 #[derive(Args, Debug, Clone, Default)]
-pub(crate) struct Papers {
+pub(crate) struct TlsArgs {
     /// The cluster's authority.
     #[arg(
         long,
@@ -60,9 +60,9 @@ pub(crate) struct Papers {
     key: Option<PathBuf>,
 }
 
-impl Papers {
+impl TlsArgs {
     /// Loads the client certificate for mutual TLS. Returns `None` if no TLS files are given.
-    pub(super) fn open(&self) -> Result<Option<Tls>, TlsFault> {
+    pub(super) fn load(&self) -> Result<Option<Tls>, TlsError> {
         match (&self.ca, &self.cert, &self.key) {
             (Some(ca), Some(cert), Some(key)) => Tls::open(ca.clone(), cert.clone(), key.clone(), None).map(Some),
             _ => Ok(None),
@@ -72,7 +72,7 @@ impl Papers {
 
 /// How a change is made.
 #[derive(Args, Debug, Clone, Default)]
-pub(crate) struct How {
+pub(crate) struct ChangeArgs {
     /// Show what would be done, do nothing.
     #[arg(long)]
     pub(super) dry_run: bool,
@@ -91,7 +91,7 @@ pub(crate) struct How {
 }
 
 #[derive(Subcommand, Debug)]
-pub(super) enum Command {
+pub(super) enum AdminCommand {
     /// The cluster at a glance.
     Status,
     /// Nodes: list, join, drain, resume, weight, decommission.
@@ -107,25 +107,25 @@ pub(super) enum Command {
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Shards to an object store, and what lies there: take (as without a word), list, verify.
-    Backup(Backup),
+    Backup(BackupArgs),
     /// A backup back into its shard: read and recomputed first, then the shard is closed everywhere and founded anew on one
     /// node; the others follow by themselves.
-    Restore(Restore),
+    Restore(RestoreArgs),
     /// A shard whose majority is lost for good, from what one replica has. Without `--force` it shows what is left.
-    UnsafeRecover(Recover),
+    UnsafeRecover(RecoverArgs),
     /// Everything to where the arithmetic wants it.
-    Rebalance(How),
+    Rebalance(ChangeArgs),
     /// Nothing moves until `go`.
-    Pause(How),
+    Pause(ChangeArgs),
     /// Moves go on.
-    Go(How),
+    Go(ChangeArgs),
     /// What was asked for, by whom, and what is under way.
     Ops {
         #[command(subcommand)]
         command: OpsCommand,
     },
     /// Restart nodes one after the other, each only when the cluster is healthy and it leads no auction that is about to close.
-    RollingRestart(Roll),
+    RollingRestart(RollingRestartArgs),
     /// Print a completion script.
     Completion {
         /// For which shell.
@@ -143,7 +143,7 @@ pub(super) enum ClusterCommand {
         #[arg(long, value_name = "N")]
         to: u32,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
 }
 
@@ -163,21 +163,21 @@ pub(super) enum NodeCommand {
         #[arg(id = "line", value_name = "LINE")]
         node: String,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// It leads nothing, and gives its replicas away where others can take them.
     Drain {
         /// Its id.
         id: u64,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// It takes shards again.
     Resume {
         /// Its id.
         id: u64,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// Its share of shards.
     Weight {
@@ -186,14 +186,14 @@ pub(super) enum NodeCommand {
         /// The weight; 0: no shards.
         weight: u32,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// It goes for good; its id is never used again.
     Decommission {
         /// Its id.
         id: u64,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
 }
 
@@ -202,14 +202,14 @@ pub(super) enum PlanCommand {
     /// What a rebalance would move now, and what is under way.
     Show,
     /// Make it so.
-    Apply(How),
+    Apply(ChangeArgs),
     /// What has not begun is dropped, what is under way goes back while it can.
     Cancel {
         /// Only this shard.
         #[arg(long)]
         shard: Option<u32>,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// Moves that are over.
     History,
@@ -235,12 +235,12 @@ pub(super) enum ShardCommand {
         #[arg(long)]
         to: u64,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// A replica stays on a node.
-    Pin(Wished),
+    Pin(OverrideArgs),
     /// No replica on a node.
-    Exclude(Wished),
+    Exclude(OverrideArgs),
     /// No override for a node any more.
     Lift {
         /// The shard.
@@ -249,7 +249,7 @@ pub(super) enum ShardCommand {
         #[arg(id = "seat", value_name = "NODE")]
         node: u64,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// Another replica leads.
     TransferLeader {
@@ -270,7 +270,7 @@ pub(super) enum ShardCommand {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct Wished {
+pub(super) struct OverrideArgs {
     /// The shard.
     pub(super) id: u32,
     /// The node.
@@ -280,11 +280,11 @@ pub(super) struct Wished {
     #[arg(long, default_value_t = 168, value_parser = clap::value_parser!(u64).range(1..=8_760))]
     pub(super) hours: u64,
     #[command(flatten)]
-    pub(super) how: How,
+    pub(super) how: ChangeArgs,
 }
 
 #[derive(Args, Debug)]
-pub(super) struct Roll {
+pub(super) struct RollingRestartArgs {
     /// What restarts one node; `{node}` is its id. It must return once the old process has ended.
     #[arg(long, value_name = "COMMAND")]
     pub(super) command: String,
@@ -308,7 +308,7 @@ pub(super) struct Roll {
 
 /// Where backups lie, by URL.
 #[derive(Args, Debug, Clone)]
-pub(super) struct At {
+pub(super) struct BackupLocationArgs {
     /// `s3://BUCKET/PREFIX` (keys and endpoint from AWS_* variables) or `file:///FOLDER`.
     #[arg(value_name = "URL")]
     pub(super) url: String,
@@ -319,7 +319,7 @@ pub(super) struct At {
 
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
-pub(super) struct Backup {
+pub(super) struct BackupArgs {
     #[command(subcommand)]
     pub(super) command: Option<BackupCommand>,
     /// `s3://BUCKET/PREFIX` (keys and endpoint from AWS_* variables) or `file:///FOLDER`.
@@ -337,7 +337,7 @@ pub(super) struct Backup {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct Restore {
+pub(super) struct RestoreArgs {
     /// `s3://BUCKET/PREFIX` (keys and endpoint from AWS_* variables) or `file:///FOLDER`.
     #[arg(long, value_name = "URL")]
     pub(super) from: String,
@@ -362,7 +362,7 @@ pub(super) struct Restore {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct Recover {
+pub(super) struct RecoverArgs {
     /// The shard; 0 is the map, which comes first where it is lost, too.
     #[arg(long, value_name = "ID")]
     pub(super) shard: u32,
@@ -383,7 +383,7 @@ pub(super) struct Recover {
 #[derive(Subcommand, Debug)]
 pub(super) enum BackupCommand {
     /// What lies there; backups that were not finished are named, too. Asks no node.
-    List(At),
+    List(BackupLocationArgs),
     /// Reads everything again, and recomputes it: checksums, chains, rules, digests. Asks no node.
-    Verify(At),
+    Verify(BackupLocationArgs),
 }

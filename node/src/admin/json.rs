@@ -1,22 +1,22 @@
 //! JSON form of admin responses, shared by `rushroom admin --json` and `/api/v1/admin/*`.
 
-use super::wire::Overview;
-use placement::{ClusterMap, Explained, Move, ShardId};
+use super::wire::ClusterOverview;
+use placement::{ClusterMap, PlacementExplanation, ReplicaMove, ShardId};
 use proto::cluster::v1 as pb;
 use serde_json::{Value, json};
 
-fn one_move(shard: ShardId, one: &Move) -> Value {
+fn move_json(shard: ShardId, one: &ReplicaMove) -> Value {
     json!({
         "shard": shard.0, "id": one.id,
         "from": one.from.map(|end| end.0.0), "from_replica": one.from.map(|end| end.1.0),
         "to": one.to.map(|end| end.0.0), "to_replica": one.to.map(|end| end.1.0),
-        "step": one.step.word(), "back": one.back, "reason": one.reason, "forced": one.forced,
-        "began_ms": one.began_ms,
+        "step": one.step.as_str(), "back": one.rolling_back, "reason": one.reason, "forced": one.forced,
+        "began_ms": one.started_ms,
     })
 }
 
 /// The cluster overview: nodes, shards, moves, overrides and audit log.
-pub(crate) fn overview(overview: &Overview) -> Value {
+pub(crate) fn overview(overview: &ClusterOverview) -> Value {
     let map = &overview.map;
     let nodes = map.nodes.values().map(|node| {
         let leads = overview
@@ -25,8 +25,8 @@ pub(crate) fn overview(overview: &Overview) -> Value {
             .filter(|(shard, leader)| **leader == node.id && **shard != ShardId::META);
         json!({
             "id": node.id.0, "zone": node.zone, "region": node.region, "weight": node.weight, "http": node.http,
-            "grpc": node.grpc, "standing": map.standing(node.id).word(), "alive": overview.alive.contains(&node.id),
-            "replicas": replicas(map, node.id), "leads": leads.count(), "moves": map.steering.moves_of(node.id),
+            "grpc": node.grpc, "standing": map.node_state(node.id).as_str(), "alive": overview.alive.contains(&node.id),
+            "replicas": replica_count(map, node.id), "leads": leads.count(), "moves": map.rebalance.moves_of(node.id),
             "keeps_map": map.replica_on(ShardId::META, node.id).is_some(),
         })
     });
@@ -35,42 +35,42 @@ pub(crate) fn overview(overview: &Overview) -> Value {
             "id": shard.0, "leader": overview.leaders.get(shard).map(|node| node.0),
             "replicas": placement.replicas.iter().map(|replica| replica.0.0).collect::<Vec<_>>(),
             "replica_ids": placement.replicas.iter().map(|replica| replica.1.0).collect::<Vec<_>>(),
-            "goal": map.steering.goal.get(shard).map(|nodes| nodes.iter().map(|node| node.0).collect::<Vec<_>>()),
+            "goal": map.rebalance.target.get(shard).map(|nodes| nodes.iter().map(|node| node.0).collect::<Vec<_>>()),
         })
     });
-    let moves = map.steering.moves.iter().map(|(shard, one)| {
-        let mut told = one_move(*shard, one);
-        told["waits"] = json!(overview.waits.get(shard));
-        told
+    let moves = map.rebalance.moves.iter().map(|(shard, one)| {
+        let mut value = move_json(*shard, one);
+        value["waits"] = json!(overview.blocked.get(shard));
+        value
     });
     json!({
-        "node": overview.node.0, "epoch": map.epoch, "version": map.steering.version, "paused": map.steering.paused,
-        "may_be_old": overview.may_be_old, "warnings": overview.warnings,
+        "node": overview.node.0, "epoch": map.epoch, "version": map.rebalance.version, "paused": map.rebalance.paused,
+        "may_be_old": overview.may_be_stale, "warnings": overview.warnings,
         "nodes": nodes.collect::<Vec<_>>(), "shards": shards.collect::<Vec<_>>(), "moves": moves.collect::<Vec<_>>(),
-        "sealed": sealed(map),
-        "waits": overview.waits.iter().map(|(s, why)| json!({"shard": s.0, "why": why})).collect::<Vec<_>>(),
-        "overrides": overrides(&map.steering.overrides), "history": history(map), "audit": audit(map),
+        "sealed": fenced_shards(map),
+        "waits": overview.blocked.iter().map(|(s, why)| json!({"shard": s.0, "why": why})).collect::<Vec<_>>(),
+        "overrides": overrides(&map.rebalance.overrides), "history": history(map), "audit": audit(map),
     })
 }
 
 /// Shards that are fenced for a restore or unsafe recovery. No node may open them.
-fn sealed(map: &ClusterMap) -> Vec<Value> {
-    let one = |(shard, seal): (&ShardId, &placement::Seal)| {
+fn fenced_shards(map: &ClusterMap) -> Vec<Value> {
+    let one = |(shard, fence): (&ShardId, &placement::RecoveryFence)| {
         json!({
-            "shard": shard.0, "node": seal.node.0, "from": seal.from.word(), "why": seal.why, "since_ms": seal.since_ms,
+            "shard": shard.0, "node": fence.node.0, "from": fence.source.as_str(), "why": fence.reason, "since_ms": fence.since_ms,
         })
     };
-    map.steering.sealed.iter().map(one).collect()
+    map.rebalance.fenced.iter().map(one).collect()
 }
 
-fn replicas(map: &ClusterMap, node: placement::NodeId) -> usize {
+fn replica_count(map: &ClusterMap, node: placement::NodeId) -> usize {
     map.shards_on(node).filter(|seat| seat.0 != ShardId::META).count()
 }
 
 fn overrides(list: &[placement::Override]) -> Vec<Value> {
     let one = |o: &placement::Override| {
         json!({
-            "shard": o.shard.0, "wish": o.wish.word(), "node": o.wish.node().0, "owner": o.owner, "until_ms": o.until_ms,
+            "shard": o.shard.0, "wish": o.constraint.as_str(), "node": o.constraint.node().0, "owner": o.owner, "until_ms": o.until_ms,
         })
     };
     list.iter().map(one).collect()
@@ -78,24 +78,24 @@ fn overrides(list: &[placement::Override]) -> Vec<Value> {
 
 /// Finished moves, oldest first.
 pub(crate) fn history(map: &ClusterMap) -> Vec<Value> {
-    let one = |ended: &placement::Ended| {
-        let mut told = one_move(ended.shard, &ended.what);
-        told["ended_ms"] = json!(ended.ended_ms);
-        told
+    let one = |ended: &placement::FinishedMove| {
+        let mut value = move_json(ended.shard, &ended.state);
+        value["ended_ms"] = json!(ended.finished_ms);
+        value
     };
-    map.steering.ended.iter().map(one).collect()
+    map.rebalance.finished.iter().map(one).collect()
 }
 
 /// The audit log, oldest first.
 pub(crate) fn audit(map: &ClusterMap) -> Vec<Value> {
-    let one = |said: &placement::Said| json!({"at_ms": said.at_ms, "who": said.who, "what": said.what, "why": said.why, "version": said.version});
-    map.steering.said.iter().map(one).collect()
+    let one = |entry: &placement::AuditEntry| json!({"at_ms": entry.at_ms, "who": entry.actor, "what": entry.description, "why": entry.force_reason, "version": entry.version});
+    map.rebalance.audit_log.iter().map(one).collect()
 }
 
 /// The result of a cluster change or its dry run.
 pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> Value {
     if let Some(refused) = &reply.refused {
-        return self::refused(refused);
+        return self::refusal_json(refused);
     }
     let moves = reply
         .moves
@@ -112,14 +112,14 @@ pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> Value {
 }
 
 /// A rejected request, with its error code and reason.
-pub(crate) fn refused(refused: &pb::Refused) -> Value {
-    json!({"refused": {"code": refused.code, "why": refused.why, "may_be_forced": refused.may_be_forced}})
+pub(crate) fn refusal_json(refusal_json: &pb::Refused) -> Value {
+    json!({"refused": {"code": refusal_json.code, "why": refusal_json.why, "may_be_forced": refusal_json.may_be_forced}})
 }
 
 /// Converts an error message of the form `[code] reason`. Returns `None` for any other text.
-pub(crate) fn refusal(text: &str) -> Option<Value> {
+pub(crate) fn parse_refusal(text: &str) -> Option<Value> {
     let (code, why) = text.strip_prefix('[')?.split_once("] ")?;
-    Some(refused(&pb::Refused {
+    Some(refusal_json(&pb::Refused {
         code: code.to_owned(),
         why: why.to_owned(),
         may_be_forced: false,
@@ -127,17 +127,17 @@ pub(crate) fn refusal(text: &str) -> Option<Value> {
 }
 
 /// The explanation of a shard's placement.
-pub(crate) fn explained(explained: &Explained) -> Value {
-    let candidates = explained.candidates.iter().map(|c| {
+pub(crate) fn explanation(explanation: &PlacementExplanation) -> Value {
+    let candidates = explanation.candidates.iter().map(|c| {
         json!({
-            "node": c.node.0, "zone": c.zone, "standing": c.standing.word(), "weight": c.weight, "score": c.score,
-            "rank": c.rank, "held": c.held, "bound": c.bound, "has": c.has, "wanted": c.wanted,
+            "node": c.node.0, "zone": c.zone, "standing": c.state.as_str(), "weight": c.weight, "score": c.score,
+            "rank": c.rank, "held": c.replica_count, "bound": c.load_bound, "has": c.has_replica, "wanted": c.in_target,
         })
     });
     json!({
-        "shard": explained.shard.0, "candidates": candidates.collect::<Vec<_>>(),
-        "overrides": overrides(&explained.overrides), "void": explained.void,
-        "goal": explained.goal.as_ref().map(|nodes| nodes.iter().map(|node| node.0).collect::<Vec<_>>()),
+        "shard": explanation.shard.0, "candidates": candidates.collect::<Vec<_>>(),
+        "overrides": overrides(&explanation.overrides), "void": explanation.notes,
+        "goal": explanation.target.as_ref().map(|nodes| nodes.iter().map(|node| node.0).collect::<Vec<_>>()),
     })
 }
 
@@ -151,7 +151,7 @@ pub(crate) fn versions(reply: &proto::cluster::v1::VersionsReply) -> Value {
 }
 
 /// The header of a shard backup.
-pub(crate) fn image(head: &pb::ImageHead) -> Value {
+pub(crate) fn backup_header(head: &pb::ImageHead) -> Value {
     json!({
         "shard": head.shard, "index": head.index, "top": head.top, "auctions": head.auctions, "events": head.events,
         "digest": hex::encode(&head.digest), "bytes": head.size, "shards": head.shards,
@@ -159,19 +159,19 @@ pub(crate) fn image(head: &pb::ImageHead) -> Value {
 }
 
 /// The result of a restore or unsafe recovery.
-pub(crate) fn founded(shard: ShardId, node: placement::NodeId, new: &raft_store::Founded) -> Value {
-    let mut told = json!({
+pub(crate) fn restored(shard: ShardId, node: placement::NodeId, new: &raft_store::RecoveryOutcome) -> Value {
+    let mut value = json!({
         "shard": shard.0, "node": node.0, "replica": new.replica.0, "index": new.index, "auctions": new.auctions,
         "epoch": new.epoch,
     });
     if !new.lost.is_empty() {
-        told["lost"] = lost(&new.lost);
+        value["lost"] = lost(&new.lost);
     }
-    told
+    value
 }
 
 /// Settled auctions with unreadable records: what each known id is missing, and the number of unknown ids.
-pub(crate) fn lost(lost: &raft_store::Lost) -> Value {
+pub(crate) fn lost(lost: &raft_store::LostAuctions) -> Value {
     let named = lost.auctions.iter();
     let named: serde_json::Map<String, Value> = named.map(|(id, what)| (id.to_string(), json!(what))).collect();
     json!({"auctions": named, "unnamed": lost.unnamed})

@@ -26,5 +26,5 @@ mod wire;
 
 pub(crate) use args::AdminArgs;
 pub(crate) use run::{run, wall_ms};
-pub(crate) use service::{AdminService, change, found, reason, refused};
-pub(crate) use wire::{Overview, change_to, overview_from};
+pub(crate) use service::{AdminService, apply_change, force_reason, spawn_restore, to_refusal};
+pub(crate) use wire::{ClusterOverview, decode_overview, encode_change};

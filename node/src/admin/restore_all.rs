@@ -3,11 +3,11 @@
 //! All backups are verified before the first shard is changed. They are read again for the restore, so that only one is
 //! in memory at a time. Shards are independent, so a shard that fails does not stop the others.
 
-use super::args::{AdminArgs, Restore};
-use super::client::Client;
+use super::args::{AdminArgs, RestoreArgs};
+use super::client::NodeClient;
 use super::{refound, tables, wall_ms};
-use crate::backup::{Store, shard_ranges};
-use crate::cli::{complain, say};
+use crate::backup::{BackupStore, shard_ranges};
+use crate::cli::{print_stderr, print_stdout};
 use anyhow::{Result, ensure};
 use placement::ShardId;
 use serde::Serialize;
@@ -24,8 +24,8 @@ struct ShardRestore {
     error: Option<String>,
 }
 
-pub(super) async fn run(client: &Client, request: &Restore, args: &AdminArgs) -> Result<ExitCode> {
-    let store = Store::open(&request.from)?;
+pub(super) async fn run(client: &NodeClient, request: &RestoreArgs, args: &AdminArgs) -> Result<ExitCode> {
+    let store = BackupStore::open(&request.from)?;
     let mut shards = verify_newest_backups(client, &store).await?;
     let total = shards.len();
     for restore in &mut shards {
@@ -40,21 +40,21 @@ pub(super) async fn run(client: &Client, request: &Restore, args: &AdminArgs) ->
         };
         let ShardRestore { shard, auctions, .. } = restore;
         let age = tables::ago(restore.taken_ms, wall_ms());
-        complain(&format!(
+        print_stderr(&format!(
             "[{shard}/{total}] shard {shard}, {auctions} auctions, backed up {age}: {outcome}"
         ));
     }
     let failed: Vec<u32> = shards.iter().filter(|s| s.error.is_some()).map(|s| s.shard).collect();
     if args.json {
-        say(&format!(
+        print_stdout(&format!(
             "{:#}\n",
             serde_json::json!({"shards": shards, "failed": failed})
         ))?;
     } else if request.dry_run {
-        say("dry run: nothing was restored\n")?;
+        print_stdout("dry run: nothing was restored\n")?;
     } else {
         let restored = total - failed.len();
-        say(&format!(
+        print_stdout(&format!(
             "restored {restored} of {total} shards; `plan show` follows the rebuild of their replicas\n"
         ))?;
     }
@@ -62,21 +62,21 @@ pub(super) async fn run(client: &Client, request: &Restore, args: &AdminArgs) ->
         return Ok(ExitCode::SUCCESS);
     }
     let failed = shard_ranges(&failed);
-    complain(&format!("shards {failed} were not restored; retry each with --shard"));
+    print_stderr(&format!("shards {failed} were not restored; retry each with --shard"));
     Ok(ExitCode::FAILURE)
 }
 
-async fn verify_newest_backups(client: &Client, store: &Store) -> Result<Vec<ShardRestore>> {
+async fn verify_newest_backups(client: &NodeClient, store: &BackupStore) -> Result<Vec<ShardRestore>> {
     let overview = client.overview().await?;
-    complain(&format!("verifying the backups of {} shards", overview.map.shards));
+    print_stderr(&format!("verifying the backups of {} shards", overview.map.shards));
     let (mut shards, mut missing) = (Vec::new(), Vec::new());
     for shard in 1..=overview.map.shards {
-        let Some(backup) = refound::newest(store, ShardId(shard)).await? else {
+        let Some(backup) = refound::newest_backup(store, ShardId(shard)).await? else {
             missing.push(shard);
             continue;
         };
         let (manifest, ..) = store.read(&backup).await?;
-        refound::fits(&manifest, &overview, ShardId(shard))?;
+        refound::check_compatible(&manifest, &overview, ShardId(shard))?;
         shards.push(ShardRestore {
             shard,
             backup,
@@ -95,18 +95,18 @@ async fn verify_newest_backups(client: &Client, store: &Store) -> Result<Vec<Sha
 }
 
 async fn restore_shard(
-    client: &Client,
-    store: &Store,
+    client: &NodeClient,
+    store: &BackupStore,
     restore: &ShardRestore,
-    request: &Restore,
+    request: &RestoreArgs,
     args: &AdminArgs,
 ) -> Result<()> {
     let shard = ShardId(restore.shard);
     let (.., image) = store.read(&restore.backup).await?;
     // Each restore changes the cluster map.
     let overview = client.overview().await?;
-    let node = refound::chosen(&overview, shard, None)?;
-    let head = refound::head(shard, request.force.as_deref(), args);
+    let node = refound::target_node(&overview, shard, None)?;
+    let head = refound::request_header(shard, request.force.as_deref(), args);
     let reply = refound::send(client, &overview, node, head, Some(image)).await?;
     ensure!(reply.refused.is_empty(), "{}", reply.refused);
     Ok(())

@@ -9,13 +9,13 @@
 //! are transferred one by one, each when it has no imminent close, and a temporary override keeps them away. After
 //! `--quiet-wait` the remaining transfers are forced. The restart itself is not, so the quorum check still applies.
 
-use super::args::{AdminArgs, Roll};
-use super::client::Client;
-use super::run::{refused, told};
-use super::wire::Overview;
-use crate::cli::{complain, say};
+use super::args::{AdminArgs, RollingRestartArgs};
+use super::client::NodeClient;
+use super::run::{print_refusal_json, refusal_line};
+use super::wire::ClusterOverview;
+use crate::cli::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result};
-use placement::{NodeId, Refusal, ShardId, Standing};
+use placement::{ChangeRejection, NodeId, NodeState, ShardId};
 use proto::cluster::v1 as pb;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -23,51 +23,51 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 /// Poll interval.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A transferred leadership stays with its successor for this long plus `--timeout`. Then it may move back.
-const ASIDE: Duration = Duration::from_secs(120);
+const TRANSFER_OVERRIDE_TTL: Duration = Duration::from_secs(120);
 
 /// Returns the reason why the cluster is unhealthy, or `None` if it is healthy.
-pub(super) fn not_whole(o: &Overview) -> Option<String> {
-    let gone = |node: &&NodeId| o.map.standing(**node) == Standing::Decommissioned;
+pub(super) fn health_problem(o: &ClusterOverview) -> Option<String> {
+    let gone = |node: &&NodeId| o.map.node_state(**node) == NodeState::Decommissioned;
     if let Some(node) = o.map.nodes.keys().find(|node| !gone(node) && !o.alive.contains(node)) {
         return Some(format!("node {} doesn't answer", node.0));
     }
     if let Some(shard) = o.map.placement.keys().find(|shard| !o.leaders.contains_key(shard)) {
         return Some(format!("shard {} has no leader", shard.0));
     }
-    let moves = o.map.steering.moves.len();
+    let moves = o.map.rebalance.moves.len();
     (moves > 0).then(|| format!("{moves} moves are under way"))
 }
 
 /// Runs the rolling restart. The exit code is 1 if it stops early.
-pub(super) async fn roll(client: &Client, how: &Roll, args: &AdminArgs) -> Result<ExitCode> {
-    let first = client.overview().await?;
-    let order = match order(&first, how) {
+pub(super) async fn run(client: &NodeClient, options: &RollingRestartArgs, args: &AdminArgs) -> Result<ExitCode> {
+    let initial = client.overview().await?;
+    let order = match order(&initial, options) {
         Ok(order) => order,
         Err(unknown) => {
             if args.json {
-                refused(&format!("[{}] {unknown}", unknown.code()))?;
+                print_refusal_json(&format!("[{}] {unknown}", unknown.code()))?;
             }
-            complain(&format!("refused [{}]: {unknown}", unknown.code()));
+            print_stderr(&format!("refused [{}]: {unknown}", unknown.code()));
             return Ok(ExitCode::FAILURE);
         }
     };
     let mut done = Vec::new();
-    let stopped = if how.dry_run {
-        show(client, &order, how, args).await?;
+    let stopped = if options.dry_run {
+        print_plan(client, &order, options, args).await?;
         None
     } else {
-        one_by_one(client, &first, &order, how, args, &mut done).await?
+        restart_in_order(client, &initial, &order, options, args, &mut done).await?
     };
     match &stopped {
-        Some(why) => complain(why),
-        None if how.dry_run => {}
-        None => complain("done"),
+        Some(why) => print_stderr(why),
+        None if options.dry_run => {}
+        None => print_stderr("done"),
     }
     if args.json {
         let done: Vec<u64> = done.iter().map(|node: &NodeId| node.0).collect();
-        say(&format!("{:#}\n", json!({"restarted": done, "stopped": stopped})))?;
+        print_stdout(&format!("{:#}\n", json!({"restarted": done, "stopped": stopped})))?;
     }
     Ok(if stopped.is_none() {
         ExitCode::SUCCESS
@@ -77,38 +77,38 @@ pub(super) async fn roll(client: &Client, how: &Roll, args: &AdminArgs) -> Resul
 }
 
 /// The default order skips decommissioned nodes and ends with the meta shard's leader, so that it changes only once.
-fn order(first: &Overview, how: &Roll) -> Result<Vec<NodeId>, Refusal> {
-    let wanted: Vec<NodeId> = how.nodes.iter().copied().map(NodeId).collect();
-    if let Some(unknown) = wanted.iter().find(|node| !first.map.nodes.contains_key(node)) {
-        return Err(Refusal::UnknownNode(*unknown));
+fn order(initial: &ClusterOverview, options: &RollingRestartArgs) -> Result<Vec<NodeId>, ChangeRejection> {
+    let wanted: Vec<NodeId> = options.nodes.iter().copied().map(NodeId).collect();
+    if let Some(unknown) = wanted.iter().find(|node| !initial.map.nodes.contains_key(node)) {
+        return Err(ChangeRejection::UnknownNode(*unknown));
     }
     if !wanted.is_empty() {
         return Ok(wanted);
     }
-    let here = |node: &NodeId| first.map.standing(*node) != Standing::Decommissioned;
-    let mut all: Vec<NodeId> = first.map.nodes.keys().copied().filter(here).collect();
-    all.sort_by_key(|node| first.leaders.get(&placement::ShardId::META) == Some(node));
+    let here = |node: &NodeId| initial.map.node_state(*node) != NodeState::Decommissioned;
+    let mut all: Vec<NodeId> = initial.map.nodes.keys().copied().filter(here).collect();
+    all.sort_by_key(|node| initial.leaders.get(&placement::ShardId::META) == Some(node));
     Ok(all)
 }
 
 /// Restarts the nodes in order. Returns the reason if it stops early.
-async fn one_by_one(
-    client: &Client,
-    first: &Overview,
+async fn restart_in_order(
+    client: &NodeClient,
+    initial: &ClusterOverview,
     order: &[NodeId],
-    how: &Roll,
+    options: &RollingRestartArgs,
     args: &AdminArgs,
     done: &mut Vec<NodeId>,
 ) -> Result<Option<String>> {
     for (i, node) in order.iter().enumerate() {
-        if let Some(why) = until_whole(client, first, how).await {
+        if let Some(why) = wait_until_healthy(client, initial, options).await {
             return Ok(Some(format!("stopped before node {}: {why}", node.0)));
         }
-        if let Some(why) = until_allowed(client, *node, how, args).await? {
+        if let Some(why) = wait_for_approval(client, *node, options, args).await? {
             return Ok(Some(format!("stopped before node {}: {why}", node.0)));
         }
-        let command = how.command.replace("{node}", &node.0.to_string());
-        complain(&format!("[{}/{}] node {}: {command}", i + 1, order.len(), node.0));
+        let command = options.command.replace("{node}", &node.0.to_string());
+        print_stderr(&format!("[{}/{}] node {}: {command}", i + 1, order.len(), node.0));
         let mut shell = tokio::process::Command::new("sh");
         let status = shell.arg("-c").arg(&command).status().await;
         let status = status.with_context(|| format!("running {command}"))?;
@@ -120,34 +120,43 @@ async fn one_by_one(
         }
         done.push(*node);
     }
-    let missing = until_whole(client, first, how).await;
-    Ok(missing.map(|why| format!("the last node did not come back whole: {why}")))
+    let problem = wait_until_healthy(client, initial, options).await;
+    Ok(problem.map(|why| format!("the last node did not come back whole: {why}")))
 }
 
 /// Dry run: prints each restart command and whatever currently blocks it.
-async fn show(client: &Client, order: &[NodeId], how: &Roll, args: &AdminArgs) -> Result<()> {
+async fn print_plan(
+    client: &NodeClient,
+    order: &[NodeId],
+    options: &RollingRestartArgs,
+    args: &AdminArgs,
+) -> Result<()> {
     for node in order {
-        let command = how.command.replace("{node}", &node.0.to_string());
-        complain(&format!("would wait until all is whole, then run: {command}"));
-        if let Some(refused) = ask(client, *node, how, args, true).await? {
-            complain(&format!("now it would wait: node {}: {}", node.0, told(&refused)));
+        let command = options.command.replace("{node}", &node.0.to_string());
+        print_stderr(&format!("would wait until all is whole, then run: {command}"));
+        if let Some(refused) = request_approval(client, *node, options, args, true).await? {
+            print_stderr(&format!(
+                "now it would wait: node {}: {}",
+                node.0,
+                refusal_line(&refused)
+            ));
         }
     }
     Ok(())
 }
 
 /// Requests approval to restart `node`, and returns the rejection, if any. An approval is recorded in the audit log.
-async fn ask(
-    client: &Client,
+async fn request_approval(
+    client: &NodeClient,
     node: NodeId,
-    how: &Roll,
+    options: &RollingRestartArgs,
     args: &AdminArgs,
     dry_run: bool,
 ) -> Result<Option<pb::Refused>> {
     let request = pb::ChangeRequest {
         change: Some(pb::change_request::Change::Restart(node.0)),
         who: args.who.clone(),
-        force: how.force.clone(),
+        force: options.force.clone(),
         dry_run,
         ..pb::ChangeRequest::default()
     };
@@ -155,39 +164,50 @@ async fn ask(
 }
 
 /// Waits until the restart of `node` is approved. Returns the reason on a timeout or a permanent rejection.
-async fn until_allowed(client: &Client, node: NodeId, how: &Roll, args: &AdminArgs) -> Result<Option<String>> {
+async fn wait_for_approval(
+    client: &NodeClient,
+    node: NodeId,
+    options: &RollingRestartArgs,
+    args: &AdminArgs,
+) -> Result<Option<String>> {
     let started = Instant::now();
-    let deadline = started + Duration::from_secs(how.timeout);
+    let deadline = started + Duration::from_secs(options.timeout);
     let mut waits = None;
     loop {
-        let Some(refused) = ask(client, node, how, args, false).await? else {
+        let Some(refused) = request_approval(client, node, options, args, false).await? else {
             return Ok(None);
         };
         if !refused.may_be_forced {
-            return Ok(Some(told(&refused)));
+            return Ok(Some(refusal_line(&refused)));
         }
         if refused.code == "closes_soon" {
-            let overdue = how.quiet_wait < how.timeout && started.elapsed().as_secs() >= how.quiet_wait;
-            step_aside(client, node, overdue, how, args).await?;
+            let overdue = options.quiet_wait < options.timeout && started.elapsed().as_secs() >= options.quiet_wait;
+            transfer_busy_shards(client, node, overdue, options, args).await?;
         }
         if Instant::now() > deadline {
-            return Ok(Some(told(&refused)));
+            return Ok(Some(refusal_line(&refused)));
         }
         if waits.as_ref() != Some(&refused.code) {
-            complain(&format!("node {} waits: {}", node.0, refused.why));
+            print_stderr(&format!("node {} waits: {}", node.0, refused.why));
             waits = Some(refused.code);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Transfers the node's shards with live auctions. Those with an imminent close stay, unless the wait is `overdue`.
-async fn step_aside(client: &Client, node: NodeId, overdue: bool, how: &Roll, args: &AdminArgs) -> Result<()> {
+async fn transfer_busy_shards(
+    client: &NodeClient,
+    node: NodeId,
+    overdue: bool,
+    options: &RollingRestartArgs,
+    args: &AdminArgs,
+) -> Result<()> {
     let overview = client.overview().await?;
     let Some(known) = overview.map.nodes.get(&node) else {
         return Ok(());
     };
-    let status = client.elsewhere(&known.grpc).await?.status().await?;
+    let status = client.connect_to(&known.grpc).await?.status().await?;
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     overview
         .leaders
@@ -199,60 +219,67 @@ async fn step_aside(client: &Client, node: NodeId, overdue: bool, how: &Roll, ar
             continue;
         }
         let others = overview.map.replicas_of(ShardId(shard)).iter().map(|replica| replica.0);
-        let heirs = others.filter(|other| *other != node && overview.alive.contains(other));
+        let candidates = others.filter(|other| *other != node && overview.alive.contains(other));
         // An override cannot prefer a node that is draining or has weight 0. Without one, the leader picks a successor.
-        let heirs = heirs.filter(|heir| overview.map.share(*heir) > 0);
-        let heir = heirs.min_by_key(|heir| leads.get(heir).copied().unwrap_or_default());
+        let candidates = candidates.filter(|successor| overview.map.effective_weight(*successor) > 0);
+        let successor = candidates.min_by_key(|successor| leads.get(successor).copied().unwrap_or_default());
         let request = |force, dry_run| pb::TransferRequest {
             shard,
-            to: heir.map(|heir| heir.0),
+            to: successor.map(|successor| successor.0),
             who: args.who.clone(),
             force,
             dry_run,
-            for_ms: Some(ASIDE.as_millis() as u64 + how.timeout.saturating_mul(1_000)),
+            for_ms: Some(TRANSFER_OVERRIDE_TTL.as_millis() as u64 + options.timeout.saturating_mul(1_000)),
         };
         // A shard without a live auction can block the restart too, with another timer. It is only probed here.
         let mut refused = client.transfer(request(None, !live)).await?.refused;
         if overdue && refused.as_ref().is_some_and(|refused| refused.code == "closes_soon") {
-            let reason = format!("no quiet moment within {} s of a rolling restart", how.quiet_wait);
+            let reason = format!("no quiet moment within {} s of a rolling restart", options.quiet_wait);
             refused = client.transfer(request(Some(reason), false)).await?.refused;
         } else if !live {
             continue;
         }
         // A refused transfer is tried again at the next poll.
-        if let (None, Some(heir)) = (refused, heir) {
-            *leads.entry(heir).or_default() += 1;
-            complain(&format!("node {}: shard {shard} is led by node {}", node.0, heir.0));
+        if let (None, Some(successor)) = (refused, successor) {
+            *leads.entry(successor).or_default() += 1;
+            print_stderr(&format!(
+                "node {}: shard {shard} is led by node {}",
+                node.0, successor.0
+            ));
         }
     }
     Ok(())
 }
 
 /// Waits until every node reports a healthy cluster. On a timeout, returns the remaining problem.
-async fn until_whole(client: &Client, first: &Overview, how: &Roll) -> Option<String> {
-    let deadline = Instant::now() + Duration::from_secs(how.timeout);
+async fn wait_until_healthy(
+    client: &NodeClient,
+    initial: &ClusterOverview,
+    options: &RollingRestartArgs,
+) -> Option<String> {
+    let deadline = Instant::now() + Duration::from_secs(options.timeout);
     loop {
-        let missing = missing(client, first).await?;
+        let problem = first_problem(client, initial).await?;
         if Instant::now() > deadline {
-            return Some(missing);
+            return Some(problem);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns the first problem that any node reports. A restarted node sees its peers as alive before they see it.
-async fn missing(client: &Client, first: &Overview) -> Option<String> {
-    for node in first.map.nodes.values() {
-        if first.map.standing(node.id) == Standing::Decommissioned {
+async fn first_problem(client: &NodeClient, initial: &ClusterOverview) -> Option<String> {
+    for node in initial.map.nodes.values() {
+        if initial.map.node_state(node.id) == NodeState::Decommissioned {
             continue;
         }
-        let overview = match client.elsewhere(&node.grpc).await {
+        let overview = match client.connect_to(&node.grpc).await {
             Ok(client) => client.overview().await,
             Err(error) => Err(error),
         };
         match overview {
             Ok(overview) => {
-                if let Some(why) = not_whole(&overview) {
+                if let Some(why) = health_problem(&overview) {
                     return Some(format!("by node {}'s word, {why}", node.id.0));
                 }
             }

@@ -1,28 +1,29 @@
 //! Dispatches `rushroom admin` commands: sends the request, prints the response, and optionally waits for completion.
 
 use super::args::{
-    AdminArgs, Backup, ClusterCommand, Command, How, NodeCommand, OpsCommand, PlanCommand, ShardCommand, Wished,
+    AdminArgs, AdminCommand, BackupArgs, ChangeArgs, ClusterCommand, NodeCommand, OpsCommand, OverrideArgs,
+    PlanCommand, ShardCommand,
 };
-use super::client::{Client, NotReached};
-use super::wire::{Overview, change_to};
+use super::client::{NodeClient, RequestError};
+use super::wire::{ClusterOverview, encode_change};
 use super::{backup, json, refound, restore_all, roll, tables};
-use crate::cli::{complain, say};
+use crate::cli::{print_stderr, print_stdout};
 use anyhow::Result;
-use placement::{Change, NodeId, Override, Rules, ShardId, Wish, explain};
+use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
 use proto::cluster::v1 as pb;
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Exit code for an unreachable node.
-const UNREACHED: u8 = 3;
+const EXIT_UNREACHABLE: u8 = 3;
 /// Exit code for a `--wait` that timed out.
-const GAVE_UP: u8 = 4;
+const EXIT_WAIT_TIMEOUT: u8 = 4;
 /// How long to wait for an up-to-date cluster map before showing a possibly stale one.
-const NEWEST: Duration = Duration::from_secs(2);
+const FRESH_MAP_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that has just started may take to get the cluster map.
 const MAP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Poll interval.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Wall-clock time in Unix milliseconds, for display and for expiry times.
 pub(crate) fn wall_ms() -> u64 {
@@ -32,24 +33,24 @@ pub(crate) fn wall_ms() -> u64 {
 
 /// Runs one admin command and maps its errors to exit codes.
 pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::Shell) -> String) -> Result<ExitCode> {
-    if let Command::Completion { shell } = &args.command {
-        return say(&completion(*shell));
+    if let AdminCommand::Completion { shell } = &args.command {
+        return print_stdout(&completion(*shell));
     }
     match dispatch(&args).await {
-        Err(error) => match error.downcast::<NotReached>() {
-            Ok(unreached) => {
-                if let (true, NotReached::Denied(why)) = (args.json, &unreached) {
-                    refused(why)?;
+        Err(error) => match error.downcast::<RequestError>() {
+            Ok(failure) => {
+                if let (true, RequestError::Denied(why)) = (args.json, &failure) {
+                    print_refusal_json(why)?;
                 }
-                complain(&unreached.to_string());
-                Ok(match unreached {
-                    NotReached::Silent { .. } => ExitCode::from(UNREACHED),
-                    NotReached::Denied(_) => ExitCode::FAILURE,
+                print_stderr(&failure.to_string());
+                Ok(match failure {
+                    RequestError::Unreachable { .. } => ExitCode::from(EXIT_UNREACHABLE),
+                    RequestError::Denied(_) => ExitCode::FAILURE,
                 })
             }
             Err(error) => {
                 if args.json {
-                    refused(&error.to_string())?;
+                    print_refusal_json(&error.to_string())?;
                 }
                 Err(error)
             }
@@ -59,52 +60,54 @@ pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::
 }
 
 /// Prints an error of the form `[code] reason` as JSON. Prints nothing for other text.
-pub(super) fn refused(text: &str) -> Result<()> {
-    if let Some(refusal) = json::refusal(text) {
-        say(&format!("{refusal:#}\n"))?;
+pub(super) fn print_refusal_json(text: &str) -> Result<()> {
+    if let Some(refusal) = json::parse_refusal(text) {
+        print_stdout(&format!("{refusal:#}\n"))?;
     }
     Ok(())
 }
 
 async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
-    if let Command::Backup(Backup {
+    if let AdminCommand::Backup(BackupArgs {
         command: Some(what), ..
     }) = &args.command
     {
-        return backup::look(what, args.json).await;
+        return backup::inspect(what, args.json).await;
     }
-    let client = Client::connect(&args.node, &args.papers).await?;
+    let client = NodeClient::connect(&args.node, &args.papers).await?;
     // Recovery must also work through a node whose replica of shard 0 is not open.
-    if !matches!(args.command, Command::UnsafeRecover(_)) {
+    if !matches!(args.command, AdminCommand::UnsafeRecover(_)) {
         require_map(&client, &args.node).await?;
     }
-    let asking = Asking { args, client };
+    let session = AdminSession { args, client };
     match &args.command {
-        Command::Status => asking.show(tables::status).await,
-        Command::Node(command) => asking.node(command).await,
-        Command::Plan(command) => asking.plan(command).await,
-        Command::Shard(command) => asking.shard(command).await,
-        Command::Cluster(ClusterCommand::Version) => asking.versions().await,
-        Command::Cluster(ClusterCommand::Upgrade { to, how }) => asking.change(Change::Upgrade(*to), how).await,
-        Command::Rebalance(how) => asking.change(Change::Rebalance, how).await,
-        Command::Pause(how) => asking.change(Change::Pause, how).await,
-        Command::Go(how) => asking.change(Change::Go, how).await,
-        Command::Ops {
+        AdminCommand::Status => session.show(tables::status).await,
+        AdminCommand::Node(command) => session.node(command).await,
+        AdminCommand::Plan(command) => session.plan(command).await,
+        AdminCommand::Shard(command) => session.shard(command).await,
+        AdminCommand::Cluster(ClusterCommand::Version) => session.versions().await,
+        AdminCommand::Cluster(ClusterCommand::Upgrade { to, how }) => {
+            session.change(MapChange::Upgrade(*to), how).await
+        }
+        AdminCommand::Rebalance(how) => session.change(MapChange::Rebalance, how).await,
+        AdminCommand::Pause(how) => session.change(MapChange::PauseRebalance, how).await,
+        AdminCommand::Go(how) => session.change(MapChange::ResumeRebalance, how).await,
+        AdminCommand::Ops {
             command: OpsCommand::List,
-        } => asking.show(|o| tables::ops(o, wall_ms())).await,
-        Command::RollingRestart(how) => roll::roll(&asking.client, how, args).await,
-        Command::Restore(what) => match what.shard {
-            Some(shard) => refound::restore(&asking.client, ShardId(shard), what, args).await,
-            None => restore_all::run(&asking.client, what, args).await,
+        } => session.show(|o| tables::ops(o, wall_ms())).await,
+        AdminCommand::RollingRestart(how) => roll::run(&session.client, how, args).await,
+        AdminCommand::Restore(what) => match what.shard {
+            Some(shard) => refound::restore(&session.client, ShardId(shard), what, args).await,
+            None => restore_all::run(&session.client, what, args).await,
         },
-        Command::UnsafeRecover(what) => refound::recover(&asking.client, what, args).await,
-        Command::Backup(what) => backup::take(&asking.client, what, args.json).await,
-        Command::Completion { .. } => Ok(ExitCode::SUCCESS),
+        AdminCommand::UnsafeRecover(what) => refound::recover(&session.client, what, args).await,
+        AdminCommand::Backup(what) => backup::create(&session.client, what, args.json).await,
+        AdminCommand::Completion { .. } => Ok(ExitCode::SUCCESS),
     }
 }
 
 /// A node without a cluster map would describe an empty cluster, on which `status` and `backup --all` would succeed.
-async fn require_map(client: &Client, node: &str) -> Result<()> {
+async fn require_map(client: &NodeClient, node: &str) -> Result<()> {
     let deadline = Instant::now() + MAP_TIMEOUT;
     while client.status().await?.map_epoch == 0 {
         anyhow::ensure!(
@@ -112,56 +115,56 @@ async fn require_map(client: &Client, node: &str) -> Result<()> {
             "[no_map] {node} has no cluster map yet; check that it can reach the other nodes and that they are running, \
              or use another --node"
         );
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
-struct Asking<'a> {
+struct AdminSession<'a> {
     args: &'a AdminArgs,
-    client: Client,
+    client: NodeClient,
 }
 
-impl Asking<'_> {
-    async fn show(&self, table: impl Fn(&Overview) -> String) -> Result<ExitCode> {
-        let overview = self.newest().await?;
+impl AdminSession<'_> {
+    async fn show(&self, table: impl Fn(&ClusterOverview) -> String) -> Result<ExitCode> {
+        let overview = self.fresh_overview().await?;
         self.print(&json::overview(&overview), || table(&overview))
     }
 
     /// Fetches an up-to-date overview. Retries briefly, because a starting node does not know the meta leader yet.
-    async fn newest(&self) -> Result<Overview, NotReached> {
-        let deadline = Instant::now() + NEWEST;
+    async fn fresh_overview(&self) -> Result<ClusterOverview, RequestError> {
+        let deadline = Instant::now() + FRESH_MAP_TIMEOUT;
         loop {
             let overview = self.client.overview().await?;
-            if !overview.may_be_old {
+            if !overview.may_be_stale {
                 return Ok(overview);
             }
             if Instant::now() > deadline {
-                complain("the node that leads shard 0 doesn't answer: what follows may be old");
+                print_stderr("the node that leads shard 0 doesn't answer: what follows may be old");
                 return Ok(overview);
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     fn print(&self, json: &serde_json::Value, table: impl Fn() -> String) -> Result<ExitCode> {
         if self.args.json {
-            return say(&format!("{json:#}\n"));
+            return print_stdout(&format!("{json:#}\n"));
         }
-        say(&table())
+        print_stdout(&table())
     }
 
     async fn node(&self, command: &NodeCommand) -> Result<ExitCode> {
         match command {
             NodeCommand::List => self.show(tables::nodes).await,
             NodeCommand::Join { node, how } => {
-                let node = crate::config::node_line(node).map_err(anyhow::Error::msg)?;
-                self.change(Change::Join(node), how).await
+                let node = crate::config::parse_member(node).map_err(anyhow::Error::msg)?;
+                self.change(MapChange::Join(node), how).await
             }
-            NodeCommand::Drain { id, how } => self.change(Change::Drain(NodeId(*id)), how).await,
-            NodeCommand::Resume { id, how } => self.change(Change::Resume(NodeId(*id)), how).await,
-            NodeCommand::Weight { id, weight, how } => self.change(Change::Weight(NodeId(*id), *weight), how).await,
-            NodeCommand::Decommission { id, how } => self.change(Change::Decommission(NodeId(*id)), how).await,
+            NodeCommand::Drain { id, how } => self.change(MapChange::Drain(NodeId(*id)), how).await,
+            NodeCommand::Resume { id, how } => self.change(MapChange::Resume(NodeId(*id)), how).await,
+            NodeCommand::Weight { id, weight, how } => self.change(MapChange::Weight(NodeId(*id), *weight), how).await,
+            NodeCommand::Decommission { id, how } => self.change(MapChange::Decommission(NodeId(*id)), how).await,
         }
     }
 
@@ -173,23 +176,23 @@ impl Asking<'_> {
     async fn plan(&self, command: &PlanCommand) -> Result<ExitCode> {
         match command {
             PlanCommand::Show => {
-                let how = How {
+                let how = ChangeArgs {
                     dry_run: true,
-                    ..How::default()
+                    ..ChangeArgs::default()
                 };
                 let overview = self.client.overview().await?;
-                let still = overview.map.steering.moves.is_empty() && overview.waits.is_empty();
-                if !self.args.json && !still {
-                    say(&(tables::moves(&overview) + "\n"))?;
+                let is_idle = overview.map.rebalance.moves.is_empty() && overview.blocked.is_empty();
+                if !self.args.json && !is_idle {
+                    print_stdout(&(tables::moves(&overview) + "\n"))?;
                 }
-                self.change(Change::Rebalance, &how).await
+                self.change(MapChange::Rebalance, &how).await
             }
-            PlanCommand::Apply(how) => self.change(Change::Rebalance, how).await,
-            PlanCommand::Cancel { shard, how } => self.change(Change::Cancel(shard.map(ShardId)), how).await,
+            PlanCommand::Apply(how) => self.change(MapChange::Rebalance, how).await,
+            PlanCommand::Cancel { shard, how } => self.change(MapChange::Cancel(shard.map(ShardId)), how).await,
             PlanCommand::History => {
-                let overview = self.newest().await?;
-                let told = json::history(&overview.map).into();
-                self.print(&told, || tables::history(&overview.map, wall_ms()))
+                let overview = self.fresh_overview().await?;
+                let value = json::history(&overview.map).into();
+                self.print(&value, || tables::history(&overview.map, wall_ms()))
             }
         }
     }
@@ -198,26 +201,34 @@ impl Asking<'_> {
         match command {
             ShardCommand::List => self.show(tables::shards).await,
             ShardCommand::Explain { id } => {
-                let overview = self.newest().await?;
+                let overview = self.fresh_overview().await?;
                 if *id > overview.map.shards {
-                    let refusal = placement::Refusal::UnknownShard(ShardId(*id));
-                    return self.refused(&pb::Refused {
+                    let refusal = placement::ChangeRejection::UnknownShard(ShardId(*id));
+                    return self.report_refusal(&pb::Refused {
                         code: refusal.code().into(),
                         why: refusal.to_string(),
                         may_be_forced: false,
                     });
                 }
-                let told = explain(&overview.map, ShardId(*id), Rules::default(), wall_ms());
-                self.print(&json::explained(&told), || tables::explained(&told, wall_ms()))
+                let explanation = explain(&overview.map, ShardId(*id), PlacementRules::default(), wall_ms());
+                self.print(&json::explanation(&explanation), || {
+                    tables::explanation(&explanation, wall_ms())
+                })
             }
             ShardCommand::Move { id, from, to, how } => {
                 let (shard, from, to) = (ShardId(*id), NodeId(*from), NodeId(*to));
                 let owner = self.args.who.clone();
-                self.change(Change::Move { shard, from, to, owner }, how).await
+                self.change(MapChange::Move { shard, from, to, owner }, how).await
             }
-            ShardCommand::Pin(wished) => self.wish(wished, Wish::Pin(NodeId(wished.node))).await,
-            ShardCommand::Exclude(wished) => self.wish(wished, Wish::Exclude(NodeId(wished.node))).await,
-            ShardCommand::Lift { id, node, how } => self.change(Change::Lift(ShardId(*id), NodeId(*node)), how).await,
+            ShardCommand::Pin(target) => self.set_override(target, Constraint::Pin(NodeId(target.node))).await,
+            ShardCommand::Exclude(target) => {
+                self.set_override(target, Constraint::Exclude(NodeId(target.node)))
+                    .await
+            }
+            ShardCommand::Lift { id, node, how } => {
+                self.change(MapChange::ClearOverride(ShardId(*id), NodeId(*node)), how)
+                    .await
+            }
             ShardCommand::TransferLeader { id, to, force, dry_run } => {
                 self.transfer(*id, *to, force.clone(), *dry_run).await
             }
@@ -225,14 +236,14 @@ impl Asking<'_> {
         }
     }
 
-    async fn wish(&self, wished: &Wished, wish: Wish) -> Result<ExitCode> {
+    async fn set_override(&self, target: &OverrideArgs, wish: Constraint) -> Result<ExitCode> {
         let o = Override {
-            shard: ShardId(wished.id),
-            wish,
+            shard: ShardId(target.id),
+            constraint: wish,
             owner: self.args.who.clone(),
-            until_ms: wall_ms() + wished.hours * 3_600_000,
+            until_ms: wall_ms() + target.hours * 3_600_000,
         };
-        self.change(Change::Override(o), &wished.how).await
+        self.change(MapChange::Override(o), &target.how).await
     }
 
     async fn transfer(&self, shard: u32, to: Option<u64>, force: Option<String>, dry_run: bool) -> Result<ExitCode> {
@@ -246,21 +257,21 @@ impl Asking<'_> {
         };
         let reply = self.client.transfer(request).await?;
         if let Some(refused) = &reply.refused {
-            return self.refused(refused);
+            return self.report_refusal(refused);
         }
-        let told = serde_json::json!({"shard": shard, "leader": reply.leader, "done": !dry_run});
+        let value = serde_json::json!({"shard": shard, "leader": reply.leader, "done": !dry_run});
         let would = if dry_run { "would be" } else { "is" };
-        self.print(&told, || {
+        self.print(&value, || {
             format!("shard {shard} {would} led by node {}\n", reply.leader)
         })
     }
 
     /// Reports a rejection on stderr, and with `--json` also on stdout.
-    fn refused(&self, refused: &pb::Refused) -> Result<ExitCode> {
+    fn report_refusal(&self, refused: &pb::Refused) -> Result<ExitCode> {
         if self.args.json {
-            say(&format!("{:#}\n", json::refused(refused)))?;
+            print_stdout(&format!("{:#}\n", json::refusal_json(refused)))?;
         }
-        complain(&told(refused));
+        print_stderr(&refusal_line(refused));
         Ok(ExitCode::FAILURE)
     }
 
@@ -274,7 +285,7 @@ impl Asking<'_> {
             .values()
             .filter(|node| overview.alive.contains(&node.id))
         {
-            let Ok(client) = self.client.elsewhere(&node.grpc).await else {
+            let Ok(client) = self.client.connect_to(&node.grpc).await else {
                 continue;
             };
             let Ok(status) = client.status().await else { continue };
@@ -285,14 +296,16 @@ impl Asking<'_> {
         rows.truncate(20);
         let one =
             |r: &(u32, u32, u64, u64)| serde_json::json!({"shard": r.1, "live": r.0, "leader": r.2, "held_ms": r.3});
-        let told = rows.iter().map(one).collect::<Vec<_>>().into();
+        let value = rows.iter().map(one).collect::<Vec<_>>().into();
         let cells = |r: &(u32, u32, u64, u64)| vec![r.1.to_string(), r.0.to_string(), r.2.to_string(), r.3.to_string()];
         let cells: Vec<Vec<String>> = rows.iter().map(cells).collect();
-        self.print(&told, || tables::table(&["shard", "live", "leader", "held ms"], &cells))
+        self.print(&value, || {
+            tables::table(&["shard", "live", "leader", "held ms"], &cells)
+        })
     }
 
-    async fn change(&self, change: Change, how: &How) -> Result<ExitCode> {
-        let Some((wanted, who)) = change_to(&change, &self.args.who) else {
+    async fn change(&self, change: MapChange, how: &ChangeArgs) -> Result<ExitCode> {
+        let Some((wanted, who)) = encode_change(&change, &self.args.who) else {
             anyhow::bail!("no operator's change");
         };
         let request = pb::ChangeRequest {
@@ -302,11 +315,11 @@ impl Asking<'_> {
             version: how.version,
             dry_run: how.dry_run,
             // A manual join assumes that the node runs this build. A node that is too old stops itself.
-            newest: raft_store::versions::NEWEST,
+            newest: raft_store::versions::MAX_CLUSTER_VERSION,
         };
         let reply = self.client.change(request).await?;
         if let Some(refused) = &reply.refused {
-            return self.refused(refused);
+            return self.report_refusal(refused);
         }
         self.print(&json::change(&reply, how.dry_run), || {
             tables::change(&reply, how.dry_run)
@@ -318,37 +331,37 @@ impl Asking<'_> {
     }
 
     /// Waits until no moves remain and only active nodes lead shards. Prints progress to stderr.
-    async fn wait(&self, how: &How) -> Result<ExitCode> {
+    async fn wait(&self, how: &ChangeArgs) -> Result<ExitCode> {
         let deadline = Instant::now() + Duration::from_secs(how.timeout);
-        let (mut most, mut told) = (0, String::new());
+        let (mut peak, mut last_line) = (0, String::new());
         loop {
             let o = self.client.overview().await?;
-            let left = o.map.steering.goal.len().max(o.map.steering.moves.len());
+            let left = o.map.rebalance.target.len().max(o.map.rebalance.moves.len());
             let leads = o
                 .leaders
                 .values()
-                .any(|node| o.map.standing(*node) != placement::Standing::Active);
+                .any(|node| o.map.node_state(*node) != placement::NodeState::Active);
             if left == 0 && !leads {
-                complain("done: the map has come true");
+                print_stderr("done: the map has come true");
                 return Ok(ExitCode::SUCCESS);
             }
-            most = most.max(left);
-            let line = progress(&o, most, left);
-            if line != told {
-                complain(&line);
-                told = line;
+            peak = peak.max(left);
+            let line = progress_line(&o, peak, left);
+            if line != last_line {
+                print_stderr(&line);
+                last_line = line;
             }
             if Instant::now() > deadline {
-                complain("gave up waiting; it goes on by itself (see `plan show`)");
-                return Ok(ExitCode::from(GAVE_UP));
+                print_stderr("gave up waiting; it goes on by itself (see `plan show`)");
+                return Ok(ExitCode::from(EXIT_WAIT_TIMEOUT));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 /// Formats a rejection for the terminal.
-pub(super) fn told(refused: &pb::Refused) -> String {
+pub(super) fn refusal_line(refused: &pb::Refused) -> String {
     let hint = if refused.may_be_forced {
         " (--force REASON overrides this)"
     } else {
@@ -358,29 +371,29 @@ pub(super) fn told(refused: &pb::Refused) -> String {
 }
 
 /// Renders a progress bar.
-pub(super) fn bar(done: usize, of: usize) -> String {
+pub(super) fn progress_bar(done: usize, of: usize) -> String {
     const WIDTH: usize = 24;
     let full = done.min(of) * WIDTH / of.max(1);
     format!("[{}{}]", "#".repeat(full), ".".repeat(WIDTH - full))
 }
 
 /// One progress line: a bar and the moves in progress.
-fn progress(o: &Overview, most: usize, left: usize) -> String {
+fn progress_line(o: &ClusterOverview, peak: usize, left: usize) -> String {
     let steps = o
         .map
-        .steering
+        .rebalance
         .moves
         .iter()
-        .map(|(shard, one)| format!("{}: {}", shard.0, one.step.word()));
+        .map(|(shard, one)| format!("{}: {}", shard.0, one.step.as_str()));
     let steps: Vec<String> = steps.take(4).collect();
     let waits = o
-        .waits
+        .blocked
         .values()
         .next()
         .map_or(String::new(), |why| format!("; waits for {why}"));
     format!(
         "{} {left} to go; {}{waits}",
-        bar(most - left.min(most), most),
+        progress_bar(peak - left.min(peak), peak),
         if steps.is_empty() {
             "leaders change".into()
         } else {
@@ -391,34 +404,34 @@ fn progress(o: &Overview, most: usize, left: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{NodeId, Overview, ShardId, progress};
-    use placement::{Move, ReplicaId, Step};
+    use super::{ClusterOverview, NodeId, ShardId, progress_line};
+    use placement::{MoveStep, ReplicaId, ReplicaMove};
 
     /// An overview in which shards 1, 2, … are moving at `steps`, and shard 1 is blocked by `waits`.
-    fn overview(steps: &[Step], waits: Option<&str>) -> Overview {
-        let mut overview = Overview::default();
+    fn overview(steps: &[MoveStep], waits: Option<&str>) -> ClusterOverview {
+        let mut overview = ClusterOverview::default();
         for (shard, step) in (1..).map(ShardId).zip(steps) {
-            let one = Move {
+            let one = ReplicaMove {
                 id: u64::from(shard.0),
                 from: None,
                 to: Some((NodeId(4), ReplicaId(9))),
                 step: *step,
-                back: false,
+                rolling_back: false,
                 forced: None,
                 reason: String::new(),
-                began_ms: 0,
+                started_ms: 0,
             };
-            overview.map.steering.moves.insert(shard, one);
+            overview.map.rebalance.moves.insert(shard, one);
         }
-        overview.waits.extend(waits.map(|why| (ShardId(1), why.to_owned())));
+        overview.blocked.extend(waits.map(|why| (ShardId(1), why.to_owned())));
         overview
     }
 
     /// The bar is relative to the peak number of pending moves. At most four moves are listed.
     #[test]
-    fn progress_in_a_line() {
-        let check = |steps: &[Step], waits, most, left, line: &str| {
-            assert_eq!(progress(&overview(steps, waits), most, left), line);
+    fn progress_line_lists_moves_and_blockers() {
+        let check = |steps: &[MoveStep], waits, peak, left, line: &str| {
+            assert_eq!(progress_line(&overview(steps, waits), peak, left), line);
         };
         check(&[], None, 0, 0, "[........................] 0 to go; leaders change");
         check(&[], None, 4, 0, "[########################] 0 to go; leaders change");
@@ -430,19 +443,19 @@ mod tests {
             4,
             "[........................] 4 to go; leaders change; waits for a live auction closes soon",
         );
-        let two = [Step::CaughtUp, Step::HandedOver];
-        let told = "[############............] 2 to go; 1: caught up, 2: handed over";
-        check(&two, None, 4, 2, told);
+        let two = [MoveStep::CaughtUp, MoveStep::LeadershipTransferred];
+        let expected = "[############............] 2 to go; 1: caught up, 2: handed over";
+        check(&two, None, 4, 2, expected);
         check(
             &two,
             Some("node 4 to answer"),
             4,
             2,
-            &format!("{told}; waits for node 4 to answer"),
+            &format!("{expected}; waits for node 4 to answer"),
         );
         let first = "1: planned, 2: planned, 3: planned, 4: planned";
-        let told = format!("[####....................] 5 to go; {first}");
-        check(&[Step::Planned; 4], None, 6, 5, &told);
-        check(&[Step::Planned; 5], None, 6, 5, &told);
+        let expected = format!("[####....................] 5 to go; {first}");
+        check(&[MoveStep::Planned; 4], None, 6, 5, &expected);
+        check(&[MoveStep::Planned; 5], None, 6, 5, &expected);
     }
 }

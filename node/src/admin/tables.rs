@@ -1,7 +1,7 @@
 //! Human-readable output of `rushroom admin`: aligned tables and relative times.
 
-use super::wire::Overview;
-use placement::{ClusterMap, Explained, NodeId, ShardId, plan::open_moves};
+use super::wire::ClusterOverview;
+use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
 use proto::cluster::v1 as pb;
 use std::fmt::Write as _;
 
@@ -14,7 +14,7 @@ pub(super) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
             .map(|cell| cell.chars().count());
         cells.chain([head[i].len()]).max().unwrap_or(0)
     };
-    let right = |i: usize| !rows.is_empty() && rows.iter().all(|row| row.get(i).is_some_and(|cell| numeric(cell)));
+    let right = |i: usize| !rows.is_empty() && rows.iter().all(|row| row.get(i).is_some_and(|cell| is_numeric(cell)));
     let mut out = String::new();
     let heads: Vec<String> = head.iter().map(|word| word.to_uppercase()).collect();
     for row in std::iter::once(&heads).chain(rows) {
@@ -33,11 +33,11 @@ pub(super) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     out
 }
 
-fn numeric(cell: &str) -> bool {
+fn is_numeric(cell: &str) -> bool {
     cell == "-" || !cell.is_empty() && cell.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '/'))
 }
 
-fn ids(nodes: impl IntoIterator<Item = NodeId>) -> String {
+fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
     nodes
         .into_iter()
         .map(|node| node.0.to_string())
@@ -84,33 +84,33 @@ pub(super) fn versions(reply: &pb::VersionsReply) -> String {
     )
 }
 
-pub(super) fn status(o: &Overview) -> String {
+pub(super) fn status(o: &ClusterOverview) -> String {
     let map = &o.map;
     let led = map
         .placement
         .keys()
         .filter(|shard| o.leaders.contains_key(shard))
         .count();
-    let whole = map
+    let fully_replicated = map
         .placement
         .values()
         .filter(|p| p.replicas.iter().all(|r| o.alive.contains(&r.0)))
         .count();
-    let paused = if map.steering.paused { ", paused" } else { "" };
+    let paused = if map.rebalance.paused { ", paused" } else { "" };
     let mut out = format!(
-        "{} shards: {led} of {} led, {whole} with all replicas answering\n{} nodes: {} answer\nmap: epoch {}, version {}{paused}\n\
+        "{} shards: {led} of {} led, {fully_replicated} with all replicas answering\n{} nodes: {} answer\nmap: epoch {}, version {}{paused}\n\
          moves: {} under way, {} shards still to go\n\n",
         map.shards,
         map.placement.len(),
         map.nodes.len(),
         o.alive.len(),
         map.epoch,
-        map.steering.version,
-        map.steering.moves.len(),
-        map.steering.goal.len(),
+        map.rebalance.version,
+        map.rebalance.moves.len(),
+        map.rebalance.target.len(),
     );
-    for (shard, seal) in &map.steering.sealed {
-        let (shard, node, from, why) = (shard.0, seal.node.0, seal.from.word(), &seal.why);
+    for (shard, fence) in &map.rebalance.fenced {
+        let (shard, node, from, why) = (shard.0, fence.node.0, fence.source.as_str(), &fence.reason);
         let _ = writeln!(
             out,
             "shard {shard} is closed [shard_sealed]: to be founded anew from {from} on node {node} ({why})"
@@ -119,18 +119,18 @@ pub(super) fn status(o: &Overview) -> String {
     for warning in &o.warnings {
         let _ = writeln!(out, "warning: {warning}");
     }
-    if !map.steering.sealed.is_empty() || !o.warnings.is_empty() {
+    if !map.rebalance.fenced.is_empty() || !o.warnings.is_empty() {
         out += "\n";
     }
     out += &nodes(o);
-    if !map.steering.moves.is_empty() || !o.waits.is_empty() {
+    if !map.rebalance.moves.is_empty() || !o.blocked.is_empty() {
         out += "\n";
         out += &moves(o);
     }
     out
 }
 
-pub(super) fn nodes(o: &Overview) -> String {
+pub(super) fn nodes(o: &ClusterOverview) -> String {
     let rows: Vec<Vec<String>> = o
         .map
         .nodes
@@ -154,12 +154,12 @@ pub(super) fn nodes(o: &Overview) -> String {
                 node.zone.clone(),
                 node.region.clone(),
                 node.weight.to_string(),
-                o.map.standing(node.id).word().into(),
+                o.map.node_state(node.id).as_str().into(),
                 if o.alive.contains(&node.id) { "yes" } else { "no" }.into(),
                 held.to_string(),
                 leads.to_string(),
                 map.into(),
-                o.map.steering.moves_of(node.id).to_string(),
+                o.map.rebalance.moves_of(node.id).to_string(),
             ]
         })
         .collect();
@@ -171,7 +171,7 @@ pub(super) fn nodes(o: &Overview) -> String {
     )
 }
 
-pub(super) fn shards(o: &Overview) -> String {
+pub(super) fn shards(o: &ClusterOverview) -> String {
     let rows: Vec<Vec<String>> = o
         .map
         .placement
@@ -179,16 +179,16 @@ pub(super) fn shards(o: &Overview) -> String {
         .map(|(shard, placement)| {
             let goal = o
                 .map
-                .steering
-                .goal
+                .rebalance
+                .target
                 .get(shard)
-                .map_or(String::new(), |nodes| ids(nodes.iter().copied()));
+                .map_or(String::new(), |nodes| node_list(nodes.iter().copied()));
             let step = o
                 .map
-                .steering
+                .rebalance
                 .moves
                 .get(shard)
-                .map_or(String::new(), |one| one.step.word().to_owned());
+                .map_or(String::new(), |one| one.step.as_str().to_owned());
             vec![
                 if *shard == ShardId::META {
                     "0 (map)".into()
@@ -196,7 +196,7 @@ pub(super) fn shards(o: &Overview) -> String {
                     shard.0.to_string()
                 },
                 or_dash(o.leaders.get(shard).map(|node| node.0)),
-                ids(placement.replicas.iter().map(|r| r.0)),
+                node_list(placement.replicas.iter().map(|r| r.0)),
                 goal,
                 step,
             ]
@@ -206,36 +206,37 @@ pub(super) fn shards(o: &Overview) -> String {
 }
 
 /// Moves in progress, pending moves and blocked leadership transfers.
-pub(super) fn moves(o: &Overview) -> String {
-    let under_way = o.map.steering.moves.iter().map(|(shard, one)| {
-        let back = if one.back { " (going back)" } else { "" };
+pub(super) fn moves(o: &ClusterOverview) -> String {
+    let in_progress = o.map.rebalance.moves.iter().map(|(shard, one)| {
+        let back = if one.rolling_back { " (going back)" } else { "" };
         vec![
             shard.0.to_string(),
             or_dash(one.from.map(|end| end.0.0)),
             or_dash(one.to.map(|end| end.0.0)),
-            format!("{}{back}", one.step.word()),
-            o.waits.get(shard).cloned().unwrap_or_default(),
+            format!("{}{back}", one.step.as_str()),
+            o.blocked.get(shard).cloned().unwrap_or_default(),
             one.reason.clone(),
         ]
     });
-    let open = open_moves(&o.map)
+    let open = remaining_moves(&o.map)
         .into_iter()
-        .filter(|m| !o.map.steering.moves.contains_key(&m.shard))
+        .filter(|m| !o.map.rebalance.moves.contains_key(&m.shard))
         .map(|m| {
             vec![
                 m.shard.0.to_string(),
                 or_dash(m.from.map(|node| node.0)),
                 or_dash(m.to.map(|node| node.0)),
                 "to begin".into(),
-                o.waits.get(&m.shard).cloned().unwrap_or_default(),
+                o.blocked.get(&m.shard).cloned().unwrap_or_default(),
                 m.reason,
             ]
         });
     // Shards that wait without a move: their leader is draining, but may not transfer leadership yet.
-    let moves = |shard: &ShardId| o.map.steering.moves.contains_key(shard) || o.map.steering.goal.contains_key(shard);
-    let led = o.waits.iter().filter(|(shard, _)| !moves(shard)).map(|(shard, why)| {
+    let moves =
+        |shard: &ShardId| o.map.rebalance.moves.contains_key(shard) || o.map.rebalance.target.contains_key(shard);
+    let led = o.blocked.iter().filter(|(shard, _)| !moves(shard)).map(|(shard, why)| {
         let leader = o.leaders.get(shard);
-        let standing = leader.map(|node| format!("node {} is {}", node.0, o.map.standing(*node).word()));
+        let standing = leader.map(|node| format!("node {} is {}", node.0, o.map.node_state(*node).as_str()));
         vec![
             shard.0.to_string(),
             or_dash(leader.map(|node| node.0)),
@@ -245,7 +246,7 @@ pub(super) fn moves(o: &Overview) -> String {
             standing.unwrap_or_default(),
         ]
     });
-    let rows: Vec<Vec<String>> = under_way.chain(open).chain(led).collect();
+    let rows: Vec<Vec<String>> = in_progress.chain(open).chain(led).collect();
     if rows.is_empty() {
         return "nothing moves\n".into();
     }
@@ -254,20 +255,20 @@ pub(super) fn moves(o: &Overview) -> String {
 
 pub(super) fn history(map: &ClusterMap, now_ms: u64) -> String {
     let rows: Vec<Vec<String>> = map
-        .steering
-        .ended
+        .rebalance
+        .finished
         .iter()
         .rev()
         .map(|ended| {
-            let (one, took) = (&ended.what, ended.ended_ms.saturating_sub(ended.what.began_ms));
+            let (one, took) = (&ended.state, ended.finished_ms.saturating_sub(ended.state.started_ms));
             vec![
                 one.id.to_string(),
                 ended.shard.0.to_string(),
                 or_dash(one.from.map(|end| end.0.0)),
                 or_dash(one.to.map(|end| end.0.0)),
-                if one.back { "taken back" } else { "done" }.into(),
+                if one.rolling_back { "taken back" } else { "done" }.into(),
                 format!("{:.1} s", took as f64 / 1_000.0),
-                ago(ended.ended_ms, now_ms),
+                ago(ended.finished_ms, now_ms),
                 one.reason.clone(),
             ]
         })
@@ -278,20 +279,20 @@ pub(super) fn history(map: &ClusterMap, now_ms: u64) -> String {
     )
 }
 
-pub(super) fn ops(o: &Overview, now_ms: u64) -> String {
+pub(super) fn ops(o: &ClusterOverview, now_ms: u64) -> String {
     let rows: Vec<Vec<String>> = o
         .map
-        .steering
-        .said
+        .rebalance
+        .audit_log
         .iter()
         .rev()
-        .map(|said| {
+        .map(|entry| {
             vec![
-                ago(said.at_ms, now_ms),
-                said.who.clone(),
-                said.what.clone(),
-                said.version.to_string(),
-                said.why.clone().unwrap_or_default(),
+                ago(entry.at_ms, now_ms),
+                entry.actor.clone(),
+                entry.description.clone(),
+                entry.version.to_string(),
+                entry.force_reason.clone().unwrap_or_default(),
             ]
         })
         .collect();
@@ -328,12 +329,12 @@ pub(super) fn change(reply: &pb::ChangeReply, dry_run: bool) -> String {
     out
 }
 
-pub(super) fn explained(e: &Explained, now_ms: u64) -> String {
+pub(super) fn explanation(e: &PlacementExplanation, now_ms: u64) -> String {
     let rows: Vec<Vec<String>> = e
         .candidates
         .iter()
         .map(|c| {
-            let word = match (c.has, c.wanted) {
+            let word = match (c.has_replica, c.in_target) {
                 (true, true) => "stays",
                 (true, false) => "would go",
                 (false, true) => "would come",
@@ -343,10 +344,10 @@ pub(super) fn explained(e: &Explained, now_ms: u64) -> String {
                 c.rank.map_or("-".into(), |rank| rank.to_string()),
                 c.node.0.to_string(),
                 c.zone.clone(),
-                c.standing.word().into(),
+                c.state.as_str().into(),
                 c.weight.to_string(),
                 c.score.map_or("-".into(), |score| format!("{score:.3}")),
-                format!("{}/{}", c.held, c.bound),
+                format!("{}/{}", c.replica_count, c.load_bound),
                 word.into(),
             ]
         })
@@ -369,16 +370,16 @@ pub(super) fn explained(e: &Explained, now_ms: u64) -> String {
         let _ = writeln!(
             out,
             "override: {} node {} by {}, for {hours} h",
-            o.wish.word(),
-            o.wish.node().0,
+            o.constraint.as_str(),
+            o.constraint.node().0,
             o.owner
         );
     }
-    for void in &e.void {
+    for void in &e.notes {
         let _ = writeln!(out, "note: {void}");
     }
-    if let Some(goal) = &e.goal {
-        let _ = writeln!(out, "on its way to nodes {}", ids(goal.iter().copied()));
+    if let Some(goal) = &e.target {
+        let _ = writeln!(out, "on its way to nodes {}", node_list(goal.iter().copied()));
     }
     out
 }
@@ -388,7 +389,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_as_wide_as_they_must_be_and_numbers_stand_right() {
+    fn columns_fit_their_content_and_numbers_align_right() {
         let rows = [vec!["7".into(), "seoul".into()], vec!["128".into(), "b".into()]];
         assert_eq!(
             table(&["shard", "zone"], &rows),
@@ -397,13 +398,13 @@ mod tests {
     }
 
     #[test]
-    fn a_drain_that_waits_is_told() {
-        let mut o = Overview::default();
+    fn a_blocked_drain_is_listed() {
+        let mut o = ClusterOverview::default();
         assert_eq!(moves(&o), "nothing moves\n");
         o.leaders.insert(ShardId(7), NodeId(3));
-        let standings = &mut o.map.steering.standings;
-        standings.insert(NodeId(3), placement::Standing::Draining);
-        o.waits.insert(ShardId(7), "a live auction closes soon".into());
+        let standings = &mut o.map.rebalance.node_states;
+        standings.insert(NodeId(3), placement::NodeState::Draining);
+        o.blocked.insert(ShardId(7), "a live auction closes soon".into());
         assert_eq!(
             moves(&o),
             "SHARD  FROM  TO  STEP          WAITS FOR                   WHY\n    \
@@ -412,15 +413,15 @@ mod tests {
     }
 
     #[test]
-    fn times_are_told_in_one_unit() {
-        for (s, told) in [
+    fn relative_times_use_one_unit() {
+        for (s, expected) in [
             (0, "0 s ago"),
             (119, "119 s ago"),
             (120, "2 min ago"),
             (7_200, "2 h ago"),
             (172_800, "2 d ago"),
         ] {
-            assert_eq!(ago(1_000, 1_000 + s * 1_000), told);
+            assert_eq!(ago(1_000, 1_000 + s * 1_000), expected);
         }
     }
 }

@@ -4,15 +4,15 @@
 //! is refused only if it does not lead to the node from here.
 
 use crate::config::is_wildcard;
-use placement::{Change, ClusterMap, NodeId};
+use placement::{ClusterMap, MapChange, NodeId};
 use std::time::Duration;
 use tokio::{net::TcpStream, time::timeout};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why node `me` must refuse `change`, if it must. A joining node binds its gRPC port before it sends the request.
-pub(super) async fn refusal(change: &Change, map: &ClusterMap, me: NodeId) -> Option<String> {
-    let (Change::Join(node) | Change::Address(node)) = change else {
+pub(super) async fn refusal(change: &MapChange, map: &ClusterMap, me: NodeId) -> Option<String> {
+    let (MapChange::Join(node) | MapChange::Address(node)) = change else {
         return None;
     };
     if node.id == me || !is_wildcard(&node.grpc) {

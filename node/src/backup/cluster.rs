@@ -3,7 +3,7 @@
 //! The manifest is written before the first shard, so a run that fails or is killed leaves evidence of what it lacks. The
 //! shard backups of a run are those that carry its `taken_ms`.
 
-use super::Manifest;
+use super::BackupManifest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -21,15 +21,15 @@ pub(crate) struct ClusterManifest {
 ///
 /// A later backup of a single shard completes the run. A location without a cluster manifest (release 0.1.0 wrote none)
 /// needs a backup of any age for each shard of the cluster that its newest backup came from.
-pub(crate) fn missing_shards(latest: Option<&ClusterManifest>, sound: &[Manifest]) -> Vec<u32> {
-    let newest = sound.iter().max_by_key(|backup| backup.taken_ms);
+pub(crate) fn missing_shards(latest: Option<&ClusterManifest>, valid: &[BackupManifest]) -> Vec<u32> {
+    let newest = valid.iter().max_by_key(|backup| backup.taken_ms);
     let (shards, since_ms) = match (latest, newest) {
         (Some(run), _) => (run.shards, run.taken_ms),
         (None, Some(backup)) => (backup.shards, 0),
         (None, None) => return Vec::new(),
     };
-    let counts = |backup: &&Manifest| backup.shards == shards && backup.taken_ms >= since_ms;
-    let present: BTreeSet<u32> = sound.iter().filter(counts).map(|backup| backup.shard).collect();
+    let counts = |backup: &&BackupManifest| backup.shards == shards && backup.taken_ms >= since_ms;
+    let present: BTreeSet<u32> = valid.iter().filter(counts).map(|backup| backup.shard).collect();
     (0..=shards).filter(|shard| !present.contains(shard)).collect()
 }
 

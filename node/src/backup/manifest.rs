@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 /// The format that this build writes and reads.
 pub(super) const FORMAT: &str = "rushroom-backup/1";
 /// Maximum size of a manifest.
-pub(super) const BYTES_MAX: usize = 1 << 20;
+pub(super) const MAX_MANIFEST_BYTES: usize = 1 << 20;
 
 /// One chunk of a backup, stored as one object.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Part {
+pub(crate) struct BackupPart {
     pub(crate) name: String,
     pub(crate) bytes: u64,
     pub(crate) sha256: String,
@@ -21,7 +21,7 @@ pub(crate) struct Part {
 /// The content of `manifest.json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Manifest {
+pub(crate) struct BackupManifest {
     pub(crate) format: String,
     pub(crate) shard: u32,
     /// The cluster's number of auction shards. A backup can be restored only into a cluster with the same number.
@@ -35,7 +35,7 @@ pub(crate) struct Manifest {
     /// Wall-clock time of the backup, in Unix milliseconds.
     pub(crate) taken_ms: u64,
     pub(crate) bytes: u64,
-    pub(crate) parts: Vec<Part>,
+    pub(crate) parts: Vec<BackupPart>,
     /// Checksum: the SHA-256 of this manifest with `seal` empty.
     pub(crate) seal: String,
 }
@@ -45,39 +45,39 @@ pub(super) fn sha256(bytes: &[u8]) -> String {
     hex::encode(digest(&SHA256, bytes))
 }
 
-impl Manifest {
-    fn sealing(&self) -> Result<String, BackupError> {
-        let open = Manifest {
+impl BackupManifest {
+    fn checksum(&self) -> Result<String, BackupError> {
+        let open = BackupManifest {
             seal: String::new(),
             ..self.clone()
         };
-        let bytes = serde_json::to_vec(&open).map_err(|error| BackupError::Damaged(error.to_string()))?;
+        let bytes = serde_json::to_vec(&open).map_err(|error| BackupError::Corrupt(error.to_string()))?;
         Ok(sha256(&bytes))
     }
 
     /// Fills in the checksum and serializes the manifest.
-    pub(super) fn sealed(mut self) -> Result<(Manifest, Vec<u8>), BackupError> {
-        self.seal = self.sealing()?;
-        let bytes = serde_json::to_vec_pretty(&self).map_err(|error| BackupError::Damaged(error.to_string()))?;
+    pub(super) fn encode(mut self) -> Result<(BackupManifest, Vec<u8>), BackupError> {
+        self.seal = self.checksum()?;
+        let bytes = serde_json::to_vec_pretty(&self).map_err(|error| BackupError::Corrupt(error.to_string()))?;
         Ok((self, bytes))
     }
 
     /// Parses a manifest and checks its format, checksum and total size.
-    pub(super) fn read(bytes: &[u8]) -> Result<Manifest, BackupError> {
-        let damaged = |what: String| BackupError::Damaged(format!("the manifest: {what}"));
-        let manifest: Manifest = serde_json::from_slice(bytes).map_err(|error| damaged(error.to_string()))?;
+    pub(super) fn decode(bytes: &[u8]) -> Result<BackupManifest, BackupError> {
+        let corrupt = |what: String| BackupError::Corrupt(format!("the manifest: {what}"));
+        let manifest: BackupManifest = serde_json::from_slice(bytes).map_err(|error| corrupt(error.to_string()))?;
         if manifest.format != FORMAT {
-            return Err(damaged(format!(
+            return Err(corrupt(format!(
                 "its form is {}, and this build reads {FORMAT}",
                 manifest.format
             )));
         }
-        if manifest.sealing()? != manifest.seal {
-            return Err(damaged("fails its seal".into()));
+        if manifest.checksum()? != manifest.seal {
+            return Err(corrupt("fails its seal".into()));
         }
         let sum: u64 = manifest.parts.iter().map(|part| part.bytes).sum();
         if sum != manifest.bytes {
-            return Err(damaged("its parts don't add up".into()));
+            return Err(corrupt("its parts don't add up".into()));
         }
         Ok(manifest)
     }

@@ -24,8 +24,8 @@ mod store;
 mod tests;
 
 pub(crate) use cluster::{ClusterManifest, missing_shards, shard_ranges};
-pub(crate) use manifest::{Manifest, Part};
-pub(crate) use store::{Listed, Store};
+pub(crate) use manifest::{BackupManifest, BackupPart};
+pub(crate) use store::{BackupEntry, BackupStore};
 
 use crate::objects::OpenError;
 
@@ -43,7 +43,7 @@ pub(crate) enum BackupError {
     Missing(String),
     /// The backup is corrupt.
     #[error("[backup_damaged] {0}")]
-    Damaged(String),
+    Corrupt(String),
 }
 
 impl From<OpenError> for BackupError {

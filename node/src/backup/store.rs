@@ -1,62 +1,62 @@
 //! Writes, lists, reads and verifies the backups in one object store location.
 
-use super::manifest::{BYTES_MAX, FORMAT, sha256};
-use super::{BackupError, ClusterManifest, Manifest, Part, cluster};
-use crate::{config::SHARDS_MAX, objects};
+use super::manifest::{FORMAT, MAX_MANIFEST_BYTES, sha256};
+use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, cluster};
+use crate::{config::MAX_SHARDS, objects};
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
-use raft_store::Proven;
+use raft_store::VerifiedBackup;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum size of a part, in bytes.
-const PART: usize = 8 << 20;
+const MAX_PART_BYTES: usize = 8 << 20;
 /// Maximum size of a backup that is read back, in bytes.
-const IMAGE_MAX: u64 = 4 << 30;
+const MAX_BACKUP_BYTES: u64 = 4 << 30;
 const MANIFEST: &str = "manifest.json";
 /// The directory of the cluster manifests.
 const CLUSTER: &str = "cluster";
 
 /// One backup directory found by `list`.
 #[derive(Clone, Debug)]
-pub(crate) struct Listed {
+pub(crate) struct BackupEntry {
     /// The path below the location: shard directory, then backup directory.
     pub(crate) name: String,
     /// `None` if the backup is unfinished. `Err` with the reason if the manifest is corrupt.
-    pub(crate) manifest: Option<Result<Manifest, String>>,
+    pub(crate) manifest: Option<Result<BackupManifest, String>>,
 }
 
 /// A backup location: an object store and a path prefix.
-pub(crate) struct Store {
+pub(crate) struct BackupStore {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
     /// Maximum size of a part that is written. Tests lower it.
-    pub(super) part: usize,
+    pub(super) part_bytes: usize,
 }
 
-impl Store {
+impl BackupStore {
     /// Opens the location at `url`. See `objects::open` for the syntax.
-    pub(crate) fn open(url: &str) -> Result<Store, BackupError> {
+    pub(crate) fn open(url: &str) -> Result<BackupStore, BackupError> {
         let (store, prefix) = objects::open(url)?;
-        Ok(Store::of(store, prefix))
+        Ok(BackupStore::new(store, prefix))
     }
 
     /// Validates `url` without creating anything.
-    pub(crate) fn could_open(url: &str) -> Result<(), BackupError> {
-        Ok(objects::could_open(url)?)
+    pub(crate) fn validate_url(url: &str) -> Result<(), BackupError> {
+        Ok(objects::validate_url(url)?)
     }
 
-    pub(super) fn of(store: Arc<dyn ObjectStore>, prefix: Path) -> Store {
-        Store {
+    pub(super) fn new(store: Arc<dyn ObjectStore>, prefix: Path) -> BackupStore {
+        BackupStore {
             store,
             prefix,
-            part: PART,
+            part_bytes: MAX_PART_BYTES,
         }
     }
 
-    fn folder(&self, name: &str) -> Path {
+    fn path(&self, name: &str) -> Path {
         name.split('/').fold(self.prefix.clone(), |path, part| path.join(part))
     }
 
@@ -65,41 +65,41 @@ impl Store {
         &self,
         shard: u32,
         shards: u32,
-        proven: &Proven,
+        summary: &VerifiedBackup,
         body: &Bytes,
         taken_ms: u64,
-    ) -> Result<(String, Manifest), BackupError> {
-        let name = format!("shard-{shard:04}/{taken_ms:018}-{:020}", proven.index);
-        let folder = self.folder(&name);
+    ) -> Result<(String, BackupManifest), BackupError> {
+        let name = format!("shard-{shard:04}/{taken_ms:018}-{:020}", summary.index);
+        let dir = self.path(&name);
         let mut parts = Vec::new();
-        for (n, from) in (0..body.len()).step_by(self.part).enumerate() {
-            let piece = body.slice(from..(from + self.part).min(body.len()));
-            let part = Part {
+        for (n, from) in (0..body.len()).step_by(self.part_bytes).enumerate() {
+            let chunk = body.slice(from..(from + self.part_bytes).min(body.len()));
+            let part = BackupPart {
                 name: format!("part-{n:05}"),
-                bytes: piece.len() as u64,
-                sha256: sha256(&piece),
+                bytes: chunk.len() as u64,
+                sha256: sha256(&chunk),
             };
-            let path = folder.clone().join(part.name.as_str());
-            self.store.put(&path, PutPayload::from_bytes(piece)).await?;
+            let path = dir.clone().join(part.name.as_str());
+            self.store.put(&path, PutPayload::from_bytes(chunk)).await?;
             parts.push(part);
         }
-        let manifest = Manifest {
+        let manifest = BackupManifest {
             format: FORMAT.into(),
             shard,
             shards,
-            index: proven.index,
-            top: proven.top,
-            auctions: proven.auctions,
-            events: proven.events,
-            digest: hex::encode(proven.digest),
+            index: summary.index,
+            top: summary.top,
+            auctions: summary.auctions,
+            events: summary.events,
+            digest: hex::encode(summary.digest),
             taken_ms,
             bytes: body.len() as u64,
             parts,
             seal: String::new(),
         };
-        let (manifest, bytes) = manifest.sealed()?;
+        let (manifest, bytes) = manifest.encode()?;
         let only_new = PutOptions::from(PutMode::Create);
-        let path = folder.join(MANIFEST);
+        let path = dir.join(MANIFEST);
         self.store.put_opts(&path, PutPayload::from(bytes), only_new).await?;
         Ok((name, manifest))
     }
@@ -111,33 +111,33 @@ impl Store {
             shards,
             taken_ms,
         };
-        let bytes = serde_json::to_vec_pretty(&manifest).map_err(|error| BackupError::Damaged(error.to_string()))?;
-        let path = self.folder(&format!("{CLUSTER}/{taken_ms:018}.json"));
+        let bytes = serde_json::to_vec_pretty(&manifest).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        let path = self.path(&format!("{CLUSTER}/{taken_ms:018}.json"));
         self.store.put_opts(&path, bytes.into(), PutMode::Create.into()).await?;
         Ok(())
     }
 
     /// The manifest of the newest `backup --all` in this location.
     pub(crate) async fn latest_cluster_backup(&self) -> Result<Option<ClusterManifest>, BackupError> {
-        let objects = self.store.list(Some(&self.folder(CLUSTER)));
+        let objects = self.store.list(Some(&self.path(CLUSTER)));
         let paths: Vec<Path> = objects.map_ok(|object| object.location).try_collect().await?;
         let Some(path) = paths.into_iter().filter(|path| path.extension() == Some("json")).max() else {
             return Ok(None);
         };
-        let damaged = |what: String| BackupError::Damaged(format!("{path}: {what}"));
-        let bytes = self.bytes(&path, BYTES_MAX as u64).await?;
-        let manifest: ClusterManifest = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
+        let corrupt = |what: String| BackupError::Corrupt(format!("{path}: {what}"));
+        let bytes = self.read_object(&path, MAX_MANIFEST_BYTES as u64).await?;
+        let manifest: ClusterManifest = serde_json::from_slice(&bytes).map_err(|error| corrupt(error.to_string()))?;
         let named_after_it = path.filename() == Some(format!("{:018}.json", manifest.taken_ms).as_str());
-        if manifest.format != cluster::FORMAT || !named_after_it || !(1..=SHARDS_MAX).contains(&manifest.shards) {
-            return Err(damaged(format!("not a valid {} manifest", cluster::FORMAT)));
+        if manifest.format != cluster::FORMAT || !named_after_it || !(1..=MAX_SHARDS).contains(&manifest.shards) {
+            return Err(corrupt(format!("not a valid {} manifest", cluster::FORMAT)));
         }
         Ok(Some(manifest))
     }
 
     /// Lists the backups, including unfinished ones, oldest first within each shard.
-    pub(crate) async fn list(&self, shard: Option<u32>) -> Result<Vec<Listed>, BackupError> {
+    pub(crate) async fn list(&self, shard: Option<u32>) -> Result<Vec<BackupEntry>, BackupError> {
         let within = match shard {
-            Some(shard) => self.folder(&format!("shard-{shard:04}")),
+            Some(shard) => self.path(&format!("shard-{shard:04}")),
             None => self.prefix.clone(),
         };
         let mut found: BTreeMap<String, bool> = BTreeMap::new();
@@ -149,54 +149,56 @@ impl Store {
             let parts: Vec<String> = parts.map(|part| part.as_ref().to_owned()).collect();
             let [shard, own, file] = parts.as_slice() else { continue };
             if shard.starts_with("shard-") {
-                let whole = found.entry(format!("{shard}/{own}")).or_default();
-                *whole |= file == MANIFEST;
+                let is_finished = found.entry(format!("{shard}/{own}")).or_default();
+                *is_finished |= file == MANIFEST;
             }
         }
         let mut listed = Vec::new();
-        for (name, whole) in found {
-            if !whole {
-                listed.push(Listed { name, manifest: None });
+        for (name, is_finished) in found {
+            if !is_finished {
+                listed.push(BackupEntry { name, manifest: None });
                 continue;
             }
             let manifest = match self.manifest(&name).await {
                 Ok(manifest) => Some(Ok(manifest)),
                 // Deleted since the listing, for example by a lifecycle rule.
                 Err(BackupError::Missing(_)) => None,
-                Err(error @ BackupError::Damaged(_)) => Some(Err(error.to_string())),
+                Err(error @ BackupError::Corrupt(_)) => Some(Err(error.to_string())),
                 Err(error) => return Err(error),
             };
-            listed.push(Listed { name, manifest });
+            listed.push(BackupEntry { name, manifest });
         }
         Ok(listed)
     }
 
     /// Reads and validates a manifest, and checks that it belongs to the directory `name`.
-    pub(crate) async fn manifest(&self, name: &str) -> Result<Manifest, BackupError> {
-        let bytes = self.bytes(&self.folder(name).join(MANIFEST), BYTES_MAX as u64).await?;
+    pub(crate) async fn manifest(&self, name: &str) -> Result<BackupManifest, BackupError> {
+        let bytes = self
+            .read_object(&self.path(name).join(MANIFEST), MAX_MANIFEST_BYTES as u64)
+            .await?;
         let in_name = |error| match error {
-            BackupError::Damaged(what) => BackupError::Damaged(format!("{name}: {what}")),
+            BackupError::Corrupt(what) => BackupError::Corrupt(format!("{name}: {what}")),
             other => other,
         };
-        let manifest = Manifest::read(&bytes).map_err(in_name)?;
+        let manifest = BackupManifest::decode(&bytes).map_err(in_name)?;
         let own = format!(
             "shard-{:04}/{:018}-{:020}",
             manifest.shard, manifest.taken_ms, manifest.index
         );
         if own != name {
-            return Err(BackupError::Damaged(format!("{name}: its manifest is of {own}")));
+            return Err(BackupError::Corrupt(format!("{name}: its manifest is of {own}")));
         }
         Ok(manifest)
     }
 
-    async fn bytes(&self, path: &Path, max: u64) -> Result<Bytes, BackupError> {
+    async fn read_object(&self, path: &Path, max: u64) -> Result<Bytes, BackupError> {
         let got = self.store.get(path).await.map_err(|error| match error {
             object_store::Error::NotFound { .. } => BackupError::Missing(path.to_string()),
             other => BackupError::Store(other),
         })?;
         if got.meta.size > max {
             let size = got.meta.size;
-            return Err(BackupError::Damaged(format!(
+            return Err(BackupError::Corrupt(format!(
                 "{path}: {size} bytes, and {max} at most were put"
             )));
         }
@@ -204,21 +206,24 @@ impl Store {
     }
 
     /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
-    pub(crate) async fn read(&self, name: &str) -> Result<(Manifest, Proven, Bytes), BackupError> {
+    pub(crate) async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, Bytes), BackupError> {
         let manifest = self.manifest(name).await?;
-        let damaged = |what: String| BackupError::Damaged(format!("{name}: {what}"));
-        if manifest.bytes > IMAGE_MAX {
-            return Err(damaged(format!("{} bytes are beyond every image", manifest.bytes)));
+        let corrupt = |what: String| BackupError::Corrupt(format!("{name}: {what}"));
+        if manifest.bytes > MAX_BACKUP_BYTES {
+            return Err(corrupt(format!("{} bytes are beyond every image", manifest.bytes)));
         }
-        let folder = self.folder(name);
+        let dir = self.path(name);
         let mut body = Vec::with_capacity(manifest.bytes as usize);
         for part in &manifest.parts {
-            let bytes = match self.bytes(&folder.clone().join(part.name.as_str()), part.bytes).await {
-                Err(BackupError::Missing(path)) => return Err(damaged(format!("{path} is gone"))),
+            let bytes = match self
+                .read_object(&dir.clone().join(part.name.as_str()), part.bytes)
+                .await
+            {
+                Err(BackupError::Missing(path)) => return Err(corrupt(format!("{path} is gone"))),
                 other => other?,
             };
             if bytes.len() as u64 != part.bytes {
-                return Err(damaged(format!(
+                return Err(corrupt(format!(
                     "{} has {} of {} bytes",
                     part.name,
                     bytes.len(),
@@ -226,33 +231,33 @@ impl Store {
                 )));
             }
             if sha256(&bytes) != part.sha256 {
-                return Err(damaged(format!("{} fails its checksum", part.name)));
+                return Err(corrupt(format!("{} fails its checksum", part.name)));
             }
             body.extend_from_slice(&bytes);
         }
         let body = Bytes::from(body);
         let state = body.clone();
-        let proven = tokio::task::spawn_blocking(move || raft_store::prove(state)).await;
-        let proven = proven
-            .map_err(|error| damaged(error.to_string()))?
-            .map_err(|error| damaged(format!("what it holds is not sound: {error}")))?;
-        let says = (
+        let summary = tokio::task::spawn_blocking(move || raft_store::verify_backup(state)).await;
+        let summary = summary
+            .map_err(|error| corrupt(error.to_string()))?
+            .map_err(|error| corrupt(format!("what it holds is not sound: {error}")))?;
+        let declared = (
             manifest.index,
             manifest.top,
             manifest.auctions,
             manifest.events,
             manifest.digest.clone(),
         );
-        let is = (
-            proven.index,
-            proven.top,
-            proven.auctions,
-            proven.events,
-            hex::encode(proven.digest),
+        let actual = (
+            summary.index,
+            summary.top,
+            summary.auctions,
+            summary.events,
+            hex::encode(summary.digest),
         );
-        if says != is {
-            return Err(damaged(format!("it says {says:?}, and holds {is:?}")));
+        if declared != actual {
+            return Err(corrupt(format!("it says {declared:?}, and holds {actual:?}")));
         }
-        Ok((manifest, proven, body))
+        Ok((manifest, summary, body))
     }
 }

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::semicolon_if_nothing_returned)]
 
 use super::manifest::sha256;
-use super::{BackupError, Manifest, Store};
+use super::{BackupError, BackupManifest, BackupStore};
 use async_trait::async_trait;
 use auction::{Action, Actor, Command, Currency, Definition, Id, Reply, Rights, Terms, TimeRule};
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use object_store::{
     PutOptions, PutPayload, PutResult,
 };
 use placement::{Node, NodeId, ShardId};
-use raft_store::{Host, Options, Proven};
+use raft_store::{Host, Options, VerifiedBackup};
 use std::path::{Path as File, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,7 +30,7 @@ fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
-async fn say(host: &Host, who: &str, key: &str, action: Action) {
+async fn submit(host: &Host, who: &str, key: &str, action: Action) {
     let rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
     let command = Command {
         auction: id("bowl"),
@@ -51,9 +51,9 @@ async fn say(host: &Host, who: &str, key: &str, action: Action) {
 }
 
 /// A backup of a shard with one auction and twelve bids.
-async fn image() -> (Proven, Bytes) {
+async fn image() -> (VerifiedBackup, Bytes) {
     let dir = tempfile::tempdir().unwrap();
-    let founder = Node {
+    let member = Node {
         id: NodeId(1),
         zone: "a".into(),
         region: "here".into(),
@@ -65,7 +65,7 @@ async fn image() -> (Proven, Bytes) {
     let mut options = Options {
         dir: dir.path().join("raft"),
         shards: 1,
-        founders: vec![founder],
+        initial_members: vec![member],
         ..Options::default()
     };
     (options.wal.segment_bytes, options.wal.preallocate) = (1 << 20, false);
@@ -86,14 +86,14 @@ async fn image() -> (Proven, Bytes) {
         seller: id("seller"),
         title: "a bowl".into(),
         description: String::new(),
-        again_of: None,
+        relist_of: None,
         terms,
     };
-    say(&host, "seller", "create", Action::Create(Box::new(definition))).await;
-    say(&host, "seller", "start", Action::Start { schedule_version: None }).await;
+    submit(&host, "seller", "create", Action::Create(Box::new(definition))).await;
+    submit(&host, "seller", "start", Action::Start { schedule_version: None }).await;
     for n in 0..12 {
         let who = if n % 2 == 0 { "ann" } else { "bob" };
-        say(
+        submit(
             &host,
             who,
             &format!("bid-{n}"),
@@ -103,26 +103,26 @@ async fn image() -> (Proven, Bytes) {
         )
         .await;
     }
-    let image = host.image(SHARD).await.unwrap();
+    let image = host.backup(SHARD).await.unwrap();
     host.shutdown().await;
     image
 }
 
 /// A store in a temporary directory that holds one backup.
-struct Shelf {
+struct StoredBackup {
     dir: tempfile::TempDir,
-    store: Store,
+    store: BackupStore,
     name: String,
-    manifest: Manifest,
+    manifest: BackupManifest,
 }
 
-impl Shelf {
-    async fn with(image: &(Proven, Bytes)) -> Shelf {
+impl StoredBackup {
+    async fn new(image: &(VerifiedBackup, Bytes)) -> StoredBackup {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = Store::open(&format!("file://{}", dir.path().display())).unwrap();
-        store.part = PART;
+        let mut store = BackupStore::open(&format!("file://{}", dir.path().display())).unwrap();
+        store.part_bytes = PART;
         let (name, manifest) = store.put(1, 1, &image.0, &image.1, 1_700_000_000_000).await.unwrap();
-        Shelf {
+        StoredBackup {
             dir,
             store,
             name,
@@ -134,7 +134,7 @@ impl Shelf {
         self.dir.path().join(&self.name).join(name)
     }
 
-    async fn code(&self) -> String {
+    async fn error_code(&self) -> String {
         match self.store.read(&self.name).await {
             Ok(_) => "sound".into(),
             Err(error) => error.to_string().split(']').next().unwrap()[1..].to_owned(),
@@ -149,23 +149,23 @@ fn change(file: &File, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_put_comes_back_and_nothing_else_does() {
+async fn a_backup_round_trips_and_any_corruption_is_detected() {
     let image = image().await;
     assert_eq!((image.0.auctions, image.0.events), (1, 13), "an open and twelve bids");
-    let shelf = Shelf::with(&image).await;
-    let (manifest, proven, body) = shelf.store.read(&shelf.name).await.unwrap();
-    assert_eq!((&manifest, &proven, &body), (&shelf.manifest, &image.0, &image.1));
+    let stored = StoredBackup::new(&image).await;
+    let (manifest, proven, body) = stored.store.read(&stored.name).await.unwrap();
+    assert_eq!((&manifest, &proven, &body), (&stored.manifest, &image.0, &image.1));
     let parts = manifest.parts.len();
     assert!(parts >= 3, "{parts} parts of {} bytes", manifest.bytes);
-    assert_eq!(shelf.store.list(None).await.unwrap().len(), 1);
-    assert_eq!(shelf.store.list(Some(2)).await.unwrap().len(), 0);
+    assert_eq!(stored.store.list(None).await.unwrap().len(), 1);
+    assert_eq!(stored.store.list(Some(2)).await.unwrap().len(), 0);
 
     let files: Vec<String> = manifest.parts.iter().map(|part| part.name.clone()).collect();
     for name in files.iter().map(String::as_str).chain(["manifest.json"]) {
-        let check = async |what: &str, hurt: &dyn Fn(&File)| {
-            let shelf = Shelf::with(&image).await;
-            hurt(&shelf.file(name));
-            assert_eq!(shelf.code().await, "backup_damaged", "{name}: {what}");
+        let check = async |what: &str, corrupt: &dyn Fn(&File)| {
+            let stored = StoredBackup::new(&image).await;
+            corrupt(&stored.file(name));
+            assert_eq!(stored.error_code().await, "backup_damaged", "{name}: {what}");
         };
         check("a byte less", &|file| {
             change(file, |bytes| bytes.truncate(bytes.len() - 1))
@@ -186,52 +186,52 @@ async fn what_was_put_comes_back_and_nothing_else_does() {
             check(&format!("a bit at {at}/7"), &|file| change(file, flip)).await;
         }
     }
-    let shelf = Shelf::with(&image).await;
-    std::fs::remove_file(shelf.file("part-00001")).unwrap();
-    assert_eq!(shelf.code().await, "backup_damaged", "a part that is gone");
-    let shelf = Shelf::with(&image).await;
-    let [a, b] = ["part-00000", "part-00001"].map(|name| shelf.file(name));
-    std::fs::copy(&a, shelf.file("x")).unwrap();
+    let stored = StoredBackup::new(&image).await;
+    std::fs::remove_file(stored.file("part-00001")).unwrap();
+    assert_eq!(stored.error_code().await, "backup_damaged", "a part that is gone");
+    let stored = StoredBackup::new(&image).await;
+    let [a, b] = ["part-00000", "part-00001"].map(|name| stored.file(name));
+    std::fs::copy(&a, stored.file("x")).unwrap();
     std::fs::rename(&b, &a).unwrap();
-    std::fs::rename(shelf.file("x"), &b).unwrap();
-    assert_eq!(shelf.code().await, "backup_damaged", "parts that changed places");
+    std::fs::rename(stored.file("x"), &b).unwrap();
+    assert_eq!(stored.error_code().await, "backup_damaged", "parts that changed places");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_that_was_changed_is_found_even_where_all_checksums_are_made_again() {
+async fn tampering_is_detected_despite_valid_checksums() {
     let image = image().await;
-    let whole = Store::open(&format!("file://{}", tempfile::tempdir().unwrap().path().display())).unwrap();
+    let whole = BackupStore::open(&format!("file://{}", tempfile::tempdir().unwrap().path().display())).unwrap();
     // Change an idempotency key before the upload, so that all lengths and checksums match the tampered state.
     let mut body = image.1.to_vec();
     let at = body.windows(5).rposition(|w| w == b"bid-9").unwrap();
     body[at + 4] = b'8';
     let (name, _) = whole.put(1, 1, &image.0, &body.into(), 1).await.unwrap();
-    let told = whole.read(&name).await.unwrap_err().to_string();
-    assert!(told.contains("is not sound") || told.contains("and holds"), "{told}");
+    let error = whole.read(&name).await.unwrap_err().to_string();
+    assert!(error.contains("is not sound") || error.contains("and holds"), "{error}");
     // A backup that was moved to another shard's directory is rejected.
-    let shelf = Shelf::with(&image).await;
-    let other = shelf.name.replace("shard-0001", "shard-0002");
-    std::fs::create_dir_all(shelf.dir.path().join("shard-0002")).unwrap();
-    std::fs::rename(shelf.dir.path().join(&shelf.name), shelf.dir.path().join(&other)).unwrap();
-    let told = shelf.store.read(&other).await.unwrap_err().to_string();
-    assert!(told.contains("its manifest is of shard-0001"), "{told}");
+    let stored = StoredBackup::new(&image).await;
+    let other = stored.name.replace("shard-0001", "shard-0002");
+    std::fs::create_dir_all(stored.dir.path().join("shard-0002")).unwrap();
+    std::fs::rename(stored.dir.path().join(&stored.name), stored.dir.path().join(&other)).unwrap();
+    let error = stored.store.read(&other).await.unwrap_err().to_string();
+    assert!(error.contains("its manifest is of shard-0001"), "{error}");
 }
 
 /// An object store that simulates a crash of the writer: every put fails after `left` puts.
 #[derive(Debug)]
-struct Dying {
+struct CrashingStore {
     inner: LocalFileSystem,
     left: AtomicUsize,
 }
 
-impl std::fmt::Display for Dying {
+impl std::fmt::Display for CrashingStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Dying")
     }
 }
 
 #[async_trait]
-impl ObjectStore for Dying {
+impl ObjectStore for CrashingStore {
     async fn put_opts(&self, to: &Path, what: PutPayload, how: PutOptions) -> object_store::Result<PutResult> {
         if self
             .left
@@ -272,15 +272,15 @@ impl ObjectStore for Dying {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_dies_in_the_middle_leaves_no_backup() {
+async fn an_interrupted_write_leaves_no_backup() {
     let image = image().await;
     let parts = image.1.len().div_ceil(PART);
     for puts in 0..=parts + 1 {
         let dir = tempfile::tempdir().unwrap();
         let inner = LocalFileSystem::new_with_prefix(dir.path()).unwrap();
         let left = AtomicUsize::new(puts);
-        let mut store = Store::of(Arc::new(Dying { inner, left }), Path::default());
-        store.part = PART;
+        let mut store = BackupStore::new(Arc::new(CrashingStore { inner, left }), Path::default());
+        store.part_bytes = PART;
         let put = store.put(1, 1, &image.0, &image.1, 7).await;
         let listed = store.list(None).await.unwrap();
         let finished = listed.iter().filter(|l| l.manifest.is_some()).count();
@@ -291,8 +291,8 @@ async fn who_dies_in_the_middle_leaves_no_backup() {
         );
         assert_eq!(listed.len(), usize::from(puts > 0), "what was begun is named");
         if let Some(listed) = listed.first().filter(|_| finished == 0) {
-            let told = store.read(&listed.name).await.unwrap_err();
-            assert!(matches!(told, BackupError::Missing(_)), "{told}");
+            let error = store.read(&listed.name).await.unwrap_err();
+            assert!(matches!(error, BackupError::Missing(_)), "{error}");
         }
     }
 }
@@ -300,8 +300,8 @@ async fn who_dies_in_the_middle_leaves_no_backup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_is_never_overwritten() {
     let image = image().await;
-    let shelf = Shelf::with(&image).await;
-    let again = shelf.store.put(1, 1, &image.0, &image.1, 1_700_000_000_000).await;
+    let stored = StoredBackup::new(&image).await;
+    let again = stored.store.put(1, 1, &image.0, &image.1, 1_700_000_000_000).await;
     assert!(
         matches!(
             again,
@@ -309,13 +309,13 @@ async fn a_backup_is_never_overwritten() {
         ),
         "{again:?}"
     );
-    assert_eq!(shelf.code().await, "sound");
+    assert_eq!(stored.error_code().await, "sound");
 }
 
 #[test]
-fn a_place_is_a_bucket_or_a_folder() {
+fn a_location_is_a_bucket_or_an_absolute_directory() {
     for url in ["", "ftp://x", "file://here", "/tmp/x", "s3:/x"] {
-        assert!(matches!(Store::open(url), Err(BackupError::Url(_))), "{url}");
+        assert!(matches!(BackupStore::open(url), Err(BackupError::Url(_))), "{url}");
     }
     assert_eq!(
         sha256(b""),

@@ -2,7 +2,7 @@
 //! `Config`, its parser, `config doc` and `config default` are generated from it, so they cannot diverge.
 
 use super::value::{Founders, IceServers, LogFormat, PaymentsProvider, Shape, Value};
-use super::{Fault, Source};
+use super::{ConfigError, Source};
 use router::Proxies;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -39,7 +39,7 @@ macro_rules! keys {
         impl Config {
             /// Reads each key from the last source that has it. All faults come together; where a value is faulty the
             /// default stands in, so that what the others say together can be checked all the same.
-            pub(super) fn parse(sources: &[&dyn Source], faults: &mut Vec<Fault>) -> Option<Config> {
+            pub(super) fn parse(sources: &[&dyn Source], faults: &mut Vec<ConfigError>) -> Option<Config> {
                 let mut places = Places::new();
                 $(let $field = one::<$type>(sources, $name, $default, &mut places, faults);)*
                 Some(Config { $($field: $field?,)* places })
@@ -56,7 +56,7 @@ fn one<T: Value>(
     name: &'static str,
     default: &str,
     places: &mut Places,
-    faults: &mut Vec<Fault>,
+    faults: &mut Vec<ConfigError>,
 ) -> Option<T> {
     let Some(setting) = sources.iter().rev().find_map(|s| s.get(name)) else {
         places.insert(name, "default".into());
@@ -66,10 +66,10 @@ fn one<T: Value>(
     match setting.read() {
         Ok(value) => Some(value),
         Err(what) => {
-            faults.push(Fault {
+            faults.push(ConfigError {
                 key: name.into(),
-                place: setting.place,
-                what,
+                origin: setting.place,
+                message: what,
             });
             T::parse(default).ok()
         }

@@ -17,9 +17,9 @@ mod warnings;
 pub(crate) use address::is_wildcard;
 pub(crate) use keys::{Config, KEYS};
 pub(crate) use preflight::preflight;
-pub(crate) use rules::{SHARDS_MAX, listed, operators};
+pub(crate) use rules::{MAX_SHARDS, parse_operators, split_list};
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
-pub(crate) use value::{LogFormat, PaymentsProvider, node_line};
+pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
 use placement::{Node, NodeId};
 use std::fmt::Write as _;
@@ -27,24 +27,24 @@ use value::Shape;
 
 /// A configuration error or warning.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Fault {
+pub(crate) struct ConfigError {
     /// The setting's dotted name.
     pub(crate) key: String,
     /// The origin of the value: file and line, variable or flag.
-    pub(crate) place: String,
+    pub(crate) origin: String,
     /// The message for the operator.
-    pub(crate) what: String,
+    pub(crate) message: String,
 }
 
-impl std::fmt::Display for Fault {
+impl std::fmt::Display for ConfigError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} ({}): {}", self.key, self.place, self.what)
+        write!(f, "{} ({}): {}", self.key, self.origin, self.message)
     }
 }
 
 /// Parses and validates the configuration. Later sources override earlier ones.
-pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<Fault>> {
-    let mut faults: Vec<Fault> = sources.iter().flat_map(|s| s.faults()).collect();
+pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<ConfigError>> {
+    let mut faults: Vec<ConfigError> = sources.iter().flat_map(|s| s.faults()).collect();
     let config = Config::parse(sources, &mut faults);
     if let Some(config) = &config {
         rules::check(config, &mut faults);
@@ -57,12 +57,14 @@ pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<Fault>> {
 
 impl Config {
     /// This node's entry among the initial members: its zone, region and advertised addresses.
-    pub(crate) fn own_row(&self) -> Option<Node> {
-        self.founders().into_iter().find(|node| node.id.0 == self.node_id)
+    pub(crate) fn own_member(&self) -> Option<Node> {
+        self.initial_members()
+            .into_iter()
+            .find(|node| node.id.0 == self.node_id)
     }
 
     /// The initial members of the cluster, or only this node if `cluster.founders` is empty.
-    pub(crate) fn founders(&self) -> Vec<Node> {
+    pub(crate) fn initial_members(&self) -> Vec<Node> {
         if !self.cluster_founders.0.is_empty() {
             return self.cluster_founders.0.clone();
         }
@@ -113,7 +115,7 @@ pub(crate) fn default_file() -> String {
 }
 
 /// The output of `config doc`: a Markdown table of all settings.
-pub(crate) fn doc() -> String {
+pub(crate) fn reference_table() -> String {
     let mut out = String::from("| setting | variable | kind | default | meaning |\n|---|---|---|---|---|\n");
     for key in KEYS {
         let unit = if key.unit.is_empty() {
@@ -137,7 +139,7 @@ mod tests {
     use super::*;
 
     /// The errors that these three sources produce.
-    fn faults(toml: &str, vars: &[(&str, &str)], sets: &[&str]) -> Vec<Fault> {
+    fn faults(toml: &str, vars: &[(&str, &str)], sets: &[&str]) -> Vec<ConfigError> {
         let file = TomlFile::parse("file", toml);
         let vars = vars.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         let (vars, sets) = (
@@ -157,7 +159,7 @@ mod tests {
     fn check_all(toml: &str, vars: &[(&str, &str)], sets: &[&str], expect: &[&str]) {
         let found: Vec<String> = faults(toml, vars, sets)
             .iter()
-            .map(|f| format!("{} ({})", f.key, f.place))
+            .map(|f| format!("{} ({})", f.key, f.origin))
             .collect();
         assert_eq!(found, expect, "{toml:?} {vars:?} {sets:?}");
     }
@@ -220,7 +222,7 @@ mod tests {
                 "clock.beat_ms (clock.beat_ms: file:4, clock.hold_ms: default)",
             ],
         );
-        // Rules that depend on the unparsable `hold_ms` are skipped.
+        // Rules that depend on the unparsable `max_lead_ms` are skipped.
         check(
             "[clock]\nhold_ms = 'long'\nbeat_ms = 300",
             &[],
@@ -316,7 +318,7 @@ mod tests {
         let told = faults("", &[("RUSHROOM_NOED_ID", "7")], &["node.zoen=b"]);
         let hints: Vec<_> = told
             .iter()
-            .map(|f| f.what.rsplit_once("did you mean ").map(|(_, key)| key))
+            .map(|f| f.message.rsplit_once("did you mean ").map(|(_, key)| key))
             .collect();
         assert_eq!(hints, [Some("RUSHROOM_NODE_ID?"), Some("node.zone?")]);
     }
@@ -355,7 +357,7 @@ mod tests {
         assert_eq!(read(&[&file]).err().map(|e| format!("{e:?}")), None);
         for key in KEYS {
             assert_eq!(file.get(key.name).unwrap().text, key.default, "{}", key.name);
-            assert!(doc().contains(key.name));
+            assert!(reference_table().contains(key.name));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The part of `config check` that uses the node's own parsers and reads the files that the settings name. It finds what
 //! would stop the node at startup. It creates no file and opens no connection.
 
-use super::{Config, Fault};
+use super::{Config, ConfigError};
 use crate::{objects, tls::Tls};
 use anyhow::{Context as _, Result, ensure};
 use std::path::PathBuf;
@@ -19,15 +19,15 @@ const CHECKS: [(&str, Check); 6] = [
 ];
 
 /// All errors that would stop a node with this configuration on this machine.
-pub(crate) fn preflight(config: &Config) -> Result<Vec<Fault>> {
+pub(crate) fn preflight(config: &Config) -> Result<Vec<ConfigError>> {
     // Clients spawn their connection tasks when they are built. This runtime is never driven, so the tasks never run.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _context = runtime.enter();
     let fault = |(key, check): (&str, Check)| {
-        Some(Fault {
-            what: format!("{:#}", check(config).err()?),
+        Some(ConfigError {
+            message: format!("{:#}", check(config).err()?),
             key: key.into(),
-            place: config.places.get(key).cloned().unwrap_or_default(),
+            origin: config.places.get(key).cloned().unwrap_or_default(),
         })
     };
     Ok(CHECKS.into_iter().filter_map(fault).collect())
@@ -50,7 +50,7 @@ fn certificates(config: &Config) -> Result<()> {
 
 fn item_store(config: &Config) -> Result<()> {
     if !config.items_store.is_empty() {
-        objects::could_open(&config.items_store)?;
+        objects::validate_url(&config.items_store)?;
     }
     Ok(())
 }

@@ -3,20 +3,20 @@
 //! A rule is skipped if one of its keys failed to parse, to avoid follow-on errors. A violation lists the origin of
 //! each key involved, because any of them may be the one to fix.
 
-use super::{Config, Fault};
+use super::{Config, ConfigError};
 use crate::objects;
 use std::collections::BTreeSet;
 
 /// The most auction shards that a cluster can have.
-pub(crate) const SHARDS_MAX: u32 = 4096;
+pub(crate) const MAX_SHARDS: u32 = 4096;
 
 /// Parses a comma-separated list of account ids. Returns `None` if one is invalid.
-pub(crate) fn operators(list: &str) -> Option<Vec<auction::Id>> {
-    listed(list).map(auction::Id::parse).collect()
+pub(crate) fn parse_operators(list: &str) -> Option<Vec<auction::Id>> {
+    split_list(list).map(auction::Id::parse).collect()
 }
 
 /// The trimmed, non-empty items of a comma-separated list.
-pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn split_list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
@@ -54,7 +54,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["cluster.shards"],
-        holds: |c| (1..=SHARDS_MAX).contains(&c.cluster_shards),
+        holds: |c| (1..=MAX_SHARDS).contains(&c.cluster_shards),
         what: "must be 1..=4096",
     },
     Rule {
@@ -109,7 +109,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["auth.operators"],
-        holds: |c| operators(&c.auth_operators).is_some(),
+        holds: |c| parse_operators(&c.auth_operators).is_some(),
         what: "names accounts by id, with commas between them",
     },
     Rule {
@@ -119,7 +119,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["media.record_to"],
-        holds: |c| c.media_record_to.is_empty() || objects::could_open(&c.media_record_to).is_ok(),
+        holds: |c| c.media_record_to.is_empty() || objects::validate_url(&c.media_record_to).is_ok(),
         what: "is neither s3://BUCKET/PREFIX nor file:///FOLDER",
     },
     Rule {
@@ -217,7 +217,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["cluster.secrets_old"],
-        holds: |c| listed(&c.cluster_secrets_old).all(is_seed),
+        holds: |c| split_list(&c.cluster_secrets_old).all(is_seed),
         what: "64 hex digits each, with commas between them",
     },
     Rule {
@@ -252,7 +252,7 @@ fn is_seed(text: &str) -> bool {
 }
 
 /// Appends an error to `faults` for each violated rule.
-pub(super) fn check(config: &Config, faults: &mut Vec<Fault>) {
+pub(super) fn check(config: &Config, faults: &mut Vec<ConfigError>) {
     let unread: BTreeSet<String> = faults.iter().map(|f| f.key.clone()).collect();
     for rule in RULES.iter().filter(|r| !(r.holds)(config)) {
         if rule.keys.iter().any(|key| unread.contains(*key)) {
@@ -266,10 +266,10 @@ pub(super) fn check(config: &Config, faults: &mut Vec<Fault>) {
                 each.join(", ")
             }
         };
-        faults.push(Fault {
+        faults.push(ConfigError {
             key: rule.keys[0].into(),
-            place,
-            what: rule.what.into(),
+            origin: place,
+            message: rule.what.into(),
         });
     }
 }

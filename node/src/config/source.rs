@@ -5,7 +5,7 @@
 //! is enforced: `zone = 3` is not a string, and `"8080"` is not a number.
 
 use super::value::{Shape, Value};
-use super::{Fault, KEYS};
+use super::{ConfigError, KEYS};
 use std::collections::BTreeMap;
 use toml::de::{DeTable, DeValue};
 
@@ -44,19 +44,19 @@ pub(crate) trait Source {
     /// Looks up a key by its dotted name.
     fn get(&self, key: &str) -> Option<Setting>;
     /// Syntax errors and unknown keys in this source.
-    fn faults(&self) -> Vec<Fault>;
+    fn faults(&self) -> Vec<ConfigError>;
 }
 
 /// The error for an unknown key, with a suggestion if a known key is similar.
-fn unknown(key: &str, place: &str) -> Fault {
+fn unknown(key: &str, place: &str) -> ConfigError {
     let near = KEYS.iter().map(|k| (distance(k.name, key), k.name)).min();
     let hint = near
         .filter(|(far, _)| *far <= TYPOS)
         .map(|(_, name)| format!("; did you mean {name}?"));
-    Fault {
+    ConfigError {
         key: key.to_string(),
-        place: place.to_string(),
-        what: format!("there is no such setting{}", hint.unwrap_or_default()),
+        origin: place.to_string(),
+        message: format!("there is no such setting{}", hint.unwrap_or_default()),
     }
 }
 
@@ -86,7 +86,7 @@ fn distance(a: &str, b: &str) -> usize {
 #[derive(Debug)]
 pub(crate) struct TomlFile {
     values: BTreeMap<String, Setting>,
-    faults: Vec<Fault>,
+    faults: Vec<ConfigError>,
 }
 
 impl TomlFile {
@@ -100,10 +100,10 @@ impl TomlFile {
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in errors {
             let place = lines.place(error.span().map_or(0, |s| s.start));
-            file.faults.push(Fault {
+            file.faults.push(ConfigError {
                 key: "TOML".into(),
-                place,
-                what: error.message().to_string(),
+                origin: place,
+                message: error.message().to_string(),
             });
         }
         if file.faults.is_empty() {
@@ -176,7 +176,7 @@ impl Source for TomlFile {
     fn get(&self, key: &str) -> Option<Setting> {
         self.values.get(key).cloned()
     }
-    fn faults(&self) -> Vec<Fault> {
+    fn faults(&self) -> Vec<ConfigError> {
         self.faults.clone()
     }
 }
@@ -194,7 +194,7 @@ pub(crate) fn variable(key: &str) -> String {
 
 impl Environment {
     /// The environment of this process.
-    pub(crate) fn own() -> Environment {
+    pub(crate) fn from_process() -> Environment {
         let text = |s: std::ffi::OsString| s.to_string_lossy().into_owned();
         Environment::of(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
     }
@@ -217,7 +217,7 @@ impl Source for Environment {
 
     /// Other tools share the prefix (`RUSHROOM_BIN`, `RUSHROOM_NETNS`). An unknown variable is therefore an error only
     /// if it names a configuration section or looks like a typo of a key.
-    fn faults(&self) -> Vec<Fault> {
+    fn faults(&self) -> Vec<ConfigError> {
         let known: Vec<String> = KEYS.iter().map(|k| variable(k.name)).collect();
         let section = |name: &str| {
             KEYS.iter().any(|k| {
@@ -238,10 +238,10 @@ impl Source for Environment {
             let hint = near
                 .map(|(_, key)| format!("; did you mean {key}?"))
                 .unwrap_or_default();
-            faults.push(Fault {
+            faults.push(ConfigError {
                 key: name.clone(),
-                place: "environment".into(),
-                what: format!("there is no such setting{hint}"),
+                origin: "environment".into(),
+                message: format!("there is no such setting{hint}"),
             });
         }
         faults
@@ -252,7 +252,7 @@ impl Source for Environment {
 #[derive(Debug, Default)]
 pub(crate) struct Flags {
     values: BTreeMap<String, String>,
-    faults: Vec<Fault>,
+    faults: Vec<ConfigError>,
 }
 
 impl Flags {
@@ -267,10 +267,10 @@ impl Flags {
                     }
                     flags.values.insert(key.to_string(), value.to_string());
                 }
-                None => flags.faults.push(Fault {
+                None => flags.faults.push(ConfigError {
                     key: named(pair).into(),
-                    place: "--set".into(),
-                    what: "is not key=value".into(),
+                    origin: "--set".into(),
+                    message: "is not key=value".into(),
                 }),
             }
         }
@@ -289,7 +289,7 @@ impl Source for Flags {
     fn get(&self, key: &str) -> Option<Setting> {
         self.values.get(key).map(|text| Setting::plain(text, "--set".into()))
     }
-    fn faults(&self) -> Vec<Fault> {
+    fn faults(&self) -> Vec<ConfigError> {
         self.faults.clone()
     }
 }

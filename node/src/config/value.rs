@@ -218,7 +218,7 @@ impl Value for Founders {
 }
 
 /// Parses a node description in the syntax of a `cluster.founders` entry.
-pub(crate) fn node_line(line: &str) -> Result<Node, String> {
+pub(crate) fn parse_member(line: &str) -> Result<Node, String> {
     founder(line)
 }
 

@@ -2,7 +2,7 @@
 //! startup, and `admin status` shows them. Settings that cannot work are errors instead (`rules`).
 
 use super::address::{is_loopback, is_wildcard};
-use super::{Config, Fault, PaymentsProvider, listed};
+use super::{Config, ConfigError, PaymentsProvider, split_list};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -14,12 +14,12 @@ type Warning = (&'static str, String);
 
 impl Config {
     /// Each warning names its fix, and never contains a secret.
-    pub(crate) fn warnings(&self) -> Vec<Fault> {
+    pub(crate) fn warnings(&self) -> Vec<ConfigError> {
         let checks = [security, founders, addresses, integrations];
-        let fault = |(key, what): Warning| Fault {
+        let fault = |(key, what): Warning| ConfigError {
             key: key.into(),
-            place: self.places.get(key).cloned().unwrap_or_default(),
-            what,
+            origin: self.places.get(key).cloned().unwrap_or_default(),
+            message: what,
         };
         checks.iter().flat_map(|check| check(self)).map(fault).collect()
     }
@@ -31,7 +31,7 @@ impl Config {
 
     /// Whether clients on other machines can reach this node, directly or through a proxy.
     fn is_public(&self) -> bool {
-        let advertised = self.own_row().map(|row| row.http).unwrap_or_default();
+        let advertised = self.own_member().map(|row| row.http).unwrap_or_default();
         let mut urls = [&advertised, &self.http_url, &self.auth_url].into_iter();
         !self.http_listen.ip().is_loopback()
             || self.http_proxies != router::Proxies::default()
@@ -57,7 +57,7 @@ fn security(config: &Config) -> Vec<Warning> {
             "is easy to guess, so anyone can forge tokens; rotate to the output of `openssl rand -hex 32`",
         ),
         (
-            listed(&config.cluster_secrets_old).any(is_guessable),
+            split_list(&config.cluster_secrets_old).any(is_guessable),
             "cluster.secrets_old",
             "holds a secret that is easy to guess, so anyone can forge tokens; remove it",
         ),
@@ -109,7 +109,7 @@ fn founders(config: &Config) -> Vec<Warning> {
 }
 
 fn addresses(config: &Config) -> Vec<Warning> {
-    let Some(row) = config.own_row() else {
+    let Some(row) = config.own_member() else {
         return Vec::new();
     };
     let (grpc_key, http_key) = match config.cluster_founders.0.is_empty() {

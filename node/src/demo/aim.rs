@@ -11,88 +11,98 @@
 //! viewer's node, and killing that node would not show that video in the other region keeps playing.
 
 use super::cluster::{NODES, SHARDS};
-use super::crowd::Door;
-use super::smoke::{FRAMES_FIRST, FRAMES_WAIT, Running, VIEWER};
-use super::video::Frames;
+use super::crowd::ClientFactory;
+use super::smoke::{FRAMES_REQUIRED, FRAMES_TIMEOUT, VIEWER, Workload};
+use super::video::FrameCounter;
 use anyhow::{Context as _, Result, bail};
 use client::Dice;
 use client::wire::Cluster;
 use std::time::Duration;
 
 /// Attempts to find a stable leader. Each takes about a second.
-const LOOKS_MAX: usize = 10;
+const ATTEMPTS_MAX: usize = 10;
 /// Retry delay while no node qualifies.
-const LOOK: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Minimum remaining time of the auction, so that it does not close before the failover is observed.
-const LEFT_MS_MIN: u64 = 10_000;
+const REMAINING_MS_MIN: u64 = 10_000;
 
 /// The kill target.
-pub(super) struct Aim {
+pub(super) struct KillTarget {
     /// The busiest auction that the first viewer's node does not lead.
     pub(super) auction: String,
     /// The node index of its leader.
-    pub(super) place: usize,
+    pub(super) node_index: usize,
     /// The second viewer, which receives its video from that node.
-    pub(super) second: Frames,
+    pub(super) second_viewer: FrameCounter,
 }
 
 /// Picks the kill target and waits until a second viewer receives frames from it.
-pub(super) async fn take(
-    door: &Door,
+pub(super) async fn choose(
+    clients: &ClientFactory,
     ids: &[String],
     stream: &str,
     token: &str,
-    running: &mut Running,
-    dice: &mut Dice,
-) -> Result<Aim> {
-    for _ in 0..LOOKS_MAX {
-        let Some((auction, place)) = hottest_elsewhere(door, ids).await? else {
-            tokio::time::sleep(LOOK).await;
+    running: &mut Workload,
+    rng: &mut Dice,
+) -> Result<KillTarget> {
+    for _ in 0..ATTEMPTS_MAX {
+        let Some((auction, node_index)) = busiest_led_elsewhere(clients, ids).await? else {
+            tokio::time::sleep(RETRY_DELAY).await;
             continue;
         };
-        running.heat(door, &auction, dice).await?;
-        let second = Frames::follow(door, place, stream, token)?;
-        second
-            .at_least(FRAMES_FIRST, FRAMES_WAIT)
+        running.make_hot(clients, &auction, rng).await?;
+        let second_viewer = FrameCounter::watch_with_failover(clients, node_index, stream, token)?;
+        second_viewer
+            .wait_for_frames(FRAMES_REQUIRED, FRAMES_TIMEOUT)
             .await
             .context("waiting for the second viewer's video")?;
-        if leader_of(door, &auction).await? == Some(place) {
-            return Ok(Aim { auction, place, second });
+        if leader_of(clients, &auction).await? == Some(node_index) {
+            return Ok(KillTarget {
+                auction,
+                node_index,
+                second_viewer,
+            });
         }
         tracing::info!(auction, "its leader moved while we took aim; looking again");
     }
-    bail!("after {LOOKS_MAX} looks no live auction has a leader outside the viewer's node that stays")
+    bail!("after {ATTEMPTS_MAX} looks no live auction has a leader outside the viewer's node that stays")
 }
 
 /// The live auction with the most bids that the viewer's node does not lead, and its leader's node index.
-async fn hottest_elsewhere(door: &Door, ids: &[String]) -> Result<Option<(String, usize)>> {
+async fn busiest_led_elsewhere(clients: &ClientFactory, ids: &[String]) -> Result<Option<(String, usize)>> {
     let mut live = Vec::new();
     for id in ids {
-        let auction = door.api().auction(id).await.with_context(|| format!("reading {id}"))?;
+        let auction = clients
+            .api()
+            .auction(id)
+            .await
+            .with_context(|| format!("reading {id}"))?;
         let left = auction
             .ends_at
             .zip(auction.now)
             .map(|(end, now)| end.saturating_sub(now));
-        if auction.phase == "live" && left.is_some_and(|left| left >= LEFT_MS_MIN) {
+        if auction.phase == "live" && left.is_some_and(|left| left >= REMAINING_MS_MIN) {
             live.push((auction.bids, id));
         }
     }
-    let cluster = cluster(door).await?;
-    let place = |id: &str| leader_in(&cluster, id).filter(|place| *place != VIEWER);
-    let hottest = live.into_iter().filter_map(|(bids, id)| Some((bids, id, place(id)?)));
+    let cluster = cluster(clients).await?;
+    let node_index = |id: &str| leader_in(&cluster, id).filter(|node_index| *node_index != VIEWER);
+    let hottest = live
+        .into_iter()
+        .filter_map(|(bids, id)| Some((bids, id, node_index(id)?)));
     Ok(hottest
         .max_by_key(|(bids, ..)| *bids)
-        .map(|(_, id, place)| (id.clone(), place)))
+        .map(|(_, id, node_index)| (id.clone(), node_index)))
 }
 
 /// The node index of the auction's shard leader. Asks the viewer's node, which is never killed.
-pub(super) async fn leader_of(door: &Door, auction: &str) -> Result<Option<usize>> {
-    Ok(leader_in(&cluster(door).await?, auction))
+pub(super) async fn leader_of(clients: &ClientFactory, auction: &str) -> Result<Option<usize>> {
+    Ok(leader_in(&cluster(clients).await?, auction))
 }
 
-async fn cluster(door: &Door) -> Result<Cluster> {
-    let asked = door.api().pinned(VIEWER);
-    asked.cluster().await.context("asking for the cluster")
+async fn cluster(clients: &ClientFactory) -> Result<Cluster> {
+    let api = clients.api().pinned(VIEWER);
+    api.cluster().await.context("asking for the cluster")
 }
 
 fn leader_in(cluster: &Cluster, auction: &str) -> Option<usize> {

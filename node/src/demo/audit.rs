@@ -1,26 +1,26 @@
 //! Post-run checker: compares each replica's event log with the acknowledged bids and with what viewers saw.
 
-use super::contender::{Accepted, Books};
-use super::crowd::Door;
+use super::contender::{AcceptedBid, BidLog};
+use super::crowd::ClientFactory;
 use super::report::Report;
 use crate::verify::{self, Export};
 use anyhow::{Context as _, Result};
-use auction::verify::Line;
+use auction::verify::ExportedEvent;
 use client::bots::WatcherReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Timeout for a restarted replica to catch up.
-const CATCH_UP: Duration = Duration::from_secs(15);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Poll interval while a replica lags.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Checks every auction on every replica, and records violations in `report`.
 pub(super) async fn check(
     report: &mut Report,
-    door: &Door,
+    clients: &ClientFactory,
     ids: &[String],
-    books: &[Books],
+    bid_logs: &[BidLog],
     watched: &[(String, WatcherReport)],
 ) -> Result<()> {
     (report.winners_ok, report.hash_chain_ok) = (true, true);
@@ -28,38 +28,38 @@ pub(super) async fn check(
     let mut twice = BTreeSet::new();
     for id in ids {
         let mut hashes = BTreeSet::new();
-        for place in 0..door.urls().len() {
-            let export = closed_export(door, id, place).await?;
+        for node_index in 0..clients.urls().len() {
+            let export = closed_export(clients, id, node_index).await?;
             match verify::verify(&export) {
                 Ok(summary) => {
                     hashes.insert(summary.hash);
                 }
-                Err(error) => complain(&mut report.hash_chain_ok, id, place, &format!("{error:#}")),
+                Err(error) => report_violation(&mut report.hash_chain_ok, id, node_index, &format!("{error:#}")),
             }
-            let accepted = books.iter().flat_map(|b| &b.accepted).filter(|a| a.auction == *id);
+            let accepted = bid_logs.iter().flat_map(|b| &b.accepted).filter(|a| a.auction == *id);
             lost.extend(
                 accepted
                     .filter(|a| !holds(&export.events, a))
                     .map(|a| (a.user.clone(), a.id.clone())),
             );
             twice.extend(
-                repeated(&export.events)
+                duplicate_bids(&export.events)
                     .into_iter()
                     .map(|(user, bid)| (id.clone(), user, bid)),
             );
-            if let Err(why) = winner(&export.events) {
-                complain(&mut report.winners_ok, id, place, &why);
+            if let Err(reason) = check_winner(&export.events) {
+                report_violation(&mut report.winners_ok, id, node_index, &reason);
             }
             let shown = watched
                 .iter()
                 .filter(|(a, _)| a == id)
-                .all(|(_, w)| as_shown(&export.events, w));
+                .all(|(_, w)| viewer_agrees(&export.events, w));
             if !shown {
-                complain(&mut report.winners_ok, id, place, "a viewer was shown another end");
+                report_violation(&mut report.winners_ok, id, node_index, "a viewer was shown another end");
             }
         }
         if hashes.len() > 1 {
-            complain(&mut report.hash_chain_ok, id, 0, "replicas differ");
+            report_violation(&mut report.hash_chain_ok, id, 0, "replicas differ");
         }
     }
     for (user, bid) in lost.iter().take(10) {
@@ -69,31 +69,33 @@ pub(super) async fn check(
     Ok(())
 }
 
-fn complain(holds: &mut bool, auction: &str, place: usize, why: &str) {
+fn report_violation(holds: &mut bool, auction: &str, node_index: usize, reason: &str) {
     *holds = false;
-    tracing::error!(auction, place, why, "a promise is broken");
+    tracing::error!(auction, node_index, reason, "a promise is broken");
 }
 
-/// Fetches one replica's export. Waits up to `CATCH_UP` for it to include the close.
-async fn closed_export(door: &Door, id: &str, place: usize) -> Result<Export> {
-    let until = tokio::time::Instant::now() + CATCH_UP;
-    let api = door.api().pinned(place);
+/// Fetches one replica's export. Waits up to `CATCH_UP_TIMEOUT` for it to include the close.
+async fn closed_export(clients: &ClientFactory, id: &str, node_index: usize) -> Result<Export> {
+    let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
+    let api = clients.api().pinned(node_index);
     loop {
         let export = match api.export(id, true).await {
-            Ok(text) => Some(verify::read(&text).with_context(|| format!("the export of {id} at node {}", place + 1))?),
+            Ok(text) => {
+                Some(verify::read(&text).with_context(|| format!("the export of {id} at node {}", node_index + 1))?)
+            }
             Err(_) => None,
         };
-        let late = tokio::time::Instant::now() >= until;
+        let timed_out = tokio::time::Instant::now() >= deadline;
         match export {
-            Some(export) if late || export.events.last().is_some_and(|e| e.ty == "close") => return Ok(export),
-            None if late => anyhow::bail!("node {} gives no export of {id}", place + 1),
-            _ => tokio::time::sleep(LOOK).await,
+            Some(export) if timed_out || export.events.last().is_some_and(|e| e.ty == "close") => return Ok(export),
+            None if timed_out => anyhow::bail!("node {} gives no export of {id}", node_index + 1),
+            _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
 
 /// Whether the log contains the bid exactly as it was acknowledged.
-fn holds(events: &[Line], bid: &Accepted) -> bool {
+fn holds(events: &[ExportedEvent], bid: &AcceptedBid) -> bool {
     let at = usize::try_from(bid.verdict.seq)
         .ok()
         .and_then(|seq| events.get(seq.checked_sub(1)?));
@@ -107,7 +109,7 @@ fn holds(events: &[Line], bid: &Accepted) -> bool {
 }
 
 /// The bids that appear more than once, as (bidder, bid id).
-fn repeated(events: &[Line]) -> Vec<(String, String)> {
+fn duplicate_bids(events: &[ExportedEvent]) -> Vec<(String, String)> {
     let mut seen = BTreeMap::new();
     for event in events.iter().filter(|e| e.ty == "bid") {
         if let (Some(actor), Some(id)) = (&event.actor, &event.id) {
@@ -121,7 +123,7 @@ fn repeated(events: &[Line]) -> Vec<(String, String)> {
 }
 
 /// Checks that there is exactly one close, that it is the last event, and that the last bidder won.
-fn winner(events: &[Line]) -> Result<(), String> {
+fn check_winner(events: &[ExportedEvent]) -> Result<(), String> {
     let closes = events.iter().filter(|e| e.ty == "close").count();
     let Some(close) = events.last().filter(|e| e.ty == "close" && closes == 1) else {
         return Err(format!("{closes} closes, or something after one"));
@@ -141,7 +143,7 @@ fn winner(events: &[Line]) -> Result<(), String> {
 }
 
 /// Whether the viewer saw a close with the same hash, and no gaps or duplicates.
-fn as_shown(events: &[Line], watched: &WatcherReport) -> bool {
+fn viewer_agrees(events: &[ExportedEvent], watched: &WatcherReport) -> bool {
     let close = events.last();
     let same = watched
         .close
@@ -155,8 +157,8 @@ fn as_shown(events: &[Line], watched: &WatcherReport) -> bool {
 mod tests {
     use super::*;
 
-    fn export(events: &[(&str, Option<&str>, Option<&str>)]) -> Vec<Line> {
-        let events = events.iter().enumerate().map(|(i, (ty, actor, id))| Line {
+    fn export(events: &[(&str, Option<&str>, Option<&str>)]) -> Vec<ExportedEvent> {
+        let events = events.iter().enumerate().map(|(i, (ty, actor, id))| ExportedEvent {
             seq: i as u64 + 1,
             ty: (*ty).into(),
             actor: actor.map(Into::into),
@@ -169,13 +171,13 @@ mod tests {
                     "unsold".into()
                 }
             }),
-            ..Line::default()
+            ..ExportedEvent::default()
         });
         events.collect()
     }
 
     #[test]
-    fn the_last_bidder_wins_once() {
+    fn an_auction_closes_once_to_its_last_bidder() {
         let (kim, lee) = (Some("kim"), Some("lee"));
         let table = [
             (
@@ -195,17 +197,17 @@ mod tests {
             (export(&[("open", None, None)]), false),
         ];
         for (i, (export, right)) in table.iter().enumerate() {
-            assert_eq!(winner(export).is_ok(), *right, "row {i}");
+            assert_eq!(check_winner(export).is_ok(), *right, "row {i}");
         }
     }
 
     #[test]
-    fn a_bid_in_the_log_twice_is_found() {
+    fn duplicate_bids_are_detected() {
         let (kim, a, b) = (Some("kim"), Some("a"), Some("b"));
         assert_eq!(
-            repeated(&export(&[("bid", kim, a), ("bid", kim, b), ("bid", kim, a)])),
+            duplicate_bids(&export(&[("bid", kim, a), ("bid", kim, b), ("bid", kim, a)])),
             [("kim".into(), "a".into())]
         );
-        assert!(repeated(&export(&[("bid", kim, a), ("bid", Some("lee"), a)])).is_empty());
+        assert!(duplicate_bids(&export(&[("bid", kim, a), ("bid", Some("lee"), a)])).is_empty());
     }
 }

@@ -16,7 +16,7 @@ use tokio::process::{Child, Command};
 /// The (id, zone, region) of each node. A node's `place` is its index in this array.
 pub(super) const NODES: [(u64, &str, &str); 3] = [(1, "a", "seoul"), (2, "b", "seoul"), (3, "c", "tokyo")];
 /// Validity period of the demo's certificates.
-const LASTS: time::Duration = time::Duration::days(365);
+const CERTIFICATE_VALIDITY: time::Duration = time::Duration::days(365);
 /// Number of auction shards.
 pub(super) const SHARDS: u32 = 16;
 /// Timeout for the nodes to become ready.
@@ -68,7 +68,7 @@ pub(super) struct Cluster {
     /// The nodes, in the order of `NODES`.
     pub(super) nodes: Vec<Node>,
     /// The certificate directory, if TLS is enabled.
-    papers: Option<PathBuf>,
+    certificates: Option<PathBuf>,
     exe: PathBuf,
     http: reqwest::Client,
     ports_file: Option<PathBuf>,
@@ -78,15 +78,16 @@ impl Cluster {
     /// Writes each node's configuration, without starting any process.
     pub(super) fn prepare(dir: &Path, base: Option<u16>, ports_file: Option<PathBuf>, plain: bool) -> Result<Cluster> {
         std::fs::create_dir_all(dir).with_context(|| format!("making {}", dir.display()))?;
-        let ports = ports::settle(dir, NODES.len() as u16, base)?;
+        let ports = ports::load_or_allocate(dir, NODES.len() as u16, base)?;
         let secret = secret(dir)?;
-        let papers = (!plain).then(|| papers(&dir.join("tls"))).transpose()?;
+        let certificates = (!plain).then(|| certificates(&dir.join("tls"))).transpose()?;
         let mut nodes = Vec::new();
         for ((id, zone, region), ports_of) in NODES.into_iter().zip(&ports) {
             let home = dir.join(format!("node{id}"));
             std::fs::create_dir_all(&home).with_context(|| format!("making {}", home.display()))?;
-            let settings = settings(id, zone, region, &home, &ports, *ports_of, &secret) + &tls(papers.as_deref(), id);
-            private(&home.join("node.toml"), &settings)?;
+            let settings =
+                settings(id, zone, region, &home, &ports, *ports_of, &secret) + &tls(certificates.as_deref(), id);
+            write_private(&home.join("node.toml"), &settings)?;
             nodes.push(Node {
                 id,
                 region,
@@ -102,7 +103,7 @@ impl Cluster {
             .context("an HTTP client")?;
         Ok(Cluster {
             nodes,
-            papers,
+            certificates,
             exe,
             http,
             ports_file,
@@ -110,26 +111,26 @@ impl Cluster {
     }
 
     /// The certificate directory, if TLS is enabled.
-    pub(super) fn papers(&self) -> Option<&Path> {
-        self.papers.as_deref()
+    pub(super) fn certificates(&self) -> Option<&Path> {
+        self.certificates.as_deref()
     }
 
     /// Starts all nodes and waits until they are ready.
     pub(super) async fn start(&mut self) -> Result<()> {
-        for place in 0..self.nodes.len() {
-            self.spawn(place)?;
+        for index in 0..self.nodes.len() {
+            self.spawn(index)?;
         }
         self.ready().await
     }
 
     /// Starts one node again, and waits until it is ready.
-    pub(super) async fn restart(&mut self, place: usize) -> Result<()> {
-        self.spawn(place)?;
+    pub(super) async fn restart(&mut self, index: usize) -> Result<()> {
+        self.spawn(index)?;
         self.ready().await
     }
 
-    fn spawn(&mut self, place: usize) -> Result<()> {
-        let node = &mut self.nodes[place];
+    fn spawn(&mut self, index: usize) -> Result<()> {
+        let node = &mut self.nodes[index];
         let log = std::fs::OpenOptions::new()
             .create(true)
             .append(true)
@@ -155,9 +156,9 @@ impl Cluster {
 
     async fn ready(&mut self) -> Result<()> {
         let until = tokio::time::Instant::now() + READY;
-        for place in 0..self.nodes.len() {
+        for index in 0..self.nodes.len() {
             loop {
-                let node = &mut self.nodes[place];
+                let node = &mut self.nodes[index];
                 let Some(child) = &mut node.child else { break };
                 if let Some(status) = child.try_wait()? {
                     bail!(
@@ -176,42 +177,42 @@ impl Cluster {
                 tokio::time::sleep(LOOK).await;
             }
         }
-        self.tell_ports()
+        self.write_ports_file()
     }
 
     /// Sends SIGKILL to a node and waits for it to exit.
-    pub(super) async fn kill(&mut self, place: usize) -> Result<()> {
-        if let Some(mut child) = self.nodes[place].child.take() {
+    pub(super) async fn kill(&mut self, index: usize) -> Result<()> {
+        if let Some(mut child) = self.nodes[index].child.take() {
             child
                 .kill()
                 .await
-                .with_context(|| format!("killing node {}", self.nodes[place].id))?;
+                .with_context(|| format!("killing node {}", self.nodes[index].id))?;
         }
         Ok(())
     }
 
     /// Reaps a node that exited on its own, and returns its index and exit status.
-    pub(super) fn ended(&mut self) -> Option<(usize, std::process::ExitStatus)> {
-        for (place, node) in self.nodes.iter_mut().enumerate() {
+    pub(super) fn reap_exited(&mut self) -> Option<(usize, std::process::ExitStatus)> {
+        for (index, node) in self.nodes.iter_mut().enumerate() {
             if let Some(Ok(Some(status))) = node.child.as_mut().map(Child::try_wait) {
                 node.child = None;
-                return Some((place, status));
+                return Some((index, status));
             }
         }
         None
     }
 
     /// Logs and counts the panics in all nodes' logs.
-    pub(super) fn panics(&self) -> Result<u64> {
-        let mut panics = 0;
+    pub(super) fn panic_count(&self) -> Result<u64> {
+        let mut panic_count = 0;
         for node in &self.nodes {
             let log = std::fs::read_to_string(node.log()).with_context(|| format!("the log of node {}", node.id))?;
             for line in log.lines().filter(|l| l.contains("panicked at")) {
                 tracing::error!(node = node.id, line, "a node panicked");
-                panics += 1;
+                panic_count += 1;
             }
         }
-        Ok(panics)
+        Ok(panic_count)
     }
 
     /// Sends SIGTERM to all nodes, and kills each one that does not exit within `DRAIN`.
@@ -238,7 +239,7 @@ impl Cluster {
         self.nodes.iter().map(Node::http).collect()
     }
 
-    fn tell_ports(&self) -> Result<()> {
+    fn write_ports_file(&self) -> Result<()> {
         let Some(path) = &self.ports_file else { return Ok(()) };
         let nodes: Vec<_> = self
             .nodes
@@ -256,7 +257,7 @@ impl Cluster {
 }
 
 /// Writes a file that only its owner may read.
-fn private(path: &Path, text: &str) -> Result<()> {
+fn write_private(path: &Path, text: &str) -> Result<()> {
     use std::io::Write as _;
     use std::os::unix::fs::OpenOptionsExt as _;
     let file = std::fs::OpenOptions::new()
@@ -277,25 +278,27 @@ fn secret(dir: &Path) -> Result<String> {
         return Ok(text);
     }
     let text = hex::encode(rand::random::<[u8; 32]>());
-    private(&path, &text)?;
+    write_private(&path, &text)?;
     Ok(text)
 }
 
 /// Creates the demo's CA if there is none, and issues fresh certificates for the nodes and an operator.
-fn papers(dir: &Path) -> Result<PathBuf> {
+fn certificates(dir: &Path) -> Result<PathBuf> {
     if !dir.join("ca.crt").exists() {
-        issue::authority(dir, LASTS)?;
+        issue::create_ca(dir, CERTIFICATE_VALIDITY)?;
     }
     let nodes = NODES.iter().map(|(id, ..)| Identity::Node(*id));
     for whom in nodes.chain([Identity::Operator("demo".into())]) {
-        issue::certificate(dir, &whom, LASTS, dir)?;
+        issue::issue_certificate(dir, &whom, CERTIFICATE_VALIDITY, dir)?;
     }
     Ok(dir.to_path_buf())
 }
 
-fn tls(papers: Option<&Path>, id: u64) -> String {
-    let Some(papers) = papers else { return String::new() };
-    let file = |name: String| toml::Value::String(papers.join(name).display().to_string());
+fn tls(certificates: Option<&Path>, id: u64) -> String {
+    let Some(certificates) = certificates else {
+        return String::new();
+    };
+    let file = |name: String| toml::Value::String(certificates.join(name).display().to_string());
     let (ca, cert, key) = (
         file("ca.crt".into()),
         file(format!("node-{id}.crt")),
@@ -335,7 +338,7 @@ mod tests {
     use crate::config::{self, TomlFile};
 
     #[test]
-    fn the_settings_of_each_node_are_good() {
+    fn every_node_config_is_valid() {
         let ports = ports::pick(3, Some(9000)).unwrap();
         for ((id, zone, region), own) in NODES.into_iter().zip(&ports) {
             let text = settings(
@@ -353,7 +356,7 @@ mod tests {
             assert_eq!(
                 (
                     config.node_id,
-                    config.founders().len(),
+                    config.initial_members().len(),
                     config.demo_enabled,
                     config.auth_guest_sellers
                 ),

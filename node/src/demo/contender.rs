@@ -1,7 +1,7 @@
 //! A bot that bids and records a history: each bid's send time, response time and verdict, on the harness's clock.
 //! A bid without a verdict stays open until `settle` retries it with the same idempotency key.
 
-use super::crowd::{Door, Guest};
+use super::crowd::{ClientFactory, Guest};
 use client::bots::Seen;
 use client::wire::Verdict;
 use client::{BidError, Dice};
@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 /// An accepted bid.
 #[derive(Clone, Debug)]
-pub(super) struct Accepted {
+pub(super) struct AcceptedBid {
     /// The auction.
     pub(super) auction: String,
     /// The bidder's user id.
@@ -30,7 +30,7 @@ pub(super) struct Accepted {
 
 /// A bid whose outcome is not known yet.
 #[derive(Clone, Debug)]
-pub(super) struct Open {
+pub(super) struct PendingBid {
     id: String,
     amount: u64,
     sent: Instant,
@@ -38,37 +38,37 @@ pub(super) struct Open {
 
 /// The bid log of one bidder.
 #[derive(Debug, Default)]
-pub(super) struct Books {
+pub(super) struct BidLog {
     auction: String,
     user: String,
     token: String,
     /// Accepted bids, in order.
-    pub(super) accepted: Vec<Accepted>,
+    pub(super) accepted: Vec<AcceptedBid>,
     /// Counts of rejected bids, by error code.
-    pub(super) refused: BTreeMap<String, u64>,
+    pub(super) rejected: BTreeMap<String, u64>,
     /// Bids without a verdict so far.
-    pub(super) open: Vec<Open>,
+    pub(super) pending: Vec<PendingBid>,
 }
 
-impl Books {
+impl BidLog {
     /// Retries each open bid over HTTP with its original idempotency key, trying nodes until one responds. Only a
     /// verdict resolves a bid: a rejection by the edge says nothing about the earlier attempt.
-    pub(super) async fn settle(&mut self, door: &Door) {
-        let api = door.api().with_token(&self.token);
-        for bid in std::mem::take(&mut self.open) {
+    pub(super) async fn retry_pending(&mut self, clients: &ClientFactory) {
+        let api = clients.api().with_token(&self.token);
+        for bid in std::mem::take(&mut self.pending) {
             match api.bid(&self.auction, bid.amount, &bid.id).await {
-                Ok(verdict) => self.book(bid, verdict),
+                Ok(verdict) => self.record(bid, verdict),
                 Err(error) => {
                     tracing::error!(auction = self.auction, bid = bid.id, %error, "a bid's outcome stays unknown");
-                    self.open.push(bid);
+                    self.pending.push(bid);
                 }
             }
         }
     }
 
-    fn book(&mut self, bid: Open, verdict: Verdict) {
+    fn record(&mut self, bid: PendingBid, verdict: Verdict) {
         match &verdict.code {
-            None => self.accepted.push(Accepted {
+            None => self.accepted.push(AcceptedBid {
                 auction: self.auction.clone(),
                 user: self.user.clone(),
                 id: bid.id,
@@ -77,13 +77,13 @@ impl Books {
                 got: Instant::now(),
                 verdict,
             }),
-            Some(code) => *self.refused.entry(code.clone()).or_default() += 1,
+            Some(code) => *self.rejected.entry(code.clone()).or_default() += 1,
         }
     }
 }
 
 /// A bidder bot that records its bids.
-pub(super) struct Contender {
+pub(super) struct RecordingBidder {
     /// The signed-in user and its WebSocket.
     pub(super) guest: Guest,
     /// The auction to bid on.
@@ -94,37 +94,37 @@ pub(super) struct Contender {
     pub(super) think_ms: (u64, u64),
 }
 
-impl Contender {
+impl RecordingBidder {
     /// Bids until the auction closes or `stop` is cancelled.
-    pub(super) async fn run(mut self, stop: CancellationToken) -> Books {
-        let mut dice = Dice::new(self.seed);
-        let mut seen = Seen::default();
+    pub(super) async fn run(mut self, stop: CancellationToken) -> BidLog {
+        let mut rng = Dice::new(self.seed);
+        let mut room = Seen::default();
         let user = self.guest.session.user.id.clone();
-        let mut books = Books {
+        let mut log = BidLog {
             auction: self.auction.clone(),
             user: user.clone(),
             token: self.guest.session.token.clone(),
-            ..Books::default()
+            ..BidLog::default()
         };
         self.guest.socket.join(&self.auction).await;
-        while !seen.closed() {
-            let think = Duration::from_millis(dice.between(self.think_ms.0, self.think_ms.1));
-            if !self.watch(&mut seen, think, &stop).await {
+        while !room.closed() {
+            let think = Duration::from_millis(rng.between(self.think_ms.0, self.think_ms.1));
+            if !self.watch(&mut room, think, &stop).await {
                 break;
             }
-            let live = seen
+            let live = room
                 .auction
                 .as_ref()
                 .filter(|a| a.phase == "live" && a.leader.as_deref() != Some(&user));
             let Some(auction) = live else { continue };
             let step = auction.increments.first().map_or(1, |row| row[1]);
-            let amount = auction.least.saturating_add(step * dice.below(3));
-            self.bid(&mut seen, &mut books, amount, dice.id("s-")).await;
+            let amount = auction.least.saturating_add(step * rng.below(3));
+            self.bid(&mut room, &mut log, amount, rng.id("s-")).await;
         }
-        books
+        log
     }
 
-    async fn bid(&mut self, seen: &mut Seen, books: &mut Books, amount: u64, id: String) {
+    async fn bid(&mut self, room: &mut Seen, log: &mut BidLog, amount: u64, id: String) {
         let sent = Instant::now();
         let socket = self.guest.socket.clone();
         let bid = socket.bid(&self.auction, amount, &id);
@@ -132,34 +132,34 @@ impl Contender {
         let verdict = loop {
             tokio::select! {
                 verdict = &mut bid => break verdict,
-                Some(notice) = self.guest.notices.recv() => seen.take(&self.auction, &notice),
+                Some(notice) = self.guest.notices.recv() => room.take(&self.auction, &notice),
             }
         };
-        let bid = Open {
+        let bid = PendingBid {
             id: id.clone(),
             amount,
             sent,
         };
         match verdict {
             Ok(verdict) => {
-                seen.judged(&verdict);
-                books.book(bid, verdict);
+                room.judged(&verdict);
+                log.record(bid, verdict);
             }
-            Err(BidError::Refused(problem)) => *books.refused.entry(problem.code).or_default() += 1,
+            Err(BidError::Refused(problem)) => *log.rejected.entry(problem.code).or_default() += 1,
             Err(BidError::Full) => {}
-            Err(BidError::Unknown | BidError::Closed) => books.open.push(bid),
+            Err(BidError::Unknown | BidError::Closed) => log.pending.push(bid),
         }
     }
 
     /// Processes room updates for `time`. Returns false if the bot must stop.
-    async fn watch(&mut self, seen: &mut Seen, time: Duration, stop: &CancellationToken) -> bool {
-        let until = tokio::time::Instant::now() + time;
+    async fn watch(&mut self, room: &mut Seen, time: Duration, stop: &CancellationToken) -> bool {
+        let deadline = tokio::time::Instant::now() + time;
         loop {
             tokio::select! {
                 () = stop.cancelled() => return false,
-                () = tokio::time::sleep_until(until) => return true,
+                () = tokio::time::sleep_until(deadline) => return true,
                 notice = self.guest.notices.recv() => match notice {
-                    Some(notice) => seen.take(&self.auction, &notice),
+                    Some(notice) => room.take(&self.auction, &notice),
                     None => return false,
                 },
             }

@@ -5,7 +5,7 @@ use client::{Api, ApiOptions, Notices, Role, Session, Socket, SocketOptions};
 
 /// A factory for clients of the demo cluster.
 #[derive(Clone)]
-pub(super) struct Door {
+pub(super) struct ClientFactory {
     api: Api,
     urls: Vec<String>,
     seed: u64,
@@ -21,16 +21,16 @@ pub(super) struct Guest {
     pub(super) notices: Notices,
 }
 
-impl Door {
+impl ClientFactory {
     /// Creates a factory for the nodes at `urls`.
-    pub(super) fn new(urls: Vec<String>, seed: u64) -> Result<Door> {
+    pub(super) fn new(urls: Vec<String>, seed: u64) -> Result<ClientFactory> {
         let api = Api::new(ApiOptions {
             nodes: urls.clone(),
             seed,
             ..ApiOptions::default()
         })
         .context("an API client")?;
-        Ok(Door { api, urls, seed })
+        Ok(ClientFactory { api, urls, seed })
     }
 
     /// The unauthenticated API client.
@@ -52,9 +52,9 @@ impl Door {
     }
 
     /// Signs in a guest bidder and opens its WebSocket, starting with the node at index `place`.
-    pub(super) async fn guest(&self, name: &str, place: usize, salt: u64) -> Result<Guest> {
+    pub(super) async fn guest(&self, name: &str, node_index: usize, salt: u64) -> Result<Guest> {
         let session = self.sign_in(name, Role::Bidder).await?;
-        let (socket, notices) = self.connect(Some(session.token.clone()), place, salt);
+        let (socket, notices) = self.connect(Some(session.token.clone()), node_index, salt);
         Ok(Guest {
             session,
             socket,
@@ -63,10 +63,10 @@ impl Door {
     }
 
     /// Opens a WebSocket, which is anonymous if `token` is `None`.
-    pub(super) fn connect(&self, token: Option<String>, place: usize, salt: u64) -> (Socket, Notices) {
+    pub(super) fn connect(&self, token: Option<String>, node_index: usize, salt: u64) -> (Socket, Notices) {
         Socket::open(SocketOptions {
             nodes: self.urls.clone(),
-            first: place,
+            first: node_index,
             token,
             seed: self.seed ^ salt,
             ..SocketOptions::default()

@@ -19,24 +19,24 @@ mod show;
 mod smoke;
 mod video;
 
-use crate::cli::say;
+use crate::cli::print_stdout;
 use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use cluster::Cluster;
-use crowd::Door;
+use crowd::ClientFactory;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// Delay before a stopped node is restarted, so that the cluster page shows it as down.
-const DOWN: Duration = Duration::from_secs(10);
+const RESTART_DELAY: Duration = Duration::from_secs(10);
 /// Poll interval for nodes that have exited.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What can be asked of the demo.
 #[derive(Args)]
-pub(crate) struct Demo {
+pub(crate) struct DemoArgs {
     /// Folder for settings, logs and data; a temporary one if absent.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -79,7 +79,7 @@ enum Script {
 }
 
 /// Runs the demo until it finishes or receives SIGINT or SIGTERM.
-pub(crate) async fn run(demo: Demo) -> Result<ExitCode> {
+pub(crate) async fn run(demo: DemoArgs) -> Result<ExitCode> {
     let temporary = match demo.dir {
         Some(_) => None,
         None => Some(
@@ -104,9 +104,9 @@ pub(crate) async fn run(demo: Demo) -> Result<ExitCode> {
         demo.plain,
     )?;
     let ended = tokio::select! {
-        ended = perform(&demo, &mut cluster) => ended,
-        _ = tokio::signal::ctrl_c() => told(&demo, "\ndraining …\n").map(|()| ExitCode::SUCCESS),
-        () = terminated() => told(&demo, "draining …\n").map(|()| ExitCode::SUCCESS),
+        ended = start_and_run(&demo, &mut cluster) => ended,
+        _ = tokio::signal::ctrl_c() => print_unless_quiet(&demo, "\ndraining …\n").map(|()| ExitCode::SUCCESS),
+        () = terminated() => print_unless_quiet(&demo, "draining …\n").map(|()| ExitCode::SUCCESS),
     };
     cluster.stop().await;
     ended
@@ -121,79 +121,83 @@ async fn terminated() {
     }
 }
 
-fn told(demo: &Demo, text: &str) -> Result<()> {
-    if demo.quiet { Ok(()) } else { say(text).map(|_| ()) }
-}
-
-async fn perform(demo: &Demo, cluster: &mut Cluster) -> Result<ExitCode> {
-    cluster.start().await?;
-    told(demo, &table(cluster))?;
-    let door = Door::new(cluster.urls(), demo.seed)?;
-    match demo.script {
-        Some(Script::Smoke) => script(demo, cluster, &door).await,
-        None => show(demo, cluster, door).await,
+fn print_unless_quiet(demo: &DemoArgs, text: &str) -> Result<()> {
+    if demo.quiet {
+        Ok(())
+    } else {
+        print_stdout(text).map(|_| ())
     }
 }
 
-async fn script(demo: &Demo, cluster: &mut Cluster, door: &Door) -> Result<ExitCode> {
-    let report = smoke::run(cluster, door, demo.seed, demo.seconds.unwrap_or(60)).await?;
+async fn start_and_run(demo: &DemoArgs, cluster: &mut Cluster) -> Result<ExitCode> {
+    cluster.start().await?;
+    print_unless_quiet(demo, &banner(cluster))?;
+    let clients = ClientFactory::new(cluster.urls(), demo.seed)?;
+    match demo.script {
+        Some(Script::Smoke) => script(demo, cluster, &clients).await,
+        None => show(demo, cluster, clients).await,
+    }
+}
+
+async fn script(demo: &DemoArgs, cluster: &mut Cluster, clients: &ClientFactory) -> Result<ExitCode> {
+    let report = smoke::run(cluster, clients, demo.seed, demo.seconds.unwrap_or(60)).await?;
     let text = serde_json::to_string_pretty(&report).context("writing the report")? + "\n";
     if let Some(path) = &demo.report {
         std::fs::write(path, &text).with_context(|| format!("writing {}", path.display()))?;
     }
-    told(demo, &text)?;
-    let broken = report.failures(!demo.no_latency_limits);
-    for line in &broken {
-        crate::cli::complain(line);
+    print_unless_quiet(demo, &text)?;
+    let failures = report.failures(!demo.no_latency_limits);
+    for line in &failures {
+        crate::cli::print_stderr(line);
     }
-    Ok(if broken.is_empty() {
+    Ok(if failures.is_empty() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     })
 }
 
-async fn show(demo: &Demo, cluster: &mut Cluster, door: Door) -> Result<ExitCode> {
+async fn show(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) -> Result<ExitCode> {
     let stop = CancellationToken::new();
-    let _ends_with_us = stop.clone().drop_guard();
-    tokio::spawn(show::run(door, demo.seed, !demo.no_bots, stop.clone()));
-    let until = demo
+    let _stop_on_drop = stop.clone().drop_guard();
+    tokio::spawn(show::run(clients, demo.seed, !demo.no_bots, stop.clone()));
+    let deadline = demo
         .seconds
         .map(|s| tokio::time::Instant::now() + Duration::from_secs(s));
-    let mut look = tokio::time::interval(LOOK);
+    let mut poll = tokio::time::interval(POLL_INTERVAL);
     loop {
-        look.tick().await;
-        if until.is_some_and(|until| tokio::time::Instant::now() >= until) {
+        poll.tick().await;
+        if deadline.is_some_and(|deadline| tokio::time::Instant::now() >= deadline) {
             return Ok(ExitCode::SUCCESS);
         }
-        if let Some((place, status)) = cluster.ended() {
-            let id = cluster.nodes[place].id;
-            told(
+        if let Some((index, status)) = cluster.reap_exited() {
+            let id = cluster.nodes[index].id;
+            print_unless_quiet(
                 demo,
-                &format!("node {id} is down ({status}); back in {} s\n", DOWN.as_secs()),
+                &format!("node {id} is down ({status}); back in {} s\n", RESTART_DELAY.as_secs()),
             )?;
-            tokio::time::sleep(DOWN).await;
-            cluster.restart(place).await?;
-            told(demo, &format!("node {id} is back: {}\n", cluster.nodes[place].http()))?;
+            tokio::time::sleep(RESTART_DELAY).await;
+            cluster.restart(index).await?;
+            print_unless_quiet(demo, &format!("node {id} is back: {}\n", cluster.nodes[index].http()))?;
         }
     }
 }
 
 /// The startup banner with the cluster's URLs.
-fn table(cluster: &Cluster) -> String {
+fn banner(cluster: &Cluster) -> String {
     use std::fmt::Write as _;
     let mut out = String::from("\n  Rushroom is running.\n\n");
     for node in &cluster.nodes {
         let _ = writeln!(out, "  node {}  {:<6}  {}", node.id, node.region, node.http());
     }
     let first = cluster.nodes.first().map(cluster::Node::http).unwrap_or_default();
-    if let Some(papers) = cluster.papers() {
-        let papers = papers.display();
+    if let Some(certificates) = cluster.certificates() {
+        let certificates = certificates.display();
         let grpc = cluster.nodes.first().map_or(0, |node| node.ports.grpc);
         let _ = write!(
             out,
-            "\n  operate  rushroom admin --node 127.0.0.1:{grpc} --ca {papers}/ca.crt \\\n           \
-             --cert {papers}/operator-demo.crt --key {papers}/operator-demo.key status\n"
+            "\n  operate  rushroom admin --node 127.0.0.1:{grpc} --ca {certificates}/ca.crt \\\n           \
+             --cert {certificates}/operator-demo.crt --key {certificates}/operator-demo.key status\n"
         );
     }
     let _ = write!(

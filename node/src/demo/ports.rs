@@ -27,7 +27,7 @@ const RANGE: std::ops::Range<u16> = 20_000..32_000;
 const FILE: &str = "ports";
 
 /// Loads the ports of the cluster in `dir`, or allocates and saves new ones.
-pub(super) fn settle(dir: &Path, nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
+pub(super) fn load_or_allocate(dir: &Path, nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
     let file = dir.join(FILE);
     if let Ok(text) = std::fs::read_to_string(&file) {
         let ports = parse(&text).with_context(|| format!("{} is damaged", file.display()))?;
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_base_gives_ports_that_can_be_remembered() {
+    fn a_base_port_gives_consecutive_ports() {
         let ports = pick(3, Some(8080)).unwrap();
         assert_eq!(ports.iter().map(|p| p.http).collect::<Vec<_>>(), [8080, 8081, 8082]);
         assert_eq!(
@@ -132,15 +132,18 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_keeps_its_ports() {
+    fn a_directory_keeps_its_ports() {
         let dir = tempfile::tempdir().unwrap();
-        let born = settle(dir.path(), 3, None).unwrap();
-        assert_eq!(settle(dir.path(), 3, None).unwrap(), born);
-        assert_eq!(settle(dir.path(), 3, Some(born[0].http)).unwrap(), born);
-        assert!(settle(dir.path(), 3, Some(born[0].http + 1)).is_err());
-        assert!(settle(dir.path(), 4, None).is_err());
+        let first_ports = load_or_allocate(dir.path(), 3, None).unwrap();
+        assert_eq!(load_or_allocate(dir.path(), 3, None).unwrap(), first_ports);
+        assert_eq!(
+            load_or_allocate(dir.path(), 3, Some(first_ports[0].http)).unwrap(),
+            first_ports
+        );
+        assert!(load_or_allocate(dir.path(), 3, Some(first_ports[0].http + 1)).is_err());
+        assert!(load_or_allocate(dir.path(), 4, None).is_err());
         std::fs::write(dir.path().join(FILE), "1 2 3\n").unwrap();
-        assert!(settle(dir.path(), 3, None).is_err());
+        assert!(load_or_allocate(dir.path(), 3, None).is_err());
     }
 
     #[test]

@@ -74,30 +74,30 @@ impl Report {
     }
 
     fn wrong_outcomes(&self) -> Vec<String> {
-        let mut broken = Vec::new();
-        let mut must = |holds: bool, what: String| {
+        let mut failures = Vec::new();
+        let mut require = |holds: bool, what: String| {
             if !holds {
-                broken.push(what);
+                failures.push(what);
             }
         };
-        must(self.accepted > 0, "no bid was accepted".into());
-        must(
+        require(self.accepted > 0, "no bid was accepted".into());
+        require(
             self.acked_lost == 0,
             format!("{} acknowledged bids are lost", self.acked_lost),
         );
-        must(
+        require(
             self.duplicates == 0,
             format!("{} bids were applied twice", self.duplicates),
         );
-        must(self.unknown == 0, format!("{} bids never got a verdict", self.unknown));
-        must(self.panics == 0, format!("{} panics in the nodes' logs", self.panics));
-        must(self.winners_ok, "an auction has a wrong winner, or none".into());
-        must(
+        require(self.unknown == 0, format!("{} bids never got a verdict", self.unknown));
+        require(self.panics == 0, format!("{} panics in the nodes' logs", self.panics));
+        require(self.winners_ok, "an auction has a wrong winner, or none".into());
+        require(
             self.hash_chain_ok,
             "a hash chain doesn't hold, or replicas differ".into(),
         );
-        must(self.failover_ms.is_some(), "no bid was accepted after the kill".into());
-        for (frames, whose) in [
+        require(self.failover_ms.is_some(), "no bid was accepted after the kill".into());
+        for (frames, label) in [
             (self.frames_before_kill, "frames before the kill"),
             (self.frames_after_kill, "frames after the kill"),
             (self.second_frames_before_kill, "frames from the node to be killed"),
@@ -106,19 +106,19 @@ impl Report {
                 "frames after the kill for those who watched there",
             ),
         ] {
-            must(frames >= FRAMES_MIN, format!("only {frames} {whose}"));
+            require(frames >= FRAMES_MIN, format!("only {frames} {label}"));
         }
-        must(
+        require(
             self.second_again_ms.is_some(),
             "who watched at the killed node got no picture again".into(),
         );
-        broken
+        failures
     }
 }
 
 /// A clock sample from an acknowledged bid: the shard's clock read `ct` at some time in `sent..=got`. All in ms.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Witness {
+pub(super) struct ClockSample {
     /// Harness time before the first byte was sent.
     pub(super) sent: f64,
     /// Harness time when the verdict was read.
@@ -132,11 +132,11 @@ pub(super) struct Witness {
 ///
 /// Each sample bounds the offset (shard time minus harness time) to `[ct - got, ct - sent]`. A step is certain only if
 /// no single offset fits both sides.
-pub(super) fn clock_step(before: &[Witness], after: &[Witness], outage: f64) -> Option<u64> {
-    let least = |w: &Witness| w.ct - w.got;
-    let most = |w: &Witness| w.ct - w.sent;
-    let max = |side: &[Witness]| side.iter().map(least).reduce(f64::max);
-    let min = |side: &[Witness]| side.iter().map(most).reduce(f64::min);
+pub(super) fn clock_step(before: &[ClockSample], after: &[ClockSample], outage: f64) -> Option<u64> {
+    let lower_bound = |w: &ClockSample| w.ct - w.got;
+    let upper_bound = |w: &ClockSample| w.ct - w.sent;
+    let max = |side: &[ClockSample]| side.iter().map(lower_bound).reduce(f64::max);
+    let min = |side: &[ClockSample]| side.iter().map(upper_bound).reduce(f64::min);
     let gained = max(after)? - min(before)?;
     let lost = max(before)? - min(after)? - outage;
     Some(gained.max(lost).max(0.0).round() as u64)
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn each_promise_is_checked() {
+    fn each_criterion_can_fail_the_run() {
         assert_eq!(good().failures(true), Vec::<String>::new());
         let table: &[fn(&mut Report)] = &[
             |r| r.accepted = 0,
@@ -208,10 +208,10 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_certain_counts_as_a_step() {
-        let w = |sent: f64, got: f64, ct: f64| Witness { sent, got, ct };
+    fn the_clock_step_is_a_lower_bound() {
+        let w = |sent: f64, got: f64, ct: f64| ClockSample { sent, got, ct };
         // before | after | outage | step
-        let table: &[(&[Witness], &[Witness], f64, Option<u64>)] = &[
+        let table: &[(&[ClockSample], &[ClockSample], f64, Option<u64>)] = &[
             (
                 &[w(0.0, 10.0, 1_005.0)],
                 &[w(1_000.0, 1_010.0, 2_005.0)],

@@ -3,8 +3,8 @@
 //!
 //! Everything uses the public protocol, as a browser would.
 
-use super::crowd::Door;
-use super::video::Seller;
+use super::crowd::ClientFactory;
+use super::video::DemoPublisher;
 use crate::admin::wall_ms;
 use anyhow::{Context as _, Result};
 use client::bots::{Bidder, BidderOptions, Chatter, ChatterOptions, Watcher};
@@ -16,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 /// Pause between two auctions of a stage.
 const INTERVAL: Duration = Duration::from_secs(8);
 /// Retry delay after a failed round, for example while a node is down.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The items and terms of one series of auctions.
-struct Stage {
+struct AuctionSeries {
     slug: &'static str,
     titles: &'static [&'static str],
     start_price: u64,
@@ -33,8 +33,8 @@ struct Stage {
     scheduled_ms: u64,
 }
 
-const STAGES: &[Stage] = &[
-    Stage {
+const SERIES: &[AuctionSeries] = &[
+    AuctionSeries {
         slug: "rush",
         titles: &[
             "달항아리 · Moon jar, white porcelain",
@@ -50,7 +50,7 @@ const STAGES: &[Stage] = &[
         video: true,
         scheduled_ms: 0,
     },
-    Stage {
+    AuctionSeries {
         slug: "soft",
         titles: &[
             "필름 카메라 · Film camera, 1974",
@@ -66,7 +66,7 @@ const STAGES: &[Stage] = &[
         video: false,
         scheduled_ms: 0,
     },
-    Stage {
+    AuctionSeries {
         slug: "fixed",
         titles: &[
             "한정판 운동화 · Sneakers, limited",
@@ -90,44 +90,44 @@ const NAMES: &[&str] = &[
 ];
 
 /// Runs all stages until `stop` is cancelled.
-pub(super) async fn run(door: Door, seed: u64, bots: bool, stop: CancellationToken) {
-    let stages = STAGES.iter().enumerate().map(|(i, stage)| {
-        let (door, stop) = (door.clone(), stop.clone());
+pub(super) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: CancellationToken) {
+    let tasks = SERIES.iter().enumerate().map(|(i, series)| {
+        let (clients, stop) = (clients.clone(), stop.clone());
         async move {
-            let dice = Dice::new(seed).fork(i as u64);
+            let rng = Dice::new(seed).fork(i as u64);
             for n in 0_u64.. {
-                let round = round(&door, stage, n, dice.fork(n), bots, &stop);
+                let round = round(&clients, series, n, rng.fork(n), bots, &stop);
                 let pause = match round.await {
                     Ok(()) => INTERVAL,
                     Err(error) => {
-                        tracing::warn!(stage = stage.slug, error = %format!("{error:#}"), "a round of the show failed");
-                        AGAIN
+                        tracing::warn!(stage = series.slug, error = %format!("{error:#}"), "a round of the show failed");
+                        RETRY_DELAY
                     }
                 };
                 tokio::select! { () = stop.cancelled() => return, () = tokio::time::sleep(pause) => {} }
             }
         }
     });
-    futures_util::future::join_all(stages).await;
+    futures_util::future::join_all(tasks).await;
 }
 
-fn definition(stage: &Stage, n: u64, id: &str) -> NewAuction {
-    let title = stage.titles[(n as usize) % stage.titles.len()];
+fn definition(series: &AuctionSeries, n: u64, id: &str) -> NewAuction {
+    let title = series.titles[(n as usize) % series.titles.len()];
     NewAuction {
         id: Some(id.to_string()),
         title: title.to_string(),
         description: Some("데모 상품입니다. A demo item: nothing is really sold.".into()),
         currency: "KRW".into(),
-        start_price: stage.start_price,
-        increments: Some(vec![[0, stage.step], [stage.start_price * 5, stage.step * 5]]),
+        start_price: series.start_price,
+        increments: Some(vec![[0, series.step], [series.start_price * 5, series.step * 5]]),
         reserve: None,
-        duration_ms: stage.duration_ms,
-        rush: stage.rush.map(|(cut_ppm_max, cut_per_raise_ppm, floor_ms)| Rush {
+        duration_ms: series.duration_ms,
+        rush: series.rush.map(|(cut_ppm_max, cut_per_raise_ppm, floor_ms)| Rush {
             cut_ppm_max,
             cut_per_raise_ppm,
             floor_ms,
         }),
-        soft_close: stage
+        soft_close: series
             .soft_close
             .map(|(window_ms, reset_to_ms, extensions_max)| SoftClose {
                 window_ms,
@@ -142,34 +142,41 @@ fn definition(stage: &Stage, n: u64, id: &str) -> NewAuction {
 }
 
 /// Runs one auction from creation to close.
-async fn round(door: &Door, stage: &Stage, n: u64, mut dice: Dice, bots: bool, stop: &CancellationToken) -> Result<()> {
-    let seller = door.sign_in("Seller", Role::Seller).await?;
-    let api = door.api().with_token(&seller.token);
+async fn round(
+    clients: &ClientFactory,
+    series: &AuctionSeries,
+    n: u64,
+    mut rng: Dice,
+    bots: bool,
+    stop: &CancellationToken,
+) -> Result<()> {
+    let seller = clients.sign_in("Seller", Role::Seller).await?;
+    let api = clients.api().with_token(&seller.token);
     // The timestamp keeps ids unique when the demo runs again in the same directory.
-    let id = format!("{}-{n}-{}", stage.slug, wall_ms() / 1000);
-    api.create(&definition(stage, n, &id))
+    let id = format!("{}-{n}-{}", series.slug, wall_ms() / 1000);
+    api.create(&definition(series, n, &id))
         .await
         .context("creating an auction")?;
-    let video = if stage.video {
-        Some(Seller::publish(door, 0, &id, &seller.token)?)
+    let video = if series.video {
+        Some(DemoPublisher::publish(clients, 0, &id, &seller.token)?)
     } else {
         None
     };
-    if stage.scheduled_ms > 0 {
-        api.schedule(&id, wall_ms() + stage.scheduled_ms)
+    if series.scheduled_ms > 0 {
+        api.schedule(&id, wall_ms() + series.scheduled_ms)
             .await
             .context("scheduling an auction")?;
     } else {
         api.start(&id).await.context("starting an auction")?;
     }
     // The guard stops the bots when the round ends.
-    let over = stop.child_token();
-    let guard = over.clone().drop_guard();
+    let round_ended = stop.child_token();
+    let guard = round_ended.clone().drop_guard();
     if bots {
-        spawn_bots(door, stage, &id, &mut dice, &over).await?;
+        spawn_bots(clients, series, &id, &mut rng, &round_ended).await?;
     }
-    let (socket, notices) = door.connect(None, 0, dice.roll());
-    let watched = Watcher::new(socket, notices, id.clone()).run(over.clone()).await;
+    let (socket, notices) = clients.connect(None, 0, rng.roll());
+    let watched = Watcher::new(socket, notices, id.clone()).run(round_ended.clone()).await;
     tracing::info!(auction = id, events = watched.events, "a round of the show is over");
     drop(guard);
     if let Some(video) = video {
@@ -178,34 +185,40 @@ async fn round(door: &Door, stage: &Stage, n: u64, mut dice: Dice, bots: bool, s
     Ok(())
 }
 
-async fn spawn_bots(door: &Door, stage: &Stage, id: &str, dice: &mut Dice, over: &CancellationToken) -> Result<()> {
-    for i in 0..stage.bidders {
-        let name = dice.pick(NAMES).copied().unwrap_or("Mina");
-        let guest = door.guest(name, i as usize, dice.roll()).await?;
+async fn spawn_bots(
+    clients: &ClientFactory,
+    series: &AuctionSeries,
+    id: &str,
+    rng: &mut Dice,
+    round_ended: &CancellationToken,
+) -> Result<()> {
+    for i in 0..series.bidders {
+        let name = rng.pick(NAMES).copied().unwrap_or("Mina");
+        let guest = clients.guest(name, i as usize, rng.roll()).await?;
         let options = BidderOptions {
             auction: id.to_string(),
             user: guest.session.user.id.clone(),
-            seed: dice.roll(),
+            seed: rng.roll(),
             think_min: Duration::from_millis(1_500),
             think_max: Duration::from_millis(9_000),
             eager: 2,
-            budget: stage.start_price * dice.between(3, 12),
+            budget: series.start_price * rng.between(3, 12),
             bids_max: 200,
         };
-        tokio::spawn(Bidder::new(guest.socket, guest.notices, options).run(over.clone()));
+        tokio::spawn(Bidder::new(guest.socket, guest.notices, options).run(round_ended.clone()));
     }
     for i in 0..2_usize {
-        let name = dice.pick(NAMES).copied().unwrap_or("Haru");
-        let guest = door.guest(name, i + 1, dice.roll()).await?;
+        let name = rng.pick(NAMES).copied().unwrap_or("Haru");
+        let guest = clients.guest(name, i + 1, rng.roll()).await?;
         let options = ChatterOptions {
             auction: id.to_string(),
-            seed: dice.roll(),
+            seed: rng.roll(),
             pause_min: Duration::from_secs(3),
             pause_max: Duration::from_secs(14),
             phrases: Vec::new(),
             lines_max: 100,
         };
-        tokio::spawn(Chatter::new(guest.socket, guest.notices, options).run(over.clone()));
+        tokio::spawn(Chatter::new(guest.socket, guest.notices, options).run(round_ended.clone()));
     }
     Ok(())
 }

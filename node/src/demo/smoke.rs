@@ -18,13 +18,13 @@
 //! definite result: the original verdict if the bid was applied, and `closed` otherwise. An outcome that is still
 //! unknown means that the cluster could not respond, and fails the run.
 
-use super::aim::{self, Aim, leader_of};
+use super::aim::{self, KillTarget, leader_of};
 use super::audit;
 use super::cluster::{Cluster, NODES};
-use super::contender::{Books, Contender};
-use super::crowd::Door;
-use super::report::{Report, Witness, clock_step};
-use super::video::{Frames, Seller};
+use super::contender::{BidLog, RecordingBidder};
+use super::crowd::ClientFactory;
+use super::report::{ClockSample, Report, clock_step};
+use super::video::{DemoPublisher, FrameCounter};
 use crate::admin::wall_ms;
 use anyhow::{Context as _, Result, bail};
 use client::bots::{Watcher, WatcherReport};
@@ -40,74 +40,77 @@ pub(super) const VIEWER: usize = 2;
 /// Duration of bidding before the kill.
 const BEFORE_KILL: Duration = Duration::from_secs(12);
 /// How long the killed node stays down.
-const DOWN: Duration = Duration::from_secs(6);
+const DOWNTIME: Duration = Duration::from_secs(6);
 /// Frames required before bidding starts, and again after the killed node is back.
-pub(super) const FRAMES_FIRST: u64 = 30;
-pub(super) const FRAMES_WAIT: Duration = Duration::from_secs(20);
+pub(super) const FRAMES_REQUIRED: u64 = 30;
+pub(super) const FRAMES_TIMEOUT: Duration = Duration::from_secs(20);
 /// Clock samples are taken from this many milliseconds before and after the outage.
-const WITNESS: f64 = 1_500.0;
-/// Bidders on the busiest auction. Each other auction has `CONTENDERS`.
-const HOT_CONTENDERS: usize = 10;
-const CONTENDERS: usize = 2;
+const SAMPLE_WINDOW_MS: f64 = 1_500.0;
+/// Bidders on the busiest auction. Each other auction has `BIDDERS`.
+const HOT_BIDDERS: usize = 10;
+const BIDDERS: usize = 2;
 /// Number of auctions besides the busiest.
-const OTHERS: usize = 5;
+const OTHER_AUCTIONS: usize = 5;
 
 /// The bidder and watcher tasks of a run.
-pub(super) struct Running {
+pub(super) struct Workload {
     stop: CancellationToken,
-    books: Vec<JoinHandle<Books>>,
+    bid_logs: Vec<JoinHandle<BidLog>>,
     watchers: Vec<(String, JoinHandle<WatcherReport>)>,
-    /// Auctions that have received the extra `HOT_CONTENDERS` bidders.
-    heated: BTreeSet<String>,
+    /// Auctions that have received the extra `HOT_BIDDERS` bidders.
+    hot_auctions: BTreeSet<String>,
 }
 
 /// Runs the smoke test and returns its report.
-pub(super) async fn run(cluster: &mut Cluster, door: &Door, seed: u64, seconds: u64) -> Result<Report> {
-    let mut dice = Dice::new(seed);
-    let seller = door.sign_in("Smoke", Role::Seller).await?;
-    let api = door.api().with_token(&seller.token);
-    let (stream, publish_at) = choose(door, &mut dice).await?;
-    let ids = auctions(&api, &stream, seconds, &mut dice).await?;
-    let video = Seller::publish(door, publish_at, &stream, &seller.token)?;
-    let viewer = door.sign_in("Viewer", Role::Bidder).await?;
-    let frames = Frames::watch(door, VIEWER, &stream, &viewer.token)?;
+pub(super) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u64, seconds: u64) -> Result<Report> {
+    let mut rng = Dice::new(seed);
+    let seller = clients.sign_in("Smoke", Role::Seller).await?;
+    let api = clients.api().with_token(&seller.token);
+    let (stream, publish_at) = choose_hot_auction(clients, &mut rng).await?;
+    let ids = create_auctions(&api, &stream, seconds, &mut rng).await?;
+    let video = DemoPublisher::publish(clients, publish_at, &stream, &seller.token)?;
+    let viewer = clients.sign_in("Viewer", Role::Bidder).await?;
+    let frames = FrameCounter::watch(clients, VIEWER, &stream, &viewer.token)?;
     frames
-        .at_least(FRAMES_FIRST, FRAMES_WAIT)
+        .wait_for_frames(FRAMES_REQUIRED, FRAMES_TIMEOUT)
         .await
         .context("waiting for video in the other region")?;
     for id in &ids {
         api.start(id).await.with_context(|| format!("starting {id}"))?;
     }
-    let mut running = crowd(door, &ids, &mut dice).await?;
+    let mut workload = start_workload(clients, &ids, &mut rng).await?;
 
     tokio::time::sleep(BEFORE_KILL).await;
-    let aim = aim::take(door, &ids, &stream, &viewer.token, &mut running, &mut dice).await?;
+    let target = aim::choose(clients, &ids, &stream, &viewer.token, &mut workload, &mut rng).await?;
     let mut report = Report {
         frames_before_kill: frames.count(),
-        second_frames_before_kill: aim.second.count(),
-        killed_node: NODES[aim.place].0,
+        second_frames_before_kill: target.second_viewer.count(),
+        killed_node: NODES[target.node_index].0,
         ..Report::default()
     };
-    let killed = kill(cluster, &aim, &frames, &mut report).await?;
+    let killed = kill_and_restart(cluster, &target, &frames, &mut report).await?;
 
-    let patience = Duration::from_secs(seconds + 60);
-    let (mut books, watched) = finish(running, patience).await?;
-    for book in &mut books {
-        book.settle(door).await;
+    let timeout = Duration::from_secs(seconds + 60);
+    let (mut bid_logs, watched) = finish(workload, timeout).await?;
+    for bid_log in &mut bid_logs {
+        bid_log.retry_pending(clients).await;
     }
     report.frames_after_kill = frames.count().saturating_sub(report.frames_before_kill);
-    report.second_frames_after_kill = aim.second.count().saturating_sub(report.second_frames_before_kill);
+    report.second_frames_after_kill = target
+        .second_viewer
+        .count()
+        .saturating_sub(report.second_frames_before_kill);
     video.stop().await;
-    measure(&mut report, &books, &watched, &aim.auction, killed);
-    audit::check(&mut report, door, &ids, &books, &watched).await?;
-    report.panics = cluster.panics()?;
+    measure(&mut report, &bid_logs, &watched, &target.auction, killed);
+    audit::check(&mut report, clients, &ids, &bid_logs, &watched).await?;
+    report.panics = cluster.panic_count()?;
     Ok(report)
 }
 
 /// Creates all auctions; the first is the one with video.
-async fn auctions(api: &client::Api, stream: &str, seconds: u64, dice: &mut Dice) -> Result<Vec<String>> {
+async fn create_auctions(api: &client::Api, stream: &str, seconds: u64, rng: &mut Dice) -> Result<Vec<String>> {
     let mut ids = vec![stream.to_string()];
-    ids.extend((0..OTHERS).map(|_| dice.id("smoke-")));
+    ids.extend((0..OTHER_AUCTIONS).map(|_| rng.id("smoke-")));
     let live_ms = seconds.clamp(40, 600) * 1000 * 6 / 10;
     for (i, id) in ids.iter().enumerate() {
         // The others close one after another, the first while the killed node is down.
@@ -124,17 +127,22 @@ async fn auctions(api: &client::Api, stream: &str, seconds: u64, dice: &mut Dice
 }
 
 /// Kills and restarts the target, and waits until both viewers receive frames again. Returns the time of the kill.
-async fn kill(cluster: &mut Cluster, aim: &Aim, frames: &Frames, report: &mut Report) -> Result<Instant> {
-    let again = aim.second.again();
+async fn kill_and_restart(
+    cluster: &mut Cluster,
+    target: &KillTarget,
+    frames: &FrameCounter,
+    report: &mut Report,
+) -> Result<Instant> {
+    let reconnected = target.second_viewer.next_reconnect();
     let killed = Instant::now();
-    cluster.kill(aim.place).await?;
+    cluster.kill(target.node_index).await?;
     tracing::info!(
         node = report.killed_node,
-        auction = aim.auction,
+        auction = target.auction,
         "killed the leader of the hottest auction"
     );
-    tokio::time::sleep(DOWN).await;
-    cluster.restart(aim.place).await?;
+    tokio::time::sleep(DOWNTIME).await;
+    cluster.restart(target.node_index).await?;
     tracing::info!(
         node = report.killed_node,
         after_ms = killed.elapsed().as_millis() as u64,
@@ -142,15 +150,16 @@ async fn kill(cluster: &mut Cluster, aim: &Aim, frames: &Frames, report: &mut Re
     );
     // Require new frames well after the kill, not just those that were in flight.
     frames
-        .at_least(frames.count() + FRAMES_FIRST, FRAMES_WAIT)
+        .wait_for_frames(frames.count() + FRAMES_REQUIRED, FRAMES_TIMEOUT)
         .await
         .context("waiting for video after the kill")?;
-    let first = tokio::time::timeout(FRAMES_WAIT, again)
+    let first = tokio::time::timeout(FRAMES_TIMEOUT, reconnected)
         .await
         .context("the second viewer, whose node was killed, got no picture again")??;
     report.second_again_ms = first.map(|at| at.saturating_duration_since(killed).as_millis() as u64);
-    aim.second
-        .at_least(aim.second.count() + FRAMES_FIRST, FRAMES_WAIT)
+    target
+        .second_viewer
+        .wait_for_frames(target.second_viewer.count() + FRAMES_REQUIRED, FRAMES_TIMEOUT)
         .await
         .context("waiting for the second viewer's video after the kill")?;
     Ok(killed)
@@ -180,10 +189,10 @@ fn definition(id: &str, duration_ms: u64) -> NewAuction {
 }
 
 /// Picks an auction id whose shard is led in Seoul. Also returns the index of the other Seoul node.
-async fn choose(door: &Door, dice: &mut Dice) -> Result<(String, usize)> {
+async fn choose_hot_auction(clients: &ClientFactory, rng: &mut Dice) -> Result<(String, usize)> {
     for _ in 0..200 {
-        let id = dice.id("hot-");
-        match leader_of(door, &id).await? {
+        let id = rng.id("hot-");
+        match leader_of(clients, &id).await? {
             Some(leader) if leader != VIEWER => return Ok((id, 1 - leader)),
             _ => {}
         }
@@ -192,91 +201,91 @@ async fn choose(door: &Door, dice: &mut Dice) -> Result<(String, usize)> {
 }
 
 /// Starts bidders and watchers for all auctions.
-async fn crowd(door: &Door, ids: &[String], dice: &mut Dice) -> Result<Running> {
-    let mut running = Running {
+async fn start_workload(clients: &ClientFactory, ids: &[String], rng: &mut Dice) -> Result<Workload> {
+    let mut workload = Workload {
         stop: CancellationToken::new(),
-        books: Vec::new(),
+        bid_logs: Vec::new(),
         watchers: Vec::new(),
-        heated: BTreeSet::new(),
+        hot_auctions: BTreeSet::new(),
     };
     for (a, id) in ids.iter().enumerate() {
         if a == 0 {
-            running.heat(door, id, dice).await?;
+            workload.make_hot(clients, id, rng).await?;
         } else {
-            running.contend(door, id, (CONTENDERS, a), (300, 900), dice).await?;
+            workload.add_bidders(clients, id, (BIDDERS, a), (300, 900), rng).await?;
         }
-        for place in [a % NODES.len(), VIEWER] {
-            let (socket, notices) = door.connect(None, place, dice.roll());
+        for node_index in [a % NODES.len(), VIEWER] {
+            let (socket, notices) = clients.connect(None, node_index, rng.roll());
             let watcher = Watcher::new(socket, notices, id.clone());
-            let watcher = tokio::spawn(watcher.run(running.stop.clone()));
-            running.watchers.push((id.clone(), watcher));
+            let watcher = tokio::spawn(watcher.run(workload.stop.clone()));
+            workload.watchers.push((id.clone(), watcher));
         }
     }
-    Ok(running)
+    Ok(workload)
 }
 
-impl Running {
+impl Workload {
     /// Adds enough bidders to make `auction` the busiest. Idempotent.
-    pub(super) async fn heat(&mut self, door: &Door, auction: &str, dice: &mut Dice) -> Result<()> {
-        if self.heated.insert(auction.to_string()) {
-            self.contend(door, auction, (HOT_CONTENDERS, 0), (40, 250), dice)
+    pub(super) async fn make_hot(&mut self, clients: &ClientFactory, auction: &str, rng: &mut Dice) -> Result<()> {
+        if self.hot_auctions.insert(auction.to_string()) {
+            self.add_bidders(clients, auction, (HOT_BIDDERS, 0), (40, 250), rng)
                 .await?;
         }
         Ok(())
     }
 
     /// Adds bidders, spread round-robin over the nodes from index `first`.
-    async fn contend(
+    async fn add_bidders(
         &mut self,
-        door: &Door,
+        clients: &ClientFactory,
         auction: &str,
-        (contenders, first): (usize, usize),
+        (count, first): (usize, usize),
         think_ms: (u64, u64),
-        dice: &mut Dice,
+        rng: &mut Dice,
     ) -> Result<()> {
-        for i in 0..contenders {
-            let guest = door.guest("Bot", first + i, dice.roll()).await?;
-            let contender = Contender {
+        for i in 0..count {
+            let guest = clients.guest("Bot", first + i, rng.roll()).await?;
+            let bidder = RecordingBidder {
                 guest,
                 auction: auction.to_string(),
-                seed: dice.roll(),
+                seed: rng.roll(),
                 think_ms,
             };
-            self.books.push(tokio::spawn(contender.run(self.stop.clone())));
+            self.bid_logs.push(tokio::spawn(bidder.run(self.stop.clone())));
         }
         Ok(())
     }
 }
 
 /// Waits until every watcher has seen its auction close, then collects the bid logs.
-async fn finish(running: Running, patience: Duration) -> Result<(Vec<Books>, Vec<(String, WatcherReport)>)> {
-    let until = tokio::time::Instant::now() + patience;
+async fn finish(workload: Workload, timeout: Duration) -> Result<(Vec<BidLog>, Vec<(String, WatcherReport)>)> {
+    let deadline = tokio::time::Instant::now() + timeout;
     let mut watched = Vec::new();
-    for (id, watcher) in running.watchers {
-        let seen = tokio::time::timeout_at(until, watcher).await;
+    for (id, watcher) in workload.watchers {
+        let seen = tokio::time::timeout_at(deadline, watcher).await;
         watched.push((
             id.clone(),
             seen.with_context(|| format!("{id} did not close in time"))??,
         ));
     }
-    running.stop.cancel();
-    let mut books = Vec::new();
-    for book in running.books {
-        books.push(
-            tokio::time::timeout_at(until, book)
+    workload.stop.cancel();
+    let mut bid_logs = Vec::new();
+    for bid_log in workload.bid_logs {
+        bid_logs.push(
+            tokio::time::timeout_at(deadline, bid_log)
                 .await
                 .context("a contender did not end")??,
         );
     }
-    Ok((books, watched))
+    Ok((bid_logs, watched))
 }
 
 /// Computes the bid counts, failover time, close delay and clock step.
-fn measure(report: &mut Report, books: &[Books], watched: &[(String, WatcherReport)], hot: &str, killed: Instant) {
-    for book in books {
-        report.accepted += book.accepted.len() as u64;
-        report.refused += book.refused.values().sum::<u64>();
-        report.unknown += book.open.len() as u64;
+fn measure(report: &mut Report, bid_logs: &[BidLog], watched: &[(String, WatcherReport)], hot: &str, killed: Instant) {
+    for bid_log in bid_logs {
+        report.accepted += bid_log.accepted.len() as u64;
+        report.refused += bid_log.rejected.values().sum::<u64>();
+        report.unknown += bid_log.pending.len() as u64;
     }
     let late = watched
         .iter()
@@ -284,7 +293,7 @@ fn measure(report: &mut Report, books: &[Books], watched: &[(String, WatcherRepo
         .collect::<Option<Vec<_>>>();
     report.close_late_ms_max = late.and_then(|all| all.into_iter().max());
 
-    let hot_bids: Vec<_> = books
+    let hot_bids: Vec<_> = bid_logs
         .iter()
         .flat_map(|b| &b.accepted)
         .filter(|a| a.auction == hot)
@@ -299,22 +308,22 @@ fn measure(report: &mut Report, books: &[Books], watched: &[(String, WatcherRepo
             -(killed - t).as_secs_f64() * 1e3
         }
     };
-    let all = hot_bids.iter().map(|a| Witness {
+    let all = hot_bids.iter().map(|a| ClockSample {
         sent: ms(a.sent),
         got: ms(a.got),
         ct: a.verdict.ct as f64,
     });
-    let all: Vec<Witness> = all.collect();
+    let all: Vec<ClockSample> = all.collect();
     if let Some(outage) = outage.map(|o| o.as_secs_f64() * 1e3) {
         let before: Vec<_> = all
             .iter()
             .copied()
-            .filter(|w| w.got <= 0.0 && w.sent > -WITNESS)
+            .filter(|w| w.got <= 0.0 && w.sent > -SAMPLE_WINDOW_MS)
             .collect();
         let after: Vec<_> = all
             .iter()
             .copied()
-            .filter(|w| w.sent > 0.0 && w.got < outage + WITNESS)
+            .filter(|w| w.sent > 0.0 && w.got < outage + SAMPLE_WINDOW_MS)
             .collect();
         report.clock_step_ms = clock_step(&before, &after, outage);
     }

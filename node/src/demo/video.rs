@@ -1,6 +1,6 @@
 //! The demo's video clients: a WHIP publisher that sends a test clip, and a WHEP viewer that counts frames.
 
-use super::crowd::Door;
+use super::crowd::ClientFactory;
 use anyhow::{Context as _, Result};
 use client::media::{HttpSignal, Publisher, PublisherOptions, Seen, Viewer, ViewerOptions};
 use std::sync::Arc;
@@ -9,16 +9,21 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// A publisher that fails over to the next node when its current one is gone.
-pub(super) struct Seller(Publisher);
+pub(super) struct DemoPublisher(Publisher);
 
-impl Seller {
+impl DemoPublisher {
     /// Publishes to `auction`, starting with the node at index `place`.
-    pub(super) fn publish(door: &Door, place: usize, auction: &str, token: &str) -> Result<Seller> {
-        let nodes = door.urls().len();
-        let urls = (0..nodes).map(|i| format!("{}/whip/{auction}", door.urls()[(place + i) % nodes]));
+    pub(super) fn publish(
+        clients: &ClientFactory,
+        node_index: usize,
+        auction: &str,
+        token: &str,
+    ) -> Result<DemoPublisher> {
+        let nodes = clients.urls().len();
+        let urls = (0..nodes).map(|i| format!("{}/whip/{auction}", clients.urls()[(node_index + i) % nodes]));
         let signal = HttpSignal::new(urls.collect(), Some(token.to_string())).context("a WHIP client")?;
         let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal)).context("publishing")?;
-        Ok(Seller(publisher))
+        Ok(DemoPublisher(publisher))
     }
 
     /// Stops publishing.
@@ -28,28 +33,38 @@ impl Seller {
 }
 
 /// A viewer that counts the frames it receives.
-pub(super) struct Frames {
+pub(super) struct FrameCounter {
     seen: watch::Receiver<Seen>,
     _viewer: Viewer,
 }
 
-impl Frames {
+impl FrameCounter {
     /// Watches `auction` at the node at index `place`, without failover.
-    pub(super) fn watch(door: &Door, place: usize, auction: &str, token: &str) -> Result<Frames> {
-        Frames::at(vec![format!("{}/whep/{auction}", door.urls()[place])], token)
+    pub(super) fn watch(
+        clients: &ClientFactory,
+        node_index: usize,
+        auction: &str,
+        token: &str,
+    ) -> Result<FrameCounter> {
+        FrameCounter::start(vec![format!("{}/whep/{auction}", clients.urls()[node_index])], token)
     }
 
     /// Watches `auction` at the node at index `place`, and fails over to the other nodes.
-    pub(super) fn follow(door: &Door, place: usize, auction: &str, token: &str) -> Result<Frames> {
-        let urls = door.urls();
-        let from = (0..urls.len()).map(|i| format!("{}/whep/{auction}", urls[(place + i) % urls.len()]));
-        Frames::at(from.collect(), token)
+    pub(super) fn watch_with_failover(
+        clients: &ClientFactory,
+        node_index: usize,
+        auction: &str,
+        token: &str,
+    ) -> Result<FrameCounter> {
+        let urls = clients.urls();
+        let from = (0..urls.len()).map(|i| format!("{}/whep/{auction}", urls[(node_index + i) % urls.len()]));
+        FrameCounter::start(from.collect(), token)
     }
 
-    fn at(urls: Vec<String>, token: &str) -> Result<Frames> {
+    fn start(urls: Vec<String>, token: &str) -> Result<FrameCounter> {
         let signal = HttpSignal::new(urls, Some(token.to_string())).context("a WHEP client")?;
         let viewer = Viewer::start(ViewerOptions::default(), Arc::new(signal));
-        Ok(Frames {
+        Ok(FrameCounter {
             seen: viewer.seen(),
             _viewer: viewer,
         })
@@ -61,19 +76,19 @@ impl Frames {
     }
 
     /// Spawns a task that returns the time of the first complete frame after the next reconnect.
-    pub(super) fn again(&self) -> JoinHandle<Option<Instant>> {
+    pub(super) fn next_reconnect(&self) -> JoinHandle<Option<Instant>> {
         let mut seen = self.seen.clone();
         let now = seen.borrow().connections;
         tokio::spawn(async move {
-            let again = seen.wait_for(|s| s.connections > now && s.first_frame_after.is_some());
-            again.await.is_ok().then(Instant::now)
+            let reconnected = seen.wait_for(|s| s.connections > now && s.first_frame_after.is_some());
+            reconnected.await.is_ok().then(Instant::now)
         })
     }
 
     /// Waits until the total frame count reaches `frames`, with `patience` as the timeout.
-    pub(super) async fn at_least(&self, frames: u64, patience: Duration) -> Result<()> {
+    pub(super) async fn wait_for_frames(&self, frames: u64, timeout: Duration) -> Result<()> {
         let mut seen = self.seen.clone();
-        let waiting = tokio::time::timeout(patience, seen.wait_for(|s| s.frames >= frames));
+        let waiting = tokio::time::timeout(timeout, seen.wait_for(|s| s.frames >= frames));
         waiting
             .await
             .with_context(|| format!("only {} of {frames} pictures came", self.count()))?

@@ -14,13 +14,13 @@
 //!
 //! Retries and deadlines are up to the caller, which can drop the future of `submit`.
 
-use super::{Limits, frames, trace};
+use super::{GrpcLimits, frames, trace};
 use crate::metrics;
 use auction::{Command, Reply};
 use parking_lot::Mutex;
 use placement::ShardId;
 use proto::shard::v1::{CommandBatch, CommandFrame, ReplyBatch, shards_client::ShardsClient};
-use raft_store::codec::Wire as _;
+use raft_store::codec::ProtoCodec as _;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -35,25 +35,25 @@ const BATCHES_MAX: usize = 4;
 /// The retry delay in a `Busy` reply.
 const RETRY_AFTER_MS: u32 = 10;
 
-struct Ask {
+struct PendingCommand {
     frame: CommandFrame,
     reply: oneshot::Sender<Reply>,
 }
 
-type Waiting = Arc<Mutex<HashMap<u64, oneshot::Sender<Reply>>>>;
+type InFlight = Arc<Mutex<HashMap<u64, oneshot::Sender<Reply>>>>;
 
 /// A cheaply cloneable handle to the command stream. The link's task ends when the last handle is dropped.
 #[derive(Clone)]
-pub(super) struct Link {
-    asks: mpsc::Sender<Ask>,
+pub(super) struct CommandStream {
+    queue: mpsc::Sender<PendingCommand>,
 }
 
-impl Link {
+impl CommandStream {
     /// Spawns a link over `channel`. The stream opens with the first command.
-    pub(super) fn spawn(channel: Channel, limits: Limits) -> Link {
-        let (asks, queue) = mpsc::channel(limits.in_flight);
+    pub(super) fn spawn(channel: Channel, limits: GrpcLimits) -> CommandStream {
+        let (pending, queue) = mpsc::channel(limits.in_flight);
         tokio::spawn(run(channel, queue, limits));
-        Link { asks }
+        CommandStream { queue: pending }
     }
 
     /// Sends a command and waits for the reply, without a timeout.
@@ -65,11 +65,11 @@ impl Link {
             command: Some(command.to_proto()),
             traceparent: trace::current(),
         };
-        let (reply, answer) = oneshot::channel();
-        match self.asks.try_send(Ask { frame, reply }) {
-            Ok(()) => answer.await.unwrap_or(Reply::Unknown),
+        let (reply, response) = oneshot::channel();
+        match self.queue.try_send(PendingCommand { frame, reply }) {
+            Ok(()) => response.await.unwrap_or(Reply::Unknown),
             Err(mpsc::error::TrySendError::Full(_)) => {
-                metrics::remote_refused();
+                metrics::remote_command_shed();
                 Reply::Busy {
                     retry_after_ms: RETRY_AFTER_MS,
                 }
@@ -79,54 +79,54 @@ impl Link {
     }
 }
 
-async fn run(channel: Channel, mut queue: mpsc::Receiver<Ask>, limits: Limits) {
+async fn run(channel: Channel, mut queue: mpsc::Receiver<PendingCommand>, limits: GrpcLimits) {
     let mut next = 1;
     let mut first = Vec::with_capacity(BATCH_MAX);
     while queue.recv_many(&mut first, BATCH_MAX).await > 0 {
         let client = ShardsClient::new(channel.clone())
             .max_decoding_message_size(limits.message_max)
             .max_encoding_message_size(limits.message_max);
-        let waiting = Waiting::default();
-        if let Err(error) = stream(client, &mut queue, &mut first, &waiting, &mut next, limits).await {
-            tracing::debug!(%error, lost = waiting.lock().len(), "a command stream ended");
+        let in_flight = InFlight::default();
+        if let Err(error) = run_stream(client, &mut queue, &mut first, &in_flight, &mut next, limits).await {
+            tracing::debug!(%error, lost = in_flight.lock().len(), "a command stream ended");
         }
         // Dropping the reply senders resolves their commands as `Unknown`.
-        waiting.lock().clear();
+        in_flight.lock().clear();
         first.clear();
     }
 }
 
 /// Runs one stream until it ends: writes batches, and concurrently dispatches replies to their callers.
-async fn stream(
+async fn run_stream(
     mut client: ShardsClient<Channel>,
-    queue: &mut mpsc::Receiver<Ask>,
-    first: &mut Vec<Ask>,
-    waiting: &Waiting,
+    queue: &mut mpsc::Receiver<PendingCommand>,
+    first: &mut Vec<PendingCommand>,
+    in_flight: &InFlight,
     next: &mut u64,
-    limits: Limits,
+    limits: GrpcLimits,
 ) -> Result<(), tonic::Status> {
     let (out, batches) = mpsc::channel(BATCHES_MAX);
     // Queue the first batch before opening the stream, because the response headers come only once it has started.
-    let _ = out.try_send(batch(first, waiting, next));
+    let _ = out.try_send(batch(first, in_flight, next));
     let opening = tokio::time::timeout(limits.deadline, client.commands(ReceiverStream::new(batches)));
     let replies = opening
         .await
         .map_err(|_| tonic::Status::deadline_exceeded("opening the stream"))??
         .into_inner();
-    let reader = read(replies, waiting.clone());
+    let reader = dispatch_replies(replies, in_flight.clone());
     let writer = async {
-        let mut asks = Vec::with_capacity(BATCH_MAX);
-        while queue.recv_many(&mut asks, BATCH_MAX).await > 0 {
-            gather(queue, &mut asks).await;
-            if waiting.lock().len() >= limits.in_flight {
+        let mut pending = Vec::with_capacity(BATCH_MAX);
+        while queue.recv_many(&mut pending, BATCH_MAX).await > 0 {
+            fill_batch(queue, &mut pending).await;
+            if in_flight.lock().len() >= limits.in_flight {
                 // Purge the entries of cancelled callers, so that they do not count against the limit.
-                waiting.lock().retain(|_, reply| !reply.is_closed());
-                if waiting.lock().len() >= limits.in_flight {
-                    refuse(&mut asks);
+                in_flight.lock().retain(|_, reply| !reply.is_closed());
+                if in_flight.lock().len() >= limits.in_flight {
+                    reject_as_busy(&mut pending);
                     continue;
                 }
             }
-            if out.send(batch(&mut asks, waiting, next)).await.is_err() {
+            if out.send(batch(&mut pending, in_flight, next)).await.is_err() {
                 break;
             }
         }
@@ -136,44 +136,44 @@ async fn stream(
 
 /// Yields once, so that tasks that are already runnable can add their commands to this batch. This saves frames and
 /// writes under load, and costs nothing on an idle node.
-async fn gather(queue: &mut mpsc::Receiver<Ask>, asks: &mut Vec<Ask>) {
+async fn fill_batch(queue: &mut mpsc::Receiver<PendingCommand>, pending: &mut Vec<PendingCommand>) {
     tokio::task::yield_now().await;
-    while asks.len() < BATCH_MAX
-        && let Ok(ask) = queue.try_recv()
+    while pending.len() < BATCH_MAX
+        && let Ok(queued) = queue.try_recv()
     {
-        asks.push(ask);
+        pending.push(queued);
     }
 }
 
-fn refuse(asks: &mut Vec<Ask>) {
-    for ask in asks.drain(..) {
-        metrics::remote_refused();
-        let _ = ask.reply.send(Reply::Busy {
+fn reject_as_busy(pending: &mut Vec<PendingCommand>) {
+    for queued in pending.drain(..) {
+        metrics::remote_command_shed();
+        let _ = queued.reply.send(Reply::Busy {
             retry_after_ms: RETRY_AFTER_MS,
         });
     }
 }
 
-fn batch(asks: &mut Vec<Ask>, waiting: &Waiting, next: &mut u64) -> CommandBatch {
-    let mut waiting = waiting.lock();
-    let mut commands = Vec::with_capacity(asks.len());
-    for mut ask in asks.drain(..) {
-        ask.frame.correlation = *next;
+fn batch(pending: &mut Vec<PendingCommand>, in_flight: &InFlight, next: &mut u64) -> CommandBatch {
+    let mut in_flight = in_flight.lock();
+    let mut commands = Vec::with_capacity(pending.len());
+    for mut queued in pending.drain(..) {
+        queued.frame.correlation = *next;
         *next += 1;
-        waiting.insert(ask.frame.correlation, ask.reply);
-        commands.push(ask.frame);
+        in_flight.insert(queued.frame.correlation, queued.reply);
+        commands.push(queued.frame);
     }
     metrics::remote_commands(commands.len());
     CommandBatch { commands }
 }
 
-async fn read(mut replies: Streaming<ReplyBatch>, waiting: Waiting) -> Result<(), tonic::Status> {
+async fn dispatch_replies(mut replies: Streaming<ReplyBatch>, in_flight: InFlight) -> Result<(), tonic::Status> {
     while let Some(batch) = replies.message().await? {
-        let mut waiting = waiting.lock();
+        let mut in_flight = in_flight.lock();
         for frame in batch.replies {
-            if let Some(caller) = waiting.remove(&frame.correlation) {
+            if let Some(caller) = in_flight.remove(&frame.correlation) {
                 // The caller may have been cancelled.
-                let _ = caller.send(frames::reply_from(frame));
+                let _ = caller.send(frames::decode_reply(frame));
             }
         }
     }

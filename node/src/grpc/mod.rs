@@ -22,16 +22,16 @@ mod server;
 mod tests;
 mod trace;
 
-pub(crate) use estimate::Clocks;
-pub(crate) use local::{Chatroom, Local, Operated, Reading};
-pub(crate) use peer::Peers;
+pub(crate) use estimate::ClockEstimates;
+pub(crate) use local::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
+pub(crate) use peer::PeerPool;
 pub(crate) use server::{ChatsService, ClusterService, ShardsService};
 
 use std::time::Duration;
 
 /// Timeouts and size limits of node-to-node traffic.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub(crate) struct GrpcLimits {
     /// Request timeout.
     pub(crate) deadline: Duration,
     /// Maximum message size in bytes.
@@ -39,14 +39,14 @@ pub(crate) struct Limits {
     /// Maximum in-flight commands to or from one peer.
     pub(crate) in_flight: usize,
     /// Age at which a clock reading is stale.
-    pub(crate) hold: Duration,
+    pub(crate) clock_stale_after: Duration,
 }
 
 /// Interval of clock pings. It must be well below `clock.hold_ms`, or a local pause would look like a clock stall.
-pub(crate) const PING: Duration = Duration::from_millis(50);
+pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a quiesced node delays its pong (a long poll). The delay is also capped at half of `Limits::deadline`.
-pub(crate) const REST: Duration = Duration::from_secs(1);
+/// How long a quiesced node delays its pong (a long poll). The delay is also capped at half of `GrpcLimits::deadline`.
+pub(crate) const QUIESCED_PONG_DELAY: Duration = Duration::from_secs(1);
 
 /// The metadata key of the leader hint in a "not the leader" error.
-const LEADER: &str = "rushroom-leader";
+const LEADER_HINT_KEY: &str = "rushroom-leader";

@@ -3,16 +3,16 @@
 //! One task serves each command stream. It polls each command as soon as it is read, which timestamps its arrival.
 //! Above the in-flight limit it replies `Busy` but keeps reading, because an unread command has no timestamp yet.
 
-use super::local::{Chatroom, Local, Operated};
-use super::{LEADER, Limits, REST, frames, trace};
+use super::local::{AdminBackend, ChatBackend, ShardBackend};
+use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, frames, trace};
 use async_trait::async_trait;
-use auction::{AuctionId, Command, Id, Position, Reply, goods, order, people};
+use auction::{AuctionId, Command, FeedPosition, Id, Reply, goods, order, people};
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;
 use proto::cluster::v1::{StatusReply, StatusRequest, StopReply, StopRequest};
 use proto::shard::v1::{self as pb, chats_server::Chats, shards_server::Shards};
-use raft_store::codec::Wire as _;
+use raft_store::codec::ProtoCodec as _;
 use router::{
     ports::{Freshness, PortError},
     presence::{HyperLogLog, PresenceReport},
@@ -32,24 +32,24 @@ const EVENTS_MAX: u32 = 1_000;
 
 /// Implements `shard.v1.Shards` for this node's replicas.
 pub(crate) struct ShardsService {
-    local: Arc<dyn Local>,
-    limits: Limits,
+    local: Arc<dyn ShardBackend>,
+    limits: GrpcLimits,
 }
 
 impl ShardsService {
     /// Creates the service on top of `local`.
-    pub(crate) fn new(local: Arc<dyn Local>, limits: Limits) -> ShardsService {
+    pub(crate) fn new(local: Arc<dyn ShardBackend>, limits: GrpcLimits) -> ShardsService {
         ShardsService { local, limits }
     }
 }
 
-fn status(error: PortError) -> Status {
+fn to_status(error: PortError) -> Status {
     match error {
         PortError::NotFound => Status::not_found("no such auction"),
         PortError::NotLeader { hint } => {
             let mut status = Status::failed_precondition("not the leader");
             if let Some(Ok(value)) = hint.map(|node| node.0.to_string().parse()) {
-                status.metadata_mut().insert(LEADER, value);
+                status.metadata_mut().insert(LEADER_HINT_KEY, value);
             }
             status
         }
@@ -58,7 +58,7 @@ fn status(error: PortError) -> Status {
     }
 }
 
-fn auction(text: &str) -> Result<AuctionId, Status> {
+fn parse_auction_id(text: &str) -> Result<AuctionId, Status> {
     Id::parse(text).ok_or_else(|| Status::invalid_argument("not an auction id"))
 }
 
@@ -75,7 +75,7 @@ impl Shards for ShardsService {
         let (out, replies) = mpsc::channel(REPLIES_MAX);
         let (local, in_flight) = (self.local.clone(), self.limits.in_flight);
         tokio::spawn(async move {
-            if let Err(error) = commands(local, request.into_inner(), out, in_flight).await {
+            if let Err(error) = serve_commands(local, request.into_inner(), out, in_flight).await {
                 tracing::debug!(%error, "a command stream ended");
             }
         });
@@ -86,14 +86,14 @@ impl Shards for ShardsService {
         let request = request.into_inner();
         let fresh = match request.fresh {
             Some(pb::read_request::Fresh::AtLeast(seq)) => Freshness::AtLeast(seq),
-            _ => Freshness::Linear,
+            _ => Freshness::Linearizable,
         };
-        let auction = auction(&request.auction)?;
+        let auction = parse_auction_id(&request.auction)?;
         let reading = self.local.read(ShardId(request.shard), &auction, fresh);
         let view = tokio::time::timeout(self.limits.deadline, reading)
             .await
             .map_err(|_| Status::deadline_exceeded("reading"))?
-            .map_err(status)?;
+            .map_err(to_status)?;
         Ok(Response::new(pb::ReadReply {
             view: Some(view.to_proto()),
         }))
@@ -104,7 +104,7 @@ impl Shards for ShardsService {
             .local
             .list(ShardId(request.into_inner().shard))
             .await
-            .map_err(status)?;
+            .map_err(to_status)?;
         Ok(Response::new(pb::ListReply {
             views: views.iter().map(|v| v.to_proto()).collect(),
         }))
@@ -113,24 +113,24 @@ impl Shards for ShardsService {
     async fn over(&self, request: Request<pb::OverRequest>) -> Result<Response<pb::OverReply>, Status> {
         let request = request.into_inner();
         let after = (!request.after.is_empty())
-            .then(|| auction(&request.after))
+            .then(|| parse_auction_id(&request.after))
             .transpose()?;
         let limit = request.limit.min(EVENTS_MAX) as usize;
-        let ids = self.local.over(ShardId(request.shard), after.as_ref(), limit);
+        let ids = self.local.closed_ids(ShardId(request.shard), after.as_ref(), limit);
         Ok(Response::new(pb::OverReply {
-            auctions: ids.map_err(status)?.iter().map(Into::into).collect(),
+            auctions: ids.map_err(to_status)?.iter().map(Into::into).collect(),
         }))
     }
 
     async fn events(&self, request: Request<pb::EventsRequest>) -> Result<Response<pb::EventsReply>, Status> {
         let request = request.into_inner();
-        let auction = auction(&request.auction)?;
+        let auction = parse_auction_id(&request.auction)?;
         let limit = request.limit.min(EVENTS_MAX) as usize;
         let events = self
             .local
             .events(ShardId(request.shard), &auction, request.after, limit)
             .await
-            .map_err(status)?;
+            .map_err(to_status)?;
         Ok(Response::new(pb::EventsReply {
             events: events.iter().map(|e| e.to_proto()).collect(),
         }))
@@ -138,66 +138,83 @@ impl Shards for ShardsService {
 
     async fn follow(&self, request: Request<pb::FollowRequest>) -> Result<Response<Self::FollowStream>, Status> {
         let request = request.into_inner();
-        let from = request.from.map(|p| Position {
+        let from = request.from.map(|p| FeedPosition {
             epoch: p.epoch,
             offset: p.offset,
         });
-        let auction = auction(&request.auction)?;
+        let auction = parse_auction_id(&request.auction)?;
         let items = self
             .local
             .follow(ShardId(request.shard), &auction, from)
             .await
-            .map_err(status)?;
-        Ok(Response::new(items.map(|item| Ok(frames::item_to(&item))).boxed()))
+            .map_err(to_status)?;
+        Ok(Response::new(
+            items.map(|item| Ok(frames::encode_feed_item(&item))).boxed(),
+        ))
     }
 
     async fn person(&self, request: Request<pb::PersonRequest>) -> Result<Response<pb::PersonReply>, Status> {
         let request = request.into_inner();
-        let ask = request
+        let command = request
             .ask
             .ok_or_else(|| Status::invalid_argument("nothing is asked"))?;
-        let ask = people::Ask::from_proto(ask).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        let told = self.local.person(ShardId(request.shard), ask.person, ask.wish).await;
-        Ok(Response::new(frames::told_to(&told.map_err(status)?)))
+        let command =
+            people::AccountCommand::from_proto(command).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let result = self
+            .local
+            .account_command(ShardId(request.shard), command.account, command.op)
+            .await;
+        Ok(Response::new(frames::encode_account_result(
+            &result.map_err(to_status)?,
+        )))
     }
 
     async fn deal(&self, request: Request<pb::DealRequest>) -> Result<Response<pb::DealReply>, Status> {
         let request = request.into_inner();
-        let auction = auction(&request.auction)?;
-        let ask = request.ask.map(order::Ask::from_proto).transpose();
-        let ask = ask.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        let ordered = self.local.deal(ShardId(request.shard), &auction, ask).await;
-        Ok(Response::new(frames::ordered_to(&auction, &ordered.map_err(status)?)))
+        let auction = parse_auction_id(&request.auction)?;
+        let command = request.ask.map(order::OrderCommand::from_proto).transpose();
+        let command = command.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let result = self
+            .local
+            .order_command(ShardId(request.shard), &auction, command)
+            .await;
+        Ok(Response::new(frames::encode_order_result(
+            &auction,
+            &result.map_err(to_status)?,
+        )))
     }
 
-    async fn goods(&self, request: Request<pb::GoodsRequest>) -> Result<Response<pb::GoodsReply>, Status> {
+    async fn media_command(&self, request: Request<pb::GoodsRequest>) -> Result<Response<pb::GoodsReply>, Status> {
         let request = request.into_inner();
-        let auction = auction(&request.auction)?;
-        let ask = request.ask.map(goods::Ask::from_proto).transpose();
-        let ask = ask.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        let shown = self.local.goods(ShardId(request.shard), &auction, ask).await;
-        Ok(Response::new(frames::shown_to(&shown.map_err(status)?)))
+        let auction = parse_auction_id(&request.auction)?;
+        let command = request.ask.map(goods::MediaCommand::from_proto).transpose();
+        let command = command.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let result = self
+            .local
+            .media_command(ShardId(request.shard), &auction, command)
+            .await;
+        Ok(Response::new(frames::encode_media_result(&result.map_err(to_status)?)))
     }
 
     async fn jobs(&self, request: Request<pb::JobsRequest>) -> Result<Response<pb::JobsReply>, Status> {
         let request = request.into_inner();
         let limit = request.limit.min(EVENTS_MAX) as usize;
-        let sought = frames::sought_from(request).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        Ok(Response::new(frames::jobs_to(&self.local.jobs(&sought, limit))))
+        let query = frames::decode_job_query(request).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        Ok(Response::new(frames::encode_jobs(&self.local.jobs(&query, limit))))
     }
 
     async fn readings(&self, request: Request<Streaming<pb::Ping>>) -> Result<Response<Self::ReadingsStream>, Status> {
         let local = self.local.clone();
-        let rest = REST.min(self.limits.deadline / 2);
+        let pong_delay = QUIESCED_PONG_DELAY.min(self.limits.deadline / 2);
         let pongs = request.into_inner().then(move |ping| {
             let local = local.clone();
             async move {
                 let n = ping?.n;
-                let readings = match local.at_rest() {
-                    None => local.readings().iter().map(frames::reading_to).collect(),
+                let readings = match local.quiesced() {
+                    None => local.clock_readings().iter().map(frames::encode_reading).collect(),
                     // Long poll. The pong carries no readings, because its long RTT would make them imprecise.
                     Some(mut woken) => {
-                        let _ = tokio::time::timeout(rest, woken.changed()).await;
+                        let _ = tokio::time::timeout(pong_delay, woken.changed()).await;
                         Vec::new()
                     }
                 };
@@ -209,13 +226,13 @@ impl Shards for ShardsService {
 }
 
 /// Serves one peer's command stream until it closes.
-async fn commands(
-    local: Arc<dyn Local>,
+async fn serve_commands(
+    local: Arc<dyn ShardBackend>,
     mut batches: Streaming<pb::CommandBatch>,
     out: mpsc::Sender<Result<pb::ReplyBatch, Status>>,
     in_flight: usize,
 ) -> Result<(), Status> {
-    let mut under_way = FuturesUnordered::new();
+    let mut pending = FuturesUnordered::new();
     let mut replies = Vec::new();
     loop {
         tokio::select! {
@@ -223,23 +240,23 @@ async fn commands(
                 let Some(batch) = batch? else { break };
                 for frame in batch.commands {
                     let correlation = frame.correlation;
-                    if under_way.len() >= in_flight {
-                        replies.push(frames::reply_to(correlation, &Reply::Busy { retry_after_ms: 10 }));
+                    if pending.len() >= in_flight {
+                        replies.push(frames::encode_reply(correlation, &Reply::Busy { retry_after_ms: 10 }));
                         continue;
                     }
-                    let mut judging = Box::pin(judge(local.clone(), frame));
-                    match futures_util::poll!(&mut judging) {
+                    let mut submission = Box::pin(submit_frame(local.clone(), frame));
+                    match futures_util::poll!(&mut submission) {
                         std::task::Poll::Ready(reply) => replies.push(reply),
-                        std::task::Poll::Pending => under_way.push(judging),
+                        std::task::Poll::Pending => pending.push(submission),
                     }
                 }
             }
-            Some(reply) = under_way.next() => {
+            Some(reply) = pending.next() => {
                 replies.push(reply);
                 // Yield, so that commands that complete at the same time share this batch and its write.
                 tokio::task::yield_now().await;
                 while replies.len() < BATCH_MAX {
-                    match futures_util::FutureExt::now_or_never(under_way.next()) {
+                    match futures_util::FutureExt::now_or_never(pending.next()) {
                         Some(Some(reply)) => replies.push(reply),
                         _ => break,
                     }
@@ -256,7 +273,7 @@ async fn commands(
         }
     }
     // The peer half-closed the stream. Still reply to the commands in flight.
-    while let Some(reply) = under_way.next().await {
+    while let Some(reply) = pending.next().await {
         if out.send(Ok(pb::ReplyBatch { replies: vec![reply] })).await.is_err() {
             break;
         }
@@ -264,7 +281,7 @@ async fn commands(
     Ok(())
 }
 
-async fn judge(local: Arc<dyn Local>, frame: pb::CommandFrame) -> pb::ReplyFrame {
+async fn submit_frame(local: Arc<dyn ShardBackend>, frame: pb::CommandFrame) -> pb::ReplyFrame {
     let command = frame.command.map(Command::from_proto);
     let reply = match command {
         Some(Ok(command)) => {
@@ -273,60 +290,67 @@ async fn judge(local: Arc<dyn Local>, frame: pb::CommandFrame) -> pb::ReplyFrame
                 local.submit(shard, epoch, command).await
             } else {
                 let span = tracing::info_span!("leader.command", shard = shard.0, auction = %command.auction);
-                trace::adopt(&span, &frame.traceparent);
+                trace::set_parent(&span, &frame.traceparent);
                 local.submit(shard, epoch, command).instrument(span).await
             }
         }
         // The command was definitely not applied. Only a newer peer can have sent it, and it may try another node.
         Some(Err(error)) => {
             tracing::error!(%error, "a peer sent a command that can't be read");
-            Reply::NotJudged
+            Reply::NotExecuted
         }
-        None => Reply::NotJudged,
+        None => Reply::NotExecuted,
     };
-    frames::reply_to(frame.correlation, &reply)
+    frames::encode_reply(frame.correlation, &reply)
 }
 
 /// Implements `shard.v1.Chats` for the auctions that this node leads.
-pub(crate) struct ChatsService(pub(crate) Arc<dyn Chatroom>);
+pub(crate) struct ChatsService(pub(crate) Arc<dyn ChatBackend>);
 
 #[async_trait]
 impl Chats for ChatsService {
     type FollowStream = BoxStream<'static, Result<pb::Line, Status>>;
 
-    async fn say(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
+    async fn post(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
         let request = request.into_inner();
         let line = request.line.ok_or_else(|| Status::invalid_argument("no line"))?;
-        let line = frames::line_from(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
-        let placed = self
+        let line = frames::decode_chat_message(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let posted = self
             .0
-            .say(ShardId(request.shard), &auction(&request.auction)?, line)
+            .post(ShardId(request.shard), &parse_auction_id(&request.auction)?, line)
             .await
-            .map_err(status)?;
-        Ok(Response::new(frames::line_to(placed)))
+            .map_err(to_status)?;
+        Ok(Response::new(frames::encode_chat_message(posted)))
     }
 
-    async fn order(&self, request: Request<pb::OrderRequest>) -> Result<Response<pb::OrderReply>, Status> {
+    async fn moderate(&self, request: Request<pb::OrderRequest>) -> Result<Response<pb::OrderReply>, Status> {
         let request = request.into_inner();
-        let order = frames::order_from(request.order).map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let order = frames::decode_moderation(request.order).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let auction = order.auction().clone();
-        let ruled = self.0.order(ShardId(request.shard), order).await.map_err(status)?;
-        Ok(Response::new(frames::ruled_to(&auction, &ruled)))
+        let result = self
+            .0
+            .moderate(ShardId(request.shard), order)
+            .await
+            .map_err(to_status)?;
+        Ok(Response::new(frames::encode_moderation_result(&auction, &result)))
     }
 
-    async fn react(&self, request: Request<pb::ReactRequest>) -> Result<Response<pb::ReactReply>, Status> {
+    async fn report_presence(&self, request: Request<pb::ReactRequest>) -> Result<Response<pb::ReactReply>, Status> {
         let request = request.into_inner();
-        let crowd = PresenceReport {
+        let report = PresenceReport {
             edge: NodeId(request.edge),
-            felt: frames::felt_from(&request.felt.unwrap_or_default()),
+            reactions: frames::decode_reactions(&request.felt.unwrap_or_default()),
             viewers: request.viewers,
-            came: HyperLogLog::from(&*request.came),
+            unique_viewers: HyperLogLog::from(&*request.came),
         };
-        let auction = auction(&request.auction)?;
-        let others = self.0.react(ShardId(request.shard), &auction, crowd).map_err(status)?;
+        let auction = parse_auction_id(&request.auction)?;
+        let others = self
+            .0
+            .report_presence(ShardId(request.shard), &auction, report)
+            .map_err(to_status)?;
         Ok(Response::new(pb::ReactReply {
             viewers: others.viewers,
-            came: others.came.bytes().to_vec().into(),
+            came: others.unique_viewers.bytes().to_vec().into(),
         }))
     }
 
@@ -335,13 +359,15 @@ impl Chats for ChatsService {
         let after = request.resume.then_some((request.chat_epoch, request.cseq));
         let lines = self
             .0
-            .follow(ShardId(request.shard), &auction(&request.auction)?, after)
+            .follow(ShardId(request.shard), &parse_auction_id(&request.auction)?, after)
             .await
-            .map_err(status)?;
-        Ok(Response::new(lines.map(|line| Ok(frames::line_to(line))).boxed()))
+            .map_err(to_status)?;
+        Ok(Response::new(
+            lines.map(|line| Ok(frames::encode_chat_message(line))).boxed(),
+        ))
     }
 
-    async fn notes(&self, request: Request<pb::NotesRequest>) -> Result<Response<pb::NotesReply>, Status> {
+    async fn archive_records(&self, request: Request<pb::NotesRequest>) -> Result<Response<pb::NotesReply>, Status> {
         let pb::NotesRequest {
             list,
             after_ms,
@@ -349,11 +375,15 @@ impl Chats for ChatsService {
             limit,
         } = request.into_inner();
         let after = Some((after_ms, after_id)).filter(|(_, id)| !id.is_empty());
-        let notes = self.0.notes(&list, after, limit as usize).await.map_err(status)?;
-        Ok(Response::new(frames::notes_to(notes)))
+        let notes = self
+            .0
+            .archived_records(&list, after, limit as usize)
+            .await
+            .map_err(to_status)?;
+        Ok(Response::new(frames::encode_records(notes)))
     }
 
-    async fn listed(&self, request: Request<pb::ListedRequest>) -> Result<Response<pb::ListedReply>, Status> {
+    async fn archive_lists(&self, request: Request<pb::ListedRequest>) -> Result<Response<pb::ListedReply>, Status> {
         let pb::ListedRequest {
             lists,
             after_ms,
@@ -361,8 +391,12 @@ impl Chats for ChatsService {
             limit,
         } = request.into_inner();
         let after = after_ms.map(|at_ms| (at_ms, after_id));
-        let listed = self.0.listed(&lists, after, limit as usize).await.map_err(status)?;
-        Ok(Response::new(frames::listed_to(listed)))
+        let listed = self
+            .0
+            .archived_lists(&lists, after, limit as usize)
+            .await
+            .map_err(to_status)?;
+        Ok(Response::new(frames::encode_list_pages(listed)))
     }
 }
 
@@ -371,7 +405,7 @@ pub(crate) struct ClusterService {
     /// This node.
     pub(crate) me: NodeId,
     /// The admin backend.
-    pub(crate) node: Arc<dyn Operated>,
+    pub(crate) node: Arc<dyn AdminBackend>,
 }
 
 #[async_trait]
@@ -391,7 +425,7 @@ impl Cluster for ClusterService {
         if request.into_inner().node != self.me.0 {
             return Err(Status::invalid_argument("another node was meant"));
         }
-        self.node.stop().map_err(status)?;
+        self.node.stop().map_err(to_status)?;
         Ok(Response::new(StopReply {}))
     }
 }

@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::local::{Local, Reading};
-use super::{Clocks, Limits, Peers, ShardsService};
+use super::local::{ClockReading, ShardBackend};
+use super::{ClockEstimates, GrpcLimits, PeerPool, ShardsService};
 use async_trait::async_trait;
 use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, Id, Office, Phase, Position, Reason, Reply,
-    Rights, Stamp, Verdict,
-    goods::{Good, Job, Kind, Sought, Stage},
+    Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
+    Reply, Rights, ShardTime, Verdict,
+    goods::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind},
 };
 use futures_util::stream::{BoxStream, StreamExt as _};
 use placement::{ClusterMap, Node, NodeId, ShardId};
@@ -26,11 +26,11 @@ use tokio_stream::wrappers::TcpListenerStream;
 const OTHER: NodeId = NodeId(2);
 
 /// A backend whose reply depends on the auction id, such as `ok`, `low` or `leader`. `slow` waits for `gate`.
-struct Scripted {
+struct ScriptedBackend {
     gate: Semaphore,
     /// The shard clock reads 7,000 ms at this instant.
     began: Instant,
-    rests: AtomicBool,
+    is_quiesced: AtomicBool,
     woken: watch::Sender<u64>,
 }
 
@@ -57,23 +57,23 @@ fn verdict(outcome: Result<(), Reason>) -> Verdict {
         outcome,
         seq: 3,
         price: 700,
-        least: 800,
+        min_next_bid: 800,
         leader: Some(id("kim")),
         phase: Phase::Live,
-        ct: Stamp(5_000),
-        ends_at: Some(Stamp(9_000)),
+        shard_time: ShardTime(5_000),
+        ends_at: Some(ShardTime(9_000)),
         hash: [7; 32],
-        dup: false,
+        duplicate: false,
     }
 }
 
 #[async_trait]
-impl Local for Scripted {
-    fn settled(&self, _: ShardId, _: &Command) -> Option<Verdict> {
+impl ShardBackend for ScriptedBackend {
+    fn local_verdict(&self, _: ShardId, _: &Command) -> Option<Verdict> {
         None
     }
 
-    fn wanted(&self, _: ShardId) {}
+    fn wake(&self, _: ShardId) {}
 
     async fn submit(&self, _shard: ShardId, epoch: u64, command: Command) -> Reply {
         match command.auction.as_str() {
@@ -82,15 +82,15 @@ impl Local for Scripted {
             "leader" => Reply::NotLeader { hint: Some(3), term: 9 },
             "old" => Reply::WrongEpoch { epoch: epoch + 1 },
             "busy" => Reply::Busy { retry_after_ms: 40 },
-            "full" => Reply::NoRoom { retry_after_ms: 1_000 },
+            "full" => Reply::DiskFull { retry_after_ms: 1_000 },
             "slow" => {
                 self.gate.acquire().await.unwrap().forget();
-                Reply::NotJudged
+                Reply::NotExecuted
             }
             _ => Reply::Unknown,
         }
     }
-    async fn past(&self, _: ShardId, _: &AuctionId) -> Option<AuctionView> {
+    async fn final_view(&self, _: ShardId, _: &AuctionId) -> Option<AuctionView> {
         None
     }
     async fn read(&self, _shard: ShardId, auction: &AuctionId, _fresh: Freshness) -> Result<AuctionView, PortError> {
@@ -102,7 +102,7 @@ impl Local for Scripted {
     async fn list(&self, _shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
         Ok(Vec::new())
     }
-    fn over(&self, _: ShardId, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>, PortError> {
+    fn closed_ids(&self, _: ShardId, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>, PortError> {
         let all = ["a", "b", "c"].map(id).into_iter();
         Ok(all
             .filter(|id| after.is_none_or(|after| id > after))
@@ -117,46 +117,46 @@ impl Local for Scripted {
         &self,
         _shard: ShardId,
         _auction: &AuctionId,
-        from: Option<Position>,
+        from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError> {
         let from = from.map_or(0, |p| p.offset);
         let items = (from + 1..=5).map(|seq| FeedItem::Event(Arc::new(event(seq))));
         Ok(futures_util::stream::iter(items).boxed())
     }
     /// Returns `limit` jobs that each echo the query.
-    fn jobs(&self, sought: &Sought, limit: usize) -> Vec<Job> {
-        let good = |n: usize| Good {
+    fn jobs(&self, query: &JobFilter, limit: usize) -> Vec<MediaJob> {
+        let good = |n: usize| ItemMedia {
             id: id(&format!("g{n}")),
-            kind: Kind::Film,
+            kind: MediaKind::Video,
             name: "film.mp4".into(),
-            stage: Stage::GivenUp,
+            status: JobStatus::Failed,
             node: 3,
             until_ms: 9,
-            tries: 5,
-            done_ppm: 1,
-            said: format!("{sought:?}"),
+            attempts: 5,
+            progress_ppm: 1,
+            detail: format!("{query:?}"),
         };
-        let job = |n| Job {
+        let job = |n| MediaJob {
             auction: id("lot"),
             seller: id("sue"),
-            good: good(n),
+            media: good(n),
         };
         (0..limit).map(job).collect()
     }
-    fn readings(&self) -> Vec<Reading> {
-        let office = Office { term: 4, turn: 1 };
-        vec![Reading {
+    fn clock_readings(&self) -> Vec<ClockReading> {
+        let office = LeaderEpoch { term: 4, sub_epoch: 1 };
+        vec![ClockReading {
             shard: ShardId(1),
-            office,
-            now: Stamp(7_000 + self.began.elapsed().as_millis() as u64),
-            top: Stamp(6_990),
-            timers: true,
-            drains: 400,
+            epoch: office,
+            now: ShardTime(7_000 + self.began.elapsed().as_millis() as u64),
+            last_applied: ShardTime(6_990),
+            has_timers: true,
+            admission_credit: 400,
         }]
     }
-    fn at_rest(&self) -> Option<watch::Receiver<u64>> {
+    fn quiesced(&self) -> Option<watch::Receiver<u64>> {
         let woken = self.woken.subscribe();
-        self.rests.load(Ordering::SeqCst).then_some(woken)
+        self.is_quiesced.load(Ordering::SeqCst).then_some(woken)
     }
 }
 
@@ -164,13 +164,13 @@ fn event(seq: u64) -> Event {
     Event {
         auction: id("ok"),
         seq,
-        ct: Stamp(seq),
-        ends_at: Stamp(99),
+        shard_time: ShardTime(seq),
+        ends_at: ShardTime(99),
         actor: None,
         id: None,
         price: 1,
         leader: None,
-        kind: auction::EventKind::Raise { seal: None },
+        kind: auction::EventKind::Raise { commitment: None },
         at_ms: None,
         hash: [1; 32],
     }
@@ -178,25 +178,25 @@ fn event(seq: u64) -> Event {
 
 /// A server on a real socket, and the peer pool of a client node.
 struct Pair {
-    peers: Arc<Peers>,
-    clocks: Arc<Clocks>,
-    node: Arc<Scripted>,
+    peers: Arc<PeerPool>,
+    clocks: Arc<ClockEstimates>,
+    node: Arc<ScriptedBackend>,
     /// The server's own runtime. Shutting it down closes all connections, like a process exit.
     server: Option<Runtime>,
     _map: watch::Sender<Arc<ClusterMap>>,
 }
 
 async fn pair(in_flight: usize) -> Pair {
-    let limits = Limits {
+    let limits = GrpcLimits {
         deadline: timing::limit(Duration::from_secs(20)),
         message_max: 1 << 20,
         in_flight,
-        hold: Duration::from_millis(200),
+        clock_stale_after: Duration::from_millis(200),
     };
-    let node = Arc::new(Scripted {
+    let node = Arc::new(ScriptedBackend {
         gate: Semaphore::new(0),
         began: Instant::now(),
-        rests: AtomicBool::new(false),
+        is_quiesced: AtomicBool::new(false),
         woken: watch::Sender::new(0),
     });
     let server = tokio::runtime::Builder::new_multi_thread()
@@ -205,10 +205,10 @@ async fn pair(in_flight: usize) -> Pair {
         .build()
         .unwrap();
     let service = ShardsServer::new(ShardsService::new(node.clone(), limits));
-    let (told, address) = oneshot::channel();
+    let (sender, address) = oneshot::channel();
     server.spawn(async move {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        told.send(listener.local_addr().unwrap()).unwrap();
+        sender.send(listener.local_addr().unwrap()).unwrap();
         let server = tonic::transport::Server::builder().add_service(service);
         server
             .serve_with_incoming(TcpListenerStream::new(listener))
@@ -230,8 +230,8 @@ async fn pair(in_flight: usize) -> Pair {
         ..ClusterMap::default()
     };
     let (sender, map) = watch::channel(Arc::new(map));
-    let clocks = Arc::new(Clocks::new(limits.hold));
-    let peers = Peers::start(NodeId(1), limits, raft_store::Dial::default(), clocks.clone(), map);
+    let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
+    let peers = PeerPool::start(NodeId(1), limits, raft_store::Connector::default(), clocks.clone(), map);
     Pair {
         peers,
         clocks,
@@ -243,12 +243,12 @@ async fn pair(in_flight: usize) -> Pair {
 
 impl Drop for Pair {
     fn drop(&mut self) {
-        self.die();
+        self.kill_server();
     }
 }
 
 impl Pair {
-    fn die(&mut self) {
+    fn kill_server(&mut self) {
         if let Some(server) = self.server.take() {
             server.shutdown_background();
         }
@@ -264,7 +264,7 @@ impl Pair {
 }
 
 #[tokio::test]
-async fn each_answer_comes_back_as_it_was_given() {
+async fn every_reply_variant_round_trips() {
     let pair = pair(64).await;
     let table = [
         ("ok", Reply::Verdict(verdict(Ok(())))),
@@ -272,7 +272,7 @@ async fn each_answer_comes_back_as_it_was_given() {
         ("leader", Reply::NotLeader { hint: Some(3), term: 9 }),
         ("old", Reply::WrongEpoch { epoch: 6 }),
         ("busy", Reply::Busy { retry_after_ms: 40 }),
-        ("full", Reply::NoRoom { retry_after_ms: 1_000 }),
+        ("full", Reply::DiskFull { retry_after_ms: 1_000 }),
         ("other", Reply::Unknown),
     ];
     for (auction, expect) in table {
@@ -281,7 +281,7 @@ async fn each_answer_comes_back_as_it_was_given() {
 }
 
 #[tokio::test]
-async fn a_slow_command_holds_back_no_other_and_the_bound_says_busy() {
+async fn commands_beyond_the_in_flight_limit_get_busy() {
     let pair = pair(4).await;
     let slow = futures_util::future::join_all((0..4).map(|_| pair.submit("slow")));
     tokio::pin!(slow);
@@ -296,7 +296,7 @@ async fn a_slow_command_holds_back_no_other_and_the_bound_says_busy() {
         }
     }
     pair.node.gate.add_permits(4);
-    assert!(slow.await.iter().all(|r| *r == Reply::NotJudged));
+    assert!(slow.await.iter().all(|r| *r == Reply::NotExecuted));
     assert!(matches!(pair.submit("ok").await, Reply::Verdict(_)));
 }
 
@@ -309,82 +309,82 @@ async fn a_broken_stream_leaves_outcomes_unknown() {
     let slow = peer.submit(ShardId(1), 5, &slow);
     tokio::pin!(slow);
     assert!(futures_util::poll!(&mut slow).is_pending());
-    pair.die();
+    pair.kill_server();
     assert_eq!(slow.await, Reply::Unknown);
     assert_eq!(pair.submit("ok").await, Reply::Unknown);
 }
 
 #[tokio::test]
-async fn reads_feeds_and_refusals_cross_the_wire() {
+async fn reads_feeds_and_errors_round_trip() {
     let pair = pair(64).await;
     let peer = pair.peers.get(OTHER).unwrap();
     let read = |auction: &'static str| {
         let peer = peer.clone();
-        async move { peer.read(ShardId(1), &id(auction), Freshness::Linear).await }
+        async move { peer.read(ShardId(1), &id(auction), Freshness::Linearizable).await }
     };
     assert!(matches!(
         read("leader").await,
         Err(PortError::NotLeader { hint: Some(NodeId(3)) })
     ));
     assert!(matches!(read("none").await, Err(PortError::NotFound)));
-    let over = peer.over(ShardId(1), Some(&id("a")), 1).await.unwrap();
+    let over = peer.closed_ids(ShardId(1), Some(&id("a")), 1).await.unwrap();
     assert_eq!(over, [id("b")]);
     let events = peer.events(ShardId(1), &id("ok"), 4, 3).await.unwrap();
     assert_eq!(events.iter().map(|e| e.seq).collect::<Vec<_>>(), [5, 6, 7]);
-    let from = Some(Position { epoch: 1, offset: 2 });
+    let from = Some(FeedPosition { epoch: 1, offset: 2 });
     let feed = peer.follow(ShardId(1), &id("ok"), from).await.unwrap();
     assert_eq!(feed.count().await, 3);
     assert!(matches!(pair.peers.get(NodeId(9)), Err(PortError::Unreachable(9))));
 }
 
 #[tokio::test]
-async fn whatever_work_is_sought_the_question_and_the_answer_arrive_whole() {
+async fn every_job_query_round_trips() {
     let pair = pair(64).await;
     let peer = pair.peers.get(OTHER).unwrap();
-    for sought in [
-        Sought::Free,
-        Sought::FreeAt(3),
-        Sought::Behind(None),
-        Sought::Behind(Some((0, id("a")))),
+    for query in [
+        JobFilter::Claimable,
+        JobFilter::ClaimableOn(3),
+        JobFilter::UnfinishedAfter(None),
+        JobFilter::UnfinishedAfter(Some((0, id("a")))),
     ] {
-        let jobs = peer.jobs(&sought, 2).await.unwrap();
-        assert_eq!(jobs, pair.node.jobs(&sought, 2), "{sought:?}");
+        let jobs = peer.jobs(&query, 2).await.unwrap();
+        assert_eq!(jobs, pair.node.jobs(&query, 2), "{query:?}");
     }
 }
 
 #[tokio::test]
-async fn clocks_are_heard_by_pings() {
+async fn pings_deliver_clock_readings() {
     let pair = pair(64).await;
     let estimate = loop {
-        match pair.clocks.read(ShardId(1), pair.clocks.mono()) {
+        match pair.clocks.estimate(ShardId(1), pair.clocks.local_us()) {
             Some(estimate) => break estimate,
             None => tokio::task::yield_now().await,
         }
     };
-    assert!(estimate.now >= Stamp(7_000));
-    assert_eq!(pair.clocks.leader(ShardId(1), pair.clocks.mono()), Some((OTHER, 4)));
-    assert!(pair.peers.alive(OTHER) && pair.peers.alive(NodeId(1)) && !pair.peers.alive(NodeId(9)));
+    assert!(estimate.now >= ShardTime(7_000));
+    assert_eq!(pair.clocks.leader(ShardId(1), pair.clocks.local_us()), Some((OTHER, 4)));
+    assert!(pair.peers.is_alive(OTHER) && pair.peers.is_alive(NodeId(1)) && !pair.peers.is_alive(NodeId(9)));
 }
 
 /// A quiesced node delays its pongs. It reports no clocks, but still counts as alive.
 #[tokio::test]
-async fn a_node_at_rest_is_heard_again_when_it_wakes() {
+async fn a_quiesced_node_reports_clocks_again_when_it_wakes() {
     let pair = pair(64).await;
-    let held = || {
-        let estimate = pair.clocks.read(ShardId(1), pair.clocks.mono());
-        estimate.is_none_or(|estimate| estimate.held)
+    let is_stalled = || {
+        let estimate = pair.clocks.estimate(ShardId(1), pair.clocks.local_us());
+        estimate.is_none_or(|estimate| estimate.stalled)
     };
     let until = async |wanted: bool| {
-        while held() != wanted {
+        while is_stalled() != wanted {
             tokio::task::yield_now().await;
         }
     };
     until(false).await;
     for _ in 0..3 {
-        pair.node.rests.store(true, Ordering::SeqCst);
+        pair.node.is_quiesced.store(true, Ordering::SeqCst);
         until(true).await;
-        assert!(pair.peers.alive(OTHER));
-        pair.node.rests.store(false, Ordering::SeqCst);
+        assert!(pair.peers.is_alive(OTHER));
+        pair.node.is_quiesced.store(false, Ordering::SeqCst);
         pair.node.woken.send_modify(|count| *count += 1);
         until(false).await;
     }
@@ -392,14 +392,14 @@ async fn a_node_at_rest_is_heard_again_when_it_wakes() {
 
 /// The longer liveness timeout of a quiesced node must not hide a broken connection.
 #[tokio::test]
-async fn a_node_at_rest_that_dies_is_not_alive() {
+async fn a_quiesced_node_that_dies_is_detected() {
     let mut pair = pair(64).await;
-    pair.node.rests.store(true, Ordering::SeqCst);
-    while !pair.peers.alive(OTHER) {
+    pair.node.is_quiesced.store(true, Ordering::SeqCst);
+    while !pair.peers.is_alive(OTHER) {
         tokio::task::yield_now().await;
     }
-    pair.die();
-    while pair.peers.alive(OTHER) {
+    pair.kill_server();
+    while pair.peers.is_alive(OTHER) {
         tokio::task::yield_now().await;
     }
 }

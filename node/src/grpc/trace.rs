@@ -19,7 +19,7 @@ pub(super) fn current() -> String {
 }
 
 /// Makes `span` a child of the sender's span. A malformed `traceparent` is ignored.
-pub(super) fn adopt(span: &Span, traceparent: &str) {
+pub(super) fn set_parent(span: &Span, traceparent: &str) {
     if let Some(remote) = parse(traceparent) {
         let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(remote));
     }
@@ -42,7 +42,7 @@ mod tests {
     use super::parse;
 
     #[test]
-    fn a_traceparent_is_read_or_is_none() {
+    fn only_a_valid_traceparent_parses() {
         let good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         assert!(parse(good).is_some_and(|c| c.is_sampled() && c.is_remote()));
         for bad in [

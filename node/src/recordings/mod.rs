@@ -15,5 +15,5 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use store::Store;
-pub(crate) use sweep::keep_tidy;
+pub(crate) use store::RecordingStorage;
+pub(crate) use sweep::run_retention;

@@ -16,25 +16,29 @@ use std::sync::Arc;
 /// Maximum recordings listed per auction. Any further ones are still stored.
 const STREAMS_MAX: usize = 256;
 /// Maximum concurrent manifest reads.
-const AT_ONCE: usize = 8;
+const CONCURRENT_READS: usize = 8;
 /// Maximum size of a manifest. A day of segments needs about 6 MB.
 const MANIFEST_MAX: u64 = 32 << 20;
 
 /// A storage location for recordings.
 #[derive(Debug)]
-pub(crate) struct Store {
+pub(crate) struct RecordingStorage {
     pub(super) store: Arc<dyn ObjectStore>,
     pub(super) prefix: Path,
     /// For a local directory: its path, and the free space to leave on its disk, in bytes.
-    folder: Option<(PathBuf, u64)>,
+    local_dir: Option<(PathBuf, u64)>,
 }
 
-impl Store {
+impl RecordingStorage {
     /// Opens the location at `url`. See `objects::open` for the syntax.
-    pub(crate) fn open(url: &str, free: u64) -> Result<Store, OpenError> {
+    pub(crate) fn open(url: &str, free: u64) -> Result<RecordingStorage, OpenError> {
         let (store, prefix) = objects::open(url)?;
-        let folder = url.strip_prefix("file://").map(|folder| (folder.into(), free));
-        Ok(Store { store, prefix, folder })
+        let dir = url.strip_prefix("file://").map(|dir| (dir.into(), free));
+        Ok(RecordingStorage {
+            store,
+            prefix,
+            local_dir: dir,
+        })
     }
 
     /// Builds an object path. Separators inside a part are escaped, which prevents path traversal.
@@ -45,45 +49,45 @@ impl Store {
     }
 
     /// Lists the subdirectories of `within`.
-    pub(super) async fn folders(&self, within: &Path) -> object_store::Result<Vec<Path>> {
+    pub(super) async fn subdirectories(&self, within: &Path) -> object_store::Result<Vec<Path>> {
         let within = (!within.as_ref().is_empty()).then_some(within);
         Ok(self.store.list_with_delimiter(within).await?.common_prefixes)
     }
 
     /// Reads a recording's manifest. Returns `None` if it is missing, or if it is unreadable, which is logged.
-    pub(super) async fn manifest(&self, folder: &Path) -> object_store::Result<Option<Manifest>> {
-        let got = match self.store.get(&folder.clone().join(MANIFEST)).await {
+    pub(super) async fn manifest(&self, dir: &Path) -> object_store::Result<Option<Manifest>> {
+        let got = match self.store.get(&dir.clone().join(MANIFEST)).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             got => got?,
         };
-        let unread = |why: &str| tracing::warn!(%folder, why, "a recording's manifest can't be read");
+        let log_unreadable = |why: &str| tracing::warn!(%dir, why, "a recording's manifest can't be read");
         if got.meta.size > MANIFEST_MAX {
-            unread("it is too large");
+            log_unreadable("it is too large");
             return Ok(None);
         }
         let manifest = serde_json::from_slice::<Manifest>(&got.bytes().await?);
         Ok(match manifest {
             Ok(manifest) if manifest.format == FORMAT => Some(manifest),
             Ok(manifest) => {
-                unread(&format!("its form is {}", manifest.format));
+                log_unreadable(&format!("its form is {}", manifest.format));
                 None
             }
             Err(error) => {
-                unread(&error.to_string());
+                log_unreadable(&error.to_string());
                 None
             }
         })
     }
 
     /// An auction's recordings, oldest first.
-    pub(crate) async fn of(&self, auction: &str) -> object_store::Result<Vec<Manifest>> {
-        let streams = self.folders(&self.path([auction])).await?;
+    pub(crate) async fn list(&self, auction: &str) -> object_store::Result<Vec<Manifest>> {
+        let streams = self.subdirectories(&self.path([auction])).await?;
         let reads = streams
             .into_iter()
             .take(STREAMS_MAX)
-            .map(async |folder| self.manifest(&folder).await);
+            .map(async |dir| self.manifest(&dir).await);
         let read: Vec<Option<Manifest>> = futures_util::stream::iter(reads)
-            .buffered(AT_ONCE)
+            .buffered(CONCURRENT_READS)
             .try_collect()
             .await?;
         let mut all: Vec<Manifest> = read.into_iter().flatten().collect();
@@ -108,11 +112,11 @@ impl Store {
         Ok(got.into_stream().map_err(io::Error::other).boxed())
     }
 
-    fn has_room(&self, more: usize) -> Result<(), StoreError> {
-        let Some((folder, free)) = &self.folder else {
+    fn check_free_space(&self, more: usize) -> Result<(), StoreError> {
+        let Some((dir, free)) = &self.local_dir else {
             return Ok(());
         };
-        let has_room = objects::has_room(folder, *free, more as u64);
+        let has_room = objects::has_free_space(dir, *free, more as u64);
         if !has_room.map_err(|error| StoreError(error.to_string()))? {
             return Err(StoreError(format!(
                 "the disk has less than {free} bytes free: media.record_free_bytes"
@@ -123,9 +127,9 @@ impl Store {
 }
 
 #[async_trait]
-impl RecordingStore for Store {
+impl RecordingStore for RecordingStorage {
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.has_room(bytes.len())?;
+        self.check_free_space(bytes.len())?;
         let path = self.path(path.split('/'));
         let put = self.store.put(&path, PutPayload::from_bytes(bytes));
         put.await.map(|_| ()).map_err(|error| StoreError(error.to_string()))

@@ -4,7 +4,7 @@
 //! Only the node that made a recording finalizes it, after a restart, because other nodes cannot tell whether it is
 //! still being written. Any node may delete a recording.
 
-use super::Store;
+use super::RecordingStorage;
 use futures_util::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _, PutPayload};
@@ -13,14 +13,14 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Sweep interval.
-const EVERY: Duration = Duration::from_secs(6 * 3_600);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// The result of one sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Swept {
+pub(super) struct SweepStats {
     /// Recordings finalized after a crash.
-    pub(super) ended: usize,
+    pub(super) finalized: usize,
     /// Recordings deleted because they expired or their draft was deleted.
     pub(super) deleted: usize,
 }
@@ -32,31 +32,34 @@ fn now_ms() -> u64 {
 
 /// Sweeps at startup and then periodically. `days` is the retention period, and 0 keeps recordings forever.
 /// `is_deleted` returns whether an auction is a deleted draft.
-pub(crate) async fn keep_tidy<F: Future<Output = bool>>(
-    store: Arc<Store>,
+pub(crate) async fn run_retention<F: Future<Output = bool>>(
+    store: Arc<RecordingStorage>,
     node: u64,
     days: u32,
     is_deleted: impl Fn(String) -> F,
 ) {
     let started_ms = now_ms();
-    let mut every = tokio::time::interval(EVERY);
+    let mut every = tokio::time::interval(SWEEP_INTERVAL);
     loop {
         every.tick().await;
         let oldest_ms = (days > 0).then(|| now_ms().saturating_sub(u64::from(days) * DAY_MS));
         let swept = async {
             let mut swept = store.sweep(node, started_ms, oldest_ms).await?;
-            swept.deleted += store.forget(&is_deleted).await?;
+            swept.deleted += store.delete_drafts(&is_deleted).await?;
             Ok::<_, object_store::Error>(swept)
         };
         match swept.await {
-            Ok(swept) if swept == Swept::default() => {}
-            Ok(Swept { ended, deleted }) => tracing::info!(ended, deleted, "recordings swept"),
+            Ok(swept) if swept == SweepStats::default() => {}
+            Ok(SweepStats {
+                finalized: ended,
+                deleted,
+            }) => tracing::info!(ended, deleted, "recordings swept"),
             Err(error) => tracing::warn!(%error, "recordings can't be swept; tried again later"),
         }
     }
 }
 
-impl Store {
+impl RecordingStorage {
     /// Finalizes the open recordings of `node` that began before `started_ms`, and deletes all recordings that were
     /// last written before `oldest_ms`.
     pub(super) async fn sweep(
@@ -64,17 +67,17 @@ impl Store {
         node: u64,
         started_ms: u64,
         oldest_ms: Option<u64>,
-    ) -> object_store::Result<Swept> {
-        let mut swept = Swept::default();
-        for auction in self.folders(&self.prefix).await? {
-            for recording in self.folders(&auction).await? {
+    ) -> object_store::Result<SweepStats> {
+        let mut swept = SweepStats::default();
+        for auction in self.subdirectories(&self.prefix).await? {
+            for recording in self.subdirectories(&auction).await? {
                 if let Some(oldest_ms) = oldest_ms
                     && self.is_older(&recording, oldest_ms).await?
                 {
                     self.delete(&recording).await?;
                     swept.deleted += 1;
                 } else {
-                    swept.ended += usize::from(self.end(&recording, node, started_ms).await?);
+                    swept.finalized += usize::from(self.finalize(&recording, node, started_ms).await?);
                 }
             }
         }
@@ -82,16 +85,16 @@ impl Store {
     }
 
     /// Deletes the recordings of all auctions for which `is_deleted` is true, and returns their number.
-    pub(super) async fn forget<F: Future<Output = bool>>(
+    pub(super) async fn delete_drafts<F: Future<Output = bool>>(
         &self,
         is_deleted: impl Fn(String) -> F,
     ) -> object_store::Result<usize> {
         let mut deleted = 0;
-        for auction in self.folders(&self.prefix).await? {
+        for auction in self.subdirectories(&self.prefix).await? {
             if !is_deleted(auction.filename().unwrap_or_default().to_owned()).await {
                 continue;
             }
-            for recording in self.folders(&auction).await? {
+            for recording in self.subdirectories(&auction).await? {
                 self.delete(&recording).await?;
                 deleted += 1;
             }
@@ -100,7 +103,7 @@ impl Store {
     }
 
     /// Finalizes a recording if an earlier run of this node left it open.
-    async fn end(&self, recording: &Path, node: u64, started_ms: u64) -> object_store::Result<bool> {
+    async fn finalize(&self, recording: &Path, node: u64, started_ms: u64) -> object_store::Result<bool> {
         let Some(mut manifest) = self.manifest(recording).await? else {
             return Ok(false);
         };

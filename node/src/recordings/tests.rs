@@ -1,42 +1,42 @@
 //! Tests the recording store in a temporary directory: reads, crash recovery and retention.
 #![allow(clippy::unwrap_used)]
 
-use super::Store;
-use super::sweep::Swept;
+use super::RecordingStorage;
+use super::sweep::SweepStats;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use serde_json::json;
 use sfu::record::RecordingStore as _;
 use sfu::record::manifest::Manifest;
 
-struct Place {
+struct TempStore {
     _dir: tempfile::TempDir,
-    store: Store,
+    store: RecordingStorage,
 }
 
-fn place(free: u64) -> Place {
+fn temp_store(free: u64) -> TempStore {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(&format!("file://{}", dir.path().display()), free).unwrap();
-    Place { _dir: dir, store }
+    let store = RecordingStorage::open(&format!("file://{}", dir.path().display()), free).unwrap();
+    TempStore { _dir: dir, store }
 }
 
 /// The manifest of a recording with one segment that starts at Unix time `start_s`.
 fn manifest(node: u64, stream: &str, complete: bool, start_s: u64) -> Bytes {
-    let piece = json!({"name": "000001.m4s", "init": 0, "start_us": start_s * 1_000_000, "duration_us": 1, "bytes": 5,
+    let segment = json!({"name": "000001.m4s", "init": 0, "start_us": start_s * 1_000_000, "duration_us": 1, "bytes": 5,
         "sha256": "", "lossy": false, "missing": false});
     let manifest = json!({"format": "rushroom-recording/1", "auction": "lamp", "stream": stream, "node": node,
-        "complete": complete, "broken_off": false, "inits": [], "segments": [piece]});
+        "complete": complete, "broken_off": false, "inits": [], "segments": [segment]});
     manifest.to_string().into()
 }
 
-async fn kept(store: &Store) -> Vec<Manifest> {
-    store.of("lamp").await.unwrap()
+async fn recordings(store: &RecordingStorage) -> Vec<Manifest> {
+    store.list("lamp").await.unwrap()
 }
 
 #[tokio::test]
-async fn what_is_put_is_read_oldest_first() {
-    let Place { store, _dir } = place(0);
-    assert_eq!(kept(&store).await, []);
+async fn recordings_are_listed_oldest_first() {
+    let TempStore { store, _dir } = temp_store(0);
+    assert_eq!(recordings(&store).await, []);
     for (stream, start_s) in [("a", 9), ("b", 7)] {
         store
             .put(&format!("lamp/{stream}/000001.m4s"), "01234".into())
@@ -50,18 +50,18 @@ async fn what_is_put_is_read_oldest_first() {
     }
     // A corrupt manifest must not hide the other recordings.
     store.put("lamp/c/manifest.json", "{".into()).await.unwrap();
-    let streams: Vec<String> = kept(&store).await.into_iter().map(|one| one.stream).collect();
+    let streams: Vec<String> = recordings(&store).await.into_iter().map(|one| one.stream).collect();
     assert_eq!(streams, ["b", "a"]);
     for (part, expect) in [(0..5, "01234"), (1..3, "12")] {
         let body = store.file(["lamp", "a", "000001.m4s"], part).await.unwrap();
-        let pieces: Vec<Bytes> = body.try_collect().await.unwrap();
-        assert_eq!(pieces.concat(), expect.as_bytes());
+        let chunks: Vec<Bytes> = body.try_collect().await.unwrap();
+        assert_eq!(chunks.concat(), expect.as_bytes());
     }
 }
 
 #[tokio::test]
 async fn a_path_never_leads_out_of_the_store() {
-    let Place { store, _dir } = place(0);
+    let TempStore { store, _dir } = temp_store(0);
     std::fs::write(_dir.path().join("secret"), "x").unwrap();
     for name in ["../secret", "../../secret", "..", "%2e%2e/secret", "/secret"] {
         let read = store.file(["lamp", "a", name], 0..1).await;
@@ -70,15 +70,15 @@ async fn a_path_never_leads_out_of_the_store() {
 }
 
 #[tokio::test]
-async fn a_disk_keeps_its_room_for_the_log() {
-    let Place { store, _dir } = place(u64::MAX);
+async fn a_write_leaves_free_space_for_the_wal() {
+    let TempStore { store, _dir } = temp_store(u64::MAX);
     let refused = store.put("lamp/a/000001.m4s", "01234".into()).await.unwrap_err();
     assert!(refused.to_string().contains("media.record_free_bytes"), "{refused}");
 }
 
 #[tokio::test]
-async fn a_sweep_ends_what_this_node_left_open_and_nothing_else() {
-    let Place { store, _dir } = place(0);
+async fn a_sweep_finalizes_only_this_nodes_interrupted_recordings() {
+    let TempStore { store, _dir } = temp_store(0);
     // (stream, node, complete, start time in seconds). This is node 1, which started at second 100.
     for (stream, node, complete, start_s) in [
         ("crashed", 1, false, 50),
@@ -93,8 +93,14 @@ async fn a_sweep_ends_what_this_node_left_open_and_nothing_else() {
             .unwrap();
     }
     let swept = store.sweep(1, 100_000, None).await.unwrap();
-    assert_eq!(swept, Swept { ended: 1, deleted: 0 });
-    for one in kept(&store).await {
+    assert_eq!(
+        swept,
+        SweepStats {
+            finalized: 1,
+            deleted: 0
+        }
+    );
+    for one in recordings(&store).await {
         let expect = match one.stream.as_str() {
             "crashed" => (true, true),
             "whole" => (true, false),
@@ -102,29 +108,35 @@ async fn a_sweep_ends_what_this_node_left_open_and_nothing_else() {
         };
         assert_eq!((one.complete, one.broken_off), expect, "{}", one.stream);
     }
-    assert_eq!(store.sweep(1, 100_000, None).await.unwrap(), Swept::default());
+    assert_eq!(store.sweep(1, 100_000, None).await.unwrap(), SweepStats::default());
 }
 
 #[tokio::test]
-async fn a_sweep_deletes_what_is_older_with_all_its_files() {
-    let Place { store, _dir } = place(0);
+async fn a_sweep_deletes_expired_recordings_with_all_their_files() {
+    let TempStore { store, _dir } = temp_store(0);
     for file in ["lamp/a/000001.m4s", "lamp/a/manifest.json", "lamp/without/000001.m4s"] {
         store.put(file, manifest(2, "a", true, 1)).await.unwrap();
     }
-    assert_eq!(store.sweep(1, 0, Some(1)).await.unwrap(), Swept::default());
+    assert_eq!(store.sweep(1, 0, Some(1)).await.unwrap(), SweepStats::default());
     let swept = store.sweep(1, 0, Some(u64::MAX)).await.unwrap();
-    assert_eq!(swept, Swept { ended: 0, deleted: 2 });
+    assert_eq!(
+        swept,
+        SweepStats {
+            finalized: 0,
+            deleted: 2
+        }
+    );
     assert!(!_dir.path().join("lamp").exists());
 }
 
 #[tokio::test]
-async fn recordings_of_a_draft_go_when_it_is_deleted() {
-    let Place { store, _dir } = place(0);
+async fn recordings_of_a_deleted_draft_are_deleted() {
+    let TempStore { store, _dir } = temp_store(0);
     for file in ["lamp/a/manifest.json", "tea/a/000001.m4s", "tea/b/manifest.json"] {
         store.put(file, manifest(2, "a", true, 1)).await.unwrap();
     }
     let is_deleted = |auction: String| async move { auction == "tea" };
-    let deleted = store.forget(is_deleted).await.unwrap();
-    assert_eq!((deleted, kept(&store).await.len()), (2, 1));
+    let deleted = store.delete_drafts(is_deleted).await.unwrap();
+    assert_eq!((deleted, recordings(&store).await.len()), (2, 1));
     assert!(!_dir.path().join("tea").exists());
 }

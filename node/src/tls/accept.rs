@@ -1,14 +1,14 @@
 //! Accepts gRPC connections, performs the TLS handshake, and passes them to tonic with the client's identity.
 //!
 //! ```text
-//!   listener --accept--> handshake (at most `HANDSHAKES`, each within `PATIENCE`) --> queue --> tonic
+//!   listener --accept--> handshake (at most `MAX_HANDSHAKES`, each within `HANDSHAKE_TIMEOUT`) --> queue --> tonic
 //! ```
 //!
 //! Each handshake has its own task, so that a silent client does not block others. At the concurrency limit, new
 //! connections wait in the kernel's accept backlog.
 
-use super::fault::{self, TlsFault};
-use super::lifetime::Lifetime;
+use super::fault::{self, TlsError};
+use super::lifetime::ConnectionDeadline;
 use super::{Identity, Tls};
 use std::io;
 use std::net::SocketAddr;
@@ -24,13 +24,13 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 /// Maximum concurrent handshakes.
-const HANDSHAKES: usize = 128;
+const MAX_HANDSHAKES: usize = 128;
 /// Handshake timeout.
-const PATIENCE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Established connections queued for the server.
 const READY_MAX: usize = 64;
 /// Retry delay after an accept error, usually "too many open files".
-const AGAIN: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The client of a connection, available in the extensions of every request.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ pub(crate) struct Conn {
 
 enum Io {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>, Lifetime),
+    Tls(Box<TlsStream<TcpStream>>, ConnectionDeadline),
 }
 
 impl Connected for Conn {
@@ -64,7 +64,7 @@ pub(crate) struct Incoming {
 
 impl Incoming {
     /// Starts accepting connections. With `tls`, clients need a certificate from the cluster's CA.
-    pub(crate) fn of(listener: TcpListener, tls: Option<Tls>) -> Incoming {
+    pub(crate) fn new(listener: TcpListener, tls: Option<Tls>) -> Incoming {
         let (out, ready) = mpsc::channel(READY_MAX);
         tokio::spawn(async move {
             let taken = out.clone();
@@ -82,64 +82,64 @@ impl futures_util::Stream for Incoming {
 }
 
 async fn accept(listener: TcpListener, tls: Option<Tls>, out: mpsc::Sender<Conn>) {
-    let room = Arc::new(Semaphore::new(HANDSHAKES));
+    let permits = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     loop {
-        let Ok(permit) = room.clone().acquire_owned().await else {
+        let Ok(permit) = permits.clone().acquire_owned().await else {
             return;
         };
         match listener.accept().await {
             Ok((stream, from)) => {
                 // Disable Nagle's algorithm, so that a small response does not wait for the previous ACK.
                 let _ = stream.set_nodelay(true);
-                tokio::spawn(greet(stream, from, tls.clone(), out.clone(), permit));
+                tokio::spawn(establish(stream, from, tls.clone(), out.clone(), permit));
             }
             Err(error) => {
                 tracing::warn!(%error, "a connection could not be taken");
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
 }
 
-async fn greet(
+async fn establish(
     stream: TcpStream,
     from: SocketAddr,
     tls: Option<Tls>,
     out: mpsc::Sender<Conn>,
     permit: OwnedSemaphorePermit,
 ) {
-    let greeted = match tls {
+    let established = match tls {
         None => Ok(Conn {
             io: Io::Plain(stream),
             caller: Caller { identity: None },
         }),
-        Some(tls) => match tokio::time::timeout(PATIENCE, shake(stream, &tls)).await {
-            Ok(shaken) => shaken,
-            Err(_) => Err(TlsFault::new("tls_handshake", "no handshake in time")),
+        Some(tls) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &tls)).await {
+            Ok(result) => result,
+            Err(_) => Err(TlsError::new("tls_handshake", "no handshake in time")),
         },
     };
-    match greeted {
+    match established {
         // The send fails only if the server has stopped.
         Ok(conn) => drop(out.send(conn).await),
-        Err(fault) => {
-            crate::metrics::tls_failed("accept", fault.code);
-            tracing::warn!(code = fault.code, %from, %fault, "a connection was refused");
+        Err(error) => {
+            crate::metrics::tls_failed("accept", error.code);
+            tracing::warn!(code = error.code, %from, %error, "a connection was refused");
         }
     }
     drop(permit);
 }
 
-async fn shake(stream: TcpStream, tls: &Tls) -> Result<Conn, TlsFault> {
-    let ours = tls.now();
+async fn handshake(stream: TcpStream, tls: &Tls) -> Result<Conn, TlsError> {
+    let ours = tls.current();
     let acceptor = TlsAcceptor::from(ours.server.clone());
     let stream = acceptor
         .accept(stream)
         .await
-        .map_err(|error| fault::of_io(&error).unwrap_or_else(|| TlsFault::new("tls_handshake", error.to_string())))?;
-    let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let shown = shown.ok_or_else(|| TlsFault::new("tls_no_certificate", "the caller showed none"))?;
-    let (identity, ends) = Identity::of(shown)?;
-    let lifetime = Lifetime::of([ours.not_after, ends]);
+        .map_err(|error| fault::from_io(&error).unwrap_or_else(|| TlsError::new("tls_handshake", error.to_string())))?;
+    let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+    let certificate = certificate.ok_or_else(|| TlsError::new("tls_no_certificate", "the caller showed none"))?;
+    let (identity, not_after) = Identity::from_certificate(certificate)?;
+    let lifetime = ConnectionDeadline::new([ours.not_after, not_after]);
     Ok(Conn {
         io: Io::Tls(Box::new(stream), lifetime),
         caller: Caller {
@@ -209,10 +209,10 @@ mod tests {
 
     /// Tonic's `tcp_nodelay` applies only to listeners that tonic binds itself, and ours are bound earlier.
     #[tokio::test]
-    async fn answers_to_other_nodes_are_sent_at_once() {
+    async fn accepted_sockets_have_tcp_nodelay() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let mut incoming = Incoming::of(listener, None);
+        let mut incoming = Incoming::new(listener, None);
         let _client = TcpStream::connect(address).await.unwrap();
         let Io::Plain(stream) = incoming.next().await.unwrap().unwrap().io else {
             panic!("no TLS was asked for")

@@ -8,8 +8,8 @@
 //! broken connection on every call.
 
 use super::fault;
-use super::lifetime::Lifetime;
-use super::{Identity, Tls, TlsFault, identity};
+use super::lifetime::ConnectionDeadline;
+use super::{Identity, Tls, TlsError, identity};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use std::future::Future;
@@ -86,7 +86,7 @@ struct Connector {
 }
 
 impl tower::Service<Uri> for Connector {
-    type Response = TokioIo<Coded>;
+    type Response = TokioIo<ClientStream>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
 
@@ -98,7 +98,7 @@ impl tower::Service<Uri> for Connector {
         let this = self.clone();
         Box::pin(async move {
             let dialled = this.dial(&to).await;
-            if let Some(fault) = dialled.as_ref().err().and_then(fault::of_io) {
+            if let Some(fault) = dialled.as_ref().err().and_then(fault::from_io) {
                 crate::metrics::tls_failed("dial", fault.code);
                 tracing::warn!(code = fault.code, %to, %fault, "no connection to a node");
             }
@@ -108,55 +108,55 @@ impl tower::Service<Uri> for Connector {
 }
 
 impl Connector {
-    async fn dial(&self, to: &Uri) -> io::Result<Coded> {
+    async fn dial(&self, to: &Uri) -> io::Result<ClientStream> {
         let stream = connect_tcp(to, 443).await?;
-        let name = ServerName::try_from(identity::dns(self.node)).map_err(io::Error::other)?;
-        let ours = self.tls.now();
+        let name = ServerName::try_from(identity::dns_name(self.node)).map_err(io::Error::other)?;
+        let ours = self.tls.current();
         let connector = TlsConnector::from(ours.client.clone());
-        let shaken = connector.connect(name, stream).await;
-        let shaken = shaken.map_err(|error| {
+        let session = connector.connect(name, stream).await;
+        let session = session.map_err(|error| {
             // A plaintext server closes the connection when it receives a TLS handshake.
-            let plain = || TlsFault::new("tls_plain", format!("no handshake: {error}"));
-            io::Error::new(error.kind(), fault::of_io(&error).unwrap_or_else(plain))
+            let plain = || TlsError::new("tls_plain", format!("no handshake: {error}"));
+            io::Error::new(error.kind(), fault::from_io(&error).unwrap_or_else(plain))
         })?;
-        let theirs = shaken.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let theirs = theirs.and_then(|shown| Identity::of(shown).ok());
-        let ends = theirs.map_or(ours.not_after, |(_, ends)| ends);
-        let lifetime = Lifetime::of([ours.not_after, ends]);
-        let mut greeted = BufReader::new(shaken);
-        match greeted.fill_buf().await {
+        let theirs = session.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let theirs = theirs.and_then(|certificate| Identity::from_certificate(certificate).ok());
+        let not_after = theirs.map_or(ours.not_after, |(_, not_after)| not_after);
+        let lifetime = ConnectionDeadline::new([ours.not_after, not_after]);
+        let mut buffered = BufReader::new(session);
+        match buffered.fill_buf().await {
             Ok([]) => {
-                let fault = TlsFault::new("tls_handshake", "the other end hung up after the handshake");
+                let fault = TlsError::new("tls_handshake", "the other end hung up after the handshake");
                 Err(io::Error::new(io::ErrorKind::UnexpectedEof, fault))
             }
-            Ok(_) => Ok(Coded {
-                stream: greeted,
+            Ok(_) => Ok(ClientStream {
+                stream: buffered,
                 lifetime,
             }),
-            Err(error) => Err(fault::coded(error)),
+            Err(error) => Err(fault::with_code(error)),
         }
     }
 }
 
-/// A TLS stream that adds codes to its errors, and fails reads once its `Lifetime` expires.
-pub(crate) struct Coded {
+/// A TLS stream that adds codes to its errors, and fails reads once its `ConnectionDeadline` expires.
+pub(crate) struct ClientStream {
     stream: BufReader<TlsStream<TcpStream>>,
-    lifetime: Lifetime,
+    lifetime: ConnectionDeadline,
 }
 
-impl AsyncRead for Coded {
+impl AsyncRead for ClientStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.lifetime.check(cx)?;
-        Pin::new(&mut self.stream).poll_read(cx, buf).map_err(fault::coded)
+        Pin::new(&mut self.stream).poll_read(cx, buf).map_err(fault::with_code)
     }
 }
 
-impl AsyncWrite for Coded {
+impl AsyncWrite for ClientStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf).map_err(fault::coded)
+        Pin::new(&mut self.stream).poll_write(cx, buf).map_err(fault::with_code)
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx).map_err(fault::coded)
+        Pin::new(&mut self.stream).poll_flush(cx).map_err(fault::with_code)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
@@ -168,7 +168,7 @@ impl AsyncWrite for Coded {
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream)
             .poll_write_vectored(cx, bufs)
-            .map_err(fault::coded)
+            .map_err(fault::with_code)
     }
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()

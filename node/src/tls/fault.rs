@@ -34,21 +34,21 @@ pub(crate) const CODES: [&str; 11] = [
 /// A TLS error: a rejected certificate or a failed handshake.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("[{code}] {what}")]
-pub(crate) struct TlsFault {
+pub(crate) struct TlsError {
     pub(crate) code: &'static str,
     pub(crate) what: String,
 }
 
-impl TlsFault {
-    pub(crate) fn new(code: &'static str, what: impl Into<String>) -> TlsFault {
-        TlsFault {
+impl TlsError {
+    pub(crate) fn new(code: &'static str, what: impl Into<String>) -> TlsError {
+        TlsError {
             code,
             what: what.into(),
         }
     }
 }
 
-fn of_certificate(error: &CertificateError) -> &'static str {
+fn certificate_error_code(error: &CertificateError) -> &'static str {
     match error {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => "tls_expired",
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => "tls_not_yet_valid",
@@ -59,7 +59,7 @@ fn of_certificate(error: &CertificateError) -> &'static str {
 }
 
 /// The error code for a TLS alert from the peer.
-fn of_alert(alert: AlertDescription) -> &'static str {
+fn alert_code(alert: AlertDescription) -> &'static str {
     match alert {
         AlertDescription::CertificateExpired => "tls_expired",
         AlertDescription::UnknownCA => "tls_unknown_ca",
@@ -73,32 +73,32 @@ fn of_alert(alert: AlertDescription) -> &'static str {
     }
 }
 
-impl From<&Error> for TlsFault {
-    fn from(error: &Error) -> TlsFault {
+impl From<&Error> for TlsError {
+    fn from(error: &Error) -> TlsError {
         let code = match error {
-            Error::InvalidCertificate(error) => of_certificate(error),
+            Error::InvalidCertificate(error) => certificate_error_code(error),
             Error::NoCertificatesPresented => "tls_no_certificate",
-            Error::AlertReceived(alert) => of_alert(*alert),
+            Error::AlertReceived(alert) => alert_code(*alert),
             Error::InvalidMessage(_) => "tls_plain",
             _ => "tls_handshake",
         };
-        TlsFault::new(code, error.to_string())
+        TlsError::new(code, error.to_string())
     }
 }
 
 /// Extracts the TLS error from an I/O error, if it wraps one.
-pub(super) fn of_io(error: &std::io::Error) -> Option<TlsFault> {
+pub(super) fn from_io(error: &std::io::Error) -> Option<TlsError> {
     let inner = error.get_ref()?;
-    if let Some(fault) = inner.downcast_ref::<TlsFault>() {
-        return Some(fault.clone());
+    if let Some(tls_error) = inner.downcast_ref::<TlsError>() {
+        return Some(tls_error.clone());
     }
-    inner.downcast_ref::<Error>().map(TlsFault::from)
+    inner.downcast_ref::<Error>().map(TlsError::from)
 }
 
 /// Prefixes a TLS error with its code. Other I/O errors are returned unchanged.
-pub(super) fn coded(error: std::io::Error) -> std::io::Error {
-    match of_io(&error) {
-        Some(fault) => std::io::Error::new(error.kind(), fault),
+pub(super) fn with_code(error: std::io::Error) -> std::io::Error {
+    match from_io(&error) {
+        Some(tls_error) => std::io::Error::new(error.kind(), tls_error),
         None => error,
     }
 }

@@ -11,7 +11,7 @@
 //! Paths that are not in the table are denied, so a new service must declare its roles. Without TLS there are no
 //! identities and every call is allowed, which is why plaintext beyond loopback requires `grpc.allow_plaintext`.
 //!
-//! A calling node's id is added to the request (`raft_store::Speaker`, `sfu::CallerNode`), so that handlers can
+//! A calling node's id is added to the request (`raft_store::PeerIdentity`, `sfu::CallerNode`), so that handlers can
 //! authenticate the sender.
 
 use super::{Caller, Identity};
@@ -22,44 +22,44 @@ use tonic::body::Body;
 use tonic::codegen::http;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct May {
+struct AllowedRoles {
     nodes: bool,
     operators: bool,
     auditors: bool,
 }
 
-const NODES: May = May {
+const NODES: AllowedRoles = AllowedRoles {
     nodes: true,
     operators: false,
     auditors: false,
 };
-const LOOK: May = May {
+const READ: AllowedRoles = AllowedRoles {
     nodes: true,
     operators: true,
     auditors: true,
 };
-const ACT: May = May {
+const WRITE: AllowedRoles = AllowedRoles {
     nodes: true,
     operators: true,
     auditors: false,
 };
 
 /// Path prefixes and the roles allowed to call them. The first match wins, so longer prefixes must come first.
-const TABLE: &[(&str, May)] = &[
+const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.raft.v1.Raft/", NODES),
     ("/rushroom.cluster.v1.Moves/", NODES),
     ("/rushroom.shard.v1.Shards/", NODES),
     ("/rushroom.shard.v1.Chats/", NODES),
     ("/rushroom.relay.v1.Relay/", NODES),
-    ("/rushroom.cluster.v1.Cluster/Status", LOOK),
-    ("/rushroom.cluster.v1.Cluster/Stop", ACT),
-    ("/rushroom.cluster.v1.Admin/Overview", LOOK),
-    ("/rushroom.cluster.v1.Admin/Watch", LOOK),
-    ("/rushroom.cluster.v1.Admin/Versions", LOOK),
-    ("/rushroom.cluster.v1.Admin/Change", ACT),
+    ("/rushroom.cluster.v1.Cluster/Status", READ),
+    ("/rushroom.cluster.v1.Cluster/Stop", WRITE),
+    ("/rushroom.cluster.v1.Admin/Overview", READ),
+    ("/rushroom.cluster.v1.Admin/Watch", READ),
+    ("/rushroom.cluster.v1.Admin/Versions", READ),
+    ("/rushroom.cluster.v1.Admin/Change", WRITE),
     (
         "/rushroom.cluster.v1.Admin/Image",
-        May {
+        AllowedRoles {
             nodes: false,
             operators: true,
             auditors: false,
@@ -67,7 +67,7 @@ const TABLE: &[(&str, May)] = &[
     ),
     (
         "/rushroom.cluster.v1.Admin/Refound",
-        May {
+        AllowedRoles {
             nodes: false,
             operators: true,
             auditors: false,
@@ -75,7 +75,7 @@ const TABLE: &[(&str, May)] = &[
     ),
     (
         "/rushroom.cluster.v1.Admin/Transfer",
-        May {
+        AllowedRoles {
             nodes: false,
             operators: true,
             auditors: false,
@@ -84,16 +84,16 @@ const TABLE: &[(&str, May)] = &[
 ];
 
 /// Checks that `identity` may call `path`. The error is the message for the client.
-fn may(identity: Option<&Identity>, path: &str) -> Result<(), String> {
+fn authorize(identity: Option<&Identity>, path: &str) -> Result<(), String> {
     let Some(identity) = identity else { return Ok(()) };
-    let may = TABLE
+    let roles = TABLE
         .iter()
         .find(|(prefix, _)| path.starts_with(prefix))
-        .map(|(_, may)| *may);
-    let allowed = may.is_some_and(|may| match identity {
-        Identity::Node(_) => may.nodes,
-        Identity::Operator(_) => may.operators,
-        Identity::Auditor(_) => may.auditors,
+        .map(|(_, roles)| *roles);
+    let allowed = roles.is_some_and(|roles| match identity {
+        Identity::Node(_) => roles.nodes,
+        Identity::Operator(_) => roles.operators,
+        Identity::Auditor(_) => roles.auditors,
     });
     if allowed {
         return Ok(());
@@ -103,22 +103,22 @@ fn may(identity: Option<&Identity>, path: &str) -> Result<(), String> {
 
 /// The authorization layer for the gRPC server.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct GateLayer;
+pub(crate) struct AuthzLayer;
 
-impl<S> tower::Layer<S> for GateLayer {
-    type Service = Gate<S>;
-    fn layer(&self, inner: S) -> Gate<S> {
-        Gate { inner }
+impl<S> tower::Layer<S> for AuthzLayer {
+    type Service = Authz<S>;
+    fn layer(&self, inner: S) -> Authz<S> {
+        Authz { inner }
     }
 }
 
-/// The service that `GateLayer` creates.
+/// The service that `AuthzLayer` creates.
 #[derive(Clone)]
-pub(crate) struct Gate<S> {
+pub(crate) struct Authz<S> {
     inner: S,
 }
 
-impl<S, B> tower::Service<http::Request<B>> for Gate<S>
+impl<S, B> tower::Service<http::Request<B>> for Authz<S>
 where
     S: tower::Service<http::Request<B>, Response = http::Response<Body>>,
 {
@@ -136,15 +136,15 @@ where
             .extensions()
             .get::<Caller>()
             .and_then(|caller| caller.identity.clone());
-        if let Err(why) = may(identity.as_ref(), request.uri().path()) {
-            crate::metrics::not_allowed();
+        if let Err(why) = authorize(identity.as_ref(), request.uri().path()) {
+            crate::metrics::unauthorized_call();
             tracing::warn!(%why, "a call was refused");
             return Either::Right(ready(Ok(Status::permission_denied(why).into_http())));
         }
         if let Some(Identity::Node(node)) = identity {
             request
                 .extensions_mut()
-                .insert(raft_store::Speaker(placement::NodeId(node)));
+                .insert(raft_store::PeerIdentity(placement::NodeId(node)));
             request.extensions_mut().insert(sfu::CallerNode(node));
         }
         Either::Left(self.inner.call(request))
@@ -154,7 +154,7 @@ where
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Identity, TABLE, may};
+    use super::{Identity, TABLE, authorize};
 
     /// Every RPC in the proto files needs a table entry, or it is denied to all clients.
     #[test]
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn each_role_has_its_calls_and_no_other() {
+    fn each_role_may_make_only_its_own_calls() {
         let node = Identity::Node(1);
         let operator = Identity::Operator("o".into());
         let auditor = Identity::Auditor("a".into());
@@ -207,10 +207,14 @@ mod tests {
             ("", false, false, false),
         ];
         for (path, by_node, by_operator, by_auditor) in table {
-            assert_eq!(may(Some(&node), path).is_ok(), *by_node, "node: {path}");
-            assert_eq!(may(Some(&operator), path).is_ok(), *by_operator, "operator: {path}");
-            assert_eq!(may(Some(&auditor), path).is_ok(), *by_auditor, "auditor: {path}");
-            assert!(may(None, path).is_ok(), "without TLS: {path}");
+            assert_eq!(authorize(Some(&node), path).is_ok(), *by_node, "node: {path}");
+            assert_eq!(
+                authorize(Some(&operator), path).is_ok(),
+                *by_operator,
+                "operator: {path}"
+            );
+            assert_eq!(authorize(Some(&auditor), path).is_ok(), *by_auditor, "auditor: {path}");
+            assert!(authorize(None, path).is_ok(), "without TLS: {path}");
         }
     }
 }

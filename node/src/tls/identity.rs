@@ -8,7 +8,7 @@
 //!
 //! A certificate with two identities is rejected, because the caller would be ambiguous.
 
-use super::fault::TlsFault;
+use super::fault::TlsError;
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
@@ -38,13 +38,13 @@ impl std::fmt::Display for Identity {
 }
 
 /// The DNS name of a node. `None` gives the name that all nodes share.
-pub(super) fn dns(node: Option<u64>) -> String {
+pub(super) fn dns_name(node: Option<u64>) -> String {
     node.map_or_else(|| format!("node.{DOMAIN}"), |id| format!("node-{id}.{DOMAIN}"))
 }
 
 impl Identity {
     /// Validates a person's name for use in certificates and the audit log.
-    pub(crate) fn name(text: &str) -> Result<String, String> {
+    pub(crate) fn validate_name(text: &str) -> Result<String, String> {
         let good = |c: char| c.is_ascii_alphanumeric() || "-_.@+".contains(c);
         if text.is_empty() || text.len() > NAME_MAX || !text.chars().all(good) {
             return Err(format!(
@@ -55,24 +55,24 @@ impl Identity {
     }
 
     /// The SANs for this identity: (DNS names, URIs).
-    pub(super) fn names(&self) -> (Vec<String>, Vec<String>) {
+    pub(super) fn subject_alt_names(&self) -> (Vec<String>, Vec<String>) {
         match self {
-            Identity::Node(id) => (vec![dns(Some(*id)), dns(None)], Vec::new()),
+            Identity::Node(id) => (vec![dns_name(Some(*id)), dns_name(None)], Vec::new()),
             Identity::Operator(name) => (Vec::new(), vec![format!("rushroom:operator:{name}")]),
             Identity::Auditor(name) => (Vec::new(), vec![format!("rushroom:auditor:{name}")]),
         }
     }
 
-    fn of_dns(name: &str) -> Option<Identity> {
+    fn from_dns(name: &str) -> Option<Identity> {
         let id = name.strip_suffix(DOMAIN)?.strip_suffix('.')?.strip_prefix("node-")?;
         // Accept only the canonical spelling, and not `node-03`.
         let parsed: u64 = id.parse().ok().filter(|id| *id > 0)?;
         (parsed.to_string() == id).then_some(Identity::Node(parsed))
     }
 
-    fn of_uri(uri: &str) -> Option<Identity> {
+    fn from_uri(uri: &str) -> Option<Identity> {
         let (role, name) = uri.strip_prefix("rushroom:")?.split_once(':')?;
-        let name = Identity::name(name).ok()?;
+        let name = Identity::validate_name(name).ok()?;
         match role {
             "operator" => Some(Identity::Operator(name)),
             "auditor" => Some(Identity::Auditor(name)),
@@ -81,8 +81,8 @@ impl Identity {
     }
 
     /// Extracts a certificate's identity and its expiry in Unix seconds. Does not verify the signature.
-    pub(super) fn of(der: &CertificateDer<'_>) -> Result<(Identity, i64), TlsFault> {
-        let bad = |what: String| TlsFault::new("tls_bad_certificate", what);
+    pub(super) fn from_certificate(der: &CertificateDer<'_>) -> Result<(Identity, i64), TlsError> {
+        let bad = |what: String| TlsError::new("tls_bad_certificate", what);
         let (_, parsed) = X509Certificate::from_der(der).map_err(|error| bad(error.to_string()))?;
         let names = parsed
             .subject_alternative_name()
@@ -91,17 +91,17 @@ impl Identity {
             .map(|names| names.value.general_names.as_slice())
             .unwrap_or_default();
         let mut found = names.iter().filter_map(|name| match name {
-            GeneralName::DNSName(name) => Identity::of_dns(name),
-            GeneralName::URI(uri) => Identity::of_uri(uri),
+            GeneralName::DNSName(name) => Identity::from_dns(name),
+            GeneralName::URI(uri) => Identity::from_uri(uri),
             _ => None,
         });
         match (found.next(), found.next()) {
             (Some(one), None) => Ok((one, parsed.validity().not_after.timestamp())),
-            (None, _) => Err(TlsFault::new(
+            (None, _) => Err(TlsError::new(
                 "tls_nobody",
                 "the certificate names no node and no person of ours",
             )),
-            (Some(one), Some(other)) => Err(TlsFault::new(
+            (Some(one), Some(other)) => Err(TlsError::new(
                 "tls_nobody",
                 format!("the certificate speaks for two: {one} and {other}"),
             )),
@@ -114,8 +114,8 @@ mod tests {
     use super::Identity;
 
     #[test]
-    fn only_one_spelling_is_somebody() {
-        let dns: &[(&str, Option<u64>)] = &[
+    fn only_canonical_names_parse() {
+        let dns_name: &[(&str, Option<u64>)] = &[
             ("node-3.rushroom.internal", Some(3)),
             ("node-03.rushroom.internal", None),
             ("node-0.rushroom.internal", None),
@@ -125,8 +125,8 @@ mod tests {
             ("node-3rushroom.internal", None),
             ("node.rushroom.internal", None),
         ];
-        for (name, expect) in dns {
-            assert_eq!(Identity::of_dns(name), expect.map(Identity::Node), "{name}");
+        for (name, expect) in dns_name {
+            assert_eq!(Identity::from_dns(name), expect.map(Identity::Node), "{name}");
         }
         let alice = || "alice".to_owned();
         let uris: &[(&str, Option<Identity>)] = &[
@@ -139,7 +139,7 @@ mod tests {
             ("https://operator:alice", None),
         ];
         for (uri, expect) in uris {
-            assert_eq!(Identity::of_uri(uri), *expect, "{uri}");
+            assert_eq!(Identity::from_uri(uri), *expect, "{uri}");
         }
     }
 }

@@ -7,8 +7,8 @@
 //!
 //! This module logs no expiry warning. The alert on `rushroom_node_tls_left_days` covers that.
 
-use super::TlsFault;
-use super::load::wall;
+use super::TlsError;
+use super::load::unix_time;
 use rand::RngExt as _;
 use std::io;
 use std::pin::Pin;
@@ -17,20 +17,20 @@ use std::time::Duration;
 use tokio::time::Sleep;
 
 /// Maximum jitter: how long before expiry a connection may close.
-const EARLIER_MAX: Duration = Duration::from_secs(3_600);
+const MAX_JITTER: Duration = Duration::from_secs(3_600);
 /// Caps the timer for certificates with a very long validity.
-const AHEAD_MAX: Duration = Duration::from_secs(365 * 86_400);
+const MAX_TIMER: Duration = Duration::from_secs(365 * 86_400);
 
 /// The deadline of a connection.
-pub(super) struct Lifetime(Pin<Box<Sleep>>);
+pub(super) struct ConnectionDeadline(Pin<Box<Sleep>>);
 
-impl Lifetime {
+impl ConnectionDeadline {
     /// Sets the deadline from both certificates' expiry times, in Unix seconds.
-    pub(super) fn of(ends: [i64; 2]) -> Lifetime {
-        let end = u64::try_from(ends[0].min(ends[1])).unwrap_or_default();
-        let left = Duration::from_secs(end).saturating_sub(wall());
-        let earlier = (left / 10).min(EARLIER_MAX).mul_f64(rand::rng().random_range(0.0..1.0));
-        Lifetime(Box::pin(tokio::time::sleep((left - earlier).min(AHEAD_MAX))))
+    pub(super) fn new(expiries: [i64; 2]) -> ConnectionDeadline {
+        let end = u64::try_from(expiries[0].min(expiries[1])).unwrap_or_default();
+        let left = Duration::from_secs(end).saturating_sub(unix_time());
+        let jitter = (left / 10).min(MAX_JITTER).mul_f64(rand::rng().random_range(0.0..1.0));
+        ConnectionDeadline(Box::pin(tokio::time::sleep((left - jitter).min(MAX_TIMER))))
     }
 
     /// Fails if the deadline has passed. Otherwise registers the waker to fire at the deadline.
@@ -38,7 +38,7 @@ impl Lifetime {
         if self.0.as_mut().poll(cx).is_pending() {
             return Ok(());
         }
-        let fault = TlsFault::new("tls_expired", "the connection is as old as its certificates may be");
-        Err(io::Error::new(io::ErrorKind::ConnectionAborted, fault))
+        let error = TlsError::new("tls_expired", "the connection is as old as its certificates may be");
+        Err(io::Error::new(io::ErrorKind::ConnectionAborted, error))
     }
 }

@@ -1,6 +1,6 @@
 //! Loads the CA, certificate and key files, validates them together, and builds the rustls configurations.
 
-use super::fault::TlsFault;
+use super::fault::TlsError;
 use super::identity::Identity;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::pem::PemObject as _;
@@ -16,21 +16,21 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 const FILE_MAX: u64 = 1 << 20;
 
 /// The paths of the three files, and the node id that the certificate must name, if any.
-pub(super) struct Files {
+pub(super) struct TlsFiles {
     pub(super) ca: PathBuf,
     pub(super) cert: PathBuf,
     pub(super) key: PathBuf,
     pub(super) node: Option<u64>,
 }
 
-impl Files {
-    fn bytes(&self) -> Result<[Vec<u8>; 3], TlsFault> {
+impl TlsFiles {
+    fn bytes(&self) -> Result<[Vec<u8>; 3], TlsError> {
         Ok([bytes(&self.ca)?, bytes(&self.cert)?, bytes(&self.key)?])
     }
 }
 
-fn bytes(path: &Path) -> Result<Vec<u8>, TlsFault> {
-    let bad = |what: String| TlsFault::new("tls_file", format!("{}: {what}", path.display()));
+fn bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
+    let bad = |what: String| TlsError::new("tls_file", format!("{}: {what}", path.display()));
     let size = std::fs::metadata(path).map_err(|error| bad(error.to_string()))?.len();
     if size > FILE_MAX {
         return Err(bad(format!("{size} bytes are too many")));
@@ -39,76 +39,76 @@ fn bytes(path: &Path) -> Result<Vec<u8>, TlsFault> {
 }
 
 /// A validated set of certificates, with the server and client configurations built from it.
-pub(super) struct Loaded {
+pub(super) struct LoadedCerts {
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
     pub(super) identity: Identity,
     /// The certificate's expiry in Unix seconds.
     pub(super) not_after: i64,
     ca_not_after: i64,
-    of: [Vec<u8>; 3],
+    contents: [Vec<u8>; 3],
 }
 
-impl Loaded {
+impl LoadedCerts {
     /// Reads and validates the files.
-    pub(super) fn read(files: &Files) -> Result<Loaded, TlsFault> {
-        let of = files.bytes()?;
-        let [ca, cert, key] = &of;
+    pub(super) fn read(files: &TlsFiles) -> Result<LoadedCerts, TlsError> {
+        let contents = files.bytes()?;
+        let [ca, cert, key] = &contents;
         let authorities = certificates(&files.ca, ca)?;
         let chain = certificates(&files.cert, cert)?;
         let key = PrivateKeyDer::from_pem_slice(key)
-            .map_err(|error| TlsFault::new("tls_file", format!("{}: {error}", files.key.display())))?;
-        let (identity, not_after) = Identity::of(&chain[0])?;
+            .map_err(|error| TlsError::new("tls_file", format!("{}: {error}", files.key.display())))?;
+        let (identity, not_after) = Identity::from_certificate(&chain[0])?;
         if let Some(node) = files.node
             && identity != Identity::Node(node)
         {
             let what = format!("{} is {identity}'s, not node {node}'s", files.cert.display());
-            return Err(TlsFault::new("tls_wrong_name", what));
+            return Err(TlsError::new("tls_wrong_name", what));
         }
         let mut roots = RootCertStore::empty();
         let mut ca_not_after = i64::MIN;
         for authority in authorities {
             // Report the latest expiry, because the other CAs are being rotated out.
-            ca_not_after = ca_not_after.max(ends(&authority)?);
-            roots.add(authority).map_err(|error| TlsFault::from(&error))?;
+            ca_not_after = ca_not_after.max(expiry(&authority)?);
+            roots.add(authority).map_err(|error| TlsError::from(&error))?;
         }
         let (server, client) = configs(Arc::new(roots), &chain, key)?;
-        Ok(Loaded {
+        Ok(LoadedCerts {
             server: Arc::new(server),
             client: Arc::new(client),
             identity,
             not_after,
             ca_not_after,
-            of,
+            contents,
         })
     }
 
     /// Whether the files are unchanged. An unreadable file counts as changed.
-    pub(super) fn is_of(&self, files: &Files) -> bool {
-        files.bytes().is_ok_and(|now| now == self.of)
+    pub(super) fn is_current(&self, files: &TlsFiles) -> bool {
+        files.bytes().is_ok_and(|now| now == self.contents)
     }
 
     /// Updates the expiry gauges of the certificate and the CA.
-    pub(super) fn measure(&self) {
-        let now = wall().as_secs() as i64;
-        crate::metrics::tls_left("certificate", self.not_after - now);
-        crate::metrics::tls_left("authority", self.ca_not_after - now);
+    pub(super) fn update_gauges(&self) {
+        let now = unix_time().as_secs() as i64;
+        crate::metrics::tls_expiry("certificate", self.not_after - now);
+        crate::metrics::tls_expiry("authority", self.ca_not_after - now);
     }
 
     /// The certificate's expiry date, for logs.
-    pub(super) fn until(&self) -> String {
+    pub(super) fn expiry_date(&self) -> String {
         time::OffsetDateTime::from_unix_timestamp(self.not_after)
             .map_or_else(|_| self.not_after.to_string(), |at| at.date().to_string())
     }
 }
 
 /// Wall-clock time since the Unix epoch.
-pub(super) fn wall() -> Duration {
+pub(super) fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsFault> {
-    let bad = |what: String| TlsFault::new("tls_file", format!("{}: {what}", path.display()));
+fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let bad = |what: String| TlsError::new("tls_file", format!("{}: {what}", path.display()));
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let read = read.map_err(|error| bad(error.to_string()))?;
     if read.is_empty() {
@@ -117,9 +117,9 @@ fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     Ok(read)
 }
 
-fn ends(der: &CertificateDer<'_>) -> Result<i64, TlsFault> {
+fn expiry(der: &CertificateDer<'_>) -> Result<i64, TlsError> {
     let (_, parsed) =
-        X509Certificate::from_der(der).map_err(|error| TlsFault::new("tls_bad_certificate", error.to_string()))?;
+        X509Certificate::from_der(der).map_err(|error| TlsError::new("tls_bad_certificate", error.to_string()))?;
     Ok(parsed.validity().not_after.timestamp())
 }
 
@@ -127,16 +127,16 @@ fn configs(
     roots: Arc<RootCertStore>,
     chain: &[CertificateDer<'static>],
     key: PrivateKeyDer<'static>,
-) -> Result<(ServerConfig, ClientConfig), TlsFault> {
+) -> Result<(ServerConfig, ClientConfig), TlsError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let fault = |error: rustls::Error| match error {
-        rustls::Error::InconsistentKeys(_) => TlsFault::new(
+    let to_tls_error = |error: rustls::Error| match error {
+        rustls::Error::InconsistentKeys(_) => TlsError::new(
             "tls_key_mismatch",
             "the key isn't the certificate's: both must be of one issue",
         ),
-        error => TlsFault::from(&error),
+        error => TlsError::from(&error),
     };
-    let build = |error: rustls::server::VerifierBuilderError| TlsFault::new("tls_file", error.to_string());
+    let build = |error: rustls::server::VerifierBuilderError| TlsError::new("tls_file", error.to_string());
     let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
         .build()
         .map_err(build)?;
@@ -144,24 +144,24 @@ fn configs(
         .build()
         .map_err(build)?;
     // Verify our own certificate as a peer would, to reject one that has expired or is from another CA.
-    let (own, between) = (&chain[0], &chain[1..]);
+    let (own, intermediates) = (&chain[0], &chain[1..]);
     clients
-        .verify_client_cert(own, between, UnixTime::since_unix_epoch(wall()))
-        .map_err(fault)?;
+        .verify_client_cert(own, intermediates, UnixTime::since_unix_epoch(unix_time()))
+        .map_err(to_tls_error)?;
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(fault)?
+        .map_err(to_tls_error)?
         .with_client_cert_verifier(clients)
         .with_single_cert(chain.to_vec(), key.clone_key())
-        .map_err(fault)?;
+        .map_err(to_tls_error)?;
     server.alpn_protocols = vec![b"h2".to_vec()];
     server.send_tls13_tickets = 0;
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(fault)?
+        .map_err(to_tls_error)?
         .with_webpki_verifier(servers)
         .with_client_auth_cert(chain.to_vec(), key)
-        .map_err(fault)?;
+        .map_err(to_tls_error)?;
     client.alpn_protocols = vec![b"h2".to_vec()];
     client.resumption = Resumption::disabled();
     Ok((server, client))

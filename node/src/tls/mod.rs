@@ -34,13 +34,13 @@ mod tests;
 
 pub(crate) use accept::{Caller, Incoming};
 pub(crate) use dial::{channel, connect, member_channel};
-pub(crate) use fault::{CODES, TlsFault};
-pub(crate) use gate::GateLayer;
+pub(crate) use fault::{CODES, TlsError};
+pub(crate) use gate::AuthzLayer;
 pub(crate) use identity::Identity;
-pub(crate) use issue::Issue;
+pub(crate) use issue::CertCommand;
 
 use arc_swap::ArcSwap;
-use load::{Files, Loaded};
+use load::{LoadedCerts, TlsFiles};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,17 +48,17 @@ use std::time::Duration;
 /// This process's current certificate and trusted CAs. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Tls {
-    files: Arc<Files>,
-    loaded: Arc<ArcSwap<Loaded>>,
+    files: Arc<TlsFiles>,
+    loaded: Arc<ArcSwap<LoadedCerts>>,
 }
 
 impl Tls {
     /// Loads and validates the files. If `node` is given, the certificate must name that node.
-    pub(crate) fn open(ca: PathBuf, cert: PathBuf, key: PathBuf, node: Option<u64>) -> Result<Tls, TlsFault> {
-        let files = Files { ca, cert, key, node };
-        let loaded = Loaded::read(&files)?;
-        crate::metrics::tls_begins();
-        loaded.measure();
+    pub(crate) fn open(ca: PathBuf, cert: PathBuf, key: PathBuf, node: Option<u64>) -> Result<Tls, TlsError> {
+        let files = TlsFiles { ca, cert, key, node };
+        let loaded = LoadedCerts::read(&files)?;
+        crate::metrics::initialize_tls();
+        loaded.update_gauges();
         Ok(Tls {
             files: Arc::new(files),
             loaded: Arc::new(ArcSwap::from_pointee(loaded)),
@@ -66,23 +66,23 @@ impl Tls {
     }
 
     /// Polls the files at the interval `look` and reloads them when they change. Never returns.
-    pub(crate) async fn follow(self, look: Duration) {
-        let mut every = tokio::time::interval(look);
+    pub(crate) async fn watch_files(self, interval: Duration) {
+        let mut every = tokio::time::interval(interval);
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut told: Option<String> = None;
+        let mut last_error: Option<String> = None;
         loop {
             every.tick().await;
             let tls = self.clone();
-            let looked = tokio::task::spawn_blocking(move || tls.look()).await;
-            match looked {
-                Ok(Ok(())) => told = None,
+            let reloaded = tokio::task::spawn_blocking(move || tls.reload()).await;
+            match reloaded {
+                Ok(Ok(())) => last_error = None,
                 // Log each error once, because it repeats at every poll until the files are fixed.
-                Ok(Err(fault)) => {
-                    let text = fault.to_string();
-                    if told.as_ref() != Some(&text) {
-                        tracing::error!(code = fault.code, %fault, "new certificates are not taken; the old ones stay in use");
-                        crate::metrics::tls_failed("rotate", fault.code);
-                        told = Some(text);
+                Ok(Err(error)) => {
+                    let text = error.to_string();
+                    if last_error.as_ref() != Some(&text) {
+                        tracing::error!(code = error.code, %error, "new certificates are not taken; the old ones stay in use");
+                        crate::metrics::tls_failed("rotate", error.code);
+                        last_error = Some(text);
                     }
                 }
                 Err(_) => {}
@@ -91,27 +91,27 @@ impl Tls {
     }
 
     /// Reloads the files if they have changed. Keeps the old certificates if the new ones are invalid.
-    pub(crate) fn look(&self) -> Result<(), TlsFault> {
-        let now = self.loaded.load_full();
-        now.measure();
-        if now.is_of(&self.files) {
+    pub(crate) fn reload(&self) -> Result<(), TlsError> {
+        let current = self.loaded.load_full();
+        current.update_gauges();
+        if current.is_current(&self.files) {
             return Ok(());
         }
-        let new = Loaded::read(&self.files)?;
-        tracing::info!(who = %new.identity, until = %new.until(), "new certificates are in use");
-        new.measure();
+        let new = LoadedCerts::read(&self.files)?;
+        tracing::info!(who = %new.identity, until = %new.expiry_date(), "new certificates are in use");
+        new.update_gauges();
         self.loaded.store(Arc::new(new));
         crate::metrics::tls_rotated();
         Ok(())
     }
 
-    fn now(&self) -> Arc<Loaded> {
+    fn current(&self) -> Arc<LoadedCerts> {
         self.loaded.load_full()
     }
 
     /// The identity in this process's certificate.
     #[cfg(test)]
     pub(crate) fn identity(&self) -> Identity {
-        self.now().identity.clone()
+        self.current().identity.clone()
     }
 }

@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::fault::TlsFault;
-use super::issue::{authority, certificate};
-use super::load::{Files, Loaded};
-use super::{GateLayer, Identity, Incoming, Tls};
-use crate::grpc::{ClusterService, Operated};
+use super::fault::TlsError;
+use super::issue::{create_ca, issue_certificate};
+use super::load::{LoadedCerts, TlsFiles};
+use super::{AuthzLayer, Identity, Incoming, Tls};
+use crate::grpc::{AdminBackend, ClusterService};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use placement::NodeId;
@@ -29,42 +29,42 @@ use tonic::transport::Endpoint;
 const DAYS: Duration = Duration::days(30);
 
 /// A temporary directory with two CAs, `ca` and `other`, and the certificates that they issue.
-struct Desk {
+struct TestPki {
     dir: tempfile::TempDir,
 }
 
-impl Desk {
-    fn new() -> Desk {
-        let desk = Desk {
+impl TestPki {
+    fn new() -> TestPki {
+        let pki = TestPki {
             dir: tempfile::tempdir().unwrap(),
         };
-        authority(&desk.at("ca"), DAYS).unwrap();
-        authority(&desk.at("other"), DAYS).unwrap();
-        desk
+        create_ca(&pki.path("ca"), DAYS).unwrap();
+        create_ca(&pki.path("other"), DAYS).unwrap();
+        pki
     }
 
-    fn at(&self, name: &str) -> PathBuf {
+    fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
     /// Issues a certificate into the subdirectory `out`, and returns the paths of the certificate and key.
-    fn issue(&self, ca: &str, whom: &Identity, lasts: Duration, out: &str) -> (PathBuf, PathBuf) {
-        certificate(&self.at(ca), whom, lasts, &self.at(out)).unwrap()
+    fn issue(&self, ca: &str, subject: &Identity, validity: Duration, out: &str) -> (PathBuf, PathBuf) {
+        issue_certificate(&self.path(ca), subject, validity, &self.path(out)).unwrap()
     }
 
     /// A valid TLS configuration for `whom`, issued by and trusting `ca`.
-    fn tls(&self, whom: &Identity) -> Tls {
-        let (cert, key) = self.issue("ca", whom, DAYS, &whom.to_string());
-        Tls::open(self.at("ca/ca.crt"), cert, key, None).unwrap()
+    fn tls(&self, subject: &Identity) -> Tls {
+        let (cert, key) = self.issue("ca", subject, DAYS, &subject.to_string());
+        Tls::open(self.path("ca/ca.crt"), cert, key, None).unwrap()
     }
 
     /// A client that skips the load-time validation, so that it can present an invalid certificate.
-    fn forged(&self, ca: &str, whom: &Identity, lasts: Duration) -> Tls {
-        let (cert, key) = self.issue(ca, whom, lasts, "forged");
+    fn forged(&self, ca: &str, subject: &Identity, validity: Duration) -> Tls {
+        let (cert, key) = self.issue(ca, subject, validity, "forged");
         let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
-            .with_root_certificates(roots(&self.at("ca/ca.crt")))
+            .with_root_certificates(roots(&self.path("ca/ca.crt")))
             .with_client_auth_cert(
                 vec![CertificateDer::from_pem_file(&cert).unwrap()],
                 PrivateKeyDer::from_pem_file(&key).unwrap(),
@@ -74,11 +74,11 @@ impl Desk {
     }
 
     /// A client without a certificate.
-    fn nobody(&self) -> Tls {
+    fn anonymous(&self) -> Tls {
         let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
-            .with_root_certificates(roots(&self.at("ca/ca.crt")))
+            .with_root_certificates(roots(&self.path("ca/ca.crt")))
             .with_no_client_auth();
         self.with(config)
     }
@@ -86,7 +86,7 @@ impl Desk {
     fn with(&self, mut config: ClientConfig) -> Tls {
         config.alpn_protocols = vec![b"h2".to_vec()];
         let tls = self.tls(&Identity::Auditor("template".into()));
-        let mut loaded = Loaded::read(&tls.files).unwrap();
+        let mut loaded = LoadedCerts::read(&tls.files).unwrap();
         loaded.client = Arc::new(config);
         Tls {
             files: tls.files,
@@ -101,10 +101,10 @@ fn roots(path: &Path) -> RootCertStore {
     roots
 }
 
-struct Still;
+struct StubBackend;
 
 #[async_trait]
-impl Operated for Still {
+impl AdminBackend for StubBackend {
     async fn status(&self) -> StatusReply {
         StatusReply::default()
     }
@@ -119,12 +119,12 @@ async fn serve(tls: Option<Tls>) -> SocketAddr {
     let address = listener.local_addr().unwrap();
     let cluster = ClusterServer::new(ClusterService {
         me: NodeId(2),
-        node: Arc::new(Still),
+        node: Arc::new(StubBackend),
     });
     let server = tonic::transport::Server::builder()
-        .layer(GateLayer)
+        .layer(AuthzLayer)
         .add_service(cluster);
-    tokio::spawn(server.serve_with_incoming(Incoming::of(listener, tls)));
+    tokio::spawn(server.serve_with_incoming(Incoming::new(listener, tls)));
     address
 }
 
@@ -139,11 +139,11 @@ fn client(tls: Option<&Tls>, node: Option<u64>, to: SocketAddr) -> Client {
 fn code(status: &Status) -> String {
     let mut error: Option<&dyn std::error::Error> = std::error::Error::source(status);
     while let Some(inner) = error {
-        if let Some(fault) = inner.downcast_ref::<TlsFault>() {
+        if let Some(fault) = inner.downcast_ref::<TlsError>() {
             return fault.code.into();
         }
         if let Some(io) = inner.downcast_ref::<std::io::Error>()
-            && let Some(fault) = io.get_ref().and_then(|e| e.downcast_ref::<TlsFault>())
+            && let Some(fault) = io.get_ref().and_then(|e| e.downcast_ref::<TlsError>())
         {
             return fault.code.into();
         }
@@ -155,48 +155,48 @@ fn code(status: &Status) -> String {
     }
 }
 
-async fn look(client: &mut Client) -> String {
-    let looked = client.status(StatusRequest::default()).await;
-    looked.map_or_else(|status| code(&status), |_| "ok".into())
+async fn read_call(client: &mut Client) -> String {
+    let result = client.status(StatusRequest::default()).await;
+    result.map_or_else(|status| code(&status), |_| "ok".into())
 }
 
-async fn act(client: &mut Client) -> String {
+async fn write_call(client: &mut Client) -> String {
     let done = client.stop(StopRequest { node: 2 }).await;
     done.map_or_else(|status| code(&status), |_| "ok".into())
 }
 
 #[tokio::test]
-async fn only_who_the_authority_knows_gets_in_and_each_other_learns_why() {
-    let desk = Desk::new();
-    let to = serve(Some(desk.tls(&Identity::Node(2)))).await;
+async fn only_certificates_from_the_ca_are_accepted_and_rejections_have_codes() {
+    let pki = TestPki::new();
+    let to = serve(Some(pki.tls(&Identity::Node(2)))).await;
     let check = async |what: &str, tls: Option<Tls>, node: Option<u64>, expect: &str| {
-        assert_eq!(look(&mut client(tls.as_ref(), node, to)).await, expect, "{what}");
+        assert_eq!(read_call(&mut client(tls.as_ref(), node, to)).await, expect, "{what}");
     };
     let one = Identity::Node(1);
-    check("a node that means node 2", Some(desk.tls(&one)), Some(2), "ok").await;
-    check("a node that joins", Some(desk.tls(&one)), None, "ok").await;
-    let operator = desk.tls(&Identity::Operator("alice".into()));
+    check("a node that means node 2", Some(pki.tls(&one)), Some(2), "ok").await;
+    check("a node that joins", Some(pki.tls(&one)), None, "ok").await;
+    let operator = pki.tls(&Identity::Operator("alice".into()));
     check("an operator", Some(operator), None, "ok").await;
     check(
         "a node that means node 3",
-        Some(desk.tls(&one)),
+        Some(pki.tls(&one)),
         Some(3),
         "tls_wrong_name",
     )
     .await;
-    let clear = look(&mut client(None, Some(2), to)).await;
+    let clear = read_call(&mut client(None, Some(2), to)).await;
     assert!(
         ["Unavailable", "Unknown"].contains(&clear.as_str()),
         "in the clear: {clear}"
     );
-    check("nobody", Some(desk.nobody()), Some(2), "tls_no_certificate").await;
-    let forged = desk.forged("other", &one, DAYS);
+    check("nobody", Some(pki.anonymous()), Some(2), "tls_no_certificate").await;
+    let forged = pki.forged("other", &one, DAYS);
     check("by another authority", Some(forged), Some(2), "tls_unknown_ca").await;
-    let over = desk.forged("ca", &one, Duration::seconds(-5));
+    let over = pki.forged("ca", &one, Duration::seconds(-5));
     check("an expired one", Some(over), Some(2), "tls_expired").await;
     // The client verifies the server's certificate too.
-    let (cert, key) = desk.issue("other", &one, DAYS, "stranger");
-    let stranger = Tls::open(desk.at("other/ca.crt"), cert, key, None).unwrap();
+    let (cert, key) = pki.issue("other", &one, DAYS, "stranger");
+    let stranger = Tls::open(pki.path("other/ca.crt"), cert, key, None).unwrap();
     check(
         "one who knows another authority",
         Some(stranger),
@@ -205,77 +205,81 @@ async fn only_who_the_authority_knows_gets_in_and_each_other_learns_why() {
     )
     .await;
     let plain = serve(None).await;
-    let told = look(&mut client(Some(&desk.tls(&one)), Some(2), plain)).await;
-    assert_eq!(told, "tls_plain", "a server in the clear");
+    let outcome = read_call(&mut client(Some(&pki.tls(&one)), Some(2), plain)).await;
+    assert_eq!(outcome, "tls_plain", "a server in the clear");
 }
 
 #[tokio::test]
-async fn roles_are_the_certificates_and_a_person_is_no_server() {
-    let desk = Desk::new();
-    let to = serve(Some(desk.tls(&Identity::Node(2)))).await;
+async fn the_certificate_decides_the_role_and_a_person_cannot_serve() {
+    let pki = TestPki::new();
+    let to = serve(Some(pki.tls(&Identity::Node(2)))).await;
     // (identity, result of a read, result of a write)
     let table = [
         (Identity::Node(1), "ok", "ok"),
         (Identity::Operator("alice".into()), "ok", "ok"),
         (Identity::Auditor("bob".into()), "ok", "not_allowed"),
     ];
-    for (who, looking, acting) in table {
-        let mut client = client(Some(&desk.tls(&who)), Some(2), to);
-        assert_eq!(look(&mut client).await, looking, "{who}");
-        assert_eq!(act(&mut client).await, acting, "{who}");
+    for (who, on_read, on_write) in table {
+        let mut client = client(Some(&pki.tls(&who)), Some(2), to);
+        assert_eq!(read_call(&mut client).await, on_read, "{who}");
+        assert_eq!(write_call(&mut client).await, on_write, "{who}");
     }
     // A person's certificate is not valid for a server.
-    let to = serve(Some(desk.tls(&Identity::Operator("alice".into())))).await;
-    let told = look(&mut client(Some(&desk.tls(&Identity::Node(1))), None, to)).await;
+    let to = serve(Some(pki.tls(&Identity::Operator("alice".into())))).await;
+    let outcome = read_call(&mut client(Some(&pki.tls(&Identity::Node(1))), None, to)).await;
     assert!(
-        ["tls_wrong_name", "tls_bad_certificate"].contains(&told.as_str()),
-        "{told}"
+        ["tls_wrong_name", "tls_bad_certificate"].contains(&outcome.as_str()),
+        "{outcome}"
     );
 }
 
 #[tokio::test]
-async fn replaced_files_serve_the_next_handshake_and_disturb_no_connection() {
-    let desk = Desk::new();
+async fn rotation_applies_to_new_handshakes_and_keeps_connections() {
+    let pki = TestPki::new();
     let two = Identity::Node(2);
-    let tls = desk.tls(&two);
+    let tls = pki.tls(&two);
     let to = serve(Some(tls.clone())).await;
-    let caller = desk.tls(&Identity::Node(1));
-    let mut stands = client(Some(&caller), Some(2), to);
-    assert_eq!(look(&mut stands).await, "ok");
-    let first = tls.now();
+    let caller = pki.tls(&Identity::Node(1));
+    let mut connected = client(Some(&caller), Some(2), to);
+    assert_eq!(read_call(&mut connected).await, "ok");
+    let first = tls.current();
 
-    desk.issue("ca", &two, DAYS, &two.to_string());
-    assert_eq!(tls.look(), Ok(()));
-    assert!(!Arc::ptr_eq(&first, &tls.now()), "the new files are in use");
-    assert_eq!(look(&mut stands).await, "ok", "a connection that stood");
-    assert_eq!(look(&mut client(Some(&caller), Some(2), to)).await, "ok", "a new one");
-    let second = tls.now();
-    assert_eq!(tls.look(), Ok(()));
-    assert!(Arc::ptr_eq(&second, &tls.now()), "the same files are not new");
+    pki.issue("ca", &two, DAYS, &two.to_string());
+    assert_eq!(tls.reload(), Ok(()));
+    assert!(!Arc::ptr_eq(&first, &tls.current()), "the new files are in use");
+    assert_eq!(read_call(&mut connected).await, "ok", "a connection that stood");
+    assert_eq!(
+        read_call(&mut client(Some(&caller), Some(2), to)).await,
+        "ok",
+        "a new one"
+    );
+    let second = tls.current();
+    assert_eq!(tls.reload(), Ok(()));
+    assert!(Arc::ptr_eq(&second, &tls.current()), "the same files are not new");
 }
 
 /// First the client and then the server has a certificate that expires in seconds, while the other's stays valid.
 #[tokio::test]
-async fn a_connection_ends_with_the_first_of_its_certificates() {
-    let desk = Desk::new();
+async fn a_connection_closes_when_either_certificate_expires() {
+    let pki = TestPki::new();
     let (one, two) = (Identity::Node(1), Identity::Node(2));
-    let short = |whom: &Identity| {
+    let short = |subject: &Identity| {
         let lifetime = Duration::milliseconds(timing::window_ms(3_000).cast_signed());
-        let (cert, key) = desk.issue("ca", whom, lifetime, "short");
-        Tls::open(desk.at("ca/ca.crt"), cert, key, None).unwrap()
+        let (cert, key) = pki.issue("ca", subject, lifetime, "short");
+        Tls::open(pki.path("ca/ca.crt"), cert, key, None).unwrap()
     };
     for (what, callers) in [("the caller's", true), ("the server's", false)] {
         let (caller, server) = if callers {
-            (short(&one), desk.tls(&two))
+            (short(&one), pki.tls(&two))
         } else {
-            (desk.tls(&one), short(&two))
+            (pki.tls(&one), short(&two))
         };
-        let mut stands = client(Some(&caller), Some(2), serve(Some(server)).await);
-        assert_eq!(look(&mut stands).await, "ok", "{what} is good");
+        let mut connected = client(Some(&caller), Some(2), serve(Some(server)).await);
+        assert_eq!(read_call(&mut connected).await, "ok", "{what} is good");
         let ended = async {
             let mut every = tokio::time::interval(std::time::Duration::from_millis(20));
             // The client may reconnect successfully just before the expiry.
-            while look(&mut stands).await != "tls_expired" {
+            while read_call(&mut connected).await != "tls_expired" {
                 every.tick().await;
             }
         };
@@ -288,79 +292,79 @@ async fn a_connection_ends_with_the_first_of_its_certificates() {
 }
 
 #[tokio::test]
-async fn bad_files_are_told_and_the_old_ones_stay_in_use() {
-    let desk = Desk::new();
+async fn invalid_files_are_reported_and_the_old_ones_stay_in_use() {
+    let pki = TestPki::new();
     let two = Identity::Node(2);
-    let (cert, key) = desk.issue("ca", &two, DAYS, "two");
-    let tls = Tls::open(desk.at("ca/ca.crt"), cert.clone(), key.clone(), Some(2)).unwrap();
-    let first = tls.now();
+    let (cert, key) = pki.issue("ca", &two, DAYS, "two");
+    let tls = Tls::open(pki.path("ca/ca.crt"), cert.clone(), key.clone(), Some(2)).unwrap();
+    let first = tls.current();
     let good = [std::fs::read(&cert).unwrap(), std::fs::read(&key).unwrap()];
     let put = |from: &(PathBuf, PathBuf)| {
         std::fs::copy(&from.0, &cert).unwrap();
         std::fs::copy(&from.1, &key).unwrap();
     };
-    let code = || tls.look().unwrap_err().code;
+    let code = || tls.reload().unwrap_err().code;
 
-    std::fs::copy(desk.issue("ca", &two, DAYS, "newer").1, &key).unwrap();
+    std::fs::copy(pki.issue("ca", &two, DAYS, "newer").1, &key).unwrap();
     assert_eq!(code(), "tls_key_mismatch", "only the key was replaced so far");
-    put(&desk.issue("ca", &Identity::Node(3), DAYS, "three"));
+    put(&pki.issue("ca", &Identity::Node(3), DAYS, "three"));
     assert_eq!(code(), "tls_wrong_name", "another node's");
-    put(&desk.issue("ca", &two, Duration::seconds(-5), "over"));
+    put(&pki.issue("ca", &two, Duration::seconds(-5), "over"));
     assert_eq!(code(), "tls_expired");
-    put(&desk.issue("other", &two, DAYS, "foreign"));
+    put(&pki.issue("other", &two, DAYS, "foreign"));
     assert_eq!(code(), "tls_unknown_ca");
     std::fs::write(&cert, "nothing").unwrap();
     assert_eq!(code(), "tls_file");
     std::fs::remove_file(&cert).unwrap();
     assert_eq!(code(), "tls_file");
 
-    assert!(Arc::ptr_eq(&first, &tls.now()), "none of them came into use");
+    assert!(Arc::ptr_eq(&first, &tls.current()), "none of them came into use");
     std::fs::write(&cert, &good[0]).unwrap();
     std::fs::write(&key, &good[1]).unwrap();
-    assert_eq!(tls.look(), Ok(()));
+    assert_eq!(tls.reload(), Ok(()));
 }
 
 #[tokio::test]
-async fn an_authority_is_replaced_by_a_file_with_both() {
-    let desk = Desk::new();
+async fn a_ca_is_rotated_through_a_bundle_of_both() {
+    let pki = TestPki::new();
     let (one, two) = (Identity::Node(1), Identity::Node(2));
-    let both = desk.at("both.crt");
-    let joined = [desk.at("ca/ca.crt"), desk.at("other/ca.crt")].map(|path| std::fs::read_to_string(path).unwrap());
+    let both = pki.path("both.crt");
+    let joined = [pki.path("ca/ca.crt"), pki.path("other/ca.crt")].map(|path| std::fs::read_to_string(path).unwrap());
     std::fs::write(&both, joined.concat()).unwrap();
-    let open = |ca: &str, whom: &Identity, out: &str| {
-        let (cert, key) = desk.issue(ca, whom, DAYS, out);
+    let open = |ca: &str, subject: &Identity, out: &str| {
+        let (cert, key) = pki.issue(ca, subject, DAYS, out);
         Tls::open(both.clone(), cert, key, None).unwrap()
     };
     let old = open("ca", &two, "old");
     let new = open("other", &one, "new");
     let to = serve(Some(old)).await;
-    assert_eq!(look(&mut client(Some(&new), Some(2), to)).await, "ok");
+    assert_eq!(read_call(&mut client(Some(&new), Some(2), to)).await, "ok");
 }
 
 #[test]
-fn an_authority_is_never_overwritten_and_keys_are_private() {
+fn a_ca_is_never_overwritten_and_keys_are_private() {
     use std::os::unix::fs::PermissionsExt as _;
-    let desk = Desk::new();
-    let told = authority(&desk.at("ca"), DAYS).unwrap_err().to_string();
-    assert!(told.contains("is there already"), "{told}");
-    let (_, key) = desk.issue("ca", &Identity::Node(1), DAYS, "one");
-    for key in [key, desk.at("ca/ca.key")] {
+    let pki = TestPki::new();
+    let outcome = create_ca(&pki.path("ca"), DAYS).unwrap_err().to_string();
+    assert!(outcome.contains("is there already"), "{outcome}");
+    let (_, key) = pki.issue("ca", &Identity::Node(1), DAYS, "one");
+    for key in [key, pki.path("ca/ca.key")] {
         assert_eq!(
             std::fs::metadata(&key).unwrap().permissions().mode() & 0o777,
             0o600,
             "{key:?}"
         );
     }
-    let files = Files {
-        ca: desk.at("ca/ca.crt"),
-        cert: desk.at("ca/ca.crt"),
-        key: desk.at("ca/ca.key"),
+    let files = TlsFiles {
+        ca: pki.path("ca/ca.crt"),
+        cert: pki.path("ca/ca.crt"),
+        key: pki.path("ca/ca.key"),
         node: None,
     };
     assert_eq!(
-        Loaded::read(&files).err().map(|fault| fault.code),
+        LoadedCerts::read(&files).err().map(|fault| fault.code),
         Some("tls_nobody"),
         "the authority is no node"
     );
-    assert_eq!(desk.tls(&Identity::Node(7)).identity(), Identity::Node(7));
+    assert_eq!(pki.tls(&Identity::Node(7)).identity(), Identity::Node(7));
 }

@@ -2,12 +2,12 @@
 //! Unknown, duplicate or missing fields, non-integer or out-of-range numbers, empty lines and trailing data are
 //! rejected, each with an error code.
 
-use super::{Export, Refused};
+use super::{Export, VerifyError};
 use auction::{
-    Currency, Maximum, Reserve, Terms, TimeRule,
+    Currency, ProxyBid, Reserve, Terms, TimeRule,
     chain::Hash,
     terms::{Rush, SoftClose},
-    verify::{Head, Line, Shown},
+    verify::{ClaimedState, ExportHeader, ExportedEvent},
 };
 use serde::Deserialize;
 use serde_json::error::Category;
@@ -17,20 +17,20 @@ const FORMATS: [&str; 2] = ["rushroom-export/3", "rushroom-export/2"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct First {
+struct HeaderLine {
     #[serde(rename = "format")]
     _format: String,
     auction: Auction,
     #[serde(default)]
-    maxima: Vec<MaximumText>,
+    maxima: Vec<MaximumJson>,
     #[serde(default)]
-    cuts: Vec<CutText>,
+    cuts: Vec<TruncationJson>,
 }
 
 /// The opening of a commitment to a maximum bid.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct MaximumText {
+struct MaximumJson {
     seq: u64,
     amount: u64,
     salt: Hex,
@@ -39,7 +39,7 @@ struct MaximumText {
 /// A truncation of the history, as reported by the server. The events cannot confirm it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CutText {
+struct TruncationJson {
     epoch: u64,
     after: u64,
 }
@@ -52,7 +52,7 @@ struct Format {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RushText {
+struct RushJson {
     cut_ppm_max: u64,
     cut_per_raise_ppm: u64,
     floor_ms: u64,
@@ -60,7 +60,7 @@ struct RushText {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SoftCloseText {
+struct SoftCloseJson {
     window_ms: u64,
     reset_to_ms: u64,
     extensions_max: u32,
@@ -68,7 +68,7 @@ struct SoftCloseText {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ReserveText {
+struct ReserveJson {
     amount: u64,
     salt: Hex,
 }
@@ -86,8 +86,8 @@ struct Auction {
     start_price: u64,
     increments: Vec<(u64, u64)>,
     duration_ms: u64,
-    rush: Option<RushText>,
-    soft_close: Option<SoftCloseText>,
+    rush: Option<RushJson>,
+    soft_close: Option<SoftCloseJson>,
     guests: bool,
     pause_without_stream: bool,
     buy_now: Option<u64>,
@@ -101,7 +101,7 @@ struct Auction {
     leader: Option<String>,
     bids: u64,
     reserve_met: Option<bool>,
-    reserve: Option<ReserveText>,
+    reserve: Option<ReserveJson>,
     ends_at: Option<u64>,
     left_ms: Option<u64>,
     start_at_ms: Option<u64>,
@@ -139,7 +139,7 @@ struct Event {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(dead_code)]
-struct Tail {
+struct TrailerLine {
     node: u64,
     shard: u32,
     term: Option<u64>,
@@ -153,9 +153,9 @@ impl<'de> Deserialize<'de> for Hex {
     fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Hex, D::Error> {
         let text = String::deserialize(from)?;
         let mut hash = [0; 32];
-        let small = !text.bytes().any(|b| b.is_ascii_uppercase());
+        let is_lowercase = !text.bytes().any(|b| b.is_ascii_uppercase());
         match hex::decode_to_slice(&text, &mut hash) {
-            Ok(()) if small => Ok(Hex(hash)),
+            Ok(()) if is_lowercase => Ok(Hex(hash)),
             _ => Err(serde::de::Error::invalid_value(
                 serde::de::Unexpected::Str(&text),
                 &"64 small hex digits",
@@ -165,21 +165,24 @@ impl<'de> Deserialize<'de> for Hex {
 }
 
 /// Parses an export. Every line must be valid.
-pub(crate) fn read(text: &str) -> Result<Export, Refused> {
+pub(crate) fn read(text: &str) -> Result<Export, VerifyError> {
     let mut lines = text.lines().zip(1..).peekable();
     let Some((first, _)) = lines.next().filter(|(line, _)| !line.trim().is_empty()) else {
-        return Err(file("empty", "there is no head in line 1".into()));
+        return Err(file_error("empty", "there is no head in line 1".into()));
     };
     let format = parse::<Format>(first, 1)?.format;
     if !FORMATS.contains(&format.as_str()) {
-        return Err(file("format", format!("the format is {format:?}, none of {FORMATS:?}")));
+        return Err(file_error(
+            "format",
+            format!("the format is {format:?}, none of {FORMATS:?}"),
+        ));
     }
-    let First {
+    let HeaderLine {
         auction, maxima, cuts, ..
     } = parse(first, 1)?;
     let cuts: Vec<(u64, u64)> = cuts.iter().map(|cut| (cut.epoch, cut.after)).collect();
     if let Some((_, after)) = cuts.iter().find(|cut| cut.1 > auction.seq) {
-        return Err(file(
+        return Err(file_error(
             "value",
             format!("a cut after version {after}, which there is not"),
         ));
@@ -195,53 +198,57 @@ pub(crate) fn read(text: &str) -> Result<Export, Refused> {
             } else {
                 ("unknown", "with")
             };
-            return Err(file(code, format!("a head of {format} {what} {field}")));
+            return Err(file_error(code, format!("a head of {format} {what} {field}")));
         }
     }
     let head = head(auction, maxima)?;
     let mut events = Vec::new();
     while let Some((line, number)) = lines.next() {
         if line.trim().is_empty() {
-            return Err(file("json", format!("line {number} is empty")));
+            return Err(file_error("json", format!("line {number} is empty")));
         }
         // Only the last line may be a trailer. Anywhere else it fails to parse as an event.
-        if lines.peek().is_none() && parse::<Tail>(line, number).is_ok() {
+        if lines.peek().is_none() && parse::<TrailerLine>(line, number).is_ok() {
             break;
         }
         events.push(event(parse(line, number)?));
     }
-    Ok(Export { head, cuts, events })
+    Ok(Export {
+        head,
+        truncations: cuts,
+        events,
+    })
 }
 
-fn file(code: &str, what: String) -> Refused {
-    Refused {
+fn file_error(code: &str, what: String) -> VerifyError {
+    VerifyError {
         code: format!("file.{code}"),
         what,
     }
 }
 
 /// Parses one JSON line, and maps serde's error to an error code.
-fn parse<'t, T: Deserialize<'t>>(line: &'t str, number: usize) -> Result<T, Refused> {
+fn parse<'t, T: Deserialize<'t>>(line: &'t str, number: usize) -> Result<T, VerifyError> {
     serde_json::from_str(line).map_err(|error| {
         let what = error.to_string();
-        let begins = |words: &str| what.starts_with(words);
+        let starts_with = |words: &str| what.starts_with(words);
         let code = match error.classify() {
-            Category::Data if begins("unknown field") => "unknown",
-            Category::Data if begins("duplicate field") => "twice",
-            Category::Data if begins("missing field") => "missing",
+            Category::Data if starts_with("unknown field") => "unknown",
+            Category::Data if starts_with("duplicate field") => "twice",
+            Category::Data if starts_with("missing field") => "missing",
             Category::Data => "value",
-            Category::Syntax if begins("trailing characters") => "trailing",
-            Category::Syntax if begins("number out of range") => "value",
+            Category::Syntax if starts_with("trailing characters") => "trailing",
+            Category::Syntax if starts_with("number out of range") => "value",
             Category::Syntax | Category::Eof | Category::Io => "json",
         };
-        file(code, format!("line {number}: {what}"))
+        file_error(code, format!("line {number}: {what}"))
     })
 }
 
-fn head(auction: Auction, maxima: Vec<MaximumText>) -> Result<Head, Refused> {
+fn head(auction: Auction, maxima: Vec<MaximumJson>) -> Result<ExportHeader, VerifyError> {
     let currency = Currency::parse(&auction.currency);
     let terms = Terms {
-        currency: currency.ok_or_else(|| file("value", format!("the currency {:?}", auction.currency)))?,
+        currency: currency.ok_or_else(|| file_error("value", format!("the currency {:?}", auction.currency)))?,
         start_price: auction.start_price,
         increments: auction.increments,
         reserve: auction.reserve.map(|reserve| Reserve {
@@ -266,12 +273,12 @@ fn head(auction: Auction, maxima: Vec<MaximumText>) -> Result<Head, Refused> {
         buy_now: auction.buy_now,
         approval: auction.approval.unwrap_or_default(),
     };
-    let opened = |text: MaximumText| Maximum {
+    let opened = |text: MaximumJson| ProxyBid {
         seq: text.seq,
         amount: text.amount,
         salt: text.salt.0,
     };
-    Ok(Head {
+    Ok(ExportHeader {
         auction: auction.id,
         version: auction.version,
         seller: auction.seller,
@@ -279,8 +286,8 @@ fn head(auction: Auction, maxima: Vec<MaximumText>) -> Result<Head, Refused> {
         description: auction.description,
         terms,
         rules: auction.rules.unwrap_or(1).max(1),
-        maxima: maxima.into_iter().map(opened).collect(),
-        shown: Shown {
+        proxy_bids: maxima.into_iter().map(opened).collect(),
+        claimed: ClaimedState {
             phase: auction.phase,
             outcome: auction.outcome,
             seq: auction.seq,
@@ -298,8 +305,8 @@ fn head(auction: Auction, maxima: Vec<MaximumText>) -> Result<Head, Refused> {
     })
 }
 
-fn event(event: Event) -> Line {
-    Line {
+fn event(event: Event) -> ExportedEvent {
+    ExportedEvent {
         seq: event.seq,
         ty: event.ty,
         ct: event.ct,

@@ -15,7 +15,7 @@ fn draft() -> String {
 const EVENT: &str = r#"{"seq":1,"ty":"open","ct":1,"ends_at":2,"price":5,"h":"H"}"#;
 
 #[test]
-fn what_is_no_export_is_told() {
+fn malformed_exports_are_rejected_with_a_code() {
     let draft = draft();
     let with = |line: &str| format!("{draft}\n{line}\n");
     let event = EVENT.replace('H', H);
@@ -83,18 +83,18 @@ fn what_is_no_export_is_told() {
 }
 
 #[test]
-fn a_draft_proves_nothing_and_says_so() {
+fn a_draft_reports_that_only_its_format_was_checked() {
     let export = read(&draft()).unwrap();
     let summary = verify(&export).unwrap();
-    let told = told(&export, &summary);
+    let output = report(&export, &summary);
     assert_eq!(
-        told.lines().last(),
+        output.lines().last(),
         Some("checked: nothing but the form; it is draft, no event binds terms or seller yet")
     );
 }
 
 #[test]
-fn a_head_without_its_events_is_refused() {
+fn a_header_that_contradicts_its_events_is_rejected() {
     let more = read(&draft().replace("\"seq\":0", "\"seq\":3")).unwrap();
     assert_eq!(verify(&more).unwrap_err().code, "head.seq");
     let priced = read(&draft().replace("\"price\":5", "\"price\":6")).unwrap();

@@ -3,15 +3,15 @@
 //! It is part of this binary so that it measures the shipped code. `chaos bench wal` interleaves repeated runs and
 //! compares their medians.
 
-use crate::cli::say;
+use crate::cli::print_stdout;
 use anyhow::{Result, ensure};
 use clap::Args;
-use raft_store::wal::bench::{Load, recovery, run};
+use raft_store::wal::bench::{BenchParams, recovery, run};
 use serde_json::json;
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 #[derive(Args)]
-pub(crate) struct Bench {
+pub(crate) struct BenchArgs {
     /// An empty folder on the disk that is meant; what is made there is deleted again.
     dir: PathBuf,
     /// Shards that write.
@@ -35,7 +35,7 @@ pub(crate) struct Bench {
 }
 
 /// Runs the benchmark in a subdirectory of `dir`, and deletes that subdirectory afterwards.
-pub(crate) fn bench(bench: &Bench) -> Result<ExitCode> {
+pub(crate) fn bench(bench: &BenchArgs) -> Result<ExitCode> {
     ensure!(
         bench.groups > 0 && bench.clients > 0,
         "at least one shard and one writer"
@@ -46,14 +46,14 @@ pub(crate) fn bench(bench: &Bench) -> Result<ExitCode> {
         .worker_threads(2)
         .enable_all()
         .build()?;
-    let seen = runtime.block_on(async {
+    let measured = runtime.block_on(async {
         if let Some(bytes) = bench.recover {
-            let seen = recovery(&dir, bytes, bench.groups, bench.body).await?;
+            let measured = recovery(&dir, bytes, bench.groups, bench.body).await?;
             return anyhow::Ok(json!({
-                "groups": bench.groups, "bytes": seen.bytes, "records": seen.records, "recovery_s": seen.time.as_secs_f64(),
+                "groups": bench.groups, "bytes": measured.bytes, "records": measured.records, "recovery_s": measured.time.as_secs_f64(),
             }));
         }
-        let load = Load {
+        let load = BenchParams {
             groups: bench.groups,
             clients: bench.clients,
             body_bytes: bench.body,
@@ -61,15 +61,15 @@ pub(crate) fn bench(bench: &Bench) -> Result<ExitCode> {
             time: Duration::from_secs_f64(bench.seconds),
             segment_bytes: 4 * 1024 * 1024,
         };
-        let seen = run(&dir, load).await?;
-        let (seconds, ms) = (seen.time.as_secs_f64(), |wait: Duration| wait.as_secs_f64() * 1_000.0);
+        let measured = run(&dir, load).await?;
+        let (seconds, ms) = (measured.time.as_secs_f64(), |wait: Duration| wait.as_secs_f64() * 1_000.0);
         Ok(json!({
             "groups": bench.groups, "clients": bench.clients, "alone": bench.alone, "seconds": seconds,
-            "records_per_s": seen.entries as f64 / seconds, "bytes_per_s": seen.bytes as f64 / seconds,
-            "fsyncs_per_s": seen.fsyncs as f64 / seconds, "p50_ms": ms(seen.p50), "p99_ms": ms(seen.p99),
+            "records_per_s": measured.entries as f64 / seconds, "bytes_per_s": measured.bytes as f64 / seconds,
+            "fsyncs_per_s": measured.fsyncs as f64 / seconds, "p50_ms": ms(measured.p50), "p99_ms": ms(measured.p99),
         }))
     });
     std::fs::remove_dir_all(&dir)?;
-    say(&format!("{}\n", seen?))?;
+    print_stdout(&format!("{}\n", measured?))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -8,11 +8,14 @@
 //! During an archive outage only ids are buffered, and the archiver later catches up from the shards. Writes are
 //! idempotent, so a deposed leader and its successor can safely archive the same shard.
 
-use archive::{Archive, Card, Deal, Failed, Journal, Note, Offset, Phase, Seen, Write, fold};
+use archive::{
+    Archive, ArchiveError, AuctionState, AuctionSummary, AuctionWrite, Checkpoint, OrderRow, Outbox, Phase, Record,
+    project,
+};
 use auction::{AuctionId, AuctionView, Event, EventKind};
 use futures_util::future::try_join_all;
 use placement::{ClusterMap, NodeId, ShardId};
-use raft_store::{Fresh, Host, ReadError};
+use raft_store::{Host, ReadConsistency, ReadError};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,76 +23,76 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 /// Changes within this window are batched, so that a burst of bids costs one read and one summary row.
-const GATHER: Duration = Duration::from_millis(50);
+const BATCH_WINDOW: Duration = Duration::from_millis(50);
 /// The batching window for a remote database, where each statement costs more.
-const GATHER_SHARED: Duration = Duration::from_millis(200);
+const SHARED_BATCH_WINDOW: Duration = Duration::from_millis(200);
 /// Retry delay after a failure.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Poll interval for changes in the set of local replicas.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Minimum interval between offset checkpoints, each of which costs an fsync.
-const REACH: Duration = Duration::from_secs(10);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
 /// Auctions read concurrently.
-const TOGETHER: usize = 64;
+const CONCURRENT_AUCTIONS: usize = 64;
 /// Events per page.
-const EVENTS: usize = 500;
+const EVENTS_PER_PAGE: usize = 500;
 /// Maximum cached auction summaries per shard.
-const CARDS_MAX: usize = 10_000;
+const MAX_CACHED_SUMMARIES: usize = 10_000;
 
 /// The archiver of one node.
 #[derive(Clone)]
-pub(crate) struct Archivist {
+pub(crate) struct Archiver {
     me: NodeId,
     host: Host,
     archive: Archive,
 }
 
 /// Why a pass over a shard ended.
-enum Break {
+enum PassEnd {
     /// The shard no longer has a replica on this node.
     NotHere,
     /// The shard's state or the archive was replaced, so the pass must restart.
     Replaced,
-    Failed(Failed),
+    Failed(ArchiveError),
 }
 
-impl From<Failed> for Break {
-    fn from(failed: Failed) -> Break {
-        Break::Failed(failed)
+impl From<ArchiveError> for PassEnd {
+    fn from(failed: ArchiveError) -> PassEnd {
+        PassEnd::Failed(failed)
     }
 }
 
-impl From<ReadError> for Break {
-    fn from(error: ReadError) -> Break {
+impl From<ReadError> for PassEnd {
+    fn from(error: ReadError) -> PassEnd {
         match error {
-            ReadError::NotHere => Break::NotHere,
-            error => Break::Failed(Failed(error.to_string())),
+            ReadError::NoLocalReplica => PassEnd::NotHere,
+            error => PassEnd::Failed(ArchiveError(error.to_string())),
         }
     }
 }
 
-impl Archivist {
-    pub(crate) fn new(me: NodeId, host: Host, archive: Archive) -> Archivist {
-        Archivist { me, host, archive }
+impl Archiver {
+    pub(crate) fn new(me: NodeId, host: Host, archive: Archive) -> Archiver {
+        Archiver { me, host, archive }
     }
 
     /// Runs one task for each shard that this node must archive. Never returns.
     pub(crate) async fn run(self) {
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.archive.clone().look_after());
+        tasks.spawn(self.archive.clone().probe_health());
         let mut running: BTreeMap<ShardId, AbortHandle> = BTreeMap::new();
         let mut changes = self.host.leadership_changes();
         loop {
             changes.borrow_and_update();
-            let wanted = self.wanted();
+            let assigned = self.assigned_shards();
             running.retain(|shard, task| {
-                let stays = wanted.contains(shard) && !task.is_finished();
+                let stays = assigned.contains(shard) && !task.is_finished();
                 if !stays {
                     task.abort();
                 }
                 stays
             });
-            for shard in wanted {
+            for shard in assigned {
                 let one = self.clone();
                 running
                     .entry(shard)
@@ -97,91 +100,100 @@ impl Archivist {
             }
             while tasks.try_join_next().is_some() {}
             // Also poll, because adding or removing a replica is not a leadership change.
-            let _ = tokio::time::timeout(LOOK, changes.changed()).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, changes.changed()).await;
         }
     }
 
-    fn wanted(&self) -> BTreeSet<ShardId> {
+    fn assigned_shards(&self) -> BTreeSet<ShardId> {
         let ours = |leader: Option<NodeId>| !self.archive.is_shared() || leader == Some(self.me);
         let shards = self.host.leaders().into_iter();
-        let wanted = shards.filter(|(shard, _, leader)| *shard != ShardId::META && ours(*leader));
-        wanted.map(|(shard, ..)| shard).collect()
+        let assigned = shards.filter(|(shard, _, leader)| *shard != ShardId::META && ours(*leader));
+        assigned.map(|(shard, ..)| shard).collect()
     }
 
     /// Archives a shard until its local replica is gone, and retries after failures.
     async fn follow(&self, shard: ShardId) {
-        let mut is_told = false;
+        let mut failure_logged = false;
         loop {
-            match self.pass(shard, &mut is_told).await {
-                Break::NotHere => return,
-                Break::Replaced => {}
-                Break::Failed(why) => {
+            match self.pass(shard, &mut failure_logged).await {
+                PassEnd::NotHere => return,
+                PassEnd::Replaced => {}
+                PassEnd::Failed(why) => {
                     crate::metrics::archive_failed();
-                    if !is_told {
+                    if !failure_logged {
                         tracing::warn!(shard = shard.0, %why, "not archived: tried again every second");
                     }
-                    is_told = true;
-                    tokio::time::sleep(AGAIN).await;
+                    failure_logged = true;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
     }
 
     /// Catches up from the archive's offset and then follows changes. Returns why it stopped.
-    async fn pass(&self, shard: ShardId, is_told: &mut bool) -> Break {
-        match self.archive_all(shard, is_told).await {
+    async fn pass(&self, shard: ShardId, failure_logged: &mut bool) -> PassEnd {
+        match self.archive_all(shard, failure_logged).await {
             Ok(never) => match never {},
             Err(why) => why,
         }
     }
 
-    async fn archive_all(&self, shard: ShardId, is_told: &mut bool) -> Result<std::convert::Infallible, Break> {
-        let (changes, mut renewed) = (self.host.changes(shard).ok_or(Break::NotHere)?, self.archive.renewed());
-        let known = self.archive.offset(shard.0).await?;
+    async fn archive_all(
+        &self,
+        shard: ShardId,
+        failure_logged: &mut bool,
+    ) -> Result<std::convert::Infallible, PassEnd> {
+        let (changes, mut renewed) = (
+            self.host.changes(shard).ok_or(PassEnd::NotHere)?,
+            self.archive.reopened(),
+        );
+        let known = self.archive.checkpoint(shard.0).await?;
         let at_ms = self.host.wall_ms();
         // `changes` is subscribed before this scan, so no concurrent change is missed.
-        let unseen = self.host.unseen(shard, known.epoch, known.settled, known.at_ms)?;
-        let mut cards = HashMap::new();
-        let gather = if self.archive.is_shared() {
-            GATHER_SHARED
+        let unseen = self
+            .host
+            .pending_changes(shard, known.epoch, known.settled, known.at_ms)?;
+        let mut summaries = HashMap::new();
+        let batch_window = if self.archive.is_shared() {
+            SHARED_BATCH_WINDOW
         } else {
-            GATHER
+            BATCH_WINDOW
         };
-        self.write(shard, unseen.auctions, &mut cards).await?;
-        let (mut reached, mut at) = (known, Instant::now());
-        let mut seen = Offset {
+        self.write(shard, unseen.auctions, &mut summaries).await?;
+        let (mut checkpoint, mut at) = (known, Instant::now());
+        let mut seen = Checkpoint {
             epoch: unseen.epoch,
-            settled: unseen.settled,
+            settled: unseen.cold_count,
             at_ms,
         };
-        if std::mem::take(is_told) {
+        if std::mem::take(failure_logged) {
             tracing::info!(shard = shard.0, "archived again");
         }
         loop {
-            if seen != reached && (at.elapsed() >= REACH || reached == known) {
-                self.archive.reach(shard.0, seen).await?;
-                (reached, at) = (seen, Instant::now());
+            if seen != checkpoint && (at.elapsed() >= CHECKPOINT_INTERVAL || checkpoint == known) {
+                self.archive.set_checkpoint(shard.0, seen).await?;
+                (checkpoint, at) = (seen, Instant::now());
             }
             // All auctions settled so far are already in the change set, so this offset is safe after the next write.
             let at_ms = self.host.wall_ms();
-            let (epoch, settled) = self.host.settled_so_far(shard).ok_or(Break::NotHere)?;
+            let (epoch, settled) = self.host.archive_position(shard).ok_or(PassEnd::NotHere)?;
             let mut changed = tokio::select! {
                 changed = changes.next() => changed,
                 // The archive may have lost acknowledged writes.
-                _ = renewed.changed() => return Err(Break::Replaced),
+                _ = renewed.changed() => return Err(PassEnd::Replaced),
             };
             if !changed.all {
-                tokio::time::sleep(gather).await;
+                tokio::time::sleep(batch_window).await;
                 let more = changes.take();
                 changed.all |= more.all;
                 changed.auctions.extend(more.auctions);
             }
             if changed.all {
-                return Err(Break::Replaced);
+                return Err(PassEnd::Replaced);
             }
-            self.write(shard, changed.auctions.into_iter().collect(), &mut cards)
+            self.write(shard, changed.auctions.into_iter().collect(), &mut summaries)
                 .await?;
-            seen = Offset { epoch, settled, at_ms };
+            seen = Checkpoint { epoch, settled, at_ms };
         }
     }
 
@@ -190,14 +202,16 @@ impl Archivist {
         &self,
         shard: ShardId,
         auctions: Vec<AuctionId>,
-        cards: &mut HashMap<AuctionId, Card>,
-    ) -> Result<(), Break> {
-        for some in auctions.chunks(TOGETHER) {
+        summaries: &mut HashMap<AuctionId, AuctionSummary>,
+    ) -> Result<(), PassEnd> {
+        for some in auctions.chunks(CONCURRENT_AUCTIONS) {
             let mut left: Vec<AuctionId> = some.to_vec();
             while !left.is_empty() {
-                let pages = left.into_iter().map(|id| self.page(shard, cards.get(&id).cloned(), id));
+                let pages = left
+                    .into_iter()
+                    .map(|id| self.page(shard, summaries.get(&id).cloned(), id));
                 let pages = try_join_all(pages).await?;
-                let writes: Vec<(AuctionId, Write, bool)> = pages.into_iter().flatten().collect();
+                let writes: Vec<(AuctionId, AuctionWrite, bool)> = pages.into_iter().flatten().collect();
                 self.archive
                     .put(writes.iter().map(|(_, write, _)| write.clone()).collect())
                     .await?;
@@ -208,14 +222,14 @@ impl Archivist {
                         left.push(id.clone());
                     }
                     // Closed auctions rarely change, so they are not cached.
-                    if more || write.card.phase != Phase::Closed {
-                        cards.insert(id, write.card);
+                    if more || write.summary.phase != Phase::Closed {
+                        summaries.insert(id, write.summary);
                     } else {
-                        cards.remove(&id);
+                        summaries.remove(&id);
                     }
                 }
-                if cards.len() > CARDS_MAX {
-                    cards.clear();
+                if summaries.len() > MAX_CACHED_SUMMARIES {
+                    summaries.clear();
                 }
             }
         }
@@ -226,74 +240,74 @@ impl Archivist {
     async fn page(
         &self,
         shard: ShardId,
-        card: Option<Card>,
+        summary: Option<AuctionSummary>,
         id: AuctionId,
-    ) -> Result<Option<(AuctionId, Write, bool)>, Break> {
-        let view = match self.host.read(shard, &id, Fresh::AtLeast(0)).await {
+    ) -> Result<Option<(AuctionId, AuctionWrite, bool)>, PassEnd> {
+        let view = match self.host.read(shard, &id, ReadConsistency::AtLeast(0)).await {
             Ok(view) => view,
             // Skip an unreadable auction. Another replica may still have its record.
-            Err(ReadError::NotFound | ReadError::Lost | ReadError::Damaged) => return Ok(None),
+            Err(ReadError::NotFound | ReadError::Lost | ReadError::Corrupt) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
         let Some(phase) = phase(&view) else { return Ok(None) };
-        let card = match card {
-            None => self.archive.card(id.as_str()).await?,
+        let summary = match summary {
+            None => self.archive.summary(id.as_str()).await?,
             known => known,
         };
-        let after = card.as_ref().map_or(0, |card| card.seq);
-        let events = self.host.events(shard, &id, after, EVENTS).await?;
+        let after = summary.as_ref().map_or(0, |summary| summary.seq);
+        let events = self.host.events(shard, &id, after, EVENTS_PER_PAGE).await?;
         let seq = events.last().map_or(after, |event| event.seq);
-        let whole = seq >= view.seq;
-        let is_over = whole && phase == Phase::Closed;
-        let bidders = match &card {
+        let is_complete = seq >= view.seq;
+        let is_closed = is_complete && phase == Phase::Closed;
+        let bidders = match &summary {
             // The bidders were written with the close.
-            Some(card) if card.phase == Phase::Closed => BTreeSet::new(),
-            _ if !is_over => BTreeSet::new(),
+            Some(summary) if summary.phase == Phase::Closed => BTreeSet::new(),
+            _ if !is_closed => BTreeSet::new(),
             _ if after == 0 => bidders(&events).collect(),
             _ => self.bidders(shard, &id).await?,
         };
-        let order = if is_over {
-            self.host.order_here(shard, &id).await?
+        let order = if is_closed {
+            self.host.local_order(shard, &id).await?
         } else {
             None
         };
-        let deal = order.map(|order| Deal {
-            to: String::from(&order.to),
+        let deal = order.map(|order| OrderRow {
+            buyer: String::from(&order.buyer),
             changed_ms: order.changed_ms,
             body: router::records::order(&view, &order),
         });
-        let seen = Seen {
+        let seen = AuctionState {
             auction: String::from(&id),
             version: view.version,
             seq,
-            phase: if whole { phase } else { Phase::Live },
+            phase: if is_complete { phase } else { Phase::Live },
             title: view.definition.title.clone(),
             seller: String::from(&view.definition.seller),
             currency: view.definition.terms.currency.as_str().into(),
             price: view.price,
             start_ms: view.start_wall_ms.filter(|_| phase == Phase::Scheduled),
-            ct: events.last().map_or(view.ct.0, |event| event.ct.0),
-            told_ms: events
+            shard_time_ms: events.last().map_or(view.shard_time.0, |event| event.shard_time.0),
+            started_at: events
                 .first()
                 .filter(|event| event.seq == 1)
-                .and_then(|first| Some((first.at_ms?, first.ct.0))),
-            held_ms: events.iter().map(held).sum(),
+                .and_then(|first| Some((first.at_ms?, first.shard_time.0))),
+            stalled_ms: events.iter().map(stall_ms).sum(),
             body: router::records::auction(&view, shard.0),
             bidders,
             events: events
                 .iter()
                 .map(|event| (event.seq, router::records::event(event)))
                 .collect(),
-            deal,
+            order: deal,
         };
-        Ok(fold(card.as_ref(), seen, self.host.wall_ms()).map(|write| (id, write, !whole)))
+        Ok(project(summary.as_ref(), seen, self.host.wall_ms()).map(|write| (id, write, !is_complete)))
     }
 
     /// All bidders of an auction, read from its full history.
-    async fn bidders(&self, shard: ShardId, id: &AuctionId) -> Result<BTreeSet<String>, Break> {
+    async fn bidders(&self, shard: ShardId, id: &AuctionId) -> Result<BTreeSet<String>, PassEnd> {
         let (mut all, mut after) = (BTreeSet::new(), 0);
         loop {
-            let events = self.host.events(shard, id, after, EVENTS).await?;
+            let events = self.host.events(shard, id, after, EVENTS_PER_PAGE).await?;
             let Some(last) = events.last() else { return Ok(all) };
             after = last.seq;
             all.extend(bidders(&events));
@@ -302,9 +316,9 @@ impl Archivist {
 }
 
 /// The length of the clock stall that the event records, in milliseconds, or 0.
-fn held(event: &Arc<Event>) -> u64 {
+fn stall_ms(event: &Arc<Event>) -> u64 {
     match event.kind {
-        EventKind::Held { dms } => dms,
+        EventKind::ClockStall { duration_ms: dms } => dms,
         _ => 0,
     }
 }
@@ -317,18 +331,28 @@ fn bidders(events: &[Arc<Event>]) -> impl Iterator<Item = String> {
 }
 
 /// Copies the admin audit log to the archive, because the map keeps only recent entries. All nodes write the same rows.
-pub(crate) async fn note_deeds(mut map: watch::Receiver<Arc<ClusterMap>>, journal: Journal) {
-    let mut noted = 0;
+pub(crate) async fn archive_audit_log(mut map: watch::Receiver<Arc<ClusterMap>>, outbox: Outbox) {
+    let mut archived_version = 0;
     loop {
         let newest = map.borrow_and_update().clone();
-        for said in newest.steering.said.iter().filter(|said| said.version > noted) {
-            let note = router::records::audit_entry(said.at_ms, &said.who, &said.what, said.why.as_deref());
-            journal.note(Note {
-                id: format!("map-{}", said.version),
+        for entry in newest
+            .rebalance
+            .audit_log
+            .iter()
+            .filter(|entry| entry.version > archived_version)
+        {
+            let note = router::records::audit_entry(
+                entry.at_ms,
+                &entry.actor,
+                &entry.description,
+                entry.force_reason.as_deref(),
+            );
+            outbox.push(Record {
+                id: format!("map-{}", entry.version),
                 ..note
             });
         }
-        noted = newest.steering.version.max(noted);
+        archived_version = newest.rebalance.version.max(archived_version);
         if map.changed().await.is_err() {
             return;
         }

@@ -3,7 +3,7 @@
 //! A node learns a shard's leader from its own replica, or from the clock readings of an active shard. For an idle shard
 //! without a local replica it knows nothing, so it asks the nodes that hold the replicas.
 
-use super::AdminPort;
+use super::NodeAdmin;
 use futures_util::future::join_all;
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::cluster::v1::{Replica, StatusReply};
@@ -33,7 +33,7 @@ impl ReplicaReports {
     }
 }
 
-impl AdminPort {
+impl NodeAdmin {
     /// The current leader of one shard, if it has one.
     pub(super) async fn leader(&self, shard: ShardId) -> Option<NodeId> {
         let map = self.map.borrow().clone();
@@ -54,7 +54,7 @@ impl AdminPort {
         map: &ClusterMap,
         shards: impl IntoIterator<Item = ShardId>,
     ) -> ReplicaReports {
-        let is_remote = |shard: &ShardId| self.shards.roles.of(*shard).is_none();
+        let is_remote = |shard: &ShardId| self.shards.leaders.get(*shard).is_none();
         let remote: BTreeSet<ShardId> = shards.into_iter().filter(is_remote).collect();
         let replicas = remote.iter().flat_map(|shard| map.replicas_of(*shard));
         let holders: BTreeSet<NodeId> = replicas.map(|(node, _)| *node).collect();
@@ -72,7 +72,7 @@ impl AdminPort {
         let mut requests = Vec::new();
         for node in nodes {
             if node != self.shards.me
-                && self.peers.alive(node)
+                && self.peers.is_alive(node)
                 && let Ok(peer) = self.peers.get(node)
             {
                 requests.push(async move { tokio::time::timeout(timeout, peer.status()).await.ok()?.ok() });

@@ -1,24 +1,24 @@
 //! Provides the cluster map to the edge, and derives the media plane's list of relay peers from it.
 
-use crate::grpc::Peers;
-use placement::{ClusterMap, NodeId, Standing};
+use crate::grpc::PeerPool;
+use placement::{ClusterMap, NodeId, NodeState};
 use router::ports::ClusterMapSource;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
 /// Poll interval for peer liveness.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The edge's source of the cluster map.
-pub(crate) struct MapPort {
+pub(crate) struct MapAdapter {
     /// This node.
     pub(crate) me: NodeId,
     /// The local copy of the cluster map.
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
 }
 
-impl ClusterMapSource for MapPort {
+impl ClusterMapSource for MapAdapter {
     fn map(&self) -> watch::Receiver<Arc<ClusterMap>> {
         self.map.clone()
     }
@@ -28,14 +28,14 @@ impl ClusterMapSource for MapPort {
 }
 
 /// Keeps the media plane's peer list in sync with the map. Only active nodes that respond to pings may relay.
-pub(crate) async fn follow_peers(
+pub(crate) async fn sync_relay_peers(
     map: watch::Receiver<Arc<ClusterMap>>,
-    peers: Arc<Peers>,
+    peers: Arc<PeerPool>,
     out: watch::Sender<Vec<sfu::Peer>>,
 ) {
-    let mut look = tokio::time::interval(LOOK);
+    let mut ticker = tokio::time::interval(POLL_INTERVAL);
     loop {
-        look.tick().await;
+        ticker.tick().await;
         let newest = map.borrow().clone();
         let known = newest.nodes.values().filter_map(|n| {
             let trunk = n.trunk.parse().ok()?;
@@ -44,7 +44,7 @@ pub(crate) async fn follow_peers(
                 region: n.region.clone(),
                 trunk,
                 grpc: n.grpc.clone(),
-                is_up: peers.alive(n.id) && newest.standing(n.id) == Standing::Active,
+                is_up: peers.is_alive(n.id) && newest.node_state(n.id) == NodeState::Active,
             })
         });
         let known: Vec<_> = known.collect();

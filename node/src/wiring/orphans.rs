@@ -12,7 +12,7 @@
 //! The command has the idempotency key that the origin would have used, so it applies once. A node that was only
 //! partitioned sees the event in the auction's feed, and stops its publisher (`streams`).
 
-use super::StreamPort;
+use super::StreamAdapter;
 use futures_util::StreamExt as _;
 use placement::NodeId;
 use raft_store::Host;
@@ -22,39 +22,39 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 /// Poll interval for node liveness.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node must be down before its streams are reaped.
-const GONE: Duration = Duration::from_secs(3);
+const DOWN_GRACE: Duration = Duration::from_secs(3);
 /// How long after startup a node reaps its own earlier streams. Its replicas have caught up by then.
-const YOUNG: Duration = Duration::from_secs(30);
+const STARTUP_WINDOW: Duration = Duration::from_secs(30);
 /// Maximum concurrent stream-down commands.
-const TELLING: usize = 16;
+const MAX_CONCURRENT_COMMANDS: usize = 16;
 
 /// The time since which each unreachable node has been down.
 #[derive(Debug, Default)]
-struct Silence(HashMap<NodeId, Instant>);
+struct DownSince(HashMap<NodeId, Instant>);
 
-impl Silence {
-    /// Records each node's liveness, and returns the nodes that have been down for at least `GONE`.
-    fn look(&mut self, nodes: impl Iterator<Item = (NodeId, bool)>, now: Instant) -> Vec<NodeId> {
-        let silent = nodes.filter(|(_, is_heard)| !is_heard).map(|(node, _)| node);
-        self.0 = silent.map(|node| (node, *self.0.get(&node).unwrap_or(&now))).collect();
-        let gone = self.0.iter().filter(|(_, since)| now >= **since + GONE);
-        gone.map(|(node, _)| *node).collect()
+impl DownSince {
+    /// Records each node's liveness, and returns the nodes that have been down for at least `DOWN_GRACE`.
+    fn observe(&mut self, nodes: impl Iterator<Item = (NodeId, bool)>, now: Instant) -> Vec<NodeId> {
+        let down = nodes.filter(|(_, is_alive)| !is_alive).map(|(node, _)| node);
+        self.0 = down.map(|node| (node, *self.0.get(&node).unwrap_or(&now))).collect();
+        let dead = self.0.iter().filter(|(_, since)| now >= **since + DOWN_GRACE);
+        dead.map(|(node, _)| *node).collect()
     }
 }
 
 /// Runs the stream reaper. Never returns.
-pub(crate) async fn speak_for_orphans(host: Host, streams: StreamPort) {
-    let (born, mut silence) = (Instant::now(), Silence::default());
-    let mut look = tokio::time::interval(LOOK);
+pub(crate) async fn run_stream_reaper(host: Host, streams: StreamAdapter) {
+    let (started, mut down_since) = (Instant::now(), DownSince::default());
+    let mut look = tokio::time::interval(POLL_INTERVAL);
     loop {
         look.tick().await;
         let map = host.map().borrow().clone();
         let others = map.nodes.keys().filter(|node| **node != host.node());
-        let gone = silence.look(others.map(|node| (*node, host.hears(*node))), Instant::now());
-        let is_young = born.elapsed() < YOUNG;
-        if gone.is_empty() && !is_young {
+        let dead = down_since.observe(others.map(|node| (*node, host.is_peer_alive(*node))), Instant::now());
+        let is_starting = started.elapsed() < STARTUP_WINDOW;
+        if dead.is_empty() && !is_starting {
             continue;
         }
         let mut orphans = Vec::new();
@@ -63,8 +63,8 @@ pub(crate) async fn speak_for_orphans(host: Host, streams: StreamPort) {
             for (auction, node, stream) in host.streams(*shard).unwrap_or_default() {
                 let (auction, stream) = (auction.as_str(), stream.as_str());
                 let is_orphan = match NodeId(node) == host.node() {
-                    true => is_young && !streams.media.is_origin_of(auction, stream),
-                    false => leads && gone.contains(&NodeId(node)),
+                    true => is_starting && !streams.media.is_origin_of(auction, stream),
+                    false => leads && dead.contains(&NodeId(node)),
                 };
                 if is_orphan {
                     tracing::info!(auction, stream, node, "a stream's node can't say that it is gone");
@@ -75,10 +75,10 @@ pub(crate) async fn speak_for_orphans(host: Host, streams: StreamPort) {
                 }
             }
         }
-        let told = futures_util::stream::iter(orphans);
-        let told = told.for_each_concurrent(TELLING, |event| streams.tell(event));
+        let reports = futures_util::stream::iter(orphans);
+        let reports = reports.for_each_concurrent(MAX_CONCURRENT_COMMANDS, |event| streams.submit_event(event));
         // An unavailable shard must not block liveness polling. The next tick finds its streams again.
-        let _ = tokio::time::timeout(LOOK, told).await;
+        let _ = tokio::time::timeout(POLL_INTERVAL, reports).await;
     }
 }
 
@@ -87,11 +87,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_gone_after_a_silence_without_a_word() {
-        let (mut silence, start) = (Silence::default(), Instant::now());
-        let mut look = |after_ms: u64, heard: bool| {
-            let nodes = [(NodeId(1), true), (NodeId(2), heard)];
-            silence.look(nodes.into_iter(), start + Duration::from_millis(after_ms))
+    fn a_node_is_dead_after_being_down_for_the_whole_grace_period() {
+        let (mut down_since, start) = (DownSince::default(), Instant::now());
+        let mut look = |after_ms: u64, is_alive: bool| {
+            let nodes = [(NodeId(1), true), (NodeId(2), is_alive)];
+            down_since.observe(nodes.into_iter(), start + Duration::from_millis(after_ms))
         };
         assert!(look(0, false).is_empty());
         assert!(look(2_999, false).is_empty());

@@ -1,13 +1,13 @@
 //! The edge's `Shards` port: calls local replicas in process, and remote ones over gRPC.
 
-use super::Roles;
-use crate::grpc::{Clocks, Local, Peers};
+use super::LeaderCache;
+use crate::grpc::{ClockEstimates, PeerPool, ShardBackend};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, Id, Position, Reply, Verdict,
-    goods::{self, Job, Sought},
-    order::{self, Ordered},
-    people::{Person, Told, Wish},
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict,
+    goods::{self, JobFilter, MediaJob},
+    order::{self, OrderResult},
+    people::{Account, AccountOp, AccountResult},
 };
 use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, ShardId};
@@ -17,37 +17,37 @@ use tokio::sync::watch;
 
 /// Access to all shards from this node.
 #[derive(Clone)]
-pub(crate) struct ShardPort {
+pub(crate) struct ShardAdapter {
     /// This node.
     pub(crate) me: NodeId,
     /// The local replicas.
-    pub(crate) local: Arc<dyn Local>,
+    pub(crate) local: Arc<dyn ShardBackend>,
     /// The other nodes.
-    pub(crate) peers: Arc<Peers>,
+    pub(crate) peers: Arc<PeerPool>,
     /// Estimates of the shard leaders' clocks.
-    pub(crate) clocks: Arc<Clocks>,
+    pub(crate) clocks: Arc<ClockEstimates>,
     /// The leaders according to the local replicas.
-    pub(crate) roles: Roles,
+    pub(crate) leaders: LeaderCache,
 }
 
-impl ShardPort {
+impl ShardAdapter {
     /// A node that can serve a read that need not be linearizable: this one, the leader, or any live replica.
     pub(super) fn read_replica(&self, map: &ClusterMap, shard: ShardId) -> Option<NodeId> {
         let mut holders = map.replicas_of(shard).iter().map(|(node, _)| *node);
         let local = map.replica_on(shard, self.me).map(|_| self.me);
         local
             .or_else(|| self.leader(shard))
-            .or_else(|| holders.find(|node| self.peers.alive(*node)))
+            .or_else(|| holders.find(|node| self.peers.is_alive(*node)))
     }
 }
 
 #[async_trait]
-impl Shards for ShardPort {
+impl Shards for ShardAdapter {
     async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply {
         if node == self.me {
             return self.local.submit(shard, epoch, command).await;
         }
-        self.local.wanted(shard);
+        self.local.wake(shard);
         match self.peers.get(node) {
             Ok(peer) => peer.submit(shard, epoch, &command).await,
             Err(_) => Reply::Unknown,
@@ -55,11 +55,11 @@ impl Shards for ShardPort {
     }
 
     fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
-        self.local.settled(shard, command)
+        self.local.local_verdict(shard, command)
     }
 
     fn admission_credit(&self, shard: ShardId) -> Option<u32> {
-        self.clocks.drains(shard)
+        self.clocks.admission_credit(shard)
     }
 
     async fn read(
@@ -73,8 +73,8 @@ impl Shards for ShardPort {
             return self.local.read(shard, auction, fresh).await;
         }
         // An auction's final state is immutable, so a local copy satisfies a linearizable read.
-        if fresh == Freshness::Linear
-            && let Some(view) = self.local.past(shard, auction).await
+        if fresh == Freshness::Linearizable
+            && let Some(view) = self.local.final_view(shard, auction).await
         {
             return Ok(view);
         }
@@ -96,9 +96,9 @@ impl Shards for ShardPort {
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
         if node == self.me {
-            return self.local.over(shard, after, limit);
+            return self.local.closed_ids(shard, after, limit);
         }
-        self.peers.get(node)?.over(shard, after, limit).await
+        self.peers.get(node)?.closed_ids(shard, after, limit).await
     }
 
     async fn follow(
@@ -106,7 +106,7 @@ impl Shards for ShardPort {
         node: NodeId,
         shard: ShardId,
         auction: &AuctionId,
-        from: Option<Position>,
+        from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError> {
         if node == self.me {
             return self.local.follow(shard, auction, from).await;
@@ -128,11 +128,17 @@ impl Shards for ShardPort {
         self.peers.get(node)?.events(shard, auction, after, limit).await
     }
 
-    async fn account_command(&self, node: NodeId, shard: ShardId, person: &Id, wish: Wish) -> Result<Told, PortError> {
+    async fn account_command(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        account: &Id,
+        action: AccountOp,
+    ) -> Result<AccountResult, PortError> {
         if node == self.me {
-            return self.local.person(shard, person.clone(), wish).await;
+            return self.local.account_command(shard, account.clone(), wish).await;
         }
-        self.peers.get(node)?.person(shard, person, wish).await
+        self.peers.get(node)?.account_command(shard, account, wish).await
     }
 
     async fn order_command(
@@ -140,76 +146,76 @@ impl Shards for ShardPort {
         node: NodeId,
         shard: ShardId,
         auction: &AuctionId,
-        ask: Option<order::Ask>,
-    ) -> Result<Ordered, PortError> {
+        command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, PortError> {
         if node == self.me {
-            return self.local.deal(shard, auction, ask).await;
+            return self.local.order_command(shard, auction, ask).await;
         }
-        self.peers.get(node)?.deal(shard, auction, ask).await
+        self.peers.get(node)?.order_command(shard, auction, ask).await
     }
 
-    fn pending_jobs(&self) -> Vec<Job> {
-        self.local.undone()
+    fn pending_jobs(&self) -> Vec<MediaJob> {
+        self.local.pending_jobs()
     }
 
-    async fn jobs(&self, node: NodeId, sought: &Sought, limit: usize) -> Result<Vec<Job>, PortError> {
+    async fn jobs(&self, node: NodeId, query: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
         if node == self.me {
-            return Ok(self.local.jobs(sought, limit));
+            return Ok(self.local.jobs(query, limit));
         }
-        self.peers.get(node)?.jobs(sought, limit).await
+        self.peers.get(node)?.jobs(query, limit).await
     }
 
-    async fn goods(
+    async fn media_command(
         &self,
         node: NodeId,
         shard: ShardId,
         auction: &AuctionId,
-        ask: Option<goods::Ask>,
-    ) -> Result<goods::Shown, PortError> {
+        command: Option<goods::MediaCommand>,
+    ) -> Result<goods::MediaResult, PortError> {
         if node == self.me {
-            return self.local.goods(shard, auction, ask).await;
+            return self.local.media_command(shard, auction, ask).await;
         }
-        self.peers.get(node)?.goods(shard, auction, ask).await
+        self.peers.get(node)?.media_command(shard, auction, ask).await
     }
 
-    fn push_subscribers(&self) -> Vec<Arc<Person>> {
-        self.local.listening()
+    fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.local.push_subscribers()
     }
 
-    fn uncleared(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
         self.local.uncleared()
     }
 
     fn clock(&self, shard: ShardId) -> Option<ClockEstimate> {
-        self.clocks.read(shard, self.clocks.mono())
+        self.clocks.estimate(shard, self.clocks.local_us())
     }
 
     fn clock_changes(&self) -> watch::Receiver<u64> {
-        self.clocks.news()
+        self.clocks.changes()
     }
 
     fn leader(&self, shard: ShardId) -> Option<NodeId> {
-        let own = self.roles.of(shard).and_then(|role| Some((role.leader?, role.term)));
-        let heard = self.clocks.leader(shard, self.clocks.mono());
-        match (own, heard) {
-            (Some(own), Some(heard)) => Some(if heard.1 > own.1 { heard.0 } else { own.0 }),
-            (own, heard) => own.or(heard).map(|(node, _)| node),
+        let own = self.leaders.get(shard).and_then(|role| Some((role.leader?, role.term)));
+        let remote = self.clocks.leader(shard, self.clocks.local_us());
+        match (own, remote) {
+            (Some(own), Some(remote)) => Some(if remote.1 > own.1 { remote.0 } else { own.0 }),
+            (own, remote) => own.or(remote).map(|(node, _)| node),
         }
     }
 }
 
 /// Feeds the clocks of the shards that this node leads into `clocks`, like a ping with zero RTT.
-pub(crate) async fn follow_own_clocks(me: NodeId, local: Arc<dyn Local>, clocks: Arc<Clocks>) {
+pub(crate) async fn sample_local_clocks(me: NodeId, local: Arc<dyn ShardBackend>, clocks: Arc<ClockEstimates>) {
     loop {
-        match local.at_rest() {
+        match local.quiesced() {
             // The timeout lets the loop notice a host shutdown.
             Some(mut woken) => {
-                let _ = tokio::time::timeout(crate::grpc::REST, woken.changed()).await;
+                let _ = tokio::time::timeout(crate::grpc::QUIESCED_PONG_DELAY, woken.changed()).await;
             }
-            None => tokio::time::sleep(crate::grpc::PING).await,
+            None => tokio::time::sleep(crate::grpc::PING_INTERVAL).await,
         }
-        let sent = clocks.mono();
-        let readings = local.readings();
-        clocks.heard(me, &readings, sent, clocks.mono());
+        let sent = clocks.local_us();
+        let readings = local.clock_readings();
+        clocks.record(me, &readings, sent, clocks.local_us());
     }
 }

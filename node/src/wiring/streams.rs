@@ -11,14 +11,14 @@
 //! Stream events are delivered at least once and in order per auction, across leader changes. The idempotency key is
 //! derived from the stream id, so a duplicate has no effect.
 
-use super::ShardPort;
+use super::ShardAdapter;
 use crate::metrics;
 use async_trait::async_trait;
 use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Reply, Rights};
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
-use router::ports::{MediaAnswer, MediaCaptured, MediaChoice, PortError, Shards as _, Streams};
+use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Shards as _, Streams};
 use sfu::{LayerPreference, Media, MediaError, StreamEvent};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -28,19 +28,19 @@ use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
 /// Maximum stream events in flight. Beyond it, backpressure reaches the media plane.
-const TELLING_MAX: usize = 256;
+const MAX_EVENTS_IN_FLIGHT: usize = 256;
 /// Retry delay.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// An event is dropped if its shard is unavailable for this long.
-const PATIENCE: Duration = Duration::from_secs(120);
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval for checking whether this node still carries a followed auction's video.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 
 /// The adapter for this node's media plane.
 #[derive(Clone)]
-pub(crate) struct StreamPort {
+pub(crate) struct StreamAdapter {
     pub(super) media: Media,
-    pub(super) shards: ShardPort,
+    pub(super) shards: ShardAdapter,
     map: watch::Receiver<Arc<ClusterMap>>,
     following: Arc<Mutex<HashSet<AuctionId>>>,
 }
@@ -52,10 +52,10 @@ fn port_error(error: MediaError) -> PortError {
     }
 }
 
-impl StreamPort {
+impl StreamAdapter {
     /// Creates the adapter for `media`.
-    pub(crate) fn new(media: Media, shards: ShardPort, map: watch::Receiver<Arc<ClusterMap>>) -> StreamPort {
-        StreamPort {
+    pub(crate) fn new(media: Media, shards: ShardAdapter, map: watch::Receiver<Arc<ClusterMap>>) -> StreamAdapter {
+        StreamAdapter {
             media,
             shards,
             map,
@@ -64,31 +64,31 @@ impl StreamPort {
     }
 
     /// Submits stream events to their auctions, in order per auction, until the media plane stops.
-    pub(crate) async fn tell_all(self, mut events: mpsc::Receiver<StreamEvent>) {
-        let room = Arc::new(Semaphore::new(TELLING_MAX));
+    pub(crate) async fn submit_events(self, mut events: mpsc::Receiver<StreamEvent>) {
+        let permits = Arc::new(Semaphore::new(MAX_EVENTS_IN_FLIGHT));
         let mut newest: HashMap<String, JoinHandle<()>> = HashMap::new();
         while let Some(event) = events.recv().await {
-            let Ok(permit) = room.clone().acquire_owned().await else {
+            let Ok(permit) = permits.clone().acquire_owned().await else {
                 return;
             };
-            newest.retain(|_, telling| !telling.is_finished());
+            newest.retain(|_, task| !task.is_finished());
             let (StreamEvent::Up { auction, .. } | StreamEvent::Down { auction, .. }) = &event;
             let before = newest.remove(auction);
             let (auction, port) = (auction.clone(), self.clone());
-            let telling = tokio::spawn(async move {
+            let task = tokio::spawn(async move {
                 if let Some(before) = before {
                     // Wait for the previous event, whatever its outcome.
                     let _ = before.await;
                 }
-                port.tell(event).await;
+                port.submit_event(event).await;
                 drop(permit);
             });
-            newest.insert(auction, telling);
+            newest.insert(auction, task);
         }
     }
 
     /// Follows the origin of each auction whose video this node carries, until the media plane stops.
-    pub(crate) async fn follow_all(self) {
+    pub(crate) async fn follow_origins(self) {
         let mut carried = self.media.streams_added();
         while carried.changed().await.is_ok() {
             let auctions = self.media.stats();
@@ -98,8 +98,8 @@ impl StreamPort {
         }
     }
 
-    /// Submits one stream event, and retries until it gets a verdict or `PATIENCE` expires.
-    pub(super) async fn tell(&self, event: StreamEvent) {
+    /// Submits one stream event, and retries until it gets a verdict or `SUBMIT_TIMEOUT` expires.
+    pub(super) async fn submit_event(&self, event: StreamEvent) {
         let me = self.shards.me.0;
         let (auction, stream, up) = match event {
             StreamEvent::Up { auction, stream } => (auction, stream, true),
@@ -133,8 +133,12 @@ impl StreamPort {
             action,
         };
         let span = tracing::info_span!("node.stream_event", auction = %command.auction, up);
-        let told = tokio::time::timeout(PATIENCE, self.until_judged(&command).instrument(span.clone())).await;
-        let result = match told {
+        let outcome = tokio::time::timeout(
+            SUBMIT_TIMEOUT,
+            self.submit_with_retries(&command).instrument(span.clone()),
+        )
+        .await;
+        let result = match outcome {
             Ok(Ok(())) => "accepted",
             Ok(Err(reason)) => reason.code(),
             Err(_) => "gave_up",
@@ -144,7 +148,7 @@ impl StreamPort {
     }
 
     /// Retries until the command gets a verdict. Tries the leader hint, the known leader, or else each replica in turn.
-    async fn until_judged(&self, command: &Command) -> Result<(), auction::Reason> {
+    async fn submit_with_retries(&self, command: &Command) -> Result<(), auction::Reason> {
         let mut hint = None;
         for attempt in 0_usize.. {
             let map = self.map.borrow().clone();
@@ -156,7 +160,7 @@ impl StreamPort {
                 .unwrap_or_default();
             let next = replicas.get(attempt % replicas.len().max(1)).map(|(node, _)| *node);
             let Some(node) = hint.take().or_else(|| self.shards.leader(shard)).or(next) else {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             };
             match self.shards.submit(node, shard, map.epoch, command.clone()).await {
@@ -164,7 +168,7 @@ impl StreamPort {
                 Reply::NotLeader { hint: Some(leader), .. } => hint = Some(NodeId(leader)),
                 _ => {}
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         Ok(())
     }
@@ -177,21 +181,21 @@ impl StreamPort {
         let (port, auction) = (self.clone(), auction.clone());
         tokio::spawn(async move {
             loop {
-                let over = port.origin_until_broken(&auction).await;
+                let is_closed = port.apply_origin_changes(&auction).await;
                 let mut following = port.following.lock();
                 let carried = port.media.stats().iter().any(|s| s.auction == auction.as_str());
-                if over || !carried {
+                if is_closed || !carried {
                     following.remove(&auction);
                     return;
                 }
                 drop(following);
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         });
     }
 
     /// Applies origin changes from one feed subscription until it ends. Returns true if the auction has closed.
-    async fn origin_until_broken(&self, auction: &AuctionId) -> bool {
+    async fn apply_origin_changes(&self, auction: &AuctionId) -> bool {
         let map = self.map.borrow().clone();
         let shard = placement::shard_of(auction.as_str(), map.shards);
         let Some(node) = self.shards.read_replica(&map, shard) else {
@@ -231,7 +235,7 @@ impl StreamPort {
 }
 
 #[async_trait]
-impl Streams for StreamPort {
+impl Streams for StreamAdapter {
     async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError> {
         let answer = self.media.publish(auction.as_str(), &offer).await.map_err(port_error)?;
         Ok(MediaAnswer {
@@ -261,11 +265,11 @@ impl Streams for StreamPort {
         self.media.patch(session, &fragment).await.map_err(port_error)
     }
 
-    async fn choose(&self, session: &str, choice: MediaChoice) -> Result<(), PortError> {
+    async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError> {
         let choice = match choice {
-            MediaChoice::Best => LayerPreference::Best,
-            MediaChoice::Rows(rows) => LayerPreference::MaxHeight(rows),
-            MediaChoice::Layer(name) => LayerPreference::Layer(name),
+            LayerLimit::Best => LayerPreference::Best,
+            LayerLimit::MaxHeight(rows) => LayerPreference::MaxHeight(rows),
+            LayerLimit::Layer(name) => LayerPreference::Layer(name),
         };
         self.media.set_layer_preference(session, choice).map_err(port_error)
     }
@@ -274,12 +278,12 @@ impl Streams for StreamPort {
         self.media.end(session).await.map_err(port_error)
     }
 
-    fn captured(&self, session: &str) -> Option<MediaCaptured> {
+    fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {
         let captured = self.media.capture_info(session)?;
-        Some(MediaCaptured {
+        Some(CaptureMapping {
             rtp: captured.rtp,
             rate: captured.rate,
-            legs_us: captured.delays_us,
+            hop_delays_us: captured.delays_us,
         })
     }
 }

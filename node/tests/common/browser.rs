@@ -19,7 +19,7 @@ impl Browser {
     }
 
     /// Sends one GET. Returns the response and its redirect target.
-    pub(crate) async fn step(&mut self, url: &str) -> (Response, Option<String>) {
+    pub(crate) async fn get(&mut self, url: &str) -> (Response, Option<String>) {
         let cookies: Vec<String> = self
             .cookies
             .iter()
@@ -50,13 +50,13 @@ impl Browser {
     }
 
     /// Follows redirects from `url` and returns the first URL that satisfies `until`.
-    pub(crate) async fn follow(&mut self, url: &str, until: impl Fn(&str) -> bool) -> String {
+    pub(crate) async fn follow(&mut self, url: &str, is_done: impl Fn(&str) -> bool) -> String {
         let mut url = url.to_owned();
         for _ in 0..16 {
-            if until(&url) {
+            if is_done(&url) {
                 return url;
             }
-            let (response, to) = self.step(&url).await;
+            let (response, to) = self.get(&url).await;
             let status = response.status();
             let Some(to) = to else {
                 panic!("{url}: {status}: {}", response.text().await.unwrap())
@@ -67,7 +67,7 @@ impl Browser {
     }
 
     /// Signs `who` in through `node` and returns the final redirect URL.
-    pub(crate) async fn arrive(&mut self, node: &str, who: &str) -> String {
+    pub(crate) async fn sign_in(&mut self, node: &str, who: &str) -> String {
         let url = format!("{node}/auth/oidc?back=/a/lamp&login_hint={who}");
         self.follow(&url, |url| url.contains('#')).await
     }
@@ -79,14 +79,14 @@ pub(crate) fn origin(url: &str) -> String {
 }
 
 /// The value of a query parameter, still percent-encoded.
-pub(crate) fn part<'a>(url: &'a str, name: &str) -> &'a str {
+pub(crate) fn query_param<'a>(url: &'a str, name: &str) -> &'a str {
     let mut pairs = url.split(['?', '&']).filter_map(|pair| pair.split_once('='));
     let found = pairs.find(|(known, _)| *known == name);
     found.unwrap_or_else(|| panic!("no {name} in {url}")).1
 }
 
-/// Extracts the refresh token from the URL that `Browser::arrive` returns.
-pub(crate) fn key(address: &str) -> String {
+/// Extracts the refresh token from the URL that `Browser::sign_in` returns.
+pub(crate) fn refresh_token_of(address: &str) -> String {
     address
         .split_once("/a/lamp#signed-in=")
         .unwrap_or_else(|| panic!("{address}"))
@@ -97,14 +97,14 @@ pub(crate) fn key(address: &str) -> String {
 /// Sends an unauthenticated POST. Returns the status and body.
 pub(crate) async fn post(node: &str, path: &str, body: &Value) -> (u16, Value) {
     let request = http().post(format!("{node}{path}")).json(body);
-    answer(request.send().await.unwrap()).await
+    status_and_body(request.send().await.unwrap()).await
 }
 
 /// Sends a request with a bearer token. Returns the status and body.
-pub(crate) async fn ask(node: &str, method: &str, path: &str, token: &Value, body: Value) -> (u16, Value) {
+pub(crate) async fn call_api(node: &str, method: &str, path: &str, token: &Value, body: Value) -> (u16, Value) {
     let request = http().request(method.parse().unwrap(), format!("{node}{path}"));
     let request = request.bearer_auth(token.as_str().unwrap()).json(&body);
-    answer(request.send().await.unwrap()).await
+    status_and_body(request.send().await.unwrap()).await
 }
 
 pub(crate) async fn refresh(node: &str, key: &str) -> (u16, Value) {
@@ -114,17 +114,20 @@ pub(crate) async fn refresh(node: &str, key: &str) -> (u16, Value) {
 pub(crate) async fn me(node: &str, token: &Value) -> (u16, Value) {
     let request = http().get(format!("{node}/api/v1/me"));
     let request = request.bearer_auth(token.as_str().unwrap());
-    answer(request.send().await.unwrap()).await
+    status_and_body(request.send().await.unwrap()).await
 }
 
 /// Requests a ticket for linking another identity to the token's account.
-pub(crate) async fn ticket(node: &str, token: &Value) -> String {
-    let (_, told) = ask(node, "POST", "/api/v1/me/identities/ticket", token, json!({})).await;
-    told["ticket"].as_str().unwrap_or_else(|| panic!("{told:#}")).to_owned()
+pub(crate) async fn link_ticket(node: &str, token: &Value) -> String {
+    let (_, response_body) = call_api(node, "POST", "/api/v1/me/identities/ticket", token, json!({})).await;
+    response_body["ticket"]
+        .as_str()
+        .unwrap_or_else(|| panic!("{response_body:#}"))
+        .to_owned()
 }
 
 /// Signs `who` in at the provider with a link ticket, and returns the proof of that identity.
-pub(crate) async fn proof(node: &str, ticket: &str, who: &str) -> String {
+pub(crate) async fn link_proof(node: &str, ticket: &str, who: &str) -> String {
     let url = format!("{node}/auth/oidc?back=/me&link={ticket}&login_hint={who}");
     let back = Browser::new().follow(&url, |url| url.contains('#')).await;
     let proof = back.split_once("/me#linked=");
@@ -132,18 +135,18 @@ pub(crate) async fn proof(node: &str, ticket: &str, who: &str) -> String {
 }
 
 /// Sends a dummy WHIP offer with this stream key and returns the response body.
-pub(crate) async fn on_air(key: &Value) -> String {
+pub(crate) async fn whip_offer(key: &Value) -> String {
     let offer = http().post(key["url"].as_str().unwrap()).body("v=0");
     let offer = offer.bearer_auth(key["token"].as_str().unwrap());
-    let told = offer.header("content-type", "application/sdp").send().await.unwrap();
-    told.text().await.unwrap()
+    let response_body = offer.header("content-type", "application/sdp").send().await.unwrap();
+    response_body.text().await.unwrap()
 }
 
 fn http() -> Client {
     client::tls::http().build().unwrap()
 }
 
-async fn answer(response: Response) -> (u16, Value) {
+async fn status_and_body(response: Response) -> (u16, Value) {
     let status = response.status().as_u16();
     (status, response.json().await.unwrap_or_default())
 }

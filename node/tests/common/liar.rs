@@ -28,17 +28,17 @@ use tokio::net::TcpListener;
 
 /// How a forged token is invalid.
 #[derive(Debug)]
-pub(crate) enum Forged {
+pub(crate) enum Forgery {
     /// Validly signed, with these claims (JSON) overridden. `null` removes a claim.
-    Says(&'static str),
+    Claims(&'static str),
     /// The claims were modified after signing.
-    Changed,
+    Tampered,
     /// No signature: `alg: none`.
     Unsigned,
     /// Algorithm confusion: `alg: HS256`, with the public key as the HMAC secret.
-    Shared,
+    AlgorithmConfusion,
     /// Signed by another key under the correct key id.
-    Strange,
+    WrongKey,
 }
 
 /// An Ed25519 signing key and its key id.
@@ -52,24 +52,24 @@ fn pair(seed: &[u8; 32]) -> Ed25519KeyPair {
 }
 
 /// Decodes one part of a JWT: 0 is the header, 1 the claims.
-pub(crate) fn read(token: &str, place: usize) -> Value {
-    let part = token.split('.').nth(place).unwrap();
+pub(crate) fn decode_jwt_part(token: &str, index: usize) -> Value {
+    let part = token.split('.').nth(index).unwrap();
     serde_json::from_slice(&BASE64.decode(part).unwrap()).unwrap()
 }
 
 impl Signer {
     /// Returns a copy of `token` with the defect `wrong`.
-    pub(crate) fn forge(&self, token: &str, wrong: &Forged) -> String {
-        let mut claims = read(token, 1);
-        if let Forged::Says(more) = wrong {
-            let more: Value = serde_json::from_str(more).unwrap();
+    pub(crate) fn forge(&self, token: &str, forgery: &Forgery) -> String {
+        let mut claims = decode_jwt_part(token, 1);
+        if let Forgery::Claims(extra) = forgery {
+            let extra: Value = serde_json::from_str(extra).unwrap();
             let claims = claims.as_object_mut().unwrap();
-            claims.extend(more.as_object().unwrap().clone());
+            claims.extend(extra.as_object().unwrap().clone());
             claims.retain(|_, value| !value.is_null());
         }
-        let algorithm = match wrong {
-            Forged::Unsigned => "none",
-            Forged::Shared => "HS256",
+        let algorithm = match forgery {
+            Forgery::Unsigned => "none",
+            Forgery::AlgorithmConfusion => "HS256",
             _ => "EdDSA",
         };
         let header = json!({"typ": "JWT", "alg": algorithm, "kid": self.kid});
@@ -78,16 +78,16 @@ impl Signer {
             format!("{header}.{claims}")
         };
         let (ours, message) = (pair(&self.seed), text(&claims));
-        let signature = match wrong {
-            Forged::Unsigned => Vec::new(),
-            Forged::Shared => {
+        let signature = match forgery {
+            Forgery::Unsigned => Vec::new(),
+            Forgery::AlgorithmConfusion => {
                 let shared = hmac::Key::new(hmac::HMAC_SHA256, ours.public_key().as_ref());
                 hmac::sign(&shared, message.as_bytes()).as_ref().to_vec()
             }
-            Forged::Strange => pair(&[9; 32]).sign(message.as_bytes()).as_ref().to_vec(),
-            Forged::Says(_) | Forged::Changed => ours.sign(message.as_bytes()).as_ref().to_vec(),
+            Forgery::WrongKey => pair(&[9; 32]).sign(message.as_bytes()).as_ref().to_vec(),
+            Forgery::Claims(_) | Forgery::Tampered => ours.sign(message.as_bytes()).as_ref().to_vec(),
         };
-        if matches!(wrong, Forged::Changed) {
+        if matches!(forgery, Forgery::Tampered) {
             claims["name"] = "Mallory".into();
         }
         format!("{}.{}", text(&claims), BASE64.encode(signature))
@@ -96,94 +96,96 @@ impl Signer {
 
 /// A fault injected into the response of the token endpoint.
 #[derive(Debug)]
-pub(crate) enum Lie {
+pub(crate) enum ProxyFault {
     /// The ID token is replaced with a forged one.
-    Token(Forged),
+    Token(Forgery),
     /// This status and body are returned instead.
-    Answer(u16, &'static str),
+    Respond(u16, &'static str),
     /// The response body never ends.
     Endless,
     /// No response is ever sent.
-    Silence,
+    Hang,
 }
 
 /// A handle to the proxy. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Liar {
+pub(crate) struct TamperingProxy {
     /// The value for a node's `HTTP_PROXY`.
     pub(crate) url: String,
     http: Client,
-    lie: Arc<Mutex<Option<&'static Lie>>>,
+    fault: Arc<Mutex<Option<&'static ProxyFault>>>,
     /// The provider's latest token response, unmodified.
-    said: Arc<Mutex<Value>>,
+    last_response: Arc<Mutex<Value>>,
 }
 
-impl Liar {
-    pub(crate) async fn start() -> Liar {
+impl TamperingProxy {
+    pub(crate) async fn start() -> TamperingProxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let http = client::tls::http().no_proxy().redirect(Policy::none());
-        let liar = Liar {
+        let proxy = TamperingProxy {
             url: format!("http://{}", listener.local_addr().unwrap()),
             http: http.build().unwrap(),
-            lie: Arc::default(),
-            said: Arc::default(),
+            fault: Arc::default(),
+            last_response: Arc::default(),
         };
-        let app = Router::new().fallback(hand_on).with_state(liar.clone());
+        let app = Router::new().fallback(forward).with_state(proxy.clone());
         tokio::spawn(async move { axum::serve(listener, app).await });
-        liar
+        proxy
     }
 
     /// Sets the fault for all later token responses. `None` passes them through.
-    pub(crate) fn says(&self, lie: Option<&'static Lie>) {
-        *self.lie.lock() = lie;
+    pub(crate) fn inject(&self, fault: Option<&'static ProxyFault>) {
+        *self.fault.lock() = fault;
     }
 
     /// The `id_token` or `access_token` that the provider issued last.
-    pub(crate) fn heard(&self, token: &str) -> String {
-        self.said.lock()[token].as_str().unwrap().to_owned()
+    pub(crate) fn issued_token(&self, token: &str) -> String {
+        self.last_response.lock()[token].as_str().unwrap().to_owned()
     }
 }
 
 /// The proxy's signing key, which it adds to the issuer's JWKS.
-fn own() -> Signer {
+fn proxy_signer() -> Signer {
     Signer {
         seed: [7; 32],
         kid: "liar".into(),
     }
 }
 
-async fn hand_on(State(liar): State<Liar>, request: Request) -> Response {
-    let (asked, body) = request.into_parts();
-    let path = asked.uri.path().to_owned();
+async fn forward(State(proxy): State<TamperingProxy>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let path = parts.uri.path().to_owned();
     let body = to_bytes(body, 1 << 20).await.unwrap();
-    let handed = liar.http.request(asked.method, asked.uri.to_string());
+    let forwarded = proxy.http.request(parts.method, parts.uri.to_string());
     // An unreachable provider must also look unreachable through the proxy.
-    let Ok(answer) = handed.headers(asked.headers).body(body).send().await else {
+    let Ok(response) = forwarded.headers(parts.headers).body(body).send().await else {
         return StatusCode::BAD_GATEWAY.into_response();
     };
-    let status = answer.status();
-    let mut told: Value = answer.json().await.unwrap_or_default();
+    let status = response.status();
+    let mut payload: Value = response.json().await.unwrap_or_default();
     if path == "/jwks" {
-        let Signer { seed, kid } = own();
+        let Signer { seed, kid } = proxy_signer();
         let x = BASE64.encode(pair(&seed).public_key());
         let key = json!({"kty": "OKP", "crv": "Ed25519", "use": "sig", "alg": "EdDSA", "kid": kid, "x": x});
-        told["keys"].as_array_mut().unwrap().push(key);
+        payload["keys"].as_array_mut().unwrap().push(key);
     }
     if path == "/token" && status.is_success() {
-        liar.said.lock().clone_from(&told);
-        let lie = *liar.lie.lock();
-        match lie {
+        proxy.last_response.lock().clone_from(&payload);
+        let fault = *proxy.fault.lock();
+        match fault {
             None => {}
-            Some(Lie::Token(wrong)) => told["id_token"] = own().forge(&liar.heard("id_token"), wrong).into(),
-            Some(Lie::Answer(status, words)) => {
-                return (StatusCode::from_u16(*status).unwrap(), *words).into_response();
+            Some(ProxyFault::Token(forgery)) => {
+                payload["id_token"] = proxy_signer().forge(&proxy.issued_token("id_token"), forgery).into()
             }
-            Some(Lie::Endless) => {
-                let more = stream::repeat_with(|| Ok::<_, Infallible>("x".repeat(1_024)));
-                return Body::from_stream(more).into_response();
+            Some(ProxyFault::Respond(status, text)) => {
+                return (StatusCode::from_u16(*status).unwrap(), *text).into_response();
             }
-            Some(Lie::Silence) => pending().await,
+            Some(ProxyFault::Endless) => {
+                let extra = stream::repeat_with(|| Ok::<_, Infallible>("x".repeat(1_024)));
+                return Body::from_stream(extra).into_response();
+            }
+            Some(ProxyFault::Hang) => pending().await,
         }
     }
-    (status, Json(told)).into_response()
+    (status, Json(payload)).into_response()
 }

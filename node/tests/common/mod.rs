@@ -20,11 +20,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Timeout for any event that must happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Config for tests that kill no node and need all nodes ready throughout. Under parallel tests a node can be
 /// descheduled for longer than the default 300 ms, which causes an election and makes nodes unready.
-pub(crate) const STEADY: &str = "[raft]\nelection_max_ms = 10000";
+pub(crate) const NO_ELECTIONS: &str = "[raft]\nelection_max_ms = 10000";
 
 /// (id, zone, region).
 const NODES: [(u64, &str, &str); 3] = [(1, "a", "seoul"), (2, "b", "seoul"), (3, "c", "tokyo")];
@@ -41,14 +41,14 @@ pub(crate) struct Node {
     pub(crate) grpc: String,
     /// The directory that holds the node's config, log file and data.
     pub(crate) home: PathBuf,
-    pub(crate) settings: PathBuf,
+    pub(crate) config_file: PathBuf,
     log: PathBuf,
     child: Option<Child>,
 }
 
 impl Node {
     /// The contents of the node's log file.
-    pub(crate) fn logged(&self) -> String {
+    pub(crate) fn read_log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap()
     }
 }
@@ -69,16 +69,16 @@ fn owned(environment: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 /// Waits until the `/readyz` body mentions `what` (or, if `wanted` is false, no longer does). The node must stay ready.
-pub(crate) async fn misses(node: &Node, what: &str, wanted: bool) {
-    let until = Instant::now() + PATIENCE;
+pub(crate) async fn wait_for_warning(node: &Node, what: &str, wanted: bool) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let ready = reqwest::get(format!("{}/readyz", node.http)).await.unwrap();
-        let (status, said) = (ready.status().as_u16(), ready.text().await.unwrap());
-        assert_eq!(status, 200, "{said}");
-        if said.contains(what) == wanted {
+        let (status, body) = (ready.status().as_u16(), ready.text().await.unwrap());
+        assert_eq!(status, 200, "{body}");
+        if body.contains(what) == wanted {
             return;
         }
-        assert!(Instant::now() < until, "{what}, {wanted}: {said}");
+        assert!(Instant::now() < deadline, "{what}, {wanted}: {body}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -86,7 +86,7 @@ pub(crate) async fn misses(node: &Node, what: &str, wanted: bool) {
 /// Waits until `/readyz` of `node` responds with `status` and a body that contains `text`.
 pub(crate) async fn wait_for_readyz(node: &Node, status: u16, text: &str) {
     let http = client::tls::http().build().unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let (code, body) = match http.get(format!("{}/readyz", node.http)).send().await {
             Ok(response) => (response.status().as_u16(), response.text().await.unwrap()),
@@ -104,12 +104,12 @@ impl Cluster {
     /// Starts three nodes and waits until they are ready. `more` is TOML appended after the `[log]` section. In it,
     /// `{id}` expands to the node id, and lines that start with `media.` move to `[media]`.
     pub(crate) async fn start(more: &str) -> Cluster {
-        Cluster::start_on(more, 4_194_304, None).await
+        Cluster::start_with_disk(more, 4_194_304, None).await
     }
 
     /// Like `start`, with the given WAL segment size and `LD_PRELOAD` library.
-    pub(crate) async fn start_on(more: &str, segment_bytes: u64, preload: Option<PathBuf>) -> Cluster {
-        let mut cluster = Cluster::founded(more, segment_bytes);
+    pub(crate) async fn start_with_disk(more: &str, segment_bytes: u64, preload: Option<PathBuf>) -> Cluster {
+        let mut cluster = Cluster::prepare(more, segment_bytes);
         cluster.preload = preload;
         cluster.start_all().await;
         cluster
@@ -117,7 +117,7 @@ impl Cluster {
 
     /// Like `start`, with extra environment variables.
     pub(crate) async fn start_with(more: &str, environment: &[(&str, &str)]) -> Cluster {
-        let mut cluster = Cluster::founded(more, 4_194_304);
+        let mut cluster = Cluster::prepare(more, 4_194_304);
         cluster.environment = owned(environment);
         cluster.start_all().await;
         cluster
@@ -126,7 +126,7 @@ impl Cluster {
     /// Waits until each auction shard is led by its preferred leader. A node that started late gets its leaderships by a
     /// transfer some seconds later.
     pub(crate) async fn wait_for_preferred_leaders(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let status = admin_json(&self.nodes[0], &["status"]);
             let shards = &status["shards"].as_array().unwrap()[1..];
@@ -139,7 +139,7 @@ impl Cluster {
     }
 
     /// Writes the config of three initial members without starting them.
-    pub(crate) fn founded(more: &str, segment_bytes: u64) -> Cluster {
+    pub(crate) fn prepare(more: &str, segment_bytes: u64) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let media: String = more
             .lines()
@@ -182,7 +182,7 @@ impl Cluster {
             std::fs::write(&settings, text).unwrap();
             let grpc = format!("127.0.0.1:{}", ports[3 + i]);
             let (http, log) = (format!("http://127.0.0.1:{}", ports[i]), home.join("log"));
-            Node { id: *id, http, grpc, home, settings, log, child: None }
+            Node { id: *id, http, grpc, home, config_file: settings, log, child: None }
         });
         Cluster {
             nodes: nodes.collect(),
@@ -194,12 +194,12 @@ impl Cluster {
     }
 
     /// Starts a single-node cluster.
-    pub(crate) async fn alone(more: &str) -> Cluster {
-        Cluster::alone_with(more, &[]).await
+    pub(crate) async fn single_node(more: &str) -> Cluster {
+        Cluster::single_node_with(more, &[]).await
     }
 
     /// Like `alone`, with extra environment variables.
-    pub(crate) async fn alone_with(more: &str, environment: &[(&str, &str)]) -> Cluster {
+    pub(crate) async fn single_node_with(more: &str, environment: &[(&str, &str)]) -> Cluster {
         let mut cluster = Cluster {
             nodes: Vec::new(),
             preload: None,
@@ -213,12 +213,12 @@ impl Cluster {
     }
 
     /// Starts a new node that joins through the first node, and waits until it is ready.
-    pub(crate) async fn admit(&mut self, id: u64, zone: &str) {
-        self.admit_with(id, zone, "").await;
+    pub(crate) async fn join(&mut self, id: u64, zone: &str) {
+        self.join_with(id, zone, "").await;
     }
 
     /// Like `admit`, with extra config.
-    pub(crate) async fn admit_with(&mut self, id: u64, zone: &str, more: &str) {
+    pub(crate) async fn join_with(&mut self, id: u64, zone: &str, more: &str) {
         let join = format!("join = '{}'", self.nodes[0].grpc);
         self.add(id, zone, &join, more);
         self.start_all().await;
@@ -252,39 +252,39 @@ impl Cluster {
             http,
             grpc,
             home,
-            settings,
+            config_file: settings,
             log,
             child: None,
         });
     }
 
     /// Replaces text in a node's config file. The change takes effect at the next start.
-    pub(crate) fn rewrite(&self, place: usize, part: &str, by: &str) {
-        let path = &self.nodes[place].settings;
+    pub(crate) fn edit_config(&self, index: usize, part: &str, by: &str) {
+        let path = &self.nodes[index].config_file;
         let text = std::fs::read_to_string(path).unwrap();
         assert!(text.contains(part), "{part:?} isn't in {text}");
         std::fs::write(path, text.replacen(part, by, 1)).unwrap();
     }
 
     /// Assigns new ports to a stopped node, as if it had moved to another machine.
-    pub(crate) fn relocate(&mut self, place: usize) {
+    pub(crate) fn relocate(&mut self, index: usize) {
         let ports = self.ports.take(2);
-        let node = &mut self.nodes[place];
+        let node = &mut self.nodes[index];
         let (http, grpc) = (format!("127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
-        let text = std::fs::read_to_string(&node.settings).unwrap();
+        let text = std::fs::read_to_string(&node.config_file).unwrap();
         let old = node.http.trim_start_matches("http://");
-        std::fs::write(&node.settings, text.replace(old, &http).replace(&node.grpc, &grpc)).unwrap();
+        std::fs::write(&node.config_file, text.replace(old, &http).replace(&node.grpc, &grpc)).unwrap();
         (node.http, node.grpc) = (format!("http://{http}"), grpc);
     }
 
     /// Starts the nodes that are not running, without waiting for them.
     pub(crate) fn spawn_all(&mut self) {
-        (0..self.nodes.len()).for_each(|place| self.spawn(place));
+        (0..self.nodes.len()).for_each(|index| self.spawn(index));
     }
 
     /// Starts one node unless it is running, without waiting for it.
-    pub(crate) fn spawn(&mut self, place: usize) {
-        let node = &mut self.nodes[place];
+    pub(crate) fn spawn(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
         if node.child.is_none() {
             let log = std::fs::OpenOptions::new()
                 .create(true)
@@ -300,7 +300,7 @@ impl Cluster {
                 .env("RUSHROOM_AUTH_GUEST_SELLERS", "true")
                 .envs(self.environment.iter().cloned())
                 .args(["node", "--die-with", &std::process::id().to_string(), "--config"])
-                .arg(&node.settings)
+                .arg(&node.config_file)
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
                 .stderr(log)
@@ -314,7 +314,7 @@ impl Cluster {
     pub(crate) async fn start_all(&mut self) {
         self.spawn_all();
         let http = client::tls::http().build().unwrap();
-        let until = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         for i in 0..self.nodes.len() {
             loop {
                 let node = &mut self.nodes[i];
@@ -325,16 +325,16 @@ impl Cluster {
                     node.id,
                     tail(&node.log)
                 );
-                let answer = http
+                let response = http
                     .get(format!("{}/readyz", node.http))
                     .timeout(Duration::from_secs(2))
                     .send()
                     .await;
-                if answer.is_ok_and(|a| a.status().is_success()) {
+                if response.is_ok_and(|a| a.status().is_success()) {
                     break;
                 }
                 assert!(
-                    Instant::now() < until,
+                    Instant::now() < deadline,
                     "node {} is not ready\n{}",
                     node.id,
                     tail(&node.log)
@@ -345,35 +345,40 @@ impl Cluster {
     }
 
     /// Sends SIGKILL to all these nodes before waiting for any of them.
-    pub(crate) fn kill(&mut self, places: &[usize]) {
-        for place in places {
-            self.nodes[*place].child.as_mut().unwrap().kill().unwrap();
+    pub(crate) fn kill(&mut self, indexes: &[usize]) {
+        for index in indexes {
+            self.nodes[*index].child.as_mut().unwrap().kill().unwrap();
         }
-        for place in places {
-            self.nodes[*place].child.take().unwrap().wait().unwrap();
+        for index in indexes {
+            self.nodes[*index].child.take().unwrap().wait().unwrap();
         }
     }
 
     /// Waits for the node at index `place` to exit by itself. Returns its exit status and log.
-    pub(crate) async fn ended(&mut self, place: usize) -> (ExitStatus, String) {
-        let until = Instant::now() + PATIENCE;
-        let node = &mut self.nodes[place];
+    pub(crate) async fn wait_for_exit(&mut self, index: usize) -> (ExitStatus, String) {
+        let deadline = Instant::now() + TIMEOUT;
+        let node = &mut self.nodes[index];
         loop {
             if let Some(status) = node.child.as_mut().unwrap().try_wait().unwrap() {
                 node.child = None;
                 return (status, std::fs::read_to_string(&node.log).unwrap());
             }
-            assert!(Instant::now() < until, "node {} goes on\n{}", node.id, tail(&node.log));
+            assert!(
+                Instant::now() < deadline,
+                "node {} goes on\n{}",
+                node.id,
+                tail(&node.log)
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
     /// A client that tries the node at index `place` first.
-    pub(crate) fn api(&self, place: usize) -> Api {
+    pub(crate) fn api(&self, index: usize) -> Api {
         let nodes = self.nodes.iter().map(|n| n.http.clone()).collect();
         Api::new(ApiOptions {
             nodes,
-            first: place,
+            first: index,
             ..ApiOptions::default()
         })
         .unwrap()
@@ -381,12 +386,12 @@ impl Cluster {
 
     /// The logs of all nodes, concatenated.
     pub(crate) fn logs(&self) -> String {
-        self.nodes.iter().map(Node::logged).collect()
+        self.nodes.iter().map(Node::read_log).collect()
     }
 
     pub(crate) fn assert_no_panic(&self) {
         for node in &self.nodes {
-            let log = node.logged();
+            let log = node.read_log();
             let line = log.lines().find(|l| l.contains("panicked at"));
             assert!(line.is_none(), "node {}: {line:?}\n{}", node.id, tail(&node.log));
         }
@@ -415,7 +420,7 @@ impl Drop for Cluster {
 }
 
 /// Creates guest sessions for a seller and `n` bidders.
-pub(crate) async fn people(api: &Api, n: usize) -> (Session, Vec<Session>) {
+pub(crate) async fn create_users(api: &Api, n: usize) -> (Session, Vec<Session>) {
     let seller = api.guest("seller", Role::Seller).await.unwrap();
     let mut bidders = Vec::new();
     for i in 0..n {
@@ -446,7 +451,7 @@ pub(crate) fn auction(id: &str, duration_ms: u64) -> NewAuction {
 
 /// A clock sample from an accepted bid: the shard clock read `ct` at some instant between `sent` and `got`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Stamped {
+pub(crate) struct ClockSample {
     pub(crate) sent: Instant,
     pub(crate) got: Instant,
     pub(crate) ct: u64,
@@ -455,11 +460,11 @@ pub(crate) struct Stamped {
 }
 
 /// Places a bid that must be accepted and returns it as a clock sample.
-pub(crate) async fn stamped(api: &Api, id: &str, amount: u64, key: &str) -> Stamped {
+pub(crate) async fn sample_bid(api: &Api, id: &str, amount: u64, key: &str) -> ClockSample {
     let sent = Instant::now();
     let verdict = api.bid(id, amount, key).await.unwrap();
     assert!(verdict.ok, "{verdict:?}");
-    Stamped {
+    ClockSample {
         sent,
         got: Instant::now(),
         ct: verdict.ct,
@@ -473,55 +478,55 @@ const GAIN_MAX_MS: f64 = 20.0;
 /// Asserts that a shard clock was continuous across the disruption `what`, and prints the measured bounds. The clock
 /// may stall, but it must not go backwards. It must not gain on real time either, because that would take bidding time
 /// away.
-pub(crate) fn went_on(what: &str, before: &[Stamped], after: &[Stamped]) {
+pub(crate) fn assert_clock_continuous(what: &str, before: &[ClockSample], after: &[ClockSample]) {
     let ms = |from: Instant, to: Instant| to.saturating_duration_since(from).as_secs_f64() * 1e3;
-    let (mut gained, mut stood) = (f64::MIN, f64::MAX);
+    let (mut gained, mut stalled) = (f64::MIN, f64::MAX);
     for (b, a) in before.iter().flat_map(|b| after.iter().map(move |a| (b, a))) {
         assert!(
             a.ct >= b.ct,
             "{what}: the clock fell by {} ms: {b:?}, {a:?}",
             b.ct - a.ct
         );
-        let went = (a.ct - b.ct) as f64;
-        gained = gained.max(went - ms(b.sent, a.got));
-        stood = stood.min(ms(b.sent, a.got) - went);
+        let advanced = (a.ct - b.ct) as f64;
+        gained = gained.max(advanced - ms(b.sent, a.got));
+        stalled = stalled.min(ms(b.sent, a.got) - advanced);
     }
     assert!(
         gained <= GAIN_MAX_MS,
         "{what}: the clock gained {gained:.1} ms on real time"
     );
     eprintln!(
-        "{what}: the clock fell by 0 ms, gained at most {:.1} ms, stood for at most {stood:.0} ms",
+        "{what}: the clock fell by 0 ms, gained at most {:.1} ms, stood for at most {stalled:.0} ms",
         gained.max(0.0)
     );
 }
 
 /// Starts a WHIP publisher on the node at index `place`.
-pub(crate) fn publish(cluster: &Cluster, place: usize, auction: &str, token: &str) -> Publisher {
-    let url = format!("{}/whip/{auction}", cluster.nodes[place].http);
+pub(crate) fn publish(cluster: &Cluster, index: usize, auction: &str, token: &str) -> Publisher {
+    let url = format!("{}/whip/{auction}", cluster.nodes[index].http);
     let signal = HttpSignal::new(vec![url], Some(token.into())).unwrap();
     Publisher::start(PublisherOptions::default(), Arc::new(signal)).unwrap()
 }
 
 /// Polls `/api/v1/auctions/{path}` on the node at index `place` until the body satisfies `wanted`.
-pub(crate) async fn json_until(
+pub(crate) async fn poll_json(
     cluster: &Cluster,
-    place: usize,
+    index: usize,
     path: &str,
     wanted: impl Fn(&serde_json::Value) -> bool,
 ) -> serde_json::Value {
-    let url = format!("{}/api/v1/auctions/{path}", cluster.nodes[place].http);
-    let until = Instant::now() + PATIENCE;
+    let url = format!("{}/api/v1/auctions/{path}", cluster.nodes[index].http);
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         // A restarting node may not be listening yet.
-        let answer = match reqwest::get(&url).await {
-            Ok(answer) => answer.json().await.unwrap_or_default(),
+        let response = match reqwest::get(&url).await {
+            Ok(response) => response.json().await.unwrap_or_default(),
             Err(_) => serde_json::Value::Null,
         };
-        if wanted(&answer) {
-            return answer;
+        if wanted(&response) {
+            return response;
         }
-        assert!(Instant::now() < until, "{path}: {answer:#}");
+        assert!(Instant::now() < deadline, "{path}: {response:#}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

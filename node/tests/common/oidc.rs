@@ -17,7 +17,7 @@ impl Oidc {
     }
 
     /// The OAuth client id of the nodes.
-    pub(crate) fn client(&self) -> &str {
+    pub(crate) fn client_id(&self) -> &str {
         self.0.says("OIDC_CLIENT_ID")
     }
 
@@ -32,8 +32,8 @@ impl Oidc {
     }
 
     /// The node config that enables sign-in with this provider.
-    pub(crate) fn settings(&self) -> String {
-        let (issuer, client, secret) = (self.issuer(), self.client(), self.secret());
-        format!("[auth]\noidc_issuer = '{issuer}'\noidc = '{client}'\noidc_secret = '{secret}'\noidc_label = 'Test'")
+    pub(crate) fn config(&self) -> String {
+        let (issuer, client_id, secret) = (self.issuer(), self.client_id(), self.secret());
+        format!("[auth]\noidc_issuer = '{issuer}'\noidc = '{client_id}'\noidc_secret = '{secret}'\noidc_label = 'Test'")
     }
 }

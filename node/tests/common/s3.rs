@@ -8,7 +8,7 @@ use std::path::Path;
 pub(crate) struct S3(pub(crate) Service);
 
 impl S3 {
-    pub(crate) fn get(dir: &Path) -> S3 {
+    pub(crate) fn start(dir: &Path) -> S3 {
         S3(Service::start("s3", dir, &[]))
     }
 

@@ -7,8 +7,8 @@
 //! Shared by the fuzz target and `tests/arbitrary.rs`.
 
 use auction::{
-    Action, Actor, Applied, Command, Currency, Definition, Entry, Hold, Id, Limits, Office, Phase, Reserve, Rights,
-    Shard, Stamp, Stamped, Standing, Terms, TimeRule, body_hash,
+    Action, Actor, ApplyResult, ApprovalStatus, ClockStall, Command, Currency, Definition, Id, LeaderEpoch, Phase,
+    RejectionLimits, Reserve, Rights, Shard, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, body_hash,
     money::MONEY_MAX,
     terms::{Rush, SoftClose},
     verify,
@@ -88,7 +88,7 @@ fn definition(bytes: &mut Bytes<'_>) -> Definition {
         seller: bytes.name(&["seller", "ann"]),
         title: "t".into(),
         description: String::new(),
-        again_of: None,
+        relist_of: None,
         terms,
     }
 }
@@ -123,13 +123,13 @@ fn action(bytes: &mut Bytes<'_>) -> Action {
             maximum: bytes.number(),
             salt: [bytes.byte(); 32],
         },
-        14 => Action::AskIn,
-        15 => Action::Stand {
-            who: bytes.name(&["ann", "bob"]),
-            standing: bytes.maybe(|b| match b.below(3) {
-                0 => Standing::Asked,
-                1 => Standing::Admitted { up_to: b.number() },
-                _ => Standing::Barred { staff: true },
+        14 => Action::RequestApproval,
+        15 => Action::SetApproval {
+            bidder: bytes.name(&["ann", "bob"]),
+            status: bytes.maybe(|b| match b.below(3) {
+                0 => ApprovalStatus::Requested,
+                1 => ApprovalStatus::Approved { up_to: b.number() },
+                _ => ApprovalStatus::Banned { staff: true },
             }),
         },
         // Rare, or few auctions would ever start.
@@ -142,34 +142,38 @@ fn action(bytes: &mut Bytes<'_>) -> Action {
 
 const AUCTIONS: [&str; 4] = ["a", "b", "c", "an-auction-with-a-name-that-is-longer-than-most"];
 
-fn entry(bytes: &mut Bytes<'_>, shard: &Shard, near: u64) -> Entry {
-    let wild = bytes.below(16) == 0;
-    let office = if wild {
-        Office {
+fn entry(bytes: &mut Bytes<'_>, shard: &Shard, near: u64) -> ShardEntry {
+    let arbitrary = bytes.below(16) == 0;
+    let epoch = if arbitrary {
+        LeaderEpoch {
             term: bytes.number(),
-            turn: bytes.number() as u32,
+            sub_epoch: bytes.number() as u32,
         }
     } else {
-        shard.office()
+        shard.epoch()
     };
-    let n = if wild { bytes.number() } else { shard.next_n() };
+    let n = if arbitrary {
+        bytes.number()
+    } else {
+        shard.next_entry_seq()
+    };
     // Usually near the shard's clock, occasionally arbitrary.
-    let stamp = |b: &mut Bytes<'_>| match b.below(12) {
-        0 => Stamp(b.number()),
-        step => Stamp(near.saturating_add(u64::from(step) * 40).saturating_sub(100)),
+    let time = |b: &mut Bytes<'_>| match b.below(12) {
+        0 => ShardTime(b.number()),
+        step => ShardTime(near.saturating_add(u64::from(step) * 40).saturating_sub(100)),
     };
-    let at = Stamp(near.saturating_add(u64::from(bytes.byte()) * 8));
+    let at = ShardTime(near.saturating_add(u64::from(bytes.byte()) * 8));
     let at = if bytes.below(32) == 0 {
-        Stamp(bytes.number())
+        ShardTime(bytes.number())
     } else {
         at
     };
-    let behind = (0..bytes.below(4))
-        .map(|_| (bytes.name(&AUCTIONS), stamp(bytes)))
+    let backlog = (0..bytes.below(4))
+        .map(|_| (bytes.name(&AUCTIONS), time(bytes)))
         .collect();
-    let holds = (0..bytes.below(6).saturating_sub(3))
-        .map(|_| Hold {
-            stamp: stamp(bytes),
+    let stalls = (0..bytes.below(6).saturating_sub(3))
+        .map(|_| ClockStall {
+            at: time(bytes),
             lost_ms: bytes.number(),
         })
         .collect();
@@ -187,21 +191,21 @@ fn entry(bytes: &mut Bytes<'_>, shard: &Shard, near: u64) -> Entry {
                 auction,
                 actor: Actor { id, rights },
                 id: key,
-                first_sent: bytes.maybe(stamp),
+                first_sent: bytes.maybe(time),
                 action: action(bytes),
             };
-            Stamped {
-                arrived: stamp(bytes),
+            TimedCommand {
+                arrived: time(bytes),
                 command,
             }
         })
         .collect();
-    Entry {
-        office,
-        n,
+    ShardEntry {
+        epoch,
+        seq: n,
         at,
-        behind,
-        holds,
+        backlog,
+        stalls,
         commands,
         wall: None,
     }
@@ -213,29 +217,29 @@ fn entry(bytes: &mut Bytes<'_>, shard: &Shard, near: u64) -> Entry {
 /// If an invariant is violated.
 pub(crate) fn drive(bytes: &[u8]) -> (usize, usize) {
     let mut bytes = Bytes(bytes);
-    let limits = Limits {
-        refusals_max: 2,
-        refusals_ms: 1_000,
+    let limits = RejectionLimits {
+        per_actor_max: 2,
+        retention_ms: 1_000,
     };
     let mut shard = Shard::new(limits);
     // Rules version 1, 2 or 3.
     shard.raise_rules(1 + u32::from(bytes.below(3)));
     while !bytes.0.is_empty() {
-        let entry = entry(&mut bytes, &shard, shard.top().0);
-        for stamped in &entry.commands {
-            let command = &stamped.command;
-            let _ = shard.early(command);
+        let entry = entry(&mut bytes, &shard, shard.time().0);
+        for timed in &entry.commands {
+            let command = &timed.command;
+            let _ = shard.early_rejection(command);
             if let Some(id) = &command.id {
-                let _ = shard.known(&command.auction, &command.actor.id, id, body_hash(&command.action));
+                let _ = shard.lookup_command(&command.auction, &command.actor.id, id, body_hash(&command.action));
             }
         }
-        let before = shard.top();
-        if let Applied::Done(done) = shard.apply(&entry) {
-            assert!(entry.n == 0 || done.verdicts.len() == entry.commands.len());
+        let before = shard.time();
+        if let ApplyResult::Applied(done) = shard.apply(&entry) {
+            assert!(entry.seq == 0 || done.verdicts.len() == entry.commands.len());
         }
-        assert!(shard.top() >= before);
+        assert!(shard.time() >= before);
         if bytes.below(8) == 0 {
-            let restored = Shard::from_parts(limits, shard.parts());
+            let restored = Shard::from_snapshot(limits, shard.snapshot());
             let restored = restored.unwrap_or_else(|bad| panic!("{bad:?}"));
             assert_eq!(restored.digest(), shard.digest());
             shard = restored;
@@ -244,7 +248,7 @@ pub(crate) fn drive(bytes: &[u8]) -> (usize, usize) {
     let _ = (
         shard.next_deadline(),
         shard.scheduled().count(),
-        shard.below(shard.top()).count(),
+        shard.lagging_below(shard.time()).count(),
     );
     let counts = shard.views().map(|view| check(&shard, &view));
     counts.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
@@ -256,18 +260,18 @@ fn check(shard: &Shard, view: &auction::AuctionView) -> (usize, usize) {
         assert_eq!(event.seq, seq);
     }
     for pair in events.windows(2) {
-        assert!(pair[0].ct <= pair[1].ct, "stamps fall: {pair:?}");
+        assert!(pair[0].shard_time <= pair[1].shard_time, "stamps fall: {pair:?}");
         assert!(pair[0].price <= pair[1].price, "the price falls: {pair:?}");
-        assert!(pair[0].kind.ty() != "close", "after the close: {pair:?}");
+        assert!(pair[0].kind.type_name() != "close", "after the close: {pair:?}");
     }
-    let closed = events.last().is_some_and(|last| last.kind.ty() == "close");
+    let closed = events.last().is_some_and(|last| last.kind.type_name() == "close");
     assert_eq!(closed, matches!(view.phase, Phase::Closed(_)));
     assert_eq!(view.seq, events.len() as u64);
-    let head = verify::Head::from(view);
-    let lines = events.iter().map(|event| verify::Line::from(&**event));
+    let header = verify::ExportHeader::from(view);
+    let lines = events.iter().map(|event| verify::ExportedEvent::from(&**event));
     // Timestamps near `u64::MAX` saturate, which breaks the verifier's time differences.
-    if shard.top() < Stamp(u64::MAX / 2) {
-        verify::verify(&head, lines).unwrap_or_else(|broken| panic!("{broken:?} of {}", view.id));
+    if shard.time() < ShardTime(u64::MAX / 2) {
+        verify::verify(&header, lines).unwrap_or_else(|error| panic!("{error:?} of {}", view.id));
     }
     (events.len(), usize::from(closed))
 }

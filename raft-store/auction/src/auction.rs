@@ -13,33 +13,33 @@
 //! Watermarks and entry sequencing are in `shard`.
 
 use crate::{
-    AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, Stamp, Verdict,
-    bidders::Bidders,
-    bound::Maximum,
+    AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, ShardTime, Verdict,
+    bidders::BidderApprovals,
+    bound::ProxyBid,
     chain,
     fold::definition_hash,
-    hold::Holds,
-    once::{Once, Record},
-    plant::{Plant, Plants},
+    hold::PendingStalls,
+    once::{IdempotencyTable, StoredResult},
+    plant::{Mutant, Mutants},
 };
 use alloc::boxed::Box;
 use alloc::{sync::Arc, vec::Vec};
 
 /// The time, actor and command id that an event is attributed to.
 #[derive(Clone, Copy)]
-pub(crate) struct Cause<'a> {
-    pub(crate) ct: Stamp,
+pub(crate) struct EventCause<'a> {
+    pub(crate) shard_time: ShardTime,
     pub(crate) actor: Option<&'a Id>,
     pub(crate) id: Option<&'a Id>,
     /// Wall time, for the events that carry one.
     pub(crate) at_ms: Option<u64>,
 }
 
-impl Cause<'_> {
+impl EventCause<'_> {
     /// The cause of an event that a rule triggers at `ct`, without an actor.
-    pub(crate) fn rule(ct: Stamp) -> Cause<'static> {
-        Cause {
-            ct,
+    pub(crate) fn automatic(shard_time: ShardTime) -> EventCause<'static> {
+        EventCause {
+            shard_time,
             actor: None,
             id: None,
             at_ms: None,
@@ -49,7 +49,7 @@ impl Cause<'_> {
 
 /// Collects the events and changed auctions while an entry is applied.
 #[derive(Default)]
-pub(crate) struct Out {
+pub(crate) struct Effects {
     /// The entry's wall time.
     pub(crate) wall_ms: Option<u64>,
     pub(crate) events: Vec<Arc<Event>>,
@@ -67,35 +67,35 @@ pub(crate) struct Auction {
     pub(crate) start_wall_ms: Option<u64>,
     pub(crate) price: Money,
     pub(crate) leader: Option<Id>,
-    pub(crate) maximum: Money,
+    pub(crate) leader_maximum: Money,
     pub(crate) bids: u64,
     pub(crate) extensions: u32,
-    pub(crate) live_at: Stamp,
-    pub(crate) ends_at: Option<Stamp>,
-    pub(crate) paused_at: Option<Stamp>,
-    pub(crate) until: Option<Stamp>,
+    pub(crate) live_at: ShardTime,
+    pub(crate) ends_at: Option<ShardTime>,
+    pub(crate) paused_at: Option<ShardTime>,
+    pub(crate) pause_ends_at: Option<ShardTime>,
     pub(crate) paused_by_stream: bool,
     pub(crate) stream: Option<(u64, Id)>,
-    pub(crate) stream_gone: bool,
-    pub(crate) hold_next: u64,
+    pub(crate) stream_lost: bool,
+    pub(crate) next_stall: u64,
     pub(crate) events: Vec<Arc<Event>>,
-    pub(crate) once: Once,
+    pub(crate) idempotency: IdempotencyTable,
     /// The rules version that it went live with.
     pub(crate) rules: u32,
     /// An operator paused it.
     pub(crate) frozen: bool,
     /// For display only, and therefore not part of the digest.
     pub(crate) cancel_reason: Option<Box<str>>,
-    pub(crate) bidders: Bidders,
+    pub(crate) bidders: BidderApprovals,
     /// Every proxy bid that has a commitment in the log, in event order.
-    pub(crate) maxima: Vec<Maximum>,
+    pub(crate) proxy_bids: Vec<ProxyBid>,
     /// The exact watermark while `lagging` (below the shard's `top`). Otherwise a lower bound on it.
-    pub(crate) watermark: Stamp,
+    pub(crate) watermark: ShardTime,
     pub(crate) lagging: bool,
     /// Its current key in the shard's timer index.
-    pub(crate) timer: Option<Stamp>,
+    pub(crate) timer_key: Option<ShardTime>,
     /// Its current key in the shard's expiry index.
-    pub(crate) expiry: Option<Stamp>,
+    pub(crate) expiry_key: Option<ShardTime>,
     /// Its current key in the shard's index of scheduled starts.
     pub(crate) start_key: Option<u64>,
 }
@@ -111,28 +111,28 @@ impl Auction {
             start_wall_ms: None,
             price: definition.terms.start_price,
             leader: None,
-            maximum: 0,
+            leader_maximum: 0,
             bids: 0,
             extensions: 0,
-            live_at: Stamp(0),
+            live_at: ShardTime(0),
             ends_at: None,
             paused_at: None,
-            until: None,
+            pause_ends_at: None,
             paused_by_stream: false,
             stream: None,
-            stream_gone: false,
-            hold_next: 0,
+            stream_lost: false,
+            next_stall: 0,
             events: Vec::new(),
-            once: Once::default(),
+            idempotency: IdempotencyTable::default(),
             rules: 1,
             frozen: false,
             cancel_reason: None,
-            bidders: Bidders::default(),
-            maxima: Vec::new(),
-            watermark: Stamp(0),
+            bidders: BidderApprovals::default(),
+            proxy_bids: Vec::new(),
+            watermark: ShardTime(0),
             lagging: false,
-            timer: None,
-            expiry: None,
+            timer_key: None,
+            expiry_key: None,
             start_key: None,
             definition,
         }
@@ -146,8 +146,8 @@ impl Auction {
         self.events.last().map_or(chain::genesis(), |event| event.hash)
     }
 
-    pub(crate) fn ct(&self) -> Stamp {
-        self.events.last().map_or(Stamp(0), |event| event.ct)
+    pub(crate) fn last_event_time(&self) -> ShardTime {
+        self.events.last().map_or(ShardTime(0), |event| event.shard_time)
     }
 
     /// Whether it is live or paused, the only phases that record clock stalls.
@@ -156,24 +156,24 @@ impl Auction {
     }
 
     /// When its next timer is due.
-    pub(crate) fn due(&self) -> Option<Stamp> {
+    pub(crate) fn next_timer(&self) -> Option<ShardTime> {
         match self.phase {
             Phase::Live => self.ends_at,
-            Phase::Paused => self.until,
+            Phase::Paused => self.pause_ends_at,
             _ => None,
         }
     }
 
-    pub(crate) fn least(&self) -> Money {
-        self.definition.terms.least(self.price, self.leader.is_some())
+    pub(crate) fn min_next_bid(&self) -> Money {
+        self.definition.terms.min_next_bid(self.price, self.leader.is_some())
     }
 
-    pub(crate) fn emit(&mut self, cause: Cause<'_>, kind: EventKind, out: &mut Out) {
+    pub(crate) fn emit(&mut self, cause: EventCause<'_>, kind: EventKind, out: &mut Effects) {
         let mut event = Event {
             auction: self.id.clone(),
             seq: self.seq() + 1,
-            ct: cause.ct,
-            ends_at: self.ends_at.unwrap_or(cause.ct),
+            shard_time: cause.shard_time,
+            ends_at: self.ends_at.unwrap_or(cause.shard_time),
             actor: cause.actor.cloned(),
             id: cause.id.cloned(),
             price: self.price,
@@ -191,36 +191,51 @@ impl Auction {
     // ---- time
 
     /// Advances time to `upto`. Timers fire in due order, and a clock stall comes after everything else at its time.
-    pub(crate) fn run(&mut self, upto: Stamp, holds: &Holds, plants: Plants, at: Stamp, out: &mut Out) {
+    pub(crate) fn advance_to(
+        &mut self,
+        upto: ShardTime,
+        stalls: &PendingStalls,
+        mutants: Mutants,
+        at: ShardTime,
+        out: &mut Effects,
+    ) {
         loop {
-            let due = self.due();
-            let early = plants.has(Plant::HoldFirst);
-            if let Some((number, hold)) = holds.from(self.hold_next)
-                && (hold.stamp < upto || early && hold.stamp == upto)
-                && due.is_none_or(|due| due > hold.stamp || early && due == hold.stamp)
+            let due = self.next_timer();
+            let stall_first = mutants.has(Mutant::StallFirst);
+            if let Some((number, stall)) = stalls.first_from(self.next_stall)
+                && (stall.at < upto || stall_first && stall.at == upto)
+                && due.is_none_or(|due| due > stall.at || stall_first && due == stall.at)
             {
-                self.hold_next = number + 1;
-                if self.is_open() && self.live_at < hold.stamp {
-                    self.emit(Cause::rule(hold.stamp), EventKind::Held { dms: hold.lost_ms }, out);
+                self.next_stall = number + 1;
+                if self.is_open() && self.live_at < stall.at {
+                    self.emit(
+                        EventCause::automatic(stall.at),
+                        EventKind::ClockStall {
+                            duration_ms: stall.lost_ms,
+                        },
+                        out,
+                    );
                 }
                 continue;
             }
             let due = due.map(|due| {
-                if plants.has(Plant::TimerEarly) {
-                    Stamp(due.0.saturating_sub(150))
+                if mutants.has(Mutant::TimerEarly) {
+                    ShardTime(due.0.saturating_sub(150))
                 } else {
                     due
                 }
             });
             match due {
-                Some(due) if due <= upto => self.fire(if plants.has(Plant::CloseAtNow) { at } else { due }, out),
+                Some(due) if due <= upto => {
+                    self.fire_timer(if mutants.has(Mutant::CloseAtNow) { at } else { due }, out)
+                }
                 _ => return,
             }
         }
     }
 
     /// Fires the due timer at `ct`: the close, or the end of a timed pause.
-    fn fire(&mut self, ct: Stamp, out: &mut Out) {
+    fn fire_timer(&mut self, shard_time: ShardTime, out: &mut Effects) {
         if self.phase == Phase::Live {
             let met = self
                 .definition
@@ -232,125 +247,130 @@ impl Auction {
             } else {
                 Outcome::Unsold
             };
-            return self.close(Cause::rule(ct), outcome, out);
+            return self.close(EventCause::automatic(shard_time), outcome, out);
         }
-        self.go_on(Cause::rule(ct), out);
+        self.end_pause(EventCause::automatic(shard_time), out);
     }
 
     /// Ends a pause that the stream did not cause. Pauses again if a required stream went down meanwhile.
-    pub(crate) fn go_on(&mut self, cause: Cause<'_>, out: &mut Out) {
-        let ct = cause.ct;
+    pub(crate) fn end_pause(&mut self, cause: EventCause<'_>, out: &mut Effects) {
+        let shard_time = cause.shard_time;
         self.resume(cause, out);
-        if self.definition.terms.pause_without_stream && self.stream_gone {
-            self.pause(Cause::rule(ct), None, true, out);
+        if self.definition.terms.pause_without_stream && self.stream_lost {
+            self.pause(EventCause::automatic(shard_time), None, true, out);
         }
     }
 
-    pub(crate) fn close(&mut self, cause: Cause<'_>, outcome: Outcome, out: &mut Out) {
+    pub(crate) fn close(&mut self, cause: EventCause<'_>, outcome: Outcome, out: &mut Effects) {
         self.phase = Phase::Closed(outcome);
         if outcome != Outcome::Sold {
             self.leader = None;
         }
-        self.ends_at = self.ends_at.or(Some(cause.ct));
-        (self.paused_at, self.until, self.paused_by_stream, self.frozen) = (None, None, false, false);
+        self.ends_at = self.ends_at.or(Some(cause.shard_time));
+        (self.paused_at, self.pause_ends_at, self.paused_by_stream, self.frozen) = (None, None, false, false);
         self.emit(cause, EventKind::Close { outcome }, out);
     }
 
-    pub(crate) fn pause(&mut self, cause: Cause<'_>, for_ms: Option<u64>, by_stream: bool, out: &mut Out) {
-        let left_ms = self.ends_at.unwrap_or(cause.ct).since(cause.ct);
+    pub(crate) fn pause(&mut self, cause: EventCause<'_>, for_ms: Option<u64>, by_stream: bool, out: &mut Effects) {
+        let left_ms = self.ends_at.unwrap_or(cause.shard_time).since(cause.shard_time);
         self.phase = Phase::Paused;
-        self.paused_at = Some(cause.ct);
-        self.until = for_ms.map(|ms| cause.ct.plus(ms));
+        self.paused_at = Some(cause.shard_time);
+        self.pause_ends_at = for_ms.map(|ms| cause.shard_time.plus(ms));
         self.paused_by_stream = by_stream;
         self.emit(
             cause,
             EventKind::Pause {
                 left_ms,
-                until: self.until,
+                until: self.pause_ends_at,
             },
             out,
         );
     }
 
-    pub(crate) fn resume(&mut self, cause: Cause<'_>, out: &mut Out) {
-        let dms = cause.ct.since(self.paused_at.unwrap_or(cause.ct));
+    pub(crate) fn resume(&mut self, cause: EventCause<'_>, out: &mut Effects) {
+        let paused_ms = cause.shard_time.since(self.paused_at.unwrap_or(cause.shard_time));
         self.phase = Phase::Live;
-        self.ends_at = self.ends_at.map(|end| end.plus(dms));
-        (self.paused_at, self.until, self.paused_by_stream, self.frozen) = (None, None, false, false);
-        self.emit(cause, EventKind::Resume { dms }, out);
+        self.ends_at = self.ends_at.map(|end| end.plus(paused_ms));
+        (self.paused_at, self.pause_ends_at, self.paused_by_stream, self.frozen) = (None, None, false, false);
+        self.emit(cause, EventKind::Resume { duration_ms: paused_ms }, out);
     }
 
     // ---- verdicts and views
 
     /// A verdict at the current version.
-    pub(crate) fn verdict(&self, outcome: Result<(), Reason>, ct: Stamp) -> Verdict {
+    pub(crate) fn verdict(&self, outcome: Result<(), Reason>, shard_time: ShardTime) -> Verdict {
         Verdict {
             outcome,
             seq: self.seq(),
             price: self.price,
-            least: self.least(),
+            min_next_bid: self.min_next_bid(),
             leader: self.leader.clone(),
             phase: self.phase,
-            ct,
+            shard_time,
             ends_at: self.ends_at,
             hash: self.hash(),
-            dup: false,
+            duplicate: false,
         }
     }
 
     /// The idempotency record for a verdict at the current version.
-    pub(crate) fn record(&self, body: u64, outcome: Result<(), Reason>, ct: Stamp) -> Record {
-        Record {
+    pub(crate) fn idempotency_record(
+        &self,
+        body: u64,
+        outcome: Result<(), Reason>,
+        shard_time: ShardTime,
+    ) -> StoredResult {
+        StoredResult {
             body,
-            refused: outcome.err(),
+            rejection: outcome.err(),
             seq: self.seq(),
-            ct,
+            shard_time,
             price: self.price,
-            least: self.least(),
+            min_next_bid: self.min_next_bid(),
             phase: self.phase,
         }
     }
 
     /// Rebuilds the original verdict from its idempotency record.
-    pub(crate) fn remembered(&self, record: &Record) -> Verdict {
-        let then = (record.seq as usize).checked_sub(1).and_then(|i| self.events.get(i));
+    pub(crate) fn stored_verdict(&self, record: &StoredResult) -> Verdict {
+        let event_then = (record.seq as usize).checked_sub(1).and_then(|i| self.events.get(i));
         Verdict {
-            outcome: record.refused.map_or(Ok(()), Err),
+            outcome: record.rejection.map_or(Ok(()), Err),
             seq: record.seq,
             price: record.price,
-            least: record.least,
-            leader: then.and_then(|event| event.leader.clone()),
+            min_next_bid: record.min_next_bid,
+            leader: event_then.and_then(|event| event.leader.clone()),
             phase: record.phase,
-            ct: record.ct,
-            ends_at: then.map(|event| event.ends_at),
-            hash: then.map_or(chain::genesis(), |event| event.hash),
-            dup: true,
+            shard_time: record.shard_time,
+            ends_at: event_then.map(|event| event.ends_at),
+            hash: event_then.map_or(chain::genesis(), |event| event.hash),
+            duplicate: true,
         }
     }
 
     /// The detail view: `view` plus the bidders' approval status and, once revealed, the proxy bids.
-    pub(crate) fn whole(&self) -> AuctionView {
+    pub(crate) fn detail_view(&self) -> AuctionView {
         AuctionView {
-            bidders: self.bidders.shown(),
-            maxima: if self.is_opened() {
-                self.maxima.clone()
+            bidders: self.bidders.effective_statuses(),
+            proxy_bids: if self.is_revealed() {
+                self.proxy_bids.clone()
             } else {
                 Vec::new()
             },
-            ..self.view()
+            ..self.list_view()
         }
     }
 
     /// Whether the reserve and proxy bids are revealed. They are once they have determined the outcome.
-    fn is_opened(&self) -> bool {
+    fn is_revealed(&self) -> bool {
         matches!(self.phase, Phase::Closed(Outcome::Sold | Outcome::Unsold))
     }
 
     /// The list view. The reserve is omitted until it is revealed.
-    pub(crate) fn view(&self) -> AuctionView {
+    pub(crate) fn list_view(&self) -> AuctionView {
         let mut definition = self.definition.clone();
         let reserve = definition.terms.reserve;
-        if !self.is_opened() {
+        if !self.is_revealed() {
             definition.terms.reserve = None;
         }
         AuctionView {
@@ -360,22 +380,22 @@ impl Auction {
             phase: self.phase,
             seq: self.seq(),
             price: self.price,
-            least: self.least(),
+            min_next_bid: self.min_next_bid(),
             leader: self.leader.clone(),
             bids: self.bids,
             reserve_met: reserve.map(|reserve| self.bids > 0 && self.price >= reserve.amount),
             ends_at: self.ends_at,
             left_ms: self.paused_at.and_then(|at| self.ends_at.map(|end| end.since(at))),
             start_wall_ms: self.start_wall_ms,
-            ct: self.ct(),
+            shard_time: self.last_event_time(),
             hash: self.hash(),
             stream: self.stream.clone(),
-            cuts: Vec::new(),
+            truncations: Vec::new(),
             rules: self.rules,
             frozen: self.frozen,
             cancel_reason: self.cancel_reason.clone(),
             bidders: Vec::new(),
-            maxima: Vec::new(),
+            proxy_bids: Vec::new(),
         }
     }
 }

@@ -8,7 +8,7 @@
 //! Status changes emit no events, so the public log does not reveal who was banned. Bids made before a ban remain
 //! valid, because no command lowers a live auction's price. The seller either accepts them or cancels the auction.
 
-use crate::{Id, Money, Reason, fold::Fold, money::MONEY_MAX};
+use crate::{Id, Money, Reason, fold::StableHasher, money::MONEY_MAX};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
@@ -19,16 +19,16 @@ pub const BIDDERS_MAX: usize = 2_000;
 
 /// A bidder's approval status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing {
+pub enum ApprovalStatus {
     /// Approval was requested.
-    Asked,
+    Requested,
     /// Approved.
-    Admitted {
+    Approved {
         /// The highest amount that they may bid. `MONEY_MAX` means no limit.
         up_to: Money,
     },
     /// Banned.
-    Barred {
+    Banned {
         /// Whether a moderator or operator imposed the ban. The seller cannot lift such a ban.
         staff: bool,
     },
@@ -36,125 +36,132 @@ pub enum Standing {
 
 /// The approval status of one auction's bidders.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Bidders {
+pub(crate) struct BidderApprovals {
     /// Status set by the bidder's request or by the seller (or staff acting for the seller).
-    said: BTreeMap<Id, Standing>,
+    statuses: BTreeMap<Id, ApprovalStatus>,
     /// Staff bans. They mask the status in `said`, which applies again when the ban is lifted.
-    shut: BTreeSet<Id>,
+    staff_bans: BTreeSet<Id>,
 }
 
 /// How a staff ban appears in views and snapshots.
-const SHUT: Standing = Standing::Barred { staff: true };
+const STAFF_BAN: ApprovalStatus = ApprovalStatus::Banned { staff: true };
 
-impl Bidders {
+impl BidderApprovals {
     /// Rebuilds the state from the output of `all`.
-    pub(crate) fn of(all: Vec<(Id, Standing)>) -> Bidders {
-        let mut bidders = Bidders::default();
-        for (who, standing) in all {
-            if standing == SHUT {
-                bidders.shut.insert(who);
+    pub(crate) fn from_entries(all: Vec<(Id, ApprovalStatus)>) -> BidderApprovals {
+        let mut bidders = BidderApprovals::default();
+        for (bidder, status) in all {
+            if status == STAFF_BAN {
+                bidders.staff_bans.insert(bidder);
             } else {
-                bidders.said.insert(who, standing);
+                bidders.statuses.insert(bidder, status);
             }
         }
         bidders
     }
 
     /// Every status, by id. A bidder banned by staff can have two entries, with the staff ban last.
-    pub(crate) fn all(&self) -> Vec<(Id, Standing)> {
-        let said = self.said.iter().map(|(who, standing)| (who.clone(), *standing));
-        let mut all: Vec<_> = said.chain(self.shut.iter().map(|who| (who.clone(), SHUT))).collect();
+    pub(crate) fn entries(&self) -> Vec<(Id, ApprovalStatus)> {
+        let requested = self.statuses.iter().map(|(bidder, status)| (bidder.clone(), *status));
+        let mut all: Vec<_> = requested
+            .chain(self.staff_bans.iter().map(|bidder| (bidder.clone(), STAFF_BAN)))
+            .collect();
         all.sort_by(|a, b| a.0.cmp(&b.0));
         all
     }
 
     /// Each bidder's effective status, by id.
-    pub(crate) fn shown(&self) -> Vec<(Id, Standing)> {
-        let all: BTreeMap<Id, Standing> = self.all().into_iter().collect();
+    pub(crate) fn effective_statuses(&self) -> Vec<(Id, ApprovalStatus)> {
+        let all: BTreeMap<Id, ApprovalStatus> = self.entries().into_iter().collect();
         all.into_iter().collect()
     }
 
-    fn get(&self, who: &Id) -> Option<Standing> {
-        if self.shut.contains(who) {
-            return Some(SHUT);
+    fn get(&self, bidder: &Id) -> Option<ApprovalStatus> {
+        if self.staff_bans.contains(bidder) {
+            return Some(STAFF_BAN);
         }
-        self.said.get(who).copied()
+        self.statuses.get(bidder).copied()
     }
 
     /// Checks that `who` may bid. With `approval`, only approved bidders may.
-    pub(crate) fn may(&self, who: &Id, approval: bool) -> Result<(), Reason> {
-        match self.get(who) {
-            Some(Standing::Barred { .. }) => Err(Reason::Barred),
-            Some(Standing::Admitted { .. }) => Ok(()),
-            Some(Standing::Asked) | None if approval => Err(Reason::Approval),
-            Some(Standing::Asked) | None => Ok(()),
+    pub(crate) fn check_may_bid(&self, bidder: &Id, approval: bool) -> Result<(), Reason> {
+        match self.get(bidder) {
+            Some(ApprovalStatus::Banned { .. }) => Err(Reason::Barred),
+            Some(ApprovalStatus::Approved { .. }) => Ok(()),
+            Some(ApprovalStatus::Requested) | None if approval => Err(Reason::Approval),
+            Some(ApprovalStatus::Requested) | None => Ok(()),
         }
     }
 
     /// The highest amount that `who` may bid.
-    pub(crate) fn limit(&self, who: &Id) -> Money {
-        match self.get(who) {
-            Some(Standing::Admitted { up_to }) => up_to,
+    pub(crate) fn limit(&self, bidder: &Id) -> Money {
+        match self.get(bidder) {
+            Some(ApprovalStatus::Approved { up_to }) => up_to,
             _ => MONEY_MAX,
         }
     }
 
     /// Records a request for approval. Does nothing if the bidder is already pending or approved.
-    pub(crate) fn ask(&mut self, who: &Id) -> Result<(), Reason> {
-        match self.get(who) {
-            Some(Standing::Barred { .. }) => Err(Reason::Barred),
+    pub(crate) fn request_approval(&mut self, bidder: &Id) -> Result<(), Reason> {
+        match self.get(bidder) {
+            Some(ApprovalStatus::Banned { .. }) => Err(Reason::Barred),
             Some(_) => Ok(()),
-            None => self.put(who, Standing::Asked),
+            None => self.insert(bidder, ApprovalStatus::Requested),
         }
     }
 
     /// Sets or clears a bidder's status. `staff`: the actor is a moderator or operator.
-    pub(crate) fn stand(&mut self, who: &Id, standing: Option<Standing>, staff: bool) -> Result<(), Reason> {
-        if self.shut.contains(who) && !staff {
+    pub(crate) fn set_status(
+        &mut self,
+        bidder: &Id,
+        status: Option<ApprovalStatus>,
+        staff: bool,
+    ) -> Result<(), Reason> {
+        if self.staff_bans.contains(bidder) && !staff {
             return Err(Reason::Auth);
         }
-        match standing {
-            Some(Standing::Asked) => return Err(Reason::Invalid),
-            Some(Standing::Admitted { up_to }) if up_to > MONEY_MAX => return Err(Reason::TooBig),
-            Some(Standing::Barred { .. }) if staff => {
-                if self.shut.len() >= BIDDERS_MAX && !self.shut.contains(who) {
+        match status {
+            Some(ApprovalStatus::Requested) => return Err(Reason::Invalid),
+            Some(ApprovalStatus::Approved { up_to }) if up_to > MONEY_MAX => return Err(Reason::TooBig),
+            Some(ApprovalStatus::Banned { .. }) if staff => {
+                if self.staff_bans.len() >= BIDDERS_MAX && !self.staff_bans.contains(bidder) {
                     return Err(Reason::Rate);
                 }
-                self.shut.insert(who.clone());
+                self.staff_bans.insert(bidder.clone());
             }
-            Some(said) => {
+            Some(requested) => {
                 // The sender cannot choose the `staff` flag.
-                let bar = Standing::Barred { staff: false };
-                self.put(who, if said == SHUT { bar } else { said })?;
-                self.shut.remove(who);
+                let seller_ban = ApprovalStatus::Banned { staff: false };
+                self.insert(bidder, if requested == STAFF_BAN { seller_ban } else { requested })?;
+                self.staff_bans.remove(bidder);
             }
             // Staff clear only their own ban. A ban by the seller stays.
-            None if staff => drop(self.shut.remove(who)),
-            None => drop(self.said.remove(who)),
+            None if staff => drop(self.staff_bans.remove(bidder)),
+            None => drop(self.statuses.remove(bidder)),
         }
         Ok(())
     }
 
-    fn put(&mut self, who: &Id, standing: Standing) -> Result<(), Reason> {
-        if self.said.len() >= BIDDERS_MAX && !self.said.contains_key(who) {
+    fn insert(&mut self, bidder: &Id, status: ApprovalStatus) -> Result<(), Reason> {
+        if self.statuses.len() >= BIDDERS_MAX && !self.statuses.contains_key(bidder) {
             return Err(Reason::Rate);
         }
-        self.said.insert(who.clone(), standing);
+        self.statuses.insert(bidder.clone(), status);
         Ok(())
     }
 
     /// A checksum, or `None` if no bidder has a status.
     pub(crate) fn digest(&self) -> Option<u64> {
-        let one = |fold: Fold, (who, standing): &(Id, Standing)| {
-            let (kind, amount) = match standing {
-                Standing::Asked => (1, 0),
-                Standing::Admitted { up_to } => (2, *up_to),
-                Standing::Barred { staff } => (3, u64::from(*staff)),
+        let hash_entry = |hasher: StableHasher, (bidder, status): &(Id, ApprovalStatus)| {
+            let (kind, amount) = match status {
+                ApprovalStatus::Requested => (1, 0),
+                ApprovalStatus::Approved { up_to } => (2, *up_to),
+                ApprovalStatus::Banned { staff } => (3, u64::from(*staff)),
             };
-            fold.bytes(who.as_str().as_bytes()).word(kind).word(amount)
+            hasher.bytes(bidder.as_str().as_bytes()).number(kind).number(amount)
         };
-        let all = self.all();
-        (!all.is_empty()).then(|| all.iter().fold(Fold::new(0xb1), one).done())
+        let all = self.entries();
+        (!all.is_empty()).then(|| all.iter().fold(StableHasher::new(0xb1), hash_entry).finish())
     }
 }
 
@@ -165,25 +172,28 @@ mod tests {
 
     /// A replica restored from a snapshot matches one that applied every command.
     #[test]
-    fn what_is_kept_is_what_was_said() {
+    fn snapshot_round_trip_preserves_statuses() {
         let id = |text| Id::parse(text).unwrap();
-        let limit = Some(Standing::Admitted { up_to: 5 });
-        let mut bidders = Bidders::default();
+        let limit = Some(ApprovalStatus::Approved { up_to: 5 });
+        let mut bidders = BidderApprovals::default();
         // bidder | status | by staff
-        for (who, standing, staff) in [
-            ("eve", Some(SHUT), false),
+        for (bidder, status, staff) in [
+            ("eve", Some(STAFF_BAN), false),
             ("zoe", limit, false),
             ("bob", limit, false),
-            ("bob", Some(SHUT), true),
+            ("bob", Some(STAFF_BAN), true),
             ("eve", None, false),
-            ("eve", Some(SHUT), false),
+            ("eve", Some(STAFF_BAN), false),
             ("bob", None, true),
-            ("zoe", Some(SHUT), true),
+            ("zoe", Some(STAFF_BAN), true),
         ] {
-            bidders.stand(&id(who), standing, staff).unwrap();
-            let copy = Bidders::of(bidders.all());
-            assert_eq!(copy.digest(), bidders.digest(), "{who} {standing:?} {staff}");
-            assert_eq!((copy.shown(), copy.shut), (bidders.shown(), bidders.shut.clone()));
+            bidders.set_status(&id(bidder), status, staff).unwrap();
+            let copy = BidderApprovals::from_entries(bidders.entries());
+            assert_eq!(copy.digest(), bidders.digest(), "{bidder} {status:?} {staff}");
+            assert_eq!(
+                (copy.effective_statuses(), copy.staff_bans),
+                (bidders.effective_statuses(), bidders.staff_bans.clone())
+            );
         }
         assert_eq!(bidders.limit(&id("bob")), 5, "the seller's word holds again");
     }

@@ -22,8 +22,8 @@
 
 use crate::{
     Definition, Id, Money, Terms,
-    chain::{Buffer, Hash},
-    terms::SINCE,
+    chain::{CanonicalText, Hash},
+    terms::RULES_V3,
 };
 use sha2::{Digest, Sha256};
 
@@ -46,20 +46,20 @@ impl core::fmt::Debug for Reserve {
 impl Reserve {
     /// The commitment that is published while the reserve is hidden.
     #[must_use]
-    pub fn seal(&self, auction: &str) -> Hash {
-        let mut text = Buffer::new();
+    pub fn commitment(&self, auction: &str) -> Hash {
+        let mut text = CanonicalText::new();
         text.text("rushroom-reserve/1");
-        text.cell(auction);
-        text.cell_number(self.amount);
-        text.cell_hash(Some(&self.salt));
-        text.done()
+        text.field(auction);
+        text.number_field(self.amount);
+        text.hash_field(Some(&self.salt));
+        text.finish()
     }
 }
 
 /// A proxy bid's hidden maximum. It is revealed at the close, so that anyone can check it against the commitment
 /// in the log and recompute the prices.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Maximum {
+pub struct ProxyBid {
     /// The `seq` of the event that carries its commitment.
     pub seq: u64,
     /// Minor units.
@@ -69,49 +69,49 @@ pub struct Maximum {
 }
 
 /// Keeps the amount and salt out of logs.
-impl core::fmt::Debug for Maximum {
+impl core::fmt::Debug for ProxyBid {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "Maximum(of event {})", self.seq)
     }
 }
 
-impl Maximum {
+impl ProxyBid {
     /// The commitment that is published while the maximum is hidden.
     #[must_use]
-    pub fn seal(&self, auction: &str, bidder: &str) -> Hash {
-        let mut text = Buffer::new();
+    pub fn commitment(&self, auction: &str, bidder: &str) -> Hash {
+        let mut text = CanonicalText::new();
         text.text("rushroom-maximum/1");
-        text.cell(auction);
-        text.cell(bidder);
-        text.cell_number(self.amount);
-        text.cell_hash(Some(&self.salt));
-        text.done()
+        text.field(auction);
+        text.field(bidder);
+        text.number_field(self.amount);
+        text.hash_field(Some(&self.salt));
+        text.finish()
     }
 }
 
 /// The payload of an `open` event: the seller and the commitments to the terms.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Opening {
+pub struct OpenPayload {
     /// The seller.
     pub seller: Id,
-    /// The digest of the committed terms (`Fixed`).
-    pub terms: Hash,
+    /// The digest of the committed terms (`CommittedTerms`).
+    pub terms_digest: Hash,
     /// The commitment to the reserve, if there is one.
-    pub seal: Option<Hash>,
+    pub reserve_commitment: Option<Hash>,
 }
 
-impl Opening {
+impl OpenPayload {
     /// Builds the payload for an auction started by `actor`'s command `id`.
-    pub(crate) fn of(
+    pub(crate) fn new(
         auction: &str,
         rules: u32,
         version: u32,
         definition: &Definition,
         actor: Option<&Id>,
         id: Option<&Id>,
-    ) -> Opening {
-        let seal = definition.terms.reserve.map(|reserve| reserve.seal(auction));
-        let terms = Fixed {
+    ) -> OpenPayload {
+        let commitment = definition.terms.reserve.map(|reserve| reserve.commitment(auction));
+        let terms = CommittedTerms {
             rules,
             version,
             seller: definition.seller.as_str(),
@@ -120,20 +120,20 @@ impl Opening {
             title: &definition.title,
             description: &definition.description,
             terms: &definition.terms,
-            seal: seal.as_ref(),
+            reserve_commitment: commitment.as_ref(),
         }
         .digest();
-        Opening {
+        OpenPayload {
             seller: definition.seller.clone(),
-            terms,
-            seal,
+            terms_digest: terms,
+            reserve_commitment: commitment,
         }
     }
 }
 
 /// The committed terms: everything that is fixed when an auction goes live, and the command that started it.
 #[derive(Clone, Copy, Debug)]
-pub struct Fixed<'a> {
+pub struct CommittedTerms<'a> {
     /// The rules version that it goes live with.
     pub rules: u32,
     /// The definition's version.
@@ -151,29 +151,29 @@ pub struct Fixed<'a> {
     /// The terms. The reserve is hashed only through `seal`.
     pub terms: &'a Terms,
     /// The commitment to the reserve.
-    pub seal: Option<&'a Hash>,
+    pub reserve_commitment: Option<&'a Hash>,
 }
 
-impl Fixed<'_> {
+impl CommittedTerms<'_> {
     /// The digest of the canonical text.
     #[must_use]
     pub fn digest(&self) -> Hash {
-        let mut text = Buffer::new();
-        let known = self.rules >= SINCE;
-        text.text(if known { "rushroom-open/2" } else { "rushroom-open/1" });
-        text.cell_number(u64::from(self.version));
-        text.cell(self.seller);
-        text.cell(self.actor);
-        text.cell(self.id);
+        let mut text = CanonicalText::new();
+        let is_v3 = self.rules >= RULES_V3;
+        text.text(if is_v3 { "rushroom-open/2" } else { "rushroom-open/1" });
+        text.number_field(u64::from(self.version));
+        text.field(self.seller);
+        text.field(self.actor);
+        text.field(self.id);
         let terms = self.terms;
-        text.cell(terms.currency.as_str());
-        text.cell_number(terms.start_price);
+        text.field(terms.currency.as_str());
+        text.number_field(terms.start_price);
         text.text("|");
         for (row, (from, step)) in terms.increments.iter().enumerate() {
             text.text(if row == 0 { "" } else { "," });
             text.numbers(":", [*from, *step]);
         }
-        text.cell_number(terms.duration_ms);
+        text.number_field(terms.duration_ms);
         text.text("|");
         if let Some(rush) = terms.time.rush {
             text.numbers("/", [rush.cut_ppm_max, rush.cut_per_raise_ppm, rush.floor_ms]);
@@ -182,25 +182,25 @@ impl Fixed<'_> {
         if let Some(soft) = terms.time.soft_close {
             text.numbers("/", [soft.window_ms, soft.reset_to_ms, u64::from(soft.extensions_max)]);
         }
-        text.cell_number(u64::from(terms.guests));
-        text.cell_number(u64::from(terms.pause_without_stream));
-        if known {
+        text.number_field(u64::from(terms.guests));
+        text.number_field(u64::from(terms.pause_without_stream));
+        if is_v3 {
             text.text("|");
             text.numbers("", terms.buy_now);
-            text.cell_number(u64::from(terms.approval));
-            text.cell_number(u64::from(self.rules));
+            text.number_field(u64::from(terms.approval));
+            text.number_field(u64::from(self.rules));
         }
-        text.cell_hash(Some(&Sha256::digest(self.title).into()));
-        text.cell_hash(Some(&Sha256::digest(self.description).into()));
-        text.cell_hash(self.seal);
-        text.done()
+        text.hash_field(Some(&Sha256::digest(self.title).into()));
+        text.hash_field(Some(&Sha256::digest(self.description).into()));
+        text.hash_field(self.reserve_commitment);
+        text.finish()
     }
 }
 
 /// The committed details of an event other than open, bid or raise that have no field in its chain line.
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(missing_docs)] // the fields of `Event` in docs/openapi.json, by the same names
-pub struct Particulars<'a> {
+pub struct EventDetails<'a> {
     pub seq: u64,
     pub ty: &'a str,
     pub actor: Option<&'a str>,
@@ -211,7 +211,7 @@ pub struct Particulars<'a> {
     pub stream: Option<&'a str>,
 }
 
-impl Particulars<'_> {
+impl EventDetails<'_> {
     /// The digest of the canonical text, or `None` if there are no details.
     #[must_use]
     pub fn digest(&self) -> Option<Hash> {
@@ -220,17 +220,17 @@ impl Particulars<'_> {
         if texts.iter().all(Option::is_none) && numbers.iter().all(Option::is_none) {
             return None;
         }
-        let mut text = Buffer::new();
+        let mut text = CanonicalText::new();
         text.text("rushroom-event/1");
-        text.cell_number(self.seq);
-        text.cell(self.ty);
-        text.cell(self.actor.unwrap_or(""));
-        text.cell(self.id.unwrap_or(""));
+        text.number_field(self.seq);
+        text.field(self.ty);
+        text.field(self.actor.unwrap_or(""));
+        text.field(self.id.unwrap_or(""));
         for number in numbers {
             text.text("|");
             text.numbers("", number);
         }
-        text.cell(self.stream.unwrap_or(""));
-        Some(text.done())
+        text.field(self.stream.unwrap_or(""));
+        Some(text.finish())
     }
 }

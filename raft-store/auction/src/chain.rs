@@ -21,7 +21,7 @@
 //! follow `rushroom-history/1` exactly, so a checker for that format can verify a production log. The longer forms are
 //! needed because a price or leader outside the line could be altered without breaking the chain.
 
-use crate::{Event, EventKind, Id, Outcome, bound::Particulars};
+use crate::{Event, EventKind, Id, Outcome, bound::EventDetails};
 use sha2::{Digest, Sha256};
 
 /// A SHA-256 hash.
@@ -35,17 +35,17 @@ pub const fn genesis() -> Hash {
 
 /// The fields of an event's canonical line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Line<'a> {
+pub struct ChainLine<'a> {
     /// The event's number.
     pub seq: u64,
     /// Its type.
     pub ty: &'a str,
     /// The command's id, or a digest in its place.
-    pub idem: Idem<'a>,
+    pub idem: IdField<'a>,
     /// Bidder or winner, or empty.
     pub bidder: &'a str,
     /// The amount field.
-    pub amt: Amt<'a>,
+    pub amt: AmountField<'a>,
     /// The event's shard time.
     pub ct: u64,
     /// The deadline.
@@ -54,7 +54,7 @@ pub struct Line<'a> {
 
 /// The contents of the `idem` field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Idem<'a> {
+pub enum IdField<'a> {
     /// Nothing.
     Empty,
     /// The command's id.
@@ -65,57 +65,59 @@ pub enum Idem<'a> {
 
 /// The contents of the `amt` field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Amt<'a> {
+pub enum AmountField<'a> {
     /// Nothing.
     Empty,
     /// An amount.
     Money(u64),
     /// A bid that a proxy bid outbid: (amount, price, leading bidder).
-    Answered(u64, u64, &'a str),
+    Outbid(u64, u64, &'a str),
     /// A proxy bid: (amount, price, leading bidder, commitment to the maximum).
-    Sealed(u64, u64, &'a str, &'a Hash),
+    Proxy(u64, u64, &'a str, &'a Hash),
 }
 
 /// The canonical line of an event.
 #[must_use]
-pub fn line(event: &Event) -> Line<'_> {
+pub fn line(event: &Event) -> ChainLine<'_> {
     let (bidder, amt) = match &event.kind {
         EventKind::Bid {
             amount,
-            seal: Some(seal),
+            commitment: Some(commitment),
             ..
         } => (
             text_of(&event.actor),
-            Amt::Sealed(*amount, event.price, text_of(&event.leader), seal),
+            AmountField::Proxy(*amount, event.price, text_of(&event.leader), commitment),
         ),
-        EventKind::Raise { seal: Some(seal) } => (
+        EventKind::Raise {
+            commitment: Some(commitment),
+        } => (
             text_of(&event.actor),
-            Amt::Sealed(event.price, event.price, text_of(&event.leader), seal),
+            AmountField::Proxy(event.price, event.price, text_of(&event.leader), commitment),
         ),
         EventKind::Bid { amount, .. } if event.leader == event.actor && *amount == event.price => {
-            (text_of(&event.actor), Amt::Money(*amount))
+            (text_of(&event.actor), AmountField::Money(*amount))
         }
         EventKind::Bid { amount, .. } => (
             text_of(&event.actor),
-            Amt::Answered(*amount, event.price, text_of(&event.leader)),
+            AmountField::Outbid(*amount, event.price, text_of(&event.leader)),
         ),
-        EventKind::Raise { seal: None } => (text_of(&event.actor), Amt::Money(event.price)),
-        EventKind::Close { outcome: Outcome::Sold } => (text_of(&event.leader), Amt::Money(event.price)),
-        EventKind::Close { .. } => ("", Amt::Money(0)),
-        EventKind::Open(opening) => (opening.seller.as_str(), Amt::Empty),
+        EventKind::Raise { commitment: None } => (text_of(&event.actor), AmountField::Money(event.price)),
+        EventKind::Close { outcome: Outcome::Sold } => (text_of(&event.leader), AmountField::Money(event.price)),
+        EventKind::Close { .. } => ("", AmountField::Money(0)),
+        EventKind::Open(opening) => (opening.seller.as_str(), AmountField::Empty),
         EventKind::Pause { .. }
         | EventKind::Resume { .. }
         | EventKind::Extend { .. }
-        | EventKind::Held { .. }
-        | EventKind::Stream { .. } => ("", Amt::Empty),
+        | EventKind::ClockStall { .. }
+        | EventKind::Stream { .. } => ("", AmountField::Empty),
     };
-    Line {
+    ChainLine {
         seq: event.seq,
-        ty: event.kind.ty(),
-        idem: idem(event),
+        ty: event.kind.type_name(),
+        idem: id_field(event),
         bidder,
         amt,
-        ct: event.ct.0,
+        ct: event.shard_time.0,
         dl: event.ends_at.0,
     }
 }
@@ -123,31 +125,33 @@ pub fn line(event: &Event) -> Line<'_> {
 /// The digest in the event's `idem` field, if any. It is published so that verifiers can rebuild the line.
 #[must_use]
 pub fn digest(event: &Event) -> Option<Hash> {
-    match idem(event) {
-        Idem::Digest(digest) => Some(digest),
-        Idem::Empty | Idem::Id(_) => None,
+    match id_field(event) {
+        IdField::Digest(digest) => Some(digest),
+        IdField::Empty | IdField::Id(_) => None,
     }
 }
 
-fn idem(event: &Event) -> Idem<'_> {
-    let mut told = Particulars {
+fn id_field(event: &Event) -> IdField<'_> {
+    let mut details = EventDetails {
         seq: event.seq,
-        ty: event.kind.ty(),
+        ty: event.kind.type_name(),
         actor: event.actor.as_ref().map(Id::as_str),
         id: event.id.as_ref().map(Id::as_str),
-        ..Particulars::default()
+        ..EventDetails::default()
     };
     match &event.kind {
         EventKind::Bid { .. } | EventKind::Raise { .. } => {
-            return event.id.as_ref().map_or(Idem::Empty, |id| Idem::Id(id.as_str()));
+            return event.id.as_ref().map_or(IdField::Empty, |id| IdField::Id(id.as_str()));
         }
-        EventKind::Open(opening) => return Idem::Digest(opening.terms),
-        EventKind::Pause { until, .. } => told.until = until.map(|until| until.0),
-        EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => told.dms = Some(*dms),
-        EventKind::Stream { node, stream } => (told.node, told.stream) = (*node, Some(stream.as_str())),
+        EventKind::Open(opening) => return IdField::Digest(opening.terms_digest),
+        EventKind::Pause { until, .. } => details.until = until.map(|until| until.0),
+        EventKind::Resume { duration_ms: dms }
+        | EventKind::Extend { duration_ms: dms }
+        | EventKind::ClockStall { duration_ms: dms } => details.dms = Some(*dms),
+        EventKind::Stream { node, stream } => (details.node, details.stream) = (*node, Some(stream.as_str())),
         EventKind::Close { .. } => {}
     }
-    told.digest().map_or(Idem::Empty, Idem::Digest)
+    details.digest().map_or(IdField::Empty, IdField::Digest)
 }
 
 fn text_of(id: &Option<Id>) -> &str {
@@ -156,8 +160,8 @@ fn text_of(id: &Option<Id>) -> &str {
 
 /// Hashes a line onto the chain. `previous` is `None` for the first line.
 #[must_use]
-pub fn link(auction: &str, previous: Option<&Hash>, line: &Line<'_>) -> Hash {
-    let mut buffer = Buffer::new();
+pub fn hash_line(auction: &str, previous: Option<&Hash>, line: &ChainLine<'_>) -> Hash {
+    let mut buffer = CanonicalText::new();
     match previous {
         Some(hash) => buffer.hex(hash),
         None => {
@@ -165,56 +169,56 @@ pub fn link(auction: &str, previous: Option<&Hash>, line: &Line<'_>) -> Hash {
             buffer.text(auction);
         }
     }
-    buffer.cell_number(line.seq);
-    buffer.cell(line.ty);
+    buffer.number_field(line.seq);
+    buffer.field(line.ty);
     match line.idem {
-        Idem::Empty => buffer.cell(""),
-        Idem::Id(id) => buffer.cell(id),
-        Idem::Digest(digest) => buffer.cell_hash(Some(&digest)),
+        IdField::Empty => buffer.field(""),
+        IdField::Id(id) => buffer.field(id),
+        IdField::Digest(digest) => buffer.hash_field(Some(&digest)),
     }
-    buffer.cell(line.bidder);
+    buffer.field(line.bidder);
     buffer.text("|");
     match line.amt {
-        Amt::Empty => {}
-        Amt::Money(amount) => buffer.number(amount),
-        Amt::Answered(amount, price, leader) => {
+        AmountField::Empty => {}
+        AmountField::Money(amount) => buffer.number(amount),
+        AmountField::Outbid(amount, price, leader) => {
             buffer.numbers("/", [amount, price]);
             buffer.text("/");
             buffer.text(leader);
         }
-        Amt::Sealed(amount, price, leader, seal) => {
+        AmountField::Proxy(amount, price, leader, commitment) => {
             buffer.numbers("/", [amount, price]);
             buffer.text("/");
             buffer.text(leader);
             buffer.text("/");
-            buffer.hex(seal);
+            buffer.hex(commitment);
         }
     }
-    buffer.cell_number(line.ct);
-    buffer.cell_number(line.dl);
-    buffer.done()
+    buffer.number_field(line.ct);
+    buffer.number_field(line.dl);
+    buffer.finish()
 }
 
 /// Hashes an event onto the chain.
 #[must_use]
 pub fn hash(previous: Option<&Hash>, event: &Event) -> Hash {
-    link(event.auction.as_str(), previous, &line(event))
+    hash_line(event.auction.as_str(), previous, &line(event))
 }
 
 /// Fits any line with valid ids, so that a typical event is hashed in one call without allocating.
-const BUFFER: usize = 512;
+const BUFFER_BYTES: usize = 512;
 
 /// A buffered SHA-256 writer for canonical text.
-pub(crate) struct Buffer {
-    bytes: [u8; BUFFER],
+pub(crate) struct CanonicalText {
+    bytes: [u8; BUFFER_BYTES],
     len: usize,
     hash: Sha256,
 }
 
-impl Buffer {
-    pub(crate) fn new() -> Buffer {
-        Buffer {
-            bytes: [0; BUFFER],
+impl CanonicalText {
+    pub(crate) fn new() -> CanonicalText {
+        CanonicalText {
+            bytes: [0; BUFFER_BYTES],
             len: 0,
             hash: Sha256::new(),
         }
@@ -225,26 +229,26 @@ impl Buffer {
     }
 
     fn raw(&mut self, bytes: &[u8]) {
-        if self.len + bytes.len() > BUFFER {
+        if self.len + bytes.len() > BUFFER_BYTES {
             self.hash.update(&self.bytes[..self.len]);
             self.len = 0;
         }
         match self.bytes.get_mut(self.len..self.len + bytes.len()) {
-            Some(room) => {
-                room.copy_from_slice(bytes);
+            Some(free) => {
+                free.copy_from_slice(bytes);
                 self.len += bytes.len();
             }
             None => self.hash.update(bytes),
         }
     }
 
-    pub(crate) fn cell(&mut self, text: &str) {
+    pub(crate) fn field(&mut self, text: &str) {
         self.raw(b"|");
         self.text(text);
     }
 
     /// Writes a separator, then the hash as 64 hex digits if there is one.
-    pub(crate) fn cell_hash(&mut self, hash: Option<&Hash>) {
+    pub(crate) fn hash_field(&mut self, hash: Option<&Hash>) {
         self.raw(b"|");
         if let Some(hash) = hash {
             self.hex(hash);
@@ -252,14 +256,14 @@ impl Buffer {
     }
 
     /// Writes numbers separated by `between`.
-    pub(crate) fn numbers(&mut self, between: &str, numbers: impl IntoIterator<Item = u64>) {
-        for (place, number) in numbers.into_iter().enumerate() {
-            self.text(if place == 0 { "" } else { between });
+    pub(crate) fn numbers(&mut self, separator: &str, numbers: impl IntoIterator<Item = u64>) {
+        for (index, number) in numbers.into_iter().enumerate() {
+            self.text(if index == 0 { "" } else { separator });
             self.number(number);
         }
     }
 
-    pub(crate) fn cell_number(&mut self, number: u64) {
+    pub(crate) fn number_field(&mut self, number: u64) {
         self.raw(b"|");
         self.number(number);
     }
@@ -289,7 +293,7 @@ impl Buffer {
         self.raw(&text);
     }
 
-    pub(crate) fn done(mut self) -> Hash {
+    pub(crate) fn finish(mut self) -> Hash {
         self.hash.update(&self.bytes[..self.len]);
         self.hash.finalize().into()
     }

@@ -1,4 +1,4 @@
-//! Finalized (`Settled`) auctions: closed auctions that can no longer change and can be paged out of memory.
+//! Finalized (`FinalizedAuction`) auctions: closed auctions that can no longer change and can be paged out of memory.
 //!
 //! ```text
 //!   closed, not lagging, no stored rejection, no stream --finalize--> numbered 0, 1, 2 … within its shard
@@ -17,27 +17,27 @@
 //! auctions that the entry refers to. Otherwise `apply` treats them as unknown and could create them again.
 
 use crate::{
-    Action, AuctionId, AuctionView, BadParts, Command, Event, Phase, Reason, Shard, Stamp, Verdict,
+    Action, AuctionId, AuctionView, Command, Event, InvalidSnapshot, Phase, Reason, Shard, ShardTime, Verdict,
     auction::Auction,
     fold::body_hash,
-    once::Key,
-    parts::{AuctionParts, auction_of, auction_parts},
-    shard::tell,
-    table::{Table, hash_one},
+    once::HashedKey,
+    parts::{AuctionSnapshot, restore_auction, snapshot_auction},
+    shard::dedup_result,
+    table::{PrehashedTable, hash_str},
 };
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 
 /// The rules version that introduced finalization.
-pub(crate) const SINCE: u32 = 2;
+pub(crate) const RULES_V2: u32 = 2;
 
 /// A sum of digests, modulo 2^256, little-endian.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Sum(pub [u8; 32]);
+pub struct DigestSum(pub [u8; 32]);
 
-impl Sum {
+impl DigestSum {
     /// Subtracts a digest that is part of the sum.
     #[must_use]
-    pub fn minus(self, digest: &[u8; 32]) -> Sum {
+    pub fn minus(self, digest: &[u8; 32]) -> DigestSum {
         // Two's complement negation.
         let mut one = [0; 32];
         one[0] = 1;
@@ -46,7 +46,7 @@ impl Sum {
 
     /// Adds a digest.
     #[must_use]
-    pub fn plus(self, digest: &[u8; 32]) -> Sum {
+    pub fn plus(self, digest: &[u8; 32]) -> DigestSum {
         let mut sum = self.0;
         let mut carry = 0;
         for (byte, more) in sum.iter_mut().zip(digest) {
@@ -54,24 +54,24 @@ impl Sum {
             *byte = (total & 0xff) as u8;
             carry = total >> 8;
         }
-        Sum(sum)
+        DigestSum(sum)
     }
 }
 
 /// The finalized auctions that are paged out: those numbered below `count`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Cold {
+pub struct ColdSummary {
     /// The number of cold auctions.
     pub count: u64,
     /// The sum of their digests.
-    pub sum: Sum,
+    pub sum: DigestSum,
 }
 
-impl Cold {
+impl ColdSummary {
     /// Adds the next auction, given its digest.
     #[must_use]
-    pub fn plus(self, digest: &[u8; 32]) -> Cold {
-        Cold {
+    pub fn plus(self, digest: &[u8; 32]) -> ColdSummary {
+        ColdSummary {
             count: self.count + 1,
             sum: self.sum.plus(digest),
         }
@@ -80,17 +80,17 @@ impl Cold {
 
 /// One finalized auction, with its full state.
 #[derive(Debug)]
-pub struct Settled {
+pub struct FinalizedAuction {
     number: u64,
     digest: [u8; 32],
     pub(crate) auction: Auction,
 }
 
-impl Settled {
-    fn new(number: u64, mut auction: Auction) -> Settled {
+impl FinalizedAuction {
+    fn new(number: u64, mut auction: Auction) -> FinalizedAuction {
         // Reset the fields that matter only while the auction can change.
-        (auction.watermark, auction.hold_next) = (Stamp(0), 0);
-        Settled {
+        (auction.watermark, auction.next_stall) = (ShardTime(0), 0);
+        FinalizedAuction {
             number,
             digest: auction.digest(None),
             auction,
@@ -118,7 +118,7 @@ impl Settled {
     /// The detail view.
     #[must_use]
     pub fn view(&self) -> AuctionView {
-        self.auction.whole()
+        self.auction.detail_view()
     }
 
     /// All its events.
@@ -129,30 +129,33 @@ impl Settled {
 
     /// The verdict for a command that arrives at `at`. Apart from its timestamp it never changes.
     #[must_use]
-    pub fn answer(&self, command: &Command, at: Stamp) -> Verdict {
+    pub fn verdict_for(&self, command: &Command, at: ShardTime) -> Verdict {
         let auction = &self.auction;
         let known = command.id.as_ref().and_then(|id| {
-            let key = Key::new(&command.actor.id, id);
-            auction.once.look(key, at, 0)
+            let key = HashedKey::new(&command.actor.id, id);
+            auction.idempotency.get(key, at, 0)
         });
         if let Some(record) = known {
-            return tell(auction, record, body_hash(&command.action), at).verdict();
+            return dedup_result(auction, record, body_hash(&command.action), at).into_verdict();
         }
-        auction.verdict(Err(auction.over(&command.action).unwrap_or(Reason::Closed)), at)
+        auction.verdict(
+            Err(auction.closed_rejection(&command.action).unwrap_or(Reason::Closed)),
+            at,
+        )
     }
 
     /// Its snapshot representation.
     #[must_use]
-    pub fn parts(&self) -> AuctionParts {
-        let mut parts = self.loose_parts();
-        parts.arrange();
-        parts
+    pub fn snapshot(&self) -> AuctionSnapshot {
+        let mut snapshot = self.unsorted_snapshot();
+        snapshot.sort();
+        snapshot
     }
 
-    pub(crate) fn loose_parts(&self) -> AuctionParts {
-        AuctionParts {
-            settled: Some(self.number),
-            ..auction_parts(&self.auction)
+    pub(crate) fn unsorted_snapshot(&self) -> AuctionSnapshot {
+        AuctionSnapshot {
+            finalized: Some(self.number),
+            ..snapshot_auction(&self.auction)
         }
     }
 
@@ -160,26 +163,26 @@ impl Settled {
     ///
     /// # Errors
     /// If `parts` is inconsistent or describes an auction that could still change.
-    pub fn from_parts(parts: AuctionParts) -> Result<Settled, BadParts> {
-        let number = parts.settled.ok_or(BadParts("it isn't settled"))?;
-        let auction = auction_of(parts)?;
-        if !auction.is_settled() {
-            return Err(BadParts("settled, and not over"));
+    pub fn from_snapshot(snapshot: AuctionSnapshot) -> Result<FinalizedAuction, InvalidSnapshot> {
+        let number = snapshot.finalized.ok_or(InvalidSnapshot("it isn't settled"))?;
+        let auction = restore_auction(snapshot)?;
+        if !auction.is_final() {
+            return Err(InvalidSnapshot("settled, and not over"));
         }
-        Ok(Settled::new(number, auction))
+        Ok(FinalizedAuction::new(number, auction))
     }
 }
 
 impl Auction {
     /// Whether the auction can no longer change.
-    fn is_settled(&self) -> bool {
-        let over = matches!(self.phase, Phase::Closed(_)) && !self.lagging;
-        over && self.stream.is_none() && !self.once.has_refusals()
+    fn is_final(&self) -> bool {
+        let closed = matches!(self.phase, Phase::Closed(_)) && !self.lagging;
+        closed && self.stream.is_none() && !self.idempotency.has_rejections()
     }
 
     /// The permanent rejection that a closed auction gives to `action`, for any actor. From rules version 2 it leaves
     /// no idempotency record. Only `StreamDown` for the current stream is still accepted.
-    pub(crate) fn over(&self, action: &Action) -> Option<Reason> {
+    pub(crate) fn closed_rejection(&self, action: &Action) -> Option<Reason> {
         if !matches!(self.phase, Phase::Closed(_)) {
             return None;
         }
@@ -194,155 +197,155 @@ impl Auction {
 
 /// The index of a shard's finalized auctions.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shelf {
+pub(crate) struct FinalizedIndex {
     /// The number for the next finalized auction.
     next: u64,
-    pub(crate) cold: Cold,
+    pub(crate) cold: ColdSummary,
     /// The sum of all their digests, whether cold or in memory.
-    sum: Sum,
+    sum: DigestSum,
     /// Those in memory: every number from `cold.count` up, plus cold ones that are temporarily paged in.
-    here: BTreeMap<u64, Arc<Settled>>,
-    index: Table<u64>,
+    in_memory: BTreeMap<u64, Arc<FinalizedAuction>>,
+    index: PrehashedTable<u64>,
 }
 
-impl Shelf {
+impl FinalizedIndex {
     /// The number of finalized auctions, including cold ones.
     pub(crate) fn len(&self) -> u64 {
         self.next
     }
 
-    pub(crate) fn sum(&self) -> Sum {
+    pub(crate) fn sum(&self) -> DigestSum {
         self.sum
     }
 
-    pub(crate) fn get(&self, id: &AuctionId) -> Option<&Arc<Settled>> {
-        if self.here.is_empty() {
+    pub(crate) fn get(&self, id: &AuctionId) -> Option<&Arc<FinalizedAuction>> {
+        if self.in_memory.is_empty() {
             return None;
         }
-        let is = |number: &u64| self.here.get(number).is_some_and(|settled| settled.id() == id);
-        self.here.get(self.index.get(hash_one(id.as_str()), is)?)
+        let is = |number: &u64| self.in_memory.get(number).is_some_and(|finalized| finalized.id() == id);
+        self.in_memory.get(self.index.get(hash_str(id.as_str()), is)?)
     }
 
     /// The finalized auctions that are not cold, by number.
-    pub(crate) fn warm(&self) -> impl Iterator<Item = &Arc<Settled>> {
-        self.here.range(self.cold.count..).map(|(_, settled)| settled)
+    pub(crate) fn warm(&self) -> impl Iterator<Item = &Arc<FinalizedAuction>> {
+        self.in_memory.range(self.cold.count..).map(|(_, finalized)| finalized)
     }
 
-    fn put(&mut self, settled: Arc<Settled>) {
-        self.index.insert(hash_one(settled.id().as_str()), settled.number);
-        self.here.insert(settled.number, settled);
+    fn insert(&mut self, finalized: Arc<FinalizedAuction>) {
+        self.index.insert(hash_str(finalized.id().as_str()), finalized.number);
+        self.in_memory.insert(finalized.number, finalized);
     }
 
-    fn take(&mut self, number: u64) -> Option<Arc<Settled>> {
-        let settled = self.here.remove(&number)?;
+    fn remove(&mut self, number: u64) -> Option<Arc<FinalizedAuction>> {
+        let finalized = self.in_memory.remove(&number)?;
         self.index
-            .remove(hash_one(settled.id().as_str()), |known| *known == number);
-        Some(settled)
+            .remove(hash_str(finalized.id().as_str()), |known| *known == number);
+        Some(finalized)
     }
 
-    fn settle(&mut self, auction: Auction) {
-        let settled = Settled::new(self.next, auction);
+    fn finalize(&mut self, auction: Auction) {
+        let finalized = FinalizedAuction::new(self.next, auction);
         self.next += 1;
-        self.sum = self.sum.plus(&settled.digest);
-        self.put(Arc::new(settled));
+        self.sum = self.sum.plus(&finalized.digest);
+        self.insert(Arc::new(finalized));
     }
 
     /// An index that contains only the cold auctions so far.
-    pub(crate) fn of(cold: Cold) -> Shelf {
-        Shelf {
+    pub(crate) fn from_cold(cold: ColdSummary) -> FinalizedIndex {
+        FinalizedIndex {
             next: cold.count,
             cold,
             sum: cold.sum,
-            ..Shelf::default()
+            ..FinalizedIndex::default()
         }
     }
 
     /// Adds the next finalized auction from a snapshot.
-    pub(crate) fn restore(&mut self, settled: Settled) -> Result<(), BadParts> {
-        if settled.number != self.next {
-            return Err(BadParts("settled auctions with a gap"));
+    pub(crate) fn restore(&mut self, finalized: FinalizedAuction) -> Result<(), InvalidSnapshot> {
+        if finalized.number != self.next {
+            return Err(InvalidSnapshot("settled auctions with a gap"));
         }
         self.next += 1;
-        self.sum = self.sum.plus(&settled.digest);
-        self.put(Arc::new(settled));
+        self.sum = self.sum.plus(&finalized.digest);
+        self.insert(Arc::new(finalized));
         Ok(())
     }
 }
 
 impl Shard {
     /// Finalizes the candidates that can no longer change, in id order.
-    pub(crate) fn settle(&mut self) {
-        if self.ripe.is_empty() {
+    pub(crate) fn finalize_candidates(&mut self) {
+        if self.finalize_slots.is_empty() {
             return;
         }
-        let ripe = core::mem::take(&mut self.ripe).into_iter();
-        let mut ripe: Vec<AuctionId> = ripe
+        let candidates = core::mem::take(&mut self.finalize_slots).into_iter();
+        let mut candidates: Vec<AuctionId> = candidates
             .filter_map(|slot| self.auctions.get(slot))
-            .filter(|auction| auction.is_settled())
+            .filter(|auction| auction.is_final())
             .map(|auction| auction.id.clone())
             .collect();
-        ripe.sort_unstable();
-        ripe.dedup();
-        for id in ripe {
+        candidates.sort_unstable();
+        candidates.dedup();
+        for id in candidates {
             if let Some(slot) = self.slot(&id) {
-                let auction = self.take_out(slot);
-                self.shelf.settle(auction);
+                let auction = self.remove(slot);
+                self.finalized.finalize(auction);
             }
         }
     }
 
     /// The count and digest sum of the paged-out auctions.
     #[must_use]
-    pub fn cold(&self) -> Cold {
-        self.shelf.cold
+    pub fn cold(&self) -> ColdSummary {
+        self.finalized.cold
     }
 
     /// The number of finalized auctions, including cold ones.
     #[must_use]
-    pub fn settled_count(&self) -> u64 {
-        self.shelf.len()
+    pub fn finalized_count(&self) -> u64 {
+        self.finalized.len()
     }
 
     /// The finalized auctions that are not cold, by number.
-    pub fn warm(&self) -> impl Iterator<Item = &Arc<Settled>> {
-        self.shelf.warm()
+    pub fn warm(&self) -> impl Iterator<Item = &Arc<FinalizedAuction>> {
+        self.finalized.warm()
     }
 
     /// The view of a finalized auction, if it is in memory.
     #[must_use]
-    pub fn past(&self, auction: &AuctionId) -> Option<AuctionView> {
-        self.shelf.get(auction).map(|settled| settled.view())
+    pub fn finalized_view(&self, auction: &AuctionId) -> Option<AuctionView> {
+        self.finalized.get(auction).map(|finalized| finalized.view())
     }
 
     /// Whether `auction` is in memory.
     #[must_use]
-    pub fn is_here(&self, auction: &AuctionId) -> bool {
-        self.slot(auction).is_some() || self.shelf.get(auction).is_some()
+    pub fn is_in_memory(&self, auction: &AuctionId) -> bool {
+        self.slot(auction).is_some() || self.finalized.get(auction).is_some()
     }
 
     /// Evicts a finalized auction that the caller has stored elsewhere.
     ///
     /// `number` must be the lowest that is not cold. Otherwise the call does nothing and returns `None`. Drop the
     /// returned value outside the latency-sensitive path.
-    pub fn page_out(&mut self, number: u64) -> Option<Arc<Settled>> {
-        if number != self.shelf.cold.count {
+    pub fn page_out(&mut self, number: u64) -> Option<Arc<FinalizedAuction>> {
+        if number != self.finalized.cold.count {
             return None;
         }
-        let settled = self.shelf.take(number)?;
-        self.shelf.cold = self.shelf.cold.plus(&settled.digest);
-        Some(settled)
+        let finalized = self.finalized.remove(number)?;
+        self.finalized.cold = self.finalized.cold.plus(&finalized.digest);
+        Some(finalized)
     }
 
-    /// Pages in a cold auction until `send_away` evicts it. Does nothing if it is not cold or is already in memory.
-    pub fn page_in(&mut self, settled: Arc<Settled>) {
-        if settled.number < self.shelf.cold.count && !self.is_here(settled.id()) {
-            self.shelf.put(settled);
+    /// Pages in a cold auction until `evict_paged_in` evicts it. Does nothing if it is not cold or is already in memory.
+    pub fn page_in(&mut self, finalized: Arc<FinalizedAuction>) {
+        if finalized.number < self.finalized.cold.count && !self.is_in_memory(finalized.id()) {
+            self.finalized.insert(finalized);
         }
     }
 
     /// Evicts a cold auction that `page_in` loaded.
-    pub fn send_away(&mut self, number: u64) -> Option<Arc<Settled>> {
-        let guest = number < self.shelf.cold.count;
-        guest.then(|| self.shelf.take(number)).flatten()
+    pub fn evict_paged_in(&mut self, number: u64) -> Option<Arc<FinalizedAuction>> {
+        let is_cold = number < self.finalized.cold.count;
+        is_cold.then(|| self.finalized.remove(number)).flatten()
     }
 }

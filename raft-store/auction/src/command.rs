@@ -1,6 +1,6 @@
 //! The state machine's input: commands, and the log entries that carry them.
 
-use crate::{AuctionId, Id, Money, Office, Stamp, Standing, terms::Definition};
+use crate::{ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime, terms::Definition};
 use alloc::{boxed::Box, string::String, vec::Vec};
 
 /// One actor's request to change one auction.
@@ -14,14 +14,14 @@ pub struct Command {
     pub id: Option<Id>,
     /// A shard time no later than the first attempt with this id, unchanged on retries. It tells the shard that it may
     /// already have dropped a rejection of this id (`once`). `None`: unknown, so the command is treated as new.
-    pub first_sent: Option<Stamp>,
+    pub first_sent: Option<ShardTime>,
     /// The requested operation.
     pub action: Action,
 }
 
 /// The full idempotency key under which a verdict is stored.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Key {
+pub struct IdempotencyKey {
     /// The auction.
     pub auction: AuctionId,
     /// The actor's id.
@@ -136,13 +136,13 @@ pub enum Action {
         stream: Id,
     },
     /// Requests approval to bid.
-    AskIn,
+    RequestApproval,
     /// Approves or bans a bidder.
-    Stand {
+    SetApproval {
         /// The bidder.
-        who: Id,
+        bidder: Id,
         /// The new status. `None` clears it.
-        standing: Option<Standing>,
+        status: Option<ApprovalStatus>,
     },
     /// Deletes a draft, leaving a tombstone that keeps its id taken.
     Delete {
@@ -154,10 +154,10 @@ pub enum Action {
 impl Action {
     /// The lowest rules version that supports this action and its arguments.
     #[must_use]
-    pub fn since(&self) -> u32 {
+    pub fn min_rules_version(&self) -> u32 {
         match self {
-            Action::Create(definition) | Action::Edit { definition, .. } => definition.terms.since(),
-            Action::AskIn | Action::Stand { .. } => crate::terms::SINCE,
+            Action::Create(definition) | Action::Edit { definition, .. } => definition.terms.min_rules_version(),
+            Action::RequestApproval | Action::SetApproval { .. } => crate::terms::RULES_V3,
             _ => 1,
         }
     }
@@ -165,25 +165,25 @@ impl Action {
 
 /// A command with the time at which it reached the shard's leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Stamped {
+pub struct TimedCommand {
     /// The arrival time, at which the command executes.
-    pub arrived: Stamp,
+    pub arrived: ShardTime,
     /// The command.
     pub command: Command,
 }
 
 /// A clock stall: the shard's clock stayed at `stamp` for `lost_ms` of real time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Hold {
+pub struct ClockStall {
     /// The shard time at which the clock stalled.
-    pub stamp: Stamp,
+    pub at: ShardTime,
     /// The real time that was not counted.
     pub lost_ms: u64,
 }
 
 /// The leader's estimate of wall time. A majority of the nodes' clocks were within `error_ms` of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Wall {
+pub struct WallTime {
     /// Unix milliseconds.
     pub ms: u64,
     /// The error bound, in either direction.
@@ -192,19 +192,19 @@ pub struct Wall {
 
 /// One log entry of a shard. Entry 0 is the marker that opens a leader epoch, and entries 1, 2, 3 … follow.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Entry {
+pub struct ShardEntry {
     /// The leader epoch that proposed the entry.
-    pub office: Office,
+    pub epoch: LeaderEpoch,
     /// The entry's sequence number within its epoch.
-    pub n: u64,
+    pub seq: u64,
     /// The shard time at which the leader built the entry. No command's `arrived` is later.
-    pub at: Stamp,
+    pub at: ShardTime,
     /// Auctions with a backlog, each with the arrival time of its oldest queued command.
-    pub behind: Vec<(AuctionId, Stamp)>,
+    pub backlog: Vec<(AuctionId, ShardTime)>,
     /// New clock stalls.
-    pub holds: Vec<Hold>,
+    pub stalls: Vec<ClockStall>,
     /// The commands. Those of one auction are in arrival order.
-    pub commands: Vec<Stamped>,
+    pub commands: Vec<TimedCommand>,
     /// Wall time, set on entries that start or cancel an auction. It is informational and affects no rule.
-    pub wall: Option<Wall>,
+    pub wall: Option<WallTime>,
 }

@@ -12,13 +12,13 @@
 //! nothing. The code multiplies before dividing, in `u128`: 10^15 minor units times 10^9 ppm needs 80 bits and cannot
 //! wrap. With neither rule (sudden death) the deadline does not move.
 
-use crate::{Money, Stamp, TimeRule};
+use crate::{Money, ShardTime, TimeRule};
 
 /// The deadline change caused by a bid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Moved {
+pub struct DeadlineChange {
     /// The new deadline.
-    pub ends_at: Stamp,
+    pub ends_at: ShardTime,
     /// Time that the rush cut.
     pub cut_ms: u64,
     /// Time that the soft close added.
@@ -29,25 +29,25 @@ pub struct Moved {
 
 /// The deadline after a bid at `arrived` raised `price` to `price_after`, with `extensions` soft closes already used.
 #[must_use]
-pub fn move_end(
+pub fn deadline_after_bid(
     rule: &TimeRule,
     extensions: u32,
-    ends_at: Stamp,
-    arrived: Stamp,
+    ends_at: ShardTime,
+    arrived: ShardTime,
     price: Money,
     price_after: Money,
-) -> Moved {
-    let whole = ends_at.since(arrived);
-    let mut left = whole;
+) -> DeadlineChange {
+    let left_before = ends_at.since(arrived);
+    let mut left = left_before;
     if let Some(rush) = rule.rush {
         let raise = u128::from(price_after.saturating_sub(price));
         let per = u128::from(rush.cut_per_raise_ppm) * raise / u128::from(price.max(1));
         let cut_ppm = per.min(u128::from(rush.cut_ppm_max));
         // At most `whole`, so the cast is lossless.
-        let cut = (u128::from(whole) * cut_ppm / 1_000_000).min(u128::from(whole)) as u64;
-        left = (whole - cut).max(whole.min(rush.floor_ms));
+        let cut = (u128::from(left_before) * cut_ppm / 1_000_000).min(u128::from(left_before)) as u64;
+        left = (left_before - cut).max(left_before.min(rush.floor_ms));
     }
-    let cut_ms = whole - left;
+    let cut_ms = left_before - left;
     let mut extended_ms = 0;
     let mut extended = false;
     if let Some(soft) = rule.soft_close
@@ -59,7 +59,7 @@ pub fn move_end(
         extended = true;
         left = soft.reset_to_ms;
     }
-    Moved {
+    DeadlineChange {
         ends_at: arrived.plus(left),
         cut_ms,
         extended_ms,
@@ -85,16 +85,16 @@ mod tests {
     };
 
     fn check(rule: TimeRule, used: u32, left: u64, price: Money, after: Money, want: (u64, u64, u64)) {
-        let moved = move_end(&rule, used, Stamp(1_000 + left), Stamp(1_000), price, after);
+        let change = deadline_after_bid(&rule, used, ShardTime(1_000 + left), ShardTime(1_000), price, after);
         assert_eq!(
-            (moved.ends_at.0 - 1_000, moved.cut_ms, moved.extended_ms),
+            (change.ends_at.0 - 1_000, change.cut_ms, change.extended_ms),
             want,
             "{rule:?} left {left} {price} -> {after}"
         );
     }
 
     #[test]
-    fn table() {
+    fn rush_and_soft_close_table() {
         let rush = TimeRule {
             rush: Some(RUSH),
             soft_close: None,
@@ -147,32 +147,32 @@ mod tests {
     proptest::proptest! {
         /// A rush never extends the deadline, cuts below the floor or exceeds its cap. A higher raise never cuts less.
         #[test]
-        fn a_rush_stays_within_its_bounds(
+        fn rush_stays_within_its_bounds(
             (max, per, floor) in (0u64..=900_000, 0u64..=1_000_000_000, 3_000u64..=86_400_000),
             (left, arrived) in (0u64..=3_000_000_000, 0u64..=u64::MAX / 2),
             (price, raise, more) in (0u64..=MONEY_MAX, 0u64..=MONEY_MAX, 0u64..=1_000_000),
         ) {
             let rush = Rush { cut_ppm_max: max, cut_per_raise_ppm: per, floor_ms: floor };
             let rule = TimeRule { rush: Some(rush), soft_close: None };
-            let end = Stamp(arrived + left);
-            let moved = move_end(&rule, 0, end, Stamp(arrived), price, price + raise);
-            let after = moved.ends_at.since(Stamp(arrived));
+            let end = ShardTime(arrived + left);
+            let change = deadline_after_bid(&rule, 0, end, ShardTime(arrived), price, price + raise);
+            let after = change.ends_at.since(ShardTime(arrived));
             proptest::prop_assert!(after <= left && after >= left.min(floor));
-            proptest::prop_assert_eq!(left - after, moved.cut_ms);
-            proptest::prop_assert!(u128::from(moved.cut_ms) * 1_000_000 <= u128::from(left) * u128::from(max));
-            let higher = move_end(&rule, 0, end, Stamp(arrived), price, price + raise + more);
-            proptest::prop_assert!(higher.ends_at <= moved.ends_at);
+            proptest::prop_assert_eq!(left - after, change.cut_ms);
+            proptest::prop_assert!(u128::from(change.cut_ms) * 1_000_000 <= u128::from(left) * u128::from(max));
+            let higher = deadline_after_bid(&rule, 0, end, ShardTime(arrived), price, price + raise + more);
+            proptest::prop_assert!(higher.ends_at <= change.ends_at);
         }
 
         /// A soft close resets the remaining time exactly when the rush leaves it in the window, if extensions remain.
         #[test]
-        fn a_soft_close_only_gives(left in 1u64..100_000, used in 0u32..5, price in 1u64..10_000, raise in 0u64..10_000) {
-            let rush = move_end(&TimeRule { rush: Some(RUSH), soft_close: None }, used, Stamp(left), Stamp(0), price, price + raise);
+        fn soft_close_extends_only_inside_its_window(left in 1u64..100_000, used in 0u32..5, price in 1u64..10_000, raise in 0u64..10_000) {
+            let rush = deadline_after_bid(&TimeRule { rush: Some(RUSH), soft_close: None }, used, ShardTime(left), ShardTime(0), price, price + raise);
             let both = TimeRule { rush: Some(RUSH), soft_close: Some(SOFT) };
-            let moved = move_end(&both, used, Stamp(left), Stamp(0), price, price + raise);
+            let change = deadline_after_bid(&both, used, ShardTime(left), ShardTime(0), price, price + raise);
             let in_window = rush.ends_at.0 < SOFT.window_ms && used < SOFT.extensions_max;
-            proptest::prop_assert_eq!(moved.ends_at.0, if in_window { SOFT.reset_to_ms } else { rush.ends_at.0 });
-            proptest::prop_assert_eq!(moved.extended, in_window);
+            proptest::prop_assert_eq!(change.ends_at.0, if in_window { SOFT.reset_to_ms } else { rush.ends_at.0 });
+            proptest::prop_assert_eq!(change.extended, in_window);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Auction events. Each auction's events form a hash-chained log, numbered from 1.
 
-use crate::{AuctionId, Id, Money, Stamp, bound::Opening, chain::Hash};
+use crate::{AuctionId, Id, Money, ShardTime, bound::OpenPayload, chain::Hash};
 use alloc::boxed::Box;
 
 /// One accepted change of one auction.
@@ -11,9 +11,9 @@ pub struct Event {
     /// The auction's version: 1, 2, 3 …; also its offset in the feed.
     pub seq: u64,
     /// The shard time: a command's arrival, a timer's due time or a stall's time. Never decreases within an auction.
-    pub ct: Stamp,
+    pub shard_time: ShardTime,
     /// The deadline after this event. A close carries the final deadline, and a pause leaves it unchanged.
-    pub ends_at: Stamp,
+    pub ends_at: ShardTime,
     /// The sender of the command that caused the event. `None` for timers.
     pub actor: Option<Id>,
     /// That command's id.
@@ -31,11 +31,11 @@ pub struct Event {
     pub hash: [u8; 32],
 }
 
-/// The kinds of event. `EventKind::ty` gives the name used in the API and the hash chain.
+/// The kinds of event. `EventKind::type_name` gives the name used in the API and the hash chain.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum EventKind {
     /// The auction went live. Its definition is now fixed.
-    Open(Box<Opening>),
+    Open(Box<OpenPayload>),
     /// A bid was accepted. The resulting visible price is `Event::price`.
     Bid {
         /// The amount bid. For a proxy bid, the resulting visible price.
@@ -45,34 +45,34 @@ pub enum EventKind {
         /// Time that a soft close added (0 if none).
         extended_ms: u64,
         /// For a proxy bid, the commitment to its hidden maximum.
-        seal: Option<Box<Hash>>,
+        commitment: Option<Box<Hash>>,
     },
     /// The leading bidder raised their hidden maximum. The price changes only if the maximum now covers the reserve.
     Raise {
         /// The commitment to the new maximum.
-        seal: Option<Box<Hash>>,
+        commitment: Option<Box<Hash>>,
     },
     /// The countdown stopped.
     Pause {
         /// The remaining time.
         left_ms: u64,
         /// When a timed pause ends.
-        until: Option<Stamp>,
+        until: Option<ShardTime>,
     },
     /// The countdown resumed.
     Resume {
         /// Length of the pause in ms. The deadline moved by the same amount.
-        dms: u64,
+        duration_ms: u64,
     },
     /// An operator or the seller extended the deadline.
     Extend {
         /// Milliseconds added to the deadline.
-        dms: u64,
+        duration_ms: u64,
     },
     /// The shard's clock stalled, so some real time was not counted.
-    Held {
+    ClockStall {
         /// Milliseconds.
-        dms: u64,
+        duration_ms: u64,
     },
     /// The auction closed. If it sold, the winner is `Event::leader`.
     Close {
@@ -91,7 +91,7 @@ pub enum EventKind {
 impl EventKind {
     /// The event type's name in the API, in histories and in the hash chain.
     #[must_use]
-    pub fn ty(&self) -> &'static str {
+    pub fn type_name(&self) -> &'static str {
         match self {
             EventKind::Open(_) => "open",
             EventKind::Bid { .. } => "bid",
@@ -99,7 +99,7 @@ impl EventKind {
             EventKind::Pause { .. } => "pause",
             EventKind::Resume { .. } => "resume",
             EventKind::Extend { .. } => "extend",
-            EventKind::Held { .. } => "held",
+            EventKind::ClockStall { .. } => "held",
             EventKind::Close { .. } => "close",
             EventKind::Stream { .. } => "stream",
         }
@@ -120,7 +120,7 @@ pub enum Outcome {
 impl Outcome {
     /// The outcome's name in the API.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Outcome::Sold => "sold",
             Outcome::Unsold => "unsold",
@@ -130,9 +130,9 @@ impl Outcome {
 
     /// The inverse of `word`.
     #[must_use]
-    pub fn from_word(word: &str) -> Option<Outcome> {
+    pub fn parse(name: &str) -> Option<Outcome> {
         [Outcome::Sold, Outcome::Unsold, Outcome::Cancelled]
             .into_iter()
-            .find(|outcome| outcome.word() == word)
+            .find(|outcome| outcome.as_str() == name)
     }
 }

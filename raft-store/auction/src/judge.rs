@@ -14,16 +14,16 @@
 //! The caller runs timers first and deduplicates command ids (`once`).
 
 use crate::{
-    Action, Actor, Definition, EventKind, Id, Money, Outcome, Phase, Reason, Rights, Stamp,
-    auction::{Auction, Cause, Out},
-    bidders::Bidders,
-    bound::{Maximum, Opening},
+    Action, Actor, Definition, EventKind, Id, Money, Outcome, Phase, Reason, Rights, ShardTime,
+    auction::{Auction, Effects, EventCause},
+    bidders::BidderApprovals,
+    bound::{OpenPayload, ProxyBid},
     chain::Hash,
-    cut::move_end,
+    cut::deadline_after_bid,
     fold::definition_hash,
     money::MONEY_MAX,
-    phase::{Verb, guard},
-    terms::{EXTEND_MS_MAX, PAUSE_MS, SINCE, reason_fits},
+    phase::{CommandKind, check_command},
+    terms::{EXTEND_MS_MAX, PAUSE_MS, RULES_V3, is_valid_cancel_reason},
 };
 use alloc::{boxed::Box, string::String};
 
@@ -32,8 +32,8 @@ const ON_TIME_MS: u64 = 5_000;
 
 /// A bid request: a plain amount or a proxy maximum.
 #[derive(Clone, Copy)]
-struct Offer {
-    named: Money,
+struct BidRequest {
+    amount: Money,
     /// Whether `named` is a hidden maximum up to which the shard bids for the actor.
     proxy: bool,
     salt: [u8; 32],
@@ -41,27 +41,27 @@ struct Offer {
 
 impl Auction {
     /// Executes a command at time `arrived`. All timers up to `arrived` must have run.
-    pub(crate) fn judge(
+    pub(crate) fn execute(
         &mut self,
-        arrived: Stamp,
+        arrived: ShardTime,
         actor: &Actor,
         id: Option<&Id>,
         action: &Action,
-        out: &mut Out,
+        out: &mut Effects,
     ) -> Result<(), Reason> {
-        let verb = match action.verb() {
-            Verb::Pause if self.freezes(actor) => Verb::Freeze,
-            verb => verb,
+        let kind = match action.kind() {
+            CommandKind::Pause if self.is_freeze_by(actor) => CommandKind::Freeze,
+            kind => kind,
         };
-        guard(self.phase, verb)?;
-        self.may(actor, verb)?;
+        check_command(self.phase, kind)?;
+        self.authorize(actor, kind)?;
         let at_ms = match action {
-            Action::Start { .. } => self.begins_ms(out.wall_ms),
+            Action::Start { .. } => self.reported_start_ms(out.wall_ms),
             Action::Cancel { .. } => out.wall_ms,
             _ => None,
         };
-        let cause = Cause {
-            ct: arrived,
+        let cause = EventCause {
+            shard_time: arrived,
             actor: Some(&actor.id),
             id,
             at_ms,
@@ -78,36 +78,42 @@ impl Auction {
             }
             Action::Start { schedule_version } => self.start(cause, *schedule_version, out),
             Action::Bid { amount } => {
-                let offer = Offer {
-                    named: *amount,
+                let request = BidRequest {
+                    amount: *amount,
                     proxy: false,
                     salt: [0; 32],
                 };
-                self.bid(cause, actor, offer, out)
+                self.bid(cause, actor, request, out)
             }
             Action::MaxBid { maximum, salt } => {
-                let offer = Offer {
-                    named: *maximum,
+                let request = BidRequest {
+                    amount: *maximum,
                     proxy: true,
                     salt: *salt,
                 };
-                self.bid(cause, actor, offer, out)
+                self.bid(cause, actor, request, out)
             }
             Action::Pause { .. } | Action::Resume | Action::Extend { .. } | Action::Cancel { .. } => {
-                self.steer(cause, actor, action, out)
+                self.control(cause, actor, action, out)
             }
             Action::StreamUp { node, stream } => self.stream_up(cause, *node, stream, out),
             Action::StreamDown { stream } => self.stream_down(cause, stream, out),
-            Action::AskIn | Action::Stand { .. } if self.rules < SINCE => Err(Reason::Invalid),
-            Action::AskIn => self.bidders.ask(&actor.id),
-            Action::Stand { who, .. } if *who == self.definition.seller => Err(Reason::Own),
-            Action::Stand { who, standing } => self.bidders.stand(who, *standing, !self.is_sold_by(actor)),
+            Action::RequestApproval | Action::SetApproval { .. } if self.rules < RULES_V3 => Err(Reason::Invalid),
+            Action::RequestApproval => self.bidders.request_approval(&actor.id),
+            Action::SetApproval { bidder, .. } if *bidder == self.definition.seller => Err(Reason::Own),
+            Action::SetApproval { bidder, status } => self.bidders.set_status(bidder, *status, !self.is_seller(actor)),
             Action::Delete { version } => self.delete(cause, *version, out),
         }
     }
 
     /// Executes a pause, resume, extend or cancel command.
-    fn steer(&mut self, cause: Cause<'_>, actor: &Actor, action: &Action, out: &mut Out) -> Result<(), Reason> {
+    fn control(
+        &mut self,
+        cause: EventCause<'_>,
+        actor: &Actor,
+        action: &Action,
+        out: &mut Effects,
+    ) -> Result<(), Reason> {
         match action {
             Action::Pause { for_ms } => {
                 if for_ms.is_some_and(|ms| !PAUSE_MS.contains(&ms)) {
@@ -115,20 +121,20 @@ impl Auction {
                 }
                 // An operator's pause replaces the current one. The log shows a resume and then a pause.
                 if self.phase == Phase::Paused {
-                    self.resume(Cause { id: None, ..cause }, out);
+                    self.resume(EventCause { id: None, ..cause }, out);
                 }
-                self.frozen = self.freezes(actor);
+                self.frozen = self.is_freeze_by(actor);
                 self.pause(cause, *for_ms, false, out);
                 Ok(())
             }
             Action::Resume if self.frozen && !actor.rights.has(Rights::OPERATOR) => Err(Reason::Frozen),
             Action::Resume if self.frozen => {
-                self.go_on(cause, out);
+                self.end_pause(cause, out);
                 Ok(())
             }
             Action::Resume => {
                 // A manual resume continues even if the stream is down.
-                self.stream_gone = false;
+                self.stream_lost = false;
                 self.resume(cause, out);
                 Ok(())
             }
@@ -137,11 +143,11 @@ impl Auction {
                     return Err(Reason::Invalid);
                 }
                 self.ends_at = self.ends_at.map(|end| end.plus(*ms));
-                self.emit(cause, EventKind::Extend { dms: *ms }, out);
+                self.emit(cause, EventKind::Extend { duration_ms: *ms }, out);
                 Ok(())
             }
             Action::Cancel { reason } => {
-                if !reason_fits(reason) {
+                if !is_valid_cancel_reason(reason) {
                     return Err(Reason::Invalid);
                 }
                 self.cancel_reason = (!reason.is_empty()).then(|| reason.as_str().into());
@@ -153,47 +159,49 @@ impl Auction {
     }
 
     /// Whether a pause by `actor` is a freeze, which only operators can end.
-    fn freezes(&self, actor: &Actor) -> bool {
-        self.rules >= SINCE && actor.rights.has(Rights::OPERATOR) && !self.is_sold_by(actor)
+    fn is_freeze_by(&self, actor: &Actor) -> bool {
+        self.rules >= RULES_V3 && actor.rights.has(Rights::OPERATOR) && !self.is_seller(actor)
     }
 
-    fn is_sold_by(&self, actor: &Actor) -> bool {
+    fn is_seller(&self, actor: &Actor) -> bool {
         actor.id == self.definition.seller
     }
 
     /// Checks that `actor` is authorized for this kind of command.
-    fn may(&self, actor: &Actor, verb: Verb) -> Result<(), Reason> {
+    fn authorize(&self, actor: &Actor, kind: CommandKind) -> Result<(), Reason> {
         let rights = actor.rights;
-        let over = rights.has(Rights::OPERATOR) || rights.has(Rights::SYSTEM);
-        let seller = self.is_sold_by(actor);
+        let privileged = rights.has(Rights::OPERATOR) || rights.has(Rights::SYSTEM);
+        let seller = self.is_seller(actor);
         let terms = &self.definition.terms;
         let bidder = rights.has(Rights::BIDDER) && (rights.has(Rights::MEMBER) || terms.guests);
-        let allowed = match verb {
-            Verb::Create => true,
-            Verb::Bid | Verb::MaxBid | Verb::AskIn if seller => return Err(Reason::Own),
-            Verb::Bid | Verb::MaxBid if bidder => return self.bidders.may(&actor.id, terms.approval),
-            Verb::Bid | Verb::MaxBid | Verb::AskIn => bidder,
-            Verb::Stand => seller || over || rights.has(Rights::MODERATOR),
-            Verb::StreamUp | Verb::StreamDown => rights.has(Rights::SYSTEM),
-            Verb::Freeze => over,
-            Verb::Edit
-            | Verb::Schedule
-            | Verb::Start
-            | Verb::Pause
-            | Verb::Resume
-            | Verb::Extend
-            | Verb::Cancel
-            | Verb::Delete => seller || over,
+        let allowed = match kind {
+            CommandKind::Create => true,
+            CommandKind::Bid | CommandKind::MaxBid | CommandKind::RequestApproval if seller => return Err(Reason::Own),
+            CommandKind::Bid | CommandKind::MaxBid if bidder => {
+                return self.bidders.check_may_bid(&actor.id, terms.approval);
+            }
+            CommandKind::Bid | CommandKind::MaxBid | CommandKind::RequestApproval => bidder,
+            CommandKind::SetApproval => seller || privileged || rights.has(Rights::MODERATOR),
+            CommandKind::StreamUp | CommandKind::StreamDown => rights.has(Rights::SYSTEM),
+            CommandKind::Freeze => privileged,
+            CommandKind::Edit
+            | CommandKind::Schedule
+            | CommandKind::Start
+            | CommandKind::Pause
+            | CommandKind::Resume
+            | CommandKind::Extend
+            | CommandKind::Cancel
+            | CommandKind::Delete => seller || privileged,
         };
         if allowed { Ok(()) } else { Err(Reason::Auth) }
     }
 
-    fn edit(&mut self, version: u32, definition: &Definition, out: &mut Out) -> Result<(), Reason> {
+    fn edit(&mut self, version: u32, definition: &Definition, out: &mut Effects) -> Result<(), Reason> {
         if version != self.version {
             return Err(Reason::Stale);
         }
-        let known = definition.terms.since() <= self.rules;
-        if definition.seller != self.definition.seller || definition.validate().is_err() || !known {
+        let supported = definition.terms.min_rules_version() <= self.rules;
+        if definition.seller != self.definition.seller || definition.validate().is_err() || !supported {
             return Err(Reason::Invalid);
         }
         self.definition = definition.clone();
@@ -205,26 +213,26 @@ impl Auction {
     }
 
     /// Erases a draft's content and closes it, leaving a tombstone.
-    fn delete(&mut self, cause: Cause<'_>, version: Option<u32>, out: &mut Out) -> Result<(), Reason> {
+    fn delete(&mut self, cause: EventCause<'_>, version: Option<u32>, out: &mut Effects) -> Result<(), Reason> {
         if version.is_some_and(|seen| seen != self.version) {
             return Err(Reason::Stale);
         }
         let definition = &mut self.definition;
         (definition.title, definition.description) = (String::new(), String::new());
-        (definition.terms.reserve, definition.again_of) = (None, None);
+        (definition.terms.reserve, definition.relist_of) = (None, None);
         self.definition_hash = definition_hash(&self.definition);
-        self.bidders = Bidders::default();
+        self.bidders = BidderApprovals::default();
         self.close(cause, Outcome::Cancelled, out);
         Ok(())
     }
 
     /// The start time to report: the scheduled time if the start is on time, otherwise the entry's wall time.
-    fn begins_ms(&self, wall_ms: Option<u64>) -> Option<u64> {
-        let is_kept = |due: &u64| wall_ms.is_some_and(|wall| wall.abs_diff(*due) < ON_TIME_MS);
-        self.start_wall_ms.filter(is_kept).or(wall_ms)
+    fn reported_start_ms(&self, wall_ms: Option<u64>) -> Option<u64> {
+        let is_on_time = |due: &u64| wall_ms.is_some_and(|wall| wall.abs_diff(*due) < ON_TIME_MS);
+        self.start_wall_ms.filter(is_on_time).or(wall_ms)
     }
 
-    fn start(&mut self, cause: Cause<'_>, schedule_version: Option<u32>, out: &mut Out) -> Result<(), Reason> {
+    fn start(&mut self, cause: EventCause<'_>, schedule_version: Option<u32>, out: &mut Effects) -> Result<(), Reason> {
         if let Some(version) = schedule_version {
             if self.phase != Phase::Scheduled {
                 return Err(Reason::WrongPhase);
@@ -234,129 +242,155 @@ impl Auction {
             }
         }
         self.phase = Phase::Live;
-        self.live_at = cause.ct;
-        self.ends_at = Some(cause.ct.plus(self.definition.terms.duration_ms));
+        self.live_at = cause.shard_time;
+        self.ends_at = Some(cause.shard_time.plus(self.definition.terms.duration_ms));
         self.start_wall_ms = None;
-        self.stream_gone = false;
+        self.stream_lost = false;
         let (actor, id) = (cause.actor, cause.id);
-        let opening = Opening::of(self.id.as_str(), self.rules, self.version, &self.definition, actor, id);
-        self.emit(cause, EventKind::Open(Box::new(opening)), out);
+        let payload = OpenPayload::new(self.id.as_str(), self.rules, self.version, &self.definition, actor, id);
+        self.emit(cause, EventKind::Open(Box::new(payload)), out);
         Ok(())
     }
 
     /// Executes a plain or proxy bid.
-    fn bid(&mut self, cause: Cause<'_>, actor: &Actor, offer: Offer, out: &mut Out) -> Result<(), Reason> {
-        let Offer { named, proxy, .. } = offer;
-        if named > MONEY_MAX {
+    fn bid(
+        &mut self,
+        cause: EventCause<'_>,
+        actor: &Actor,
+        request: BidRequest,
+        out: &mut Effects,
+    ) -> Result<(), Reason> {
+        let BidRequest {
+            amount: requested,
+            proxy,
+            ..
+        } = request;
+        if requested > MONEY_MAX {
             return Err(Reason::TooBig);
         }
-        let buys = self.definition.terms.buy_now.filter(|now| named >= *now);
-        if buys.unwrap_or(named) > self.bidders.limit(&actor.id) {
+        let buy_now_price = self.definition.terms.buy_now.filter(|now| requested >= *now);
+        if buy_now_price.unwrap_or(requested) > self.bidders.limit(&actor.id) {
             return Err(Reason::Limit);
         }
-        if let Some(price) = buys {
-            self.buy(cause, actor, price, out);
+        if let Some(price) = buy_now_price {
+            self.buy_now(cause, actor, price, out);
             return Ok(());
         }
         if self.leader.as_ref() == Some(&actor.id) {
-            if !proxy || named <= self.maximum {
+            if !proxy || requested <= self.leader_maximum {
                 return Err(Reason::Leading);
             }
-            self.maximum = named;
-            self.lift();
-            let seal = self.seal(actor, offer);
-            self.emit(cause, EventKind::Raise { seal }, out);
+            self.leader_maximum = requested;
+            self.raise_to_reserve();
+            let commitment = self.commit_proxy_bid(actor, request);
+            self.emit(cause, EventKind::Raise { commitment }, out);
             return Ok(());
         }
-        let least = self.least();
-        if named < least {
+        let minimum = self.min_next_bid();
+        if requested < minimum {
             return Err(Reason::Low);
         }
-        if cfg!(feature = "next") && self.rules >= 4 && named > least.saturating_mul(1_000) {
+        if cfg!(feature = "next") && self.rules >= 4 && requested > minimum.saturating_mul(1_000) {
             return Err(Reason::TooBig);
         }
         let before = self.price;
-        self.outbid(actor, offer, least);
+        self.resolve_bid(actor, request, minimum);
         let terms = &self.definition.terms;
-        let ends_at = self.ends_at.unwrap_or(cause.ct);
-        let moved = move_end(&terms.time, self.extensions, ends_at, cause.ct, before, self.price);
-        self.ends_at = Some(moved.ends_at);
-        self.extensions += u32::from(moved.extended);
+        let ends_at = self.ends_at.unwrap_or(cause.shard_time);
+        let change = deadline_after_bid(
+            &terms.time,
+            self.extensions,
+            ends_at,
+            cause.shard_time,
+            before,
+            self.price,
+        );
+        self.ends_at = Some(change.ends_at);
+        self.extensions += u32::from(change.extended);
         self.bids += 1;
         let kind = EventKind::Bid {
-            amount: if proxy { self.price } else { named },
-            cut_ms: moved.cut_ms,
-            extended_ms: moved.extended_ms,
-            seal: self.seal(actor, offer),
+            amount: if proxy { self.price } else { requested },
+            cut_ms: change.cut_ms,
+            extended_ms: change.extended_ms,
+            commitment: self.commit_proxy_bid(actor, request),
         };
         self.emit(cause, kind, out);
         Ok(())
     }
 
     /// Sets the leading bidder and the price. The bid must be at least `least` and must not be the leading bidder's.
-    fn outbid(&mut self, actor: &Actor, Offer { named, proxy, .. }: Offer, least: Money) {
+    fn resolve_bid(
+        &mut self,
+        actor: &Actor,
+        BidRequest {
+            amount: requested,
+            proxy,
+            ..
+        }: BidRequest,
+        minimum: Money,
+    ) {
         let terms = &self.definition.terms;
-        if self.leader.is_some() && named <= self.maximum {
+        if self.leader.is_some() && requested <= self.leader_maximum {
             // The leading bidder's proxy bid covers it. The earlier of two equal maxima wins.
-            self.price = self.maximum.min(terms.above(named));
+            self.price = self.leader_maximum.min(terms.one_increment_above(requested));
         } else {
-            let beats = if self.leader.is_some() {
-                least.max(terms.above(self.maximum))
+            let to_beat = if self.leader.is_some() {
+                minimum.max(terms.one_increment_above(self.leader_maximum))
             } else {
-                least
+                minimum
             };
-            self.price = if proxy { named.min(beats) } else { named };
+            self.price = if proxy { requested.min(to_beat) } else { requested };
             self.leader = Some(actor.id.clone());
-            self.maximum = named;
+            self.leader_maximum = requested;
         }
-        self.lift();
+        self.raise_to_reserve();
     }
 
-    fn lift(&mut self) {
-        if self.rules >= SINCE {
-            self.price = self.definition.terms.lifted(self.price, self.maximum);
+    fn raise_to_reserve(&mut self) {
+        if self.rules >= RULES_V3 {
+            self.price = self.definition.terms.raised_to_reserve(self.price, self.leader_maximum);
         }
     }
 
     /// Executes a buy-now bid: moves the deadline to now, so that the ordinary timer closes the auction.
-    fn buy(&mut self, cause: Cause<'_>, actor: &Actor, price: Money, out: &mut Out) {
-        let cut_ms = self.ends_at.map_or(0, |end| end.since(cause.ct));
-        (self.price, self.maximum, self.leader) = (price, price, Some(actor.id.clone()));
-        self.ends_at = Some(cause.ct);
+    fn buy_now(&mut self, cause: EventCause<'_>, actor: &Actor, price: Money, out: &mut Effects) {
+        let cut_ms = self.ends_at.map_or(0, |end| end.since(cause.shard_time));
+        (self.price, self.leader_maximum, self.leader) = (price, price, Some(actor.id.clone()));
+        self.ends_at = Some(cause.shard_time);
         self.bids += 1;
         let kind = EventKind::Bid {
             amount: price,
             cut_ms,
             extended_ms: 0,
-            seal: None,
+            commitment: None,
         };
         self.emit(cause, kind, out);
     }
 
     /// Stores a proxy bid and returns its commitment for the next event.
-    fn seal(&mut self, actor: &Actor, offer: Offer) -> Option<Box<Hash>> {
-        if !offer.proxy || self.rules < SINCE {
+    fn commit_proxy_bid(&mut self, actor: &Actor, request: BidRequest) -> Option<Box<Hash>> {
+        if !request.proxy || self.rules < RULES_V3 {
             return None;
         }
-        let maximum = Maximum {
+        let maximum = ProxyBid {
             seq: self.seq() + 1,
-            amount: offer.named,
-            salt: offer.salt,
+            amount: request.amount,
+            salt: request.salt,
         };
-        self.maxima.push(maximum);
-        Some(Box::new(maximum.seal(self.id.as_str(), actor.id.as_str())))
+        self.proxy_bids.push(maximum);
+        Some(Box::new(maximum.commitment(self.id.as_str(), actor.id.as_str())))
     }
 
-    fn stream_up(&mut self, cause: Cause<'_>, node: u64, stream: &Id, out: &mut Out) -> Result<(), Reason> {
+    fn stream_up(&mut self, cause: EventCause<'_>, node: u64, stream: &Id, out: &mut Effects) -> Result<(), Reason> {
         if self
             .stream
             .as_ref()
-            .is_some_and(|known| known.0 == node && known.1 == *stream)
+            .is_some_and(|current| current.0 == node && current.1 == *stream)
         {
             return Err(Reason::Stale);
         }
         self.stream = Some((node, stream.clone()));
-        self.stream_gone = false;
+        self.stream_lost = false;
         if !self.is_open() {
             out.changed.push(self.id.clone());
             return Ok(());
@@ -370,17 +404,17 @@ impl Auction {
             out,
         );
         if self.paused_by_stream {
-            self.resume(Cause::rule(cause.ct), out);
+            self.resume(EventCause::automatic(cause.shard_time), out);
         }
         Ok(())
     }
 
-    fn stream_down(&mut self, cause: Cause<'_>, stream: &Id, out: &mut Out) -> Result<(), Reason> {
-        if self.stream.as_ref().is_none_or(|known| known.1 != *stream) {
+    fn stream_down(&mut self, cause: EventCause<'_>, stream: &Id, out: &mut Effects) -> Result<(), Reason> {
+        if self.stream.as_ref().is_none_or(|current| current.1 != *stream) {
             return Err(Reason::Stale);
         }
         self.stream = None;
-        self.stream_gone = true;
+        self.stream_lost = true;
         if !self.is_open() {
             out.changed.push(self.id.clone());
             return Ok(());
@@ -394,21 +428,21 @@ impl Auction {
             out,
         );
         if self.phase == Phase::Live && self.definition.terms.pause_without_stream {
-            self.pause(Cause::rule(cause.ct), None, true, out);
+            self.pause(EventCause::automatic(cause.shard_time), None, true, out);
         }
         Ok(())
     }
 
     /// Returns a rejection reason only if no later command could make this bid acceptable.
-    pub(crate) fn absorbing(&self, actor: &Actor, action: &Action) -> Option<Reason> {
-        let (Action::Bid { amount: named } | Action::MaxBid { maximum: named, .. }) = action else {
+    pub(crate) fn permanent_bid_rejection(&self, actor: &Actor, action: &Action) -> Option<Reason> {
+        let (Action::Bid { amount: requested } | Action::MaxBid { maximum: requested, .. }) = action else {
             return None;
         };
         match self.phase {
             Phase::Closed(_) => Some(Reason::Closed),
             // Authorization failures go through the log. So does the leading bidder, who may be outbid meanwhile.
-            Phase::Live | Phase::Paused if self.may(actor, action.verb()).is_ok() => {
-                (self.leader.as_ref() != Some(&actor.id) && *named < self.least()).then_some(Reason::Low)
+            Phase::Live | Phase::Paused if self.authorize(actor, action.kind()).is_ok() => {
+                (self.leader.as_ref() != Some(&actor.id) && *requested < self.min_next_bid()).then_some(Reason::Low)
             }
             _ => None,
         }

@@ -1,6 +1,6 @@
 //! The auction state machine: deterministic rules, ordering and timers, with no I/O.
 //!
-//! Each Raft group replicates one `Shard`. Its inputs are a time (`Stamp`, from the log entry) and commands
+//! Each Raft group replicates one `Shard`. Its inputs are a time (`ShardTime`, from the log entry) and commands
 //! (`Command`). Its outputs are the resulting `Event`s and one `Verdict` per command. It never reads a clock, so two
 //! replicas that apply the same log hold byte-identical state (`Shard::digest`).
 //!
@@ -55,20 +55,20 @@ mod tests;
 pub mod verify;
 pub mod view;
 
-pub use bidders::Standing;
-pub use bound::{Maximum, Opening, Reserve};
-pub use cold::{Cold, Settled, Sum};
-pub use command::{Action, Actor, Command, Entry, Hold, Key, Rights, Stamped, Wall};
+pub use bidders::ApprovalStatus;
+pub use bound::{OpenPayload, ProxyBid, Reserve};
+pub use cold::{ColdSummary, DigestSum, FinalizedAuction};
+pub use command::{Action, Actor, ClockStall, Command, IdempotencyKey, Rights, ShardEntry, TimedCommand, WallTime};
 pub use event::{Event, EventKind, Outcome};
 pub use fold::body_hash;
 pub use id::{AuctionId, Id};
 pub use money::{Currency, Money};
-pub use parts::{AuctionParts, BadParts, OnceParts, Parts};
+pub use parts::{AuctionSnapshot, IdempotencyRecord, InvalidSnapshot, ShardSnapshot};
 #[cfg(feature = "plant")]
-pub use plant::sow;
+pub use plant::enable_mutant;
 pub use refusal::Reason;
-pub use reply::{FeedItem, Position, Reply, Verdict};
-pub use shard::{Applied, BodyHash, Done, Known, Limits, RULES_VERSION, Shard};
-pub use stamp::{Office, Stamp};
+pub use reply::{FeedItem, FeedPosition, Reply, Verdict};
+pub use shard::{ApplyOutput, ApplyResult, BodyHash, DedupResult, RULES_VERSION, RejectionLimits, Shard};
+pub use stamp::{LeaderEpoch, ShardTime};
 pub use terms::{Definition, Terms, TimeRule};
 pub use view::{AuctionView, Phase};

@@ -4,7 +4,7 @@
 //! as the auction's log. A rejection is kept for `refusals_ms` of shard time, measured against the retry's `arrived`,
 //! so expiry does not depend on load. Nothing is evicted early, because a retry of an evicted rejection could be
 //! accepted and give its sender two different verdicts. Admission control bounds the table instead: once an actor has
-//! `refusals_max` unexpired rejections, the leader rejects further commands without logging them (`Shard::early`).
+//! `per_actor_max` unexpired rejections, the leader rejects further commands without logging them (`Shard::early`).
 //! Commands already in flight are still recorded, so the table can exceed the limit by one pipeline window.
 //!
 //! A command carries the time of its first attempt (`Command::first_sent`). If a rejection from that time could have
@@ -14,185 +14,196 @@
 //! Records omit the verdict's leading bidder, hash and deadline, which can be read from the auction's log.
 
 use crate::{
-    Id, Money, Phase, Reason, Stamp,
-    fold::Fold,
+    Id, Money, Phase, Reason, ShardTime,
+    fold::StableHasher,
     shard::BodyHash,
-    table::{Table, hash_one, hash_two},
+    table::{PrehashedTable, hash_pair, hash_str},
 };
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 
 /// The stored result of one command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Record {
+pub(crate) struct StoredResult {
     pub(crate) body: BodyHash,
     /// `None`: accepted.
-    pub(crate) refused: Option<Reason>,
+    pub(crate) rejection: Option<Reason>,
     pub(crate) seq: u64,
-    pub(crate) ct: Stamp,
+    pub(crate) shard_time: ShardTime,
     pub(crate) price: Money,
-    pub(crate) least: Money,
+    pub(crate) min_next_bid: Money,
     pub(crate) phase: Phase,
 }
 
 /// One entry of the table.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct IdempotencyEntry {
     pub(crate) actor: Id,
     pub(crate) id: Id,
-    pub(crate) record: Record,
+    pub(crate) record: StoredResult,
 }
 
 /// An actor's command id with its hash, computed once for both lookup and insertion.
 #[derive(Clone, Copy)]
-pub(crate) struct Key<'a> {
+pub(crate) struct HashedKey<'a> {
     actor: &'a Id,
     id: &'a Id,
     hash: u64,
 }
 
-impl Key<'_> {
-    pub(crate) fn new<'a>(actor: &'a Id, id: &'a Id) -> Key<'a> {
-        Key {
+impl HashedKey<'_> {
+    pub(crate) fn new<'a>(actor: &'a Id, id: &'a Id) -> HashedKey<'a> {
+        HashedKey {
             actor,
             id,
-            hash: hash_two(actor.as_str(), id.as_str()),
+            hash: hash_pair(actor.as_str(), id.as_str()),
         }
     }
 }
 
 /// The times of one actor's logged rejections, oldest first.
 #[derive(Clone, Debug)]
-struct Refused {
+struct ActorRejections {
     actor: Id,
-    stamps: VecDeque<Stamp>,
+    times: VecDeque<ShardTime>,
 }
 
 /// The idempotency table of one auction.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Once {
-    seen: Table<Arc<Seen>>,
-    refused: Table<Box<Refused>>,
+pub(crate) struct IdempotencyTable {
+    entries: PrehashedTable<Arc<IdempotencyEntry>>,
+    rejections_by_actor: PrehashedTable<Box<ActorRejections>>,
     /// Logged rejections, oldest first.
-    refusals: VecDeque<Arc<Seen>>,
+    rejections: VecDeque<Arc<IdempotencyEntry>>,
     /// The sum of all records' fingerprints: an incremental checksum.
-    sum: u64,
+    checksum: u64,
 }
 
-impl Once {
+impl IdempotencyTable {
     /// The record for `key`, unless it is a rejection that has expired by `now`.
-    pub(crate) fn look(&self, key: Key<'_>, now: Stamp, refusals_ms: u64) -> Option<&Record> {
-        let seen = self
-            .seen
-            .get(key.hash, |seen| seen.id == *key.id && seen.actor == *key.actor)?;
-        let record = &seen.record;
-        (record.refused.is_none() || record.ct.plus(refusals_ms) > now).then_some(record)
+    pub(crate) fn get(&self, key: HashedKey<'_>, now: ShardTime, retention_ms: u64) -> Option<&StoredResult> {
+        let entry = self
+            .entries
+            .get(key.hash, |entry| entry.id == *key.id && entry.actor == *key.actor)?;
+        let record = &entry.record;
+        (record.rejection.is_none() || record.shard_time.plus(retention_ms) > now).then_some(record)
     }
 
     /// Counts the actor's logged rejections that have not expired by `now`.
-    pub(crate) fn alive(&self, actor: &Id, now: Stamp, refusals_ms: u64) -> usize {
-        self.refused
-            .get(hash_one(actor.as_str()), |refused| refused.actor == *actor)
-            .map_or(0, |refused| {
-                let dead = refused.stamps.partition_point(|ct| ct.plus(refusals_ms) <= now);
-                refused.stamps.len() - dead
+    pub(crate) fn unexpired_rejections(&self, actor: &Id, now: ShardTime, retention_ms: u64) -> usize {
+        self.rejections_by_actor
+            .get(hash_str(actor.as_str()), |by_actor| by_actor.actor == *actor)
+            .map_or(0, |by_actor| {
+                let expired = by_actor
+                    .times
+                    .partition_point(|shard_time| shard_time.plus(retention_ms) <= now);
+                by_actor.times.len() - expired
             })
     }
 
     /// Records a result. The id must not be in the table.
-    pub(crate) fn put(&mut self, key: Key<'_>, record: Record) {
-        let Key { actor, id, hash } = key;
-        let seen = Arc::new(Seen {
+    pub(crate) fn insert(&mut self, key: HashedKey<'_>, record: StoredResult) {
+        let HashedKey { actor, id, hash } = key;
+        let entry = Arc::new(IdempotencyEntry {
             actor: actor.clone(),
             id: id.clone(),
             record,
         });
-        self.sum = self.sum.wrapping_add(fingerprint(hash, &record));
-        if record.refused.is_some() {
-            self.refusals.push_back(Arc::clone(&seen));
-            let whose = hash_one(actor.as_str());
-            match self.refused.get_mut(whose, |refused| refused.actor == *actor) {
-                Some(refused) => refused.stamps.push_back(record.ct),
+        self.checksum = self.checksum.wrapping_add(fingerprint(hash, &record));
+        if record.rejection.is_some() {
+            self.rejections.push_back(Arc::clone(&entry));
+            let actor_hash = hash_str(actor.as_str());
+            match self
+                .rejections_by_actor
+                .get_mut(actor_hash, |by_actor| by_actor.actor == *actor)
+            {
+                Some(by_actor) => by_actor.times.push_back(record.shard_time),
                 None => {
-                    let stamps = VecDeque::from([record.ct]);
-                    self.refused.insert(
-                        whose,
-                        Box::new(Refused {
+                    let times = VecDeque::from([record.shard_time]);
+                    self.rejections_by_actor.insert(
+                        actor_hash,
+                        Box::new(ActorRejections {
                             actor: actor.clone(),
-                            stamps,
+                            times,
                         }),
                     );
                 }
             }
         }
-        self.seen.insert(hash, seen);
+        self.entries.insert(hash, entry);
     }
 
     /// When the oldest logged rejection expires.
-    pub(crate) fn next_expiry(&self, refusals_ms: u64) -> Option<Stamp> {
-        self.refusals.front().map(|oldest| oldest.record.ct.plus(refusals_ms))
+    pub(crate) fn next_expiry(&self, retention_ms: u64) -> Option<ShardTime> {
+        self.rejections
+            .front()
+            .map(|oldest| oldest.record.shard_time.plus(retention_ms))
     }
 
     /// Drops the rejections that have expired by `now`.
-    pub(crate) fn prune(&mut self, now: Stamp, refusals_ms: u64) {
-        while self.next_expiry(refusals_ms).is_some_and(|over| over <= now) {
-            self.forget_oldest();
+    pub(crate) fn prune(&mut self, now: ShardTime, retention_ms: u64) {
+        while self.next_expiry(retention_ms).is_some_and(|expiry| expiry <= now) {
+            self.drop_oldest();
         }
     }
 
     /// Drops the oldest logged rejection.
-    pub(crate) fn forget_oldest(&mut self) {
-        let Some(oldest) = self.refusals.pop_front() else {
+    pub(crate) fn drop_oldest(&mut self) {
+        let Some(oldest) = self.rejections.pop_front() else {
             return;
         };
-        let hash = hash_two(oldest.actor.as_str(), oldest.id.as_str());
-        if self.seen.remove(hash, |seen| Arc::ptr_eq(seen, &oldest)).is_some() {
-            self.sum = self.sum.wrapping_sub(fingerprint(hash, &oldest.record));
+        let hash = hash_pair(oldest.actor.as_str(), oldest.id.as_str());
+        if self.entries.remove(hash, |entry| Arc::ptr_eq(entry, &oldest)).is_some() {
+            self.checksum = self.checksum.wrapping_sub(fingerprint(hash, &oldest.record));
         }
-        let whose = hash_one(oldest.actor.as_str());
-        if let Some(refused) = self.refused.get_mut(whose, |refused| refused.actor == oldest.actor) {
-            refused.stamps.pop_front();
-            if refused.stamps.is_empty() {
-                self.refused.remove(whose, |refused| refused.actor == oldest.actor);
+        let actor_hash = hash_str(oldest.actor.as_str());
+        if let Some(by_actor) = self
+            .rejections_by_actor
+            .get_mut(actor_hash, |by_actor| by_actor.actor == oldest.actor)
+        {
+            by_actor.times.pop_front();
+            if by_actor.times.is_empty() {
+                self.rejections_by_actor
+                    .remove(actor_hash, |by_actor| by_actor.actor == oldest.actor);
             }
         }
     }
 
-    pub(crate) fn has_refusals(&self) -> bool {
-        !self.refusals.is_empty()
+    pub(crate) fn has_rejections(&self) -> bool {
+        !self.rejections.is_empty()
     }
 
     /// Every entry, in arbitrary order.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Seen> {
-        self.seen.values().map(|seen| &**seen)
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &IdempotencyEntry> {
+        self.entries.values().map(|entry| &**entry)
     }
 
     /// Rebuilds the table from its entries.
-    pub(crate) fn of(mut all: Vec<Seen>) -> Once {
+    pub(crate) fn from_entries(mut all: Vec<IdempotencyEntry>) -> IdempotencyTable {
         // Order among equal times is irrelevant, because those records expire together.
-        all.sort_by_key(|seen| seen.record.ct);
-        let mut once = Once::default();
-        for seen in all {
-            once.put(Key::new(&seen.actor, &seen.id), seen.record);
+        all.sort_by_key(|entry| entry.record.shard_time);
+        let mut table = IdempotencyTable::default();
+        for entry in all {
+            table.insert(HashedKey::new(&entry.actor, &entry.id), entry.record);
         }
-        once
+        table
     }
 
     /// The sum of all records' fingerprints.
-    pub(crate) fn sum(&self) -> u64 {
-        self.sum
+    pub(crate) fn checksum(&self) -> u64 {
+        self.checksum
     }
 }
 
-fn fingerprint(key: u64, record: &Record) -> u64 {
-    Fold::new(key)
-        .word(record.body)
-        .word(record.refused.map_or(0, |reason| u64::from(reason.number())))
-        .word(record.seq)
-        .word(record.ct.0)
-        .word(record.price)
-        .word(record.least)
-        .word(phase_number(record.phase))
-        .done()
+fn fingerprint(key: u64, record: &StoredResult) -> u64 {
+    StableHasher::new(key)
+        .number(record.body)
+        .number(record.rejection.map_or(0, |reason| u64::from(reason.number())))
+        .number(record.seq)
+        .number(record.shard_time.0)
+        .number(record.price)
+        .number(record.min_next_bid)
+        .number(phase_number(record.phase))
+        .finish()
 }
 
 /// A phase as a number, for digests.

@@ -1,48 +1,48 @@
 //! A shard's snapshot as plain values, and conversion in both directions.
 //!
 //! `raft-store` does the encoding. Derived state (indexes, counts, sums, the latest hash) is omitted and rebuilt by
-//! `from_parts`, so it cannot disagree with the rest of the snapshot. A round trip preserves the digest.
+//! `from_snapshot`, so it cannot disagree with the rest of the snapshot. A round trip preserves the digest.
 
 use crate::{
-    AuctionId, BodyHash, Cold, Definition, Event, Hold, Id, Limits, Money, Office, Phase, RULES_VERSION, Reason, Shard,
-    Stamp, Standing,
+    ApprovalStatus, AuctionId, BodyHash, ClockStall, ColdSummary, Definition, Event, Id, LeaderEpoch, Money, Phase,
+    RULES_VERSION, Reason, RejectionLimits, Shard, ShardTime,
     auction::Auction,
-    bidders::Bidders,
-    bound::Maximum,
-    cold::{Settled, Shelf},
+    bidders::BidderApprovals,
+    bound::ProxyBid,
+    cold::{FinalizedAuction, FinalizedIndex},
     fold::definition_hash,
-    hold::Holds,
-    once::{Once, Record, Seen},
+    hold::PendingStalls,
+    once::{IdempotencyEntry, IdempotencyTable, StoredResult},
 };
 use alloc::boxed::Box;
 use alloc::{sync::Arc, vec::Vec};
 
 /// A snapshot of one shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Parts {
+pub struct ShardSnapshot {
     /// The current leader epoch.
-    pub office: Office,
+    pub epoch: LeaderEpoch,
     /// The sequence number of that epoch's last applied entry.
-    pub n: u64,
+    pub entry_seq: u64,
     /// The current shard time.
-    pub top: Stamp,
+    pub time: ShardTime,
     /// The number of timestamps that had to be clamped. Must stay 0.
     pub clamped: u64,
     /// Clock stalls that some auction's watermark has not passed yet, oldest first.
-    pub holds: Vec<Hold>,
+    pub stalls: Vec<ClockStall>,
     /// The number of the first stall in `holds`. Stalls are numbered from 0 over the shard's lifetime.
-    pub hold_first: u64,
+    pub first_stall: u64,
     /// The auctions that can still change, then the finalized ones by number.
-    pub auctions: Vec<AuctionParts>,
+    pub auctions: Vec<AuctionSnapshot>,
     /// The rules version for auctions that go live.
     pub rules: u32,
     /// The finalized auctions that are not in `auctions`. The caller stores them separately.
-    pub cold: Cold,
+    pub cold: ColdSummary,
 }
 
 /// A snapshot of one auction.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct AuctionParts {
+pub struct AuctionSnapshot {
     /// The auction.
     pub id: AuctionId,
     /// Version of definition and schedule.
@@ -58,50 +58,50 @@ pub struct AuctionParts {
     /// The leading bidder.
     pub leader: Option<Id>,
     /// The leading bidder's hidden maximum, or 0 before the first bid.
-    pub maximum: Money,
+    pub leader_maximum: Money,
     /// Accepted bids.
     pub bids: u64,
     /// Soft-close extensions used.
     pub extensions: u32,
     /// When it went live.
-    pub live_at: Stamp,
+    pub live_at: ShardTime,
     /// The deadline. While paused, the deadline from before the pause.
-    pub ends_at: Option<Stamp>,
+    pub ends_at: Option<ShardTime>,
     /// When the current pause began.
-    pub paused_at: Option<Stamp>,
+    pub paused_at: Option<ShardTime>,
     /// When a timed pause ends.
-    pub until: Option<Stamp>,
+    pub pause_ends_at: Option<ShardTime>,
     /// Whether the pause is due to the stream being down.
     pub paused_by_stream: bool,
     /// The seller's stream: (node, stream id).
     pub stream: Option<(u64, Id)>,
     /// Whether the stream was up and then went down.
-    pub stream_gone: bool,
+    pub stream_lost: bool,
     /// The watermark, if it is below the shard's `top`.
-    pub behind: Option<Stamp>,
+    pub watermark: Option<ShardTime>,
     /// The number of the first clock stall that it has not processed.
-    pub hold_next: u64,
+    pub next_stall: u64,
     /// Its event log.
     pub events: Vec<Arc<Event>>,
     /// The idempotency table, sorted by (actor, id).
-    pub once: Vec<OnceParts>,
+    pub idempotency: Vec<IdempotencyRecord>,
     /// The rules version that it went live with.
     pub rules: u32,
     /// Its number in the shard's finalization order, if it is finalized.
-    pub settled: Option<u64>,
+    pub finalized: Option<u64>,
     /// An operator paused it.
     pub frozen: bool,
     /// The cancellation reason.
     pub cancel_reason: Option<Box<str>>,
     /// Bidder approval status, by id. A staff ban follows the status that the seller set for the same bidder.
-    pub bidders: Vec<(Id, Standing)>,
+    pub bidders: Vec<(Id, ApprovalStatus)>,
     /// Every proxy bid that has a commitment in the log, in event order.
-    pub maxima: Vec<Maximum>,
+    pub proxy_bids: Vec<ProxyBid>,
 }
 
 /// One idempotency record.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct OnceParts {
+pub struct IdempotencyRecord {
     /// The sender.
     pub actor: Id,
     /// The command's id.
@@ -109,35 +109,35 @@ pub struct OnceParts {
     /// The hash of the command's body.
     pub body: BodyHash,
     /// `None`: accepted.
-    pub refused: Option<Reason>,
+    pub rejection: Option<Reason>,
     /// The auction version that the command produced or saw.
     pub seq: u64,
     /// When the command was executed.
-    pub ct: Stamp,
+    pub shard_time: ShardTime,
     /// The price in the verdict.
     pub price: Money,
     /// The minimum next bid in the verdict.
-    pub least: Money,
+    pub min_next_bid: Money,
     /// The phase in the verdict.
     pub phase: Phase,
 }
 
 /// Why a snapshot is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct BadParts(pub &'static str);
+pub struct InvalidSnapshot(pub &'static str);
 
-impl Parts {
+impl ShardSnapshot {
     /// Sorts the collections that are unordered in memory, so that equal states give equal snapshots.
-    pub fn arrange(&mut self) {
+    pub fn sort(&mut self) {
         for auction in &mut self.auctions {
-            auction.arrange();
+            auction.sort();
         }
     }
 }
 
-impl AuctionParts {
-    pub(crate) fn arrange(&mut self) {
-        self.once
+impl AuctionSnapshot {
+    pub(crate) fn sort(&mut self) {
+        self.idempotency
             .sort_unstable_by(|a, b| (&a.actor, &a.id).cmp(&(&b.actor, &b.id)));
     }
 }
@@ -145,31 +145,31 @@ impl AuctionParts {
 impl Shard {
     /// Takes a snapshot in canonical order.
     #[must_use]
-    pub fn parts(&self) -> Parts {
-        let mut parts = self.loose_parts();
-        parts.arrange();
-        parts
+    pub fn snapshot(&self) -> ShardSnapshot {
+        let mut snapshot = self.unsorted_snapshot();
+        snapshot.sort();
+        snapshot
     }
 
-    /// Takes an unsorted snapshot, for `Parts::arrange` to sort later. Bids wait during the snapshot, and a busy
+    /// Takes an unsorted snapshot, for `ShardSnapshot::sort` to sort later. Bids wait during the snapshot, and a busy
     /// auction can have a hundred thousand idempotency records.
     #[must_use]
-    pub fn loose_parts(&self) -> Parts {
-        Parts {
-            office: self.office,
-            n: self.n,
-            top: self.top,
+    pub fn unsorted_snapshot(&self) -> ShardSnapshot {
+        ShardSnapshot {
+            epoch: self.epoch,
+            entry_seq: self.entry_seq,
+            time: self.time,
             clamped: self.clamped,
-            holds: self.holds.list.iter().copied().collect(),
-            hold_first: self.holds.first,
+            stalls: self.stalls.queue.iter().copied().collect(),
+            first_stall: self.stalls.first,
             auctions: self
                 .auctions
                 .iter()
-                .map(auction_parts)
-                .chain(self.shelf.warm().map(|settled| settled.loose_parts()))
+                .map(snapshot_auction)
+                .chain(self.finalized.warm().map(|finalized| finalized.unsorted_snapshot()))
                 .collect(),
             rules: self.rules(),
-            cold: self.shelf.cold,
+            cold: self.finalized.cold,
         }
     }
 
@@ -177,27 +177,28 @@ impl Shard {
     ///
     /// # Errors
     /// If the snapshot is inconsistent (a duplicate id, a gap in a log) or has an unsupported rules version.
-    pub fn from_parts(limits: Limits, parts: Parts) -> Result<Shard, BadParts> {
-        if parts.auctions.iter().any(|a| a.rules > RULES_VERSION) || parts.rules > RULES_VERSION {
-            return Err(BadParts("newer rules than this build knows"));
+    pub fn from_snapshot(limits: RejectionLimits, snapshot: ShardSnapshot) -> Result<Shard, InvalidSnapshot> {
+        if snapshot.auctions.iter().any(|a| a.rules > RULES_VERSION) || snapshot.rules > RULES_VERSION {
+            return Err(InvalidSnapshot("newer rules than this build knows"));
         }
         let mut shard = Shard::new(limits);
-        shard.rules = parts.rules.max(1);
-        (shard.office, shard.n, shard.top, shard.clamped) = (parts.office, parts.n, parts.top, parts.clamped);
-        shard.holds = Holds {
-            first: parts.hold_first,
-            list: parts.holds.into(),
+        shard.rules = snapshot.rules.max(1);
+        (shard.epoch, shard.entry_seq, shard.time, shard.clamped) =
+            (snapshot.epoch, snapshot.entry_seq, snapshot.time, snapshot.clamped);
+        shard.stalls = PendingStalls {
+            first: snapshot.first_stall,
+            queue: snapshot.stalls.into(),
         };
-        shard.shelf = Shelf::of(parts.cold);
-        for parts in parts.auctions {
-            if shard.is_here(&parts.id) {
-                return Err(BadParts("an auction twice"));
+        shard.finalized = FinalizedIndex::from_cold(snapshot.cold);
+        for snapshot in snapshot.auctions {
+            if shard.is_in_memory(&snapshot.id) {
+                return Err(InvalidSnapshot("an auction twice"));
             }
-            if parts.settled.is_some() {
-                shard.shelf.restore(Settled::from_parts(parts)?)?;
+            if snapshot.finalized.is_some() {
+                shard.finalized.restore(FinalizedAuction::from_snapshot(snapshot)?)?;
                 continue;
             }
-            let auction = auction_of(parts)?;
+            let auction = restore_auction(snapshot)?;
             let slot = shard.insert(auction);
             shard.reindex(slot);
         }
@@ -205,19 +206,22 @@ impl Shard {
     }
 }
 
-pub(crate) fn auction_parts(a: &Auction) -> AuctionParts {
-    let once = a.once.all().map(|Seen { actor, id, record }| OnceParts {
-        actor: actor.clone(),
-        id: id.clone(),
-        body: record.body,
-        refused: record.refused,
-        seq: record.seq,
-        ct: record.ct,
-        price: record.price,
-        least: record.least,
-        phase: record.phase,
-    });
-    AuctionParts {
+pub(crate) fn snapshot_auction(a: &Auction) -> AuctionSnapshot {
+    let idempotency = a
+        .idempotency
+        .iter()
+        .map(|IdempotencyEntry { actor, id, record }| IdempotencyRecord {
+            actor: actor.clone(),
+            id: id.clone(),
+            body: record.body,
+            rejection: record.rejection,
+            seq: record.seq,
+            shard_time: record.shard_time,
+            price: record.price,
+            min_next_bid: record.min_next_bid,
+            phase: record.phase,
+        });
+    AuctionSnapshot {
         id: a.id.clone(),
         version: a.version,
         definition: a.definition.clone(),
@@ -225,83 +229,83 @@ pub(crate) fn auction_parts(a: &Auction) -> AuctionParts {
         start_wall_ms: a.start_wall_ms,
         price: a.price,
         leader: a.leader.clone(),
-        maximum: a.maximum,
+        leader_maximum: a.leader_maximum,
         bids: a.bids,
         extensions: a.extensions,
         live_at: a.live_at,
         ends_at: a.ends_at,
         paused_at: a.paused_at,
-        until: a.until,
+        pause_ends_at: a.pause_ends_at,
         paused_by_stream: a.paused_by_stream,
         stream: a.stream.clone(),
-        stream_gone: a.stream_gone,
-        behind: a.lagging.then_some(a.watermark),
-        hold_next: a.hold_next,
+        stream_lost: a.stream_lost,
+        watermark: a.lagging.then_some(a.watermark),
+        next_stall: a.next_stall,
         events: a.events.clone(),
-        once: once.collect(),
+        idempotency: idempotency.collect(),
         rules: a.rules,
-        settled: None,
+        finalized: None,
         frozen: a.frozen,
         cancel_reason: a.cancel_reason.clone(),
-        bidders: a.bidders.all(),
-        maxima: a.maxima.clone(),
+        bidders: a.bidders.entries(),
+        proxy_bids: a.proxy_bids.clone(),
     }
 }
 
-pub(crate) fn auction_of(parts: AuctionParts) -> Result<Auction, BadParts> {
-    for (event, seq) in parts.events.iter().zip(1..) {
-        if event.seq != seq || event.auction != parts.id {
-            return Err(BadParts("a log with a gap"));
+pub(crate) fn restore_auction(snapshot: AuctionSnapshot) -> Result<Auction, InvalidSnapshot> {
+    for (event, seq) in snapshot.events.iter().zip(1..) {
+        if event.seq != seq || event.auction != snapshot.id {
+            return Err(InvalidSnapshot("a log with a gap"));
         }
     }
-    let seen = parts.once.into_iter().map(|o| {
-        let (body, refused, seq, ct) = (o.body, o.refused, o.seq, o.ct);
-        let record = Record {
+    let entries = snapshot.idempotency.into_iter().map(|o| {
+        let (body, rejection, seq, shard_time) = (o.body, o.rejection, o.seq, o.shard_time);
+        let record = StoredResult {
             body,
-            refused,
+            rejection,
             seq,
-            ct,
+            shard_time,
             price: o.price,
-            least: o.least,
+            min_next_bid: o.min_next_bid,
             phase: o.phase,
         };
-        Seen {
+        IdempotencyEntry {
             actor: o.actor,
             id: o.id,
             record,
         }
     });
     Ok(Auction {
-        id: parts.id,
-        version: parts.version,
-        definition_hash: definition_hash(&parts.definition),
-        definition: parts.definition,
-        phase: parts.phase,
-        start_wall_ms: parts.start_wall_ms,
-        price: parts.price,
-        leader: parts.leader,
-        maximum: parts.maximum,
-        bids: parts.bids,
-        extensions: parts.extensions,
-        live_at: parts.live_at,
-        ends_at: parts.ends_at,
-        paused_at: parts.paused_at,
-        until: parts.until,
-        paused_by_stream: parts.paused_by_stream,
-        stream: parts.stream,
-        stream_gone: parts.stream_gone,
-        hold_next: parts.hold_next,
-        events: parts.events,
-        once: Once::of(seen.collect()),
-        rules: parts.rules.max(1),
-        frozen: parts.frozen,
-        cancel_reason: parts.cancel_reason,
-        bidders: Bidders::of(parts.bidders),
-        maxima: parts.maxima,
-        watermark: parts.behind.unwrap_or_default(),
-        lagging: parts.behind.is_some(),
-        timer: None,
-        expiry: None,
+        id: snapshot.id,
+        version: snapshot.version,
+        definition_hash: definition_hash(&snapshot.definition),
+        definition: snapshot.definition,
+        phase: snapshot.phase,
+        start_wall_ms: snapshot.start_wall_ms,
+        price: snapshot.price,
+        leader: snapshot.leader,
+        leader_maximum: snapshot.leader_maximum,
+        bids: snapshot.bids,
+        extensions: snapshot.extensions,
+        live_at: snapshot.live_at,
+        ends_at: snapshot.ends_at,
+        paused_at: snapshot.paused_at,
+        pause_ends_at: snapshot.pause_ends_at,
+        paused_by_stream: snapshot.paused_by_stream,
+        stream: snapshot.stream,
+        stream_lost: snapshot.stream_lost,
+        next_stall: snapshot.next_stall,
+        events: snapshot.events,
+        idempotency: IdempotencyTable::from_entries(entries.collect()),
+        rules: snapshot.rules.max(1),
+        frozen: snapshot.frozen,
+        cancel_reason: snapshot.cancel_reason,
+        bidders: BidderApprovals::from_entries(snapshot.bidders),
+        proxy_bids: snapshot.proxy_bids,
+        watermark: snapshot.watermark.unwrap_or_default(),
+        lagging: snapshot.watermark.is_some(),
+        timer_key: None,
+        expiry_key: None,
         start_key: None,
     })
 }

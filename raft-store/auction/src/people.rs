@@ -1,7 +1,7 @@
 //! User accounts and their sessions, as replicated by a shard.
 //!
 //! An account's id is derived from its identity provider and subject (`issuer`, `subject`) and selects its shard, so
-//! sign-in needs no directory. `People::apply` is deterministic: the time is an argument.
+//! sign-in needs no directory. `Accounts::apply` is deterministic: the time is an argument.
 //!
 //! Sessions use refresh token rotation with reuse detection. A `turn` is a token's generation:
 //!
@@ -20,13 +20,13 @@ mod link;
 mod push;
 mod session;
 
-pub use link::{LINKS_MAX, Link, Linked};
-pub use push::{ENDPOINT_MAX, Push};
-pub use session::{AGAIN_MS, SESSIONS_MAX, Session};
+pub use link::{LINKS_MAX, LinkOp, LinkedIdentity};
+pub use push::{ENDPOINT_MAX, PushSubscription};
+pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};
 
 use crate::{
     Id, Rights,
-    kept::{Hashed, Kept},
+    kept::{DigestMap, Digestible},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -37,16 +37,16 @@ use alloc::{
 use sha2::{Digest, Sha256};
 
 /// Maximum number of related auctions per account. The oldest is evicted first.
-pub const LOTS_MAX: usize = 500;
+pub const RELATED_AUCTIONS_MAX: usize = 500;
 /// Maximum length in bytes of an issuer, subject, name, device or reason.
 pub const TEXT_MAX: usize = 512;
 
 /// An account's default rights.
-pub const USUAL: Rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
+pub const DEFAULT_RIGHTS: Rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
 
 /// The account of a user who signed in through an identity provider.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Person {
+pub struct Account {
     /// Derived from issuer and subject.
     pub id: Id,
     /// The identity provider. Empty if the account was erased.
@@ -56,67 +56,67 @@ pub struct Person {
     /// The display name.
     pub name: String,
     /// Unix time at which the account was created.
-    pub since_ms: u64,
-    /// The user's rights, initially `USUAL`. A user who can neither bid nor sell is a viewer.
+    pub created_ms: u64,
+    /// The user's rights, initially `DEFAULT_RIGHTS`. A user who can neither bid nor sell is a viewer.
     pub rights: Rights,
     /// The ban reason, if the user is banned.
-    pub blocked: Option<String>,
+    pub ban_reason: Option<String>,
     /// The user's sessions, by id.
     pub sessions: BTreeMap<Id, Session>,
     /// Auctions that the user watches, bids in or sells in.
-    pub lots: BTreeMap<Id, Lot>,
+    pub auctions: BTreeMap<Id, AuctionRef>,
     /// If set, this record is only an alias that points to that account.
-    pub leads: Option<Id>,
+    pub alias_of: Option<Id>,
     /// Other identities that can sign in to this account.
-    pub linked: BTreeMap<Id, Linked>,
+    pub linked: BTreeMap<Id, LinkedIdentity>,
     /// The id of the record for the user's handle, a unique short name.
     pub handle: Option<Id>,
 }
 
 /// A user's relation to one auction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Lot {
+pub struct AuctionRef {
     /// The kinds of relation.
-    pub ties: Ties,
+    pub relations: Relations,
     /// Unix time at which the first relation was added.
     pub since_ms: u64,
 }
 
 /// A bit set of relations between a user and an auction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Ties(pub u8);
+pub struct Relations(pub u8);
 
-impl Ties {
+impl Relations {
     /// The auction is on the user's watchlist.
-    pub const WATCHES: Ties = Ties(1);
+    pub const WATCHES: Relations = Relations(1);
     /// The user has bid.
-    pub const BIDS: Ties = Ties(1 << 1);
+    pub const BIDS: Relations = Relations(1 << 1);
     /// The user is the seller.
-    pub const SELLS: Ties = Ties(1 << 2);
+    pub const SELLS: Relations = Relations(1 << 2);
 
     /// Whether any of `other` is in `self`.
     #[must_use]
-    pub const fn any(self, other: Ties) -> bool {
+    pub const fn any(self, other: Relations) -> bool {
         self.0 & other.0 != 0
     }
 }
 
 /// A command on an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ask {
+pub struct AccountCommand {
     /// The account's id.
-    pub person: Id,
+    pub account: Id,
     /// The leader's wall time.
     pub now_ms: u64,
     /// The operation.
-    pub wish: Wish,
+    pub op: AccountOp,
 }
 
 /// An operation on an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Wish {
+pub enum AccountOp {
     /// Reads the account. Never written to the log.
-    Look,
+    Read,
     /// Opens a session for a user whom a provider has authenticated. Creates the account on first sign-in.
     SignIn {
         /// The identity provider.
@@ -130,16 +130,16 @@ pub enum Wish {
         /// A human-readable description of the device.
         device: String,
         /// The session's idle timeout.
-        lasts_ms: u64,
+        idle_timeout_ms: u64,
     },
     /// Rotates a session's refresh token.
-    Turn {
+    Refresh {
         /// The session.
         session: Id,
         /// The generation of the presented token.
-        turn: u32,
+        generation: u32,
         /// The idle timeout from now on.
-        lasts_ms: u64,
+        idle_timeout_ms: u64,
     },
     /// Ends one session, or all.
     SignOut {
@@ -152,57 +152,60 @@ pub enum Wish {
         name: String,
     },
     /// Sets the user's rights (operators only).
-    Grant {
+    SetRights {
         /// The complete set. `MEMBER` is always added.
         rights: Rights,
     },
     /// Bans or unbans the user (operators only).
-    Block {
+    Ban {
         /// The ban reason. `None` lifts the ban.
         reason: Option<String>,
     },
     /// Erases the user's data. A ban and revoked rights are kept, to protect other users.
     Erase,
     /// Updates the user's relations to an auction.
-    Note {
+    Relate {
         /// The auction.
         auction: Id,
         /// Relations to add.
-        add: Ties,
+        add: Relations,
         /// Relations to remove.
-        drop: Ties,
+        drop: Relations,
     },
     /// An operation on linked identities.
-    Link(Link),
+    Link(LinkOp),
     /// Sets or removes a session's Web Push subscription.
-    Push {
+    SetPush {
         /// The session.
         session: Id,
         /// The subscription. `None` removes it.
-        to: Option<Push>,
+        to: Option<PushSubscription>,
     },
 }
 
-impl Wish {
+impl AccountOp {
     /// Whether the first version of accounts already supported this operation.
     #[must_use]
-    pub fn is_first(&self) -> bool {
-        !matches!(self, Wish::Note { .. } | Wish::Link(_) | Wish::Push { .. })
+    pub fn is_in_first_version(&self) -> bool {
+        !matches!(
+            self,
+            AccountOp::Relate { .. } | AccountOp::Link(_) | AccountOp::SetPush { .. }
+        )
     }
 }
 
 /// Why an account command was rejected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub enum Refusal {
+pub enum AccountError {
     /// There is no such account.
-    NoSuch = 1,
+    NotFound = 1,
     /// The session has ended.
-    Ended,
+    SessionEnded,
     /// A stale refresh token was presented. The session is now revoked for every holder.
-    Reused,
+    TokenReused,
     /// The user is banned.
-    Blocked,
+    Banned,
     /// A string exceeds its length limit.
     TooLong,
     /// The identity has its own account or is linked to another.
@@ -211,124 +214,125 @@ pub enum Refusal {
     TooMany,
 }
 
-impl Refusal {
+impl AccountError {
     /// Every rejection reason.
-    pub const ALL: [Refusal; 7] = [
-        Refusal::NoSuch,
-        Refusal::Ended,
-        Refusal::Reused,
-        Refusal::Blocked,
-        Refusal::TooLong,
-        Refusal::Taken,
-        Refusal::TooMany,
+    pub const ALL: [AccountError; 7] = [
+        AccountError::NotFound,
+        AccountError::SessionEnded,
+        AccountError::TokenReused,
+        AccountError::Banned,
+        AccountError::TooLong,
+        AccountError::Taken,
+        AccountError::TooMany,
     ];
 }
 
 /// The updated account, or the rejection reason.
-pub type Told = Result<Arc<Person>, Refusal>;
+pub type AccountResult = Result<Arc<Account>, AccountError>;
 
-impl Person {
-    fn take(&mut self, wish: &Wish, now: u64) -> Result<(), Refusal> {
-        self.sessions.retain(|_, session| session.ends_ms > now);
-        let comes_in = match wish {
-            Wish::SignIn { .. } | Wish::Turn { .. } => true,
-            Wish::Link(link) => link.comes_in(),
+impl Account {
+    fn apply(&mut self, op: &AccountOp, now: u64) -> Result<(), AccountError> {
+        self.sessions.retain(|_, session| session.expires_ms > now);
+        let grants_access = match op {
+            AccountOp::SignIn { .. } | AccountOp::Refresh { .. } => true,
+            AccountOp::Link(link) => link.grants_access(),
             _ => false,
         };
-        if comes_in && self.blocked.is_some() {
-            return Err(Refusal::Blocked);
+        if grants_access && self.ban_reason.is_some() {
+            return Err(AccountError::Banned);
         }
-        match wish {
-            Wish::Look => {}
+        match op {
+            AccountOp::Read => {}
             // An alias: the response's `leads` names the account to sign in to.
-            Wish::SignIn { .. } if self.leads.is_some() => {}
-            Wish::SignIn {
+            AccountOp::SignIn { .. } if self.alias_of.is_some() => {}
+            AccountOp::SignIn {
                 issuer,
                 subject,
                 name,
                 session,
                 device,
-                lasts_ms,
+                idle_timeout_ms,
             } => {
                 // The first sign-in, or the first since the account was erased.
                 if self.issuer.is_empty() {
-                    (self.name, self.since_ms) = (name.clone(), now);
+                    (self.name, self.created_ms) = (name.clone(), now);
                 }
                 (self.issuer, self.subject) = (issuer.clone(), subject.clone());
-                self.open(session, device, now, *lasts_ms);
+                self.open_session(session, device, now, *idle_timeout_ms);
             }
-            Wish::Turn {
+            AccountOp::Refresh {
                 session,
-                turn,
-                lasts_ms,
-            } => return self.turn(session, *turn, now, *lasts_ms),
-            Wish::SignOut { session: Some(session) } => drop(self.sessions.remove(session)),
-            Wish::SignOut { session: None } => self.sessions.clear(),
-            Wish::Rename { name } => self.name.clone_from(name),
-            Wish::Grant { rights } => self.rights = Rights::MEMBER.and(*rights),
-            Wish::Block { reason } => {
-                self.blocked.clone_from(reason);
+                generation,
+                idle_timeout_ms,
+            } => return self.refresh(session, *generation, now, *idle_timeout_ms),
+            AccountOp::SignOut { session: Some(session) } => drop(self.sessions.remove(session)),
+            AccountOp::SignOut { session: None } => self.sessions.clear(),
+            AccountOp::Rename { name } => self.name.clone_from(name),
+            AccountOp::SetRights { rights } => self.rights = Rights::MEMBER.and(*rights),
+            AccountOp::Ban { reason } => {
+                self.ban_reason.clone_from(reason);
                 if reason.is_some() {
                     self.sessions.clear();
                 }
             }
-            Wish::Erase => {
-                self.forget_links();
-                let (blocked, linked) = (self.blocked.take(), core::mem::take(&mut self.linked));
+            AccountOp::Erase => {
+                self.erase_links();
+                let (ban_reason, linked) = (self.ban_reason.take(), core::mem::take(&mut self.linked));
                 // Staff roles are dropped, and revoked rights stay revoked.
-                let rights = Rights(self.rights.0 & USUAL.0);
-                *self = Person::new(&self.id, self.since_ms);
-                (self.blocked, self.linked, self.rights) = (blocked, linked, rights);
+                let rights = Rights(self.rights.0 & DEFAULT_RIGHTS.0);
+                *self = Account::new(&self.id, self.created_ms);
+                (self.ban_reason, self.linked, self.rights) = (ban_reason, linked, rights);
             }
-            Wish::Note { auction, add, drop } => self.note(auction, *add, *drop, now),
-            Wish::Link(link) => return self.link(link, now),
-            Wish::Push { session, to } => return self.hear(session, to.as_ref()),
+            AccountOp::Relate { auction, add, drop } => self.relate(auction, *add, *drop, now),
+            AccountOp::Link(link) => return self.apply_link(link, now),
+            AccountOp::SetPush { session, to } => return self.set_push(session, to.as_ref()),
         }
         Ok(())
     }
 
-    fn new(id: &Id, now: u64) -> Person {
-        Person {
+    fn new(id: &Id, now: u64) -> Account {
+        Account {
             id: id.clone(),
             issuer: String::new(),
             subject: String::new(),
             name: String::new(),
-            since_ms: now,
-            rights: USUAL,
-            blocked: None,
+            created_ms: now,
+            rights: DEFAULT_RIGHTS,
+            ban_reason: None,
             sessions: BTreeMap::new(),
-            lots: BTreeMap::new(),
-            leads: None,
+            auctions: BTreeMap::new(),
+            alias_of: None,
             linked: BTreeMap::new(),
             handle: None,
         }
     }
 
-    fn note(&mut self, auction: &Id, add: Ties, drop: Ties, now: u64) {
-        let known = self.lots.get(auction).copied();
-        let since_ms = known.map_or(now, |lot| lot.since_ms);
-        let ties = Ties((known.map_or(0, |lot| lot.ties.0) | add.0) & !drop.0);
-        if ties == Ties::default() {
-            self.lots.remove(auction);
+    fn relate(&mut self, auction: &Id, add: Relations, drop: Relations, now: u64) {
+        let known = self.auctions.get(auction).copied();
+        let since_ms = known.map_or(now, |related| related.since_ms);
+        let relations = Relations((known.map_or(0, |related| related.relations.0) | add.0) & !drop.0);
+        if relations == Relations::default() {
+            self.auctions.remove(auction);
             return;
         }
-        if known.is_none() && self.lots.len() >= LOTS_MAX {
-            let oldest = self.lots.iter().min_by_key(|(_, lot)| lot.since_ms);
+        if known.is_none() && self.auctions.len() >= RELATED_AUCTIONS_MAX {
+            let oldest = self.auctions.iter().min_by_key(|(_, related)| related.since_ms);
             if let Some(oldest) = oldest.map(|(id, _)| id.clone()) {
-                self.lots.remove(&oldest);
+                self.auctions.remove(&oldest);
             }
         }
-        self.lots.insert(auction.clone(), Lot { ties, since_ms });
+        self.auctions
+            .insert(auction.clone(), AuctionRef { relations, since_ms });
     }
 
     /// Whether the record holds nothing worth keeping.
-    fn is_gone(&self) -> bool {
-        self.issuer.is_empty() && self.blocked.is_none() && self.leads.is_none() && self.rights == USUAL
+    fn is_empty(&self) -> bool {
+        self.issuer.is_empty() && self.ban_reason.is_none() && self.alias_of.is_none() && self.rights == DEFAULT_RIGHTS
     }
 }
 
-impl Hashed for Person {
-    fn hashed(&self, _: &Id) -> [u8; 32] {
+impl Digestible for Account {
+    fn entry_digest(&self, _: &Id) -> [u8; 32] {
         let mut hash = Sha256::new();
         let mut text = |text: &str| {
             hash.update((text.len() as u64).to_le_bytes());
@@ -337,14 +341,18 @@ impl Hashed for Person {
         for part in [self.id.as_str(), &self.issuer, &self.subject, &self.name] {
             text(part);
         }
-        text(self.blocked.as_deref().unwrap_or("-"));
+        text(self.ban_reason.as_deref().unwrap_or("-"));
         for (id, session) in &self.sessions {
             text(id.as_str());
             text(&session.device);
-            session.push.iter().flat_map(Push::texts).for_each(&mut text);
+            session
+                .push
+                .iter()
+                .flat_map(PushSubscription::texts)
+                .for_each(&mut text);
         }
-        self.lots.keys().for_each(|auction| text(auction.as_str()));
-        self.leads.iter().for_each(|to| text(to.as_str()));
+        self.auctions.keys().for_each(|auction| text(auction.as_str()));
+        self.alias_of.iter().for_each(|to| text(to.as_str()));
         self.handle.iter().for_each(|place| {
             text("handle");
             text(place.as_str());
@@ -356,46 +364,46 @@ impl Hashed for Person {
         }
         let mut word = |word: u64| hash.update(word.to_le_bytes());
         for number in [
-            self.since_ms,
+            self.created_ms,
             u64::from(self.rights.0),
-            u64::from(self.blocked.is_some()),
+            u64::from(self.ban_reason.is_some()),
         ] {
             word(number);
         }
         for session in self.sessions.values() {
             let Session {
-                turned_ms,
-                since_ms,
-                ends_ms,
+                refreshed_ms: turned_ms,
+                created_ms: since_ms,
+                expires_ms: ends_ms,
                 ..
             } = session;
-            for number in [u64::from(session.turn), *turned_ms, *since_ms, *ends_ms] {
+            for number in [u64::from(session.generation), *turned_ms, *since_ms, *ends_ms] {
                 word(number);
             }
         }
-        for lot in self.lots.values() {
-            word(u64::from(lot.ties.0));
-            word(lot.since_ms);
+        for related in self.auctions.values() {
+            word(u64::from(related.relations.0));
+            word(related.since_ms);
         }
         self.linked.values().for_each(|linked| word(linked.since_ms));
         hash.finalize().into()
     }
 }
 
-impl Wish {
-    fn fits(&self) -> bool {
+impl AccountOp {
+    fn is_within_limits(&self) -> bool {
         let texts: [&str; 4] = match self {
-            Wish::Push { to: Some(push), .. } => return push.fits(),
-            Wish::SignIn {
+            AccountOp::SetPush { to: Some(push), .. } => return push.is_within_limits(),
+            AccountOp::SignIn {
                 issuer,
                 subject,
                 name,
                 device,
                 ..
             } => [issuer, subject, name, device],
-            Wish::Link(link) => link.texts(),
-            Wish::Rename { name } => [name, "", "", ""],
-            Wish::Block { reason: Some(reason) } => [reason, "", "", ""],
+            AccountOp::Link(link) => link.texts(),
+            AccountOp::Rename { name } => [name, "", "", ""],
+            AccountOp::Ban { reason: Some(reason) } => [reason, "", "", ""],
             _ => [""; 4],
         };
         texts.iter().all(|text| text.len() <= TEXT_MAX)
@@ -404,62 +412,64 @@ impl Wish {
 
 /// All accounts of a shard.
 #[derive(Clone, Debug, Default)]
-pub struct People {
-    all: Kept<Person>,
+pub struct Accounts {
+    all: DigestMap<Account>,
     /// An index of the accounts in `all` that have a push subscription.
-    listening: BTreeSet<Id>,
+    push_subscribers: BTreeSet<Id>,
 }
 
-impl People {
+impl Accounts {
     /// Restores the accounts from a snapshot.
     #[must_use]
-    pub fn of(people: Vec<Person>) -> People {
-        let listening = people.iter().filter(|person| person.listens());
-        let listening = listening.map(|person| person.id.clone()).collect();
-        let all = Kept::of(people.into_iter().map(|person| (person.id.clone(), person)));
-        People { all, listening }
+    pub fn from_snapshot(accounts: Vec<Account>) -> Accounts {
+        let push_subscribers = accounts.iter().filter(|account| account.has_push_subscription());
+        let push_subscribers = push_subscribers.map(|account| account.id.clone()).collect();
+        let all = DigestMap::from_entries(accounts.into_iter().map(|account| (account.id.clone(), account)));
+        Accounts { all, push_subscribers }
     }
 
     /// Looks up an account.
     #[must_use]
-    pub fn get(&self, id: &Id) -> Option<&Arc<Person>> {
+    pub fn get(&self, id: &Id) -> Option<&Arc<Account>> {
         self.all.get(id)
     }
 
     /// All accounts, by id.
-    pub fn iter(&self) -> impl Iterator<Item = &Arc<Person>> {
-        self.all.iter().map(|(_, person)| person)
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<Account>> {
+        self.all.iter().map(|(_, account)| account)
     }
 
     /// The accounts that have a push subscription.
-    pub fn listening(&self) -> impl Iterator<Item = &Arc<Person>> {
-        self.listening.iter().filter_map(|id| self.all.get(id))
+    pub fn push_subscribers(&self) -> impl Iterator<Item = &Arc<Account>> {
+        self.push_subscribers.iter().filter_map(|id| self.all.get(id))
     }
 
     /// Applies an account command.
-    pub fn apply(&mut self, ask: &Ask) -> Told {
-        if !ask.wish.fits() {
-            return Err(Refusal::TooLong);
+    pub fn apply(&mut self, command: &AccountCommand) -> AccountResult {
+        if !command.op.is_within_limits() {
+            return Err(AccountError::TooLong);
         }
-        let mut person = match (self.all.get(&ask.person), &ask.wish) {
+        let mut account = match (self.all.get(&command.account), &command.op) {
             (Some(known), _) => (**known).clone(),
-            (None, Wish::SignIn { .. } | Wish::Link(Link::Lead { .. })) => Person::new(&ask.person, ask.now_ms),
-            (None, _) => return Err(Refusal::NoSuch),
+            (None, AccountOp::SignIn { .. } | AccountOp::Link(LinkOp::SetAlias { .. })) => {
+                Account::new(&command.account, command.now_ms)
+            }
+            (None, _) => return Err(AccountError::NotFound),
         };
-        let done = person.take(&ask.wish, ask.now_ms);
-        let person = Arc::new(person);
-        if person.listens() {
-            self.listening.insert(person.id.clone());
+        let result = account.apply(&command.op, command.now_ms);
+        let account = Arc::new(account);
+        if account.has_push_subscription() {
+            self.push_subscribers.insert(account.id.clone());
         } else {
-            self.listening.remove(&person.id);
+            self.push_subscribers.remove(&account.id);
         }
-        if person.is_gone() {
-            self.all.remove(&ask.person);
+        if account.is_empty() {
+            self.all.remove(&command.account);
         } else {
             // Stored even after a rejection, which may have revoked a session.
-            self.all.put(ask.person.clone(), person.clone());
+            self.all.insert(command.account.clone(), account.clone());
         }
-        done.map(|()| person)
+        result.map(|()| account)
     }
 
     /// The checksum of all accounts. Zero if there are none.
@@ -481,187 +491,206 @@ mod tests {
         Id::parse(text).unwrap()
     }
 
-    fn sign_in(session: &str) -> Wish {
-        Wish::SignIn {
+    fn sign_in(session: &str) -> AccountOp {
+        AccountOp::SignIn {
             issuer: "https://id.example".into(),
             subject: "ann".into(),
             name: "Ann".into(),
             session: id(session),
             device: "a browser".into(),
-            lasts_ms: WEEK,
+            idle_timeout_ms: WEEK,
         }
     }
 
-    fn turn(session: &str, turn: u32) -> Wish {
-        Wish::Turn {
+    fn refresh(session: &str, refresh: u32) -> AccountOp {
+        AccountOp::Refresh {
             session: id(session),
-            turn,
-            lasts_ms: WEEK,
+            generation: refresh,
+            idle_timeout_ms: WEEK,
         }
     }
 
-    fn ask(people: &mut People, now_ms: u64, wish: Wish) -> Told {
-        people.apply(&Ask {
-            person: id("m-ann"),
+    fn apply(accounts: &mut Accounts, now_ms: u64, op: AccountOp) -> AccountResult {
+        accounts.apply(&AccountCommand {
+            account: id("m-ann"),
             now_ms,
-            wish,
+            op,
         })
     }
 
     /// Runs rotations of (time, presented generation, expected current generation or rejection).
-    fn check(asks: &[(u64, u32, Result<u32, Refusal>)]) {
-        let mut people = People::default();
-        ask(&mut people, 0, sign_in("s")).unwrap();
-        for (at, held, expect) in asks {
-            let told = ask(&mut people, *at, turn("s", *held)).map(|person| person.sessions[&id("s")].turn);
-            assert_eq!(told, *expect, "turn {held} at {at} of {asks:?}");
+    fn check(rotations: &[(u64, u32, Result<u32, AccountError>)]) {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        for (at, presented, expect) in rotations {
+            let result = apply(&mut accounts, *at, refresh("s", *presented))
+                .map(|account| account.sessions[&id("s")].generation);
+            assert_eq!(result, *expect, "turn {presented} at {at} of {rotations:?}");
         }
     }
 
     #[test]
-    fn a_turn_is_taken_once_but_for_a_lost_answer() {
+    fn refresh_token_is_single_use_outside_the_grace_period() {
         check(&[(10, 0, Ok(1)), (20, 1, Ok(2)), (30, 2, Ok(3))]);
-        check(&[(10, 0, Ok(1)), (10 + AGAIN_MS, 0, Ok(1)), (50_000, 1, Ok(2))]);
+        check(&[(10, 0, Ok(1)), (10 + REFRESH_GRACE_MS, 0, Ok(1)), (50_000, 1, Ok(2))]);
         // Reuse revokes the session for both the thief and the owner.
         check(&[
             (10, 0, Ok(1)),
-            (11 + AGAIN_MS, 0, Err(Refusal::Reused)),
-            (60_000, 1, Err(Refusal::Ended)),
+            (11 + REFRESH_GRACE_MS, 0, Err(AccountError::TokenReused)),
+            (60_000, 1, Err(AccountError::SessionEnded)),
         ]);
-        check(&[(10, 0, Ok(1)), (20, 1, Ok(2)), (30, 0, Err(Refusal::Reused))]);
-        check(&[(10, 7, Err(Refusal::Reused))]);
-        check(&[(WEEK, 0, Err(Refusal::Ended))]);
+        check(&[(10, 0, Ok(1)), (20, 1, Ok(2)), (30, 0, Err(AccountError::TokenReused))]);
+        check(&[(10, 7, Err(AccountError::TokenReused))]);
+        check(&[(WEEK, 0, Err(AccountError::SessionEnded))]);
         check(&[(WEEK - 1, 0, Ok(1)), (2 * WEEK - 2, 1, Ok(2))]);
     }
 
     #[test]
-    fn sessions_are_few_and_the_idlest_gives_way() {
-        let mut people = People::default();
+    fn least_recently_used_session_is_evicted() {
+        let mut accounts = Accounts::default();
         for n in 0..SESSIONS_MAX as u64 {
-            ask(&mut people, n, sign_in(&format!("s{n}"))).unwrap();
+            apply(&mut accounts, n, sign_in(&format!("s{n}"))).unwrap();
         }
-        ask(&mut people, 100, turn("s0", 0)).unwrap();
-        let person = ask(&mut people, 200, sign_in("new")).unwrap();
-        let has = |session: &str| person.sessions.contains_key(&id(session));
+        apply(&mut accounts, 100, refresh("s0", 0)).unwrap();
+        let account = apply(&mut accounts, 200, sign_in("new")).unwrap();
+        let has = |session: &str| account.sessions.contains_key(&id(session));
         assert_eq!(
-            (person.sessions.len(), has("s0"), has("s1"), has("new")),
+            (account.sessions.len(), has("s0"), has("s1"), has("new")),
             (SESSIONS_MAX, true, false, true)
         );
-        assert_eq!(ask(&mut people, 300, sign_in("new")).unwrap(), person, "asked again");
-        let person = ask(&mut people, 400, Wish::SignOut { session: None }).unwrap();
-        assert!(person.sessions.is_empty());
-    }
-
-    #[test]
-    fn a_block_outlives_the_account() {
-        let mut people = People::default();
-        assert_eq!(ask(&mut people, 0, Wish::Erase), Err(Refusal::NoSuch));
-        ask(&mut people, 0, sign_in("s")).unwrap();
-        let reason = Some("shill bids".to_string());
-        ask(&mut people, 1, Wish::Block { reason }).unwrap();
-        assert_eq!(ask(&mut people, 2, turn("s", 0)), Err(Refusal::Blocked));
-        ask(&mut people, 3, Wish::Erase).unwrap();
-        let left = people.get(&id("m-ann")).unwrap();
-        assert_eq!((left.name.as_str(), left.subject.as_str()), ("", ""));
-        assert_eq!(ask(&mut people, 4, sign_in("t")), Err(Refusal::Blocked));
-        // Once the ban is lifted, the erased record is removed.
-        ask(&mut people, 5, Wish::Block { reason: None }).unwrap();
-        assert!(people.get(&id("m-ann")).is_none());
-    }
-
-    #[test]
-    fn what_was_taken_away_outlives_the_account() {
-        let mut people = People::default();
-        let grant = |rights| Wish::Grant { rights };
-        ask(&mut people, 0, sign_in("s")).unwrap();
-        let seller = Rights::MEMBER.and(Rights::SELLER);
-        let office = grant(Rights::SELLER.and(Rights::OPERATOR));
-        let person = ask(&mut people, 1, office).unwrap();
-        assert_eq!(person.rights, seller.and(Rights::OPERATOR), "a member all the same");
-        let forgotten = ask(&mut people, 2, Wish::Erase).unwrap();
-        assert_eq!((forgotten.rights, forgotten.name.as_str()), (seller, ""));
-        let again = ask(&mut people, 3, sign_in("t")).unwrap();
-        assert_eq!((again.rights, again.name.as_str(), again.since_ms), (seller, "Ann", 3));
-        // With default rights restored, erasing removes the record.
-        ask(&mut people, 4, grant(USUAL)).unwrap();
-        ask(&mut people, 5, Wish::Erase).unwrap();
-        assert!(people.get(&id("m-ann")).is_none());
-    }
-
-    #[test]
-    fn a_name_is_the_persons_own_and_a_long_text_is_refused() {
-        let mut people = People::default();
-        ask(&mut people, 0, sign_in("s")).unwrap();
-        ask(&mut people, 1, Wish::Rename { name: "Anna".into() }).unwrap();
         assert_eq!(
-            ask(&mut people, 2, sign_in("t")).unwrap().name,
+            apply(&mut accounts, 300, sign_in("new")).unwrap(),
+            account,
+            "asked again"
+        );
+        let account = apply(&mut accounts, 400, AccountOp::SignOut { session: None }).unwrap();
+        assert!(account.sessions.is_empty());
+    }
+
+    #[test]
+    fn ban_survives_erasure() {
+        let mut accounts = Accounts::default();
+        assert_eq!(apply(&mut accounts, 0, AccountOp::Erase), Err(AccountError::NotFound));
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        let reason = Some("shill bids".to_string());
+        apply(&mut accounts, 1, AccountOp::Ban { reason }).unwrap();
+        assert_eq!(apply(&mut accounts, 2, refresh("s", 0)), Err(AccountError::Banned));
+        apply(&mut accounts, 3, AccountOp::Erase).unwrap();
+        let left = accounts.get(&id("m-ann")).unwrap();
+        assert_eq!((left.name.as_str(), left.subject.as_str()), ("", ""));
+        assert_eq!(apply(&mut accounts, 4, sign_in("t")), Err(AccountError::Banned));
+        // Once the ban is lifted, the erased record is removed.
+        apply(&mut accounts, 5, AccountOp::Ban { reason: None }).unwrap();
+        assert!(accounts.get(&id("m-ann")).is_none());
+    }
+
+    #[test]
+    fn revoked_rights_survive_erasure() {
+        let mut accounts = Accounts::default();
+        let grant = |rights| AccountOp::SetRights { rights };
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        let seller = Rights::MEMBER.and(Rights::SELLER);
+        let grant_operator = grant(Rights::SELLER.and(Rights::OPERATOR));
+        let account = apply(&mut accounts, 1, grant_operator).unwrap();
+        assert_eq!(account.rights, seller.and(Rights::OPERATOR), "a member all the same");
+        let erased = apply(&mut accounts, 2, AccountOp::Erase).unwrap();
+        assert_eq!((erased.rights, erased.name.as_str()), (seller, ""));
+        let again = apply(&mut accounts, 3, sign_in("t")).unwrap();
+        assert_eq!(
+            (again.rights, again.name.as_str(), again.created_ms),
+            (seller, "Ann", 3)
+        );
+        // With default rights restored, erasing removes the record.
+        apply(&mut accounts, 4, grant(DEFAULT_RIGHTS)).unwrap();
+        apply(&mut accounts, 5, AccountOp::Erase).unwrap();
+        assert!(accounts.get(&id("m-ann")).is_none());
+    }
+
+    #[test]
+    fn chosen_name_survives_sign_in_and_long_names_are_rejected() {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        apply(&mut accounts, 1, AccountOp::Rename { name: "Anna".into() }).unwrap();
+        assert_eq!(
+            apply(&mut accounts, 2, sign_in("t")).unwrap().name,
             "Anna",
             "not the provider's again"
         );
         let name = "x".repeat(TEXT_MAX + 1);
-        assert_eq!(ask(&mut people, 3, Wish::Rename { name }), Err(Refusal::TooLong));
+        assert_eq!(
+            apply(&mut accounts, 3, AccountOp::Rename { name }),
+            Err(AccountError::TooLong)
+        );
     }
 
     #[test]
-    fn auctions_are_remembered_for_what_they_are_and_the_oldest_go() {
-        let mut people = People::default();
-        ask(&mut people, 0, sign_in("s")).unwrap();
-        let note = |auction: &str, add, drop| Wish::Note {
+    fn relations_accumulate_and_the_oldest_auction_is_evicted() {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        let relate = |auction: &str, add, drop| AccountOp::Relate {
             auction: id(auction),
             add,
             drop,
         };
-        let none = Ties::default();
-        ask(&mut people, 1, note("first", Ties::BIDS, none)).unwrap();
-        let person = ask(&mut people, 2, note("first", Ties::WATCHES, none)).unwrap();
+        let none = Relations::default();
+        apply(&mut accounts, 1, relate("first", Relations::BIDS, none)).unwrap();
+        let account = apply(&mut accounts, 2, relate("first", Relations::WATCHES, none)).unwrap();
         assert_eq!(
-            (person.lots[&id("first")].ties.0, person.lots[&id("first")].since_ms),
+            (
+                account.auctions[&id("first")].relations.0,
+                account.auctions[&id("first")].since_ms
+            ),
             (3, 1)
         );
-        let person = ask(&mut people, 3, note("first", none, Ties(3))).unwrap();
-        assert!(person.lots.is_empty());
-        for n in 0..=LOTS_MAX as u64 {
-            ask(&mut people, 10 + n, note(&format!("lot{n}"), Ties::SELLS, none)).unwrap();
+        let account = apply(&mut accounts, 3, relate("first", none, Relations(3))).unwrap();
+        assert!(account.auctions.is_empty());
+        for n in 0..=RELATED_AUCTIONS_MAX as u64 {
+            apply(
+                &mut accounts,
+                10 + n,
+                relate(&format!("lot{n}"), Relations::SELLS, none),
+            )
+            .unwrap();
         }
-        let person = people.get(&id("m-ann")).unwrap();
+        let account = accounts.get(&id("m-ann")).unwrap();
         assert_eq!(
-            (person.lots.len(), person.lots.contains_key(&id("lot0"))),
-            (LOTS_MAX, false)
+            (account.auctions.len(), account.auctions.contains_key(&id("lot0"))),
+            (RELATED_AUCTIONS_MAX, false)
         );
     }
 
     #[test]
-    fn whatever_changes_shows_in_the_digest() {
-        let mut people = People::default();
-        let mut seen = alloc::vec![people.digest()];
+    fn every_operation_changes_the_digest() {
+        let mut accounts = Accounts::default();
+        let mut seen = alloc::vec![accounts.digest()];
         assert_eq!(seen[0], [0; 32]);
-        let grant = Wish::Grant {
+        let grant = AccountOp::SetRights {
             rights: Rights::MODERATOR,
         };
         let reason = Some("-".to_string());
-        let wishes = [
+        let ops = [
             sign_in("s"),
-            turn("s", 0),
-            turn("s", 1),
-            Wish::Rename { name: "A".into() },
+            refresh("s", 0),
+            refresh("s", 1),
+            AccountOp::Rename { name: "A".into() },
             grant,
-            Wish::Note {
+            AccountOp::Relate {
                 auction: id("lot"),
-                add: Ties::WATCHES,
-                drop: Ties::default(),
+                add: Relations::WATCHES,
+                drop: Relations::default(),
             },
-            Wish::Push {
+            AccountOp::SetPush {
                 session: id("s"),
-                to: Some(Push::default()),
+                to: Some(PushSubscription::default()),
             },
-            Wish::Block { reason },
+            AccountOp::Ban { reason },
         ];
-        for (now, wish) in (1..).zip(wishes) {
-            ask(&mut people, now, wish.clone()).unwrap();
-            let digest = people.digest();
-            assert!(!seen.contains(&digest), "{wish:?}");
+        for (now, op) in (1..).zip(ops) {
+            apply(&mut accounts, now, op.clone()).unwrap();
+            let digest = accounts.digest();
+            assert!(!seen.contains(&digest), "{op:?}");
             assert_eq!(
-                People::of(people.iter().map(|p| (**p).clone()).collect()).digest(),
+                Accounts::from_snapshot(accounts.iter().map(|p| (**p).clone()).collect()).digest(),
                 digest
             );
             seen.push(digest);

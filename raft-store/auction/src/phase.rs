@@ -19,7 +19,7 @@ use crate::{Action, Phase, Reason};
 /// The kind of a command, without its arguments.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[allow(missing_docs)] // each is an `Action` of the same name
-pub enum Verb {
+pub enum CommandKind {
     Create,
     Edit,
     Schedule,
@@ -32,55 +32,55 @@ pub enum Verb {
     Cancel,
     StreamUp,
     StreamDown,
-    AskIn,
-    Stand,
+    RequestApproval,
+    SetApproval,
     /// A `Pause` by an operator who is not the seller. It can override an existing pause.
     Freeze,
     Delete,
 }
 
-impl Verb {
+impl CommandKind {
     /// Every command kind, in the row order of the phase table.
-    pub const ALL: [Verb; 16] = [
-        Verb::Create,
-        Verb::Edit,
-        Verb::Schedule,
-        Verb::Start,
-        Verb::Bid,
-        Verb::MaxBid,
-        Verb::Pause,
-        Verb::Resume,
-        Verb::Extend,
-        Verb::Cancel,
-        Verb::StreamUp,
-        Verb::StreamDown,
-        Verb::AskIn,
-        Verb::Stand,
-        Verb::Freeze,
-        Verb::Delete,
+    pub const ALL: [CommandKind; 16] = [
+        CommandKind::Create,
+        CommandKind::Edit,
+        CommandKind::Schedule,
+        CommandKind::Start,
+        CommandKind::Bid,
+        CommandKind::MaxBid,
+        CommandKind::Pause,
+        CommandKind::Resume,
+        CommandKind::Extend,
+        CommandKind::Cancel,
+        CommandKind::StreamUp,
+        CommandKind::StreamDown,
+        CommandKind::RequestApproval,
+        CommandKind::SetApproval,
+        CommandKind::Freeze,
+        CommandKind::Delete,
     ];
 }
 
 impl Action {
     /// The command kind, regardless of the actor.
     #[must_use]
-    pub fn verb(&self) -> Verb {
+    pub fn kind(&self) -> CommandKind {
         match self {
-            Action::Create(_) => Verb::Create,
-            Action::Edit { .. } => Verb::Edit,
-            Action::Schedule { .. } => Verb::Schedule,
-            Action::Start { .. } => Verb::Start,
-            Action::Bid { .. } => Verb::Bid,
-            Action::MaxBid { .. } => Verb::MaxBid,
-            Action::Pause { .. } => Verb::Pause,
-            Action::Resume => Verb::Resume,
-            Action::Extend { .. } => Verb::Extend,
-            Action::Cancel { .. } => Verb::Cancel,
-            Action::StreamUp { .. } => Verb::StreamUp,
-            Action::StreamDown { .. } => Verb::StreamDown,
-            Action::AskIn => Verb::AskIn,
-            Action::Stand { .. } => Verb::Stand,
-            Action::Delete { .. } => Verb::Delete,
+            Action::Create(_) => CommandKind::Create,
+            Action::Edit { .. } => CommandKind::Edit,
+            Action::Schedule { .. } => CommandKind::Schedule,
+            Action::Start { .. } => CommandKind::Start,
+            Action::Bid { .. } => CommandKind::Bid,
+            Action::MaxBid { .. } => CommandKind::MaxBid,
+            Action::Pause { .. } => CommandKind::Pause,
+            Action::Resume => CommandKind::Resume,
+            Action::Extend { .. } => CommandKind::Extend,
+            Action::Cancel { .. } => CommandKind::Cancel,
+            Action::StreamUp { .. } => CommandKind::StreamUp,
+            Action::StreamDown { .. } => CommandKind::StreamDown,
+            Action::RequestApproval => CommandKind::RequestApproval,
+            Action::SetApproval { .. } => CommandKind::SetApproval,
+            Action::Delete { .. } => CommandKind::Delete,
         }
     }
 }
@@ -94,9 +94,9 @@ const fn no(reason: Reason) -> Option<Reason> {
 
 use Reason::{Closed, NotOpen, Paused, Taken, WrongPhase};
 
-/// One row per command kind (in the order of `Verb::ALL`), one column per phase.
+/// One row per command kind (in the order of `CommandKind::ALL`), one column per phase.
 #[rustfmt::skip]
-const TABLE: [[Option<Reason>; 5]; 16] = [
+const COMMAND_TABLE: [[Option<Reason>; 5]; 16] = [
     //              draft            scheduled        live             paused           closed
     /* create    */ [no(Taken),      no(Taken),       no(Taken),       no(Taken),       no(Taken)],
     /* edit      */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
@@ -118,20 +118,20 @@ const TABLE: [[Option<Reason>; 5]; 16] = [
 
 /// A kind of access that is not an auction command but also depends on the phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Door {
+pub enum Access {
     /// Publishing a stream, or previewing one's own.
     Publish,
     /// Watching another user's stream.
     Watch,
     /// Uploading item images and videos.
-    Goods,
+    ItemMedia,
     /// Changing the chat moderation settings.
-    House,
+    Moderation,
 }
 
-/// One row per `Door`, with the same columns as `TABLE`.
+/// One row per `Access`, with the same columns as `COMMAND_TABLE`.
 #[rustfmt::skip]
-const DOORS: [[Option<Reason>; 5]; 4] = [
+const ACCESS_TABLE: [[Option<Reason>; 5]; 4] = [
     /* publish   */ [OK,             OK,              OK,              OK,              no(Closed)],
     /* watch     */ [no(NotOpen),    OK,              OK,              OK,              no(Closed)],
     /* goods     */ [OK,             OK,              OK,              OK,              no(Closed)],
@@ -152,14 +152,14 @@ fn column(phase: Phase) -> usize {
 ///
 /// # Errors
 /// The rejection reason.
-pub fn guard(phase: Phase, verb: Verb) -> Result<(), Reason> {
-    TABLE[verb as usize][column(phase)].map_or(Ok(()), Err)
+pub fn check_command(phase: Phase, kind: CommandKind) -> Result<(), Reason> {
+    COMMAND_TABLE[kind as usize][column(phase)].map_or(Ok(()), Err)
 }
 
 /// Checks that `phase` allows this kind of access.
 ///
 /// # Errors
 /// The rejection reason.
-pub fn enter(phase: Phase, door: Door) -> Result<(), Reason> {
-    DOORS[door as usize][column(phase)].map_or(Ok(()), Err)
+pub fn check_access(phase: Phase, access: Access) -> Result<(), Reason> {
+    ACCESS_TABLE[access as usize][column(phase)].map_or(Ok(()), Err)
 }

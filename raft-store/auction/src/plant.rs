@@ -5,70 +5,70 @@
 
 /// A deliberately injected bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Plant {
+pub(crate) enum Mutant {
     /// An entry from another epoch or out of sequence is applied anyway.
-    NoVoid,
+    AppliesVoidEntries,
     /// Timers fire at the entry's `at` instead of their due time.
     CloseAtNow,
     /// Watermarks ignore `behind`.
-    NowForAll,
+    IgnoresBacklog,
     /// A logged rejection over the limit is evicted, so its id can be executed again.
-    RefusalsEvict,
+    EvictsRejections,
     /// The rejection limit applies per bidder across all auctions, and evicts from any of them.
-    RefusalsPerBidder,
+    RejectionLimitPerBidder,
     /// Timers run after the command on a tie.
     CommandFirst,
     /// A clock stall comes before other events with the same time.
-    HoldFirst,
+    StallFirst,
     /// Timers fire 150 ms before they are due.
     TimerEarly,
     /// A duplicate command is executed again.
-    Twice,
+    ExecutesDuplicates,
     /// A command's `first_sent` time is ignored.
-    NeverTooOld,
+    IgnoresFirstSent,
     /// A rejection expires after half its retention time.
-    ForgetsEarly,
+    ExpiresRejectionsEarly,
 }
 
 /// The mutant enabled for every shard in this process: its discriminant plus one, or 0 for none.
 #[cfg(feature = "plant")]
-static SOWN: core::sync::atomic::AtomicU8 = core::sync::atomic::AtomicU8::new(0);
+static ENABLED: core::sync::atomic::AtomicU8 = core::sync::atomic::AtomicU8::new(0);
 
 /// Enables a mutant, by its simulation name, for every shard in this process. Returns false for an unknown name.
 #[cfg(feature = "plant")]
-pub fn sow(name: &str) -> bool {
-    let plant = match name {
-        "old-office-accepted" => Plant::NoVoid,
-        "close-at-now" => Plant::CloseAtNow,
-        "now-for-all" => Plant::NowForAll,
-        "timer-early" => Plant::TimerEarly,
-        "applied-twice" => Plant::Twice,
-        "never-too-old" => Plant::NeverTooOld,
-        "forgets-early" => Plant::ForgetsEarly,
+pub fn enable_mutant(name: &str) -> bool {
+    let mutant = match name {
+        "old-office-accepted" => Mutant::AppliesVoidEntries,
+        "close-at-now" => Mutant::CloseAtNow,
+        "now-for-all" => Mutant::IgnoresBacklog,
+        "timer-early" => Mutant::TimerEarly,
+        "applied-twice" => Mutant::ExecutesDuplicates,
+        "never-too-old" => Mutant::IgnoresFirstSent,
+        "forgets-early" => Mutant::ExpiresRejectionsEarly,
         _ => return false,
     };
-    SOWN.store(plant as u8 + 1, core::sync::atomic::Ordering::Relaxed);
+    ENABLED.store(mutant as u8 + 1, core::sync::atomic::Ordering::Relaxed);
     true
 }
 
 /// The enabled mutants. Always empty in production builds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Plants {
+pub(crate) struct Mutants {
     #[cfg(test)]
-    pub(crate) one: Option<Plant>,
+    pub(crate) enabled: Option<Mutant>,
 }
 
-impl Plants {
-    pub(crate) fn has(self, plant: Plant) -> bool {
+impl Mutants {
+    pub(crate) fn has(self, mutant: Mutant) -> bool {
         #[cfg(test)]
-        if self.one == Some(plant) {
+        if self.enabled == Some(mutant) {
             return true;
         }
         #[cfg(feature = "plant")]
-        if SOWN.load(core::sync::atomic::Ordering::Relaxed) == plant as u8 + 1 {
+        if ENABLED.load(core::sync::atomic::Ordering::Relaxed) == mutant as u8 + 1 {
             return true;
         }
-        let _ = plant;
+        let _ = mutant;
         false
     }
 }

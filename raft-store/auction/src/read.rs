@@ -4,33 +4,34 @@
 //! one hash or index lookup. `count` and those that list auctions scan the shard.
 
 use crate::{
-    AuctionId, AuctionView, BodyHash, Command, Event, Id, Known, Office, Phase, Reason, Shard, Stamp, Verdict,
+    AuctionId, AuctionView, BodyHash, Command, DedupResult, Event, Id, LeaderEpoch, Phase, Reason, Shard, ShardTime,
+    Verdict,
     auction::Auction,
     cold,
     fold::body_hash,
-    once::Key,
-    phase::{Door, enter},
-    shard::tell,
+    once::HashedKey,
+    phase::{Access, check_access},
+    shard::dedup_result,
 };
 use alloc::{sync::Arc, vec::Vec};
 
 impl Shard {
     /// The current shard time: the highest timestamp applied.
     #[must_use]
-    pub fn top(&self) -> Stamp {
-        self.top
+    pub fn time(&self) -> ShardTime {
+        self.time
     }
 
     /// The current leader epoch.
     #[must_use]
-    pub fn office(&self) -> Office {
-        self.office
+    pub fn epoch(&self) -> LeaderEpoch {
+        self.epoch
     }
 
     /// The sequence number that the next entry of this epoch must have.
     #[must_use]
-    pub fn next_n(&self) -> u64 {
-        self.n.saturating_add(1)
+    pub fn next_entry_seq(&self) -> u64 {
+        self.entry_seq.saturating_add(1)
     }
 
     /// The number of timestamps that had to be clamped. Must stay 0.
@@ -41,14 +42,14 @@ impl Shard {
 
     /// The earliest due timer of all auctions.
     #[must_use]
-    pub fn next_deadline(&self) -> Option<Stamp> {
+    pub fn next_deadline(&self) -> Option<ShardTime> {
         self.timers.first().map(|timer| timer.0)
     }
 
     /// Whether a timer is due in `(after, upto]`. `None` means no lower bound.
     #[must_use]
-    pub fn due_within(&self, after: Option<Stamp>, upto: Stamp) -> bool {
-        let from = after.map_or(Stamp(0), |after| after.plus(1));
+    pub fn has_timer_within(&self, after: Option<ShardTime>, upto: ShardTime) -> bool {
+        let from = after.map_or(ShardTime(0), |after| after.plus(1));
         from <= upto && self.timers.range((from, 0)..=(upto, usize::MAX)).next().is_some()
     }
 
@@ -60,18 +61,18 @@ impl Shard {
 
     /// An auction's next timer.
     #[must_use]
-    pub fn due(&self, auction: &AuctionId) -> Option<Stamp> {
-        self.get(auction)?.due()
+    pub fn next_timer(&self, auction: &AuctionId) -> Option<ShardTime> {
+        self.get(auction)?.next_timer()
     }
 
     /// An auction's watermark, or the shard's `top` for an unknown auction.
     #[must_use]
-    pub fn watermark(&self, auction: &AuctionId) -> Stamp {
-        self.slot(auction).map_or(self.top, |slot| self.watermark_of(slot))
+    pub fn watermark(&self, auction: &AuctionId) -> ShardTime {
+        self.slot(auction).map_or(self.time, |slot| self.watermark_of(slot))
     }
 
     /// The auctions whose watermark is below `base` (at most `top`). A new leader epoch lists them in `behind`.
-    pub fn below(&self, base: Stamp) -> impl Iterator<Item = (AuctionId, Stamp)> + '_ {
+    pub fn lagging_below(&self, base: ShardTime) -> impl Iterator<Item = (AuctionId, ShardTime)> + '_ {
         let lagging = self.lagging.iter().map(|&slot| &self.auctions[slot]);
         lagging
             .filter(move |a| a.watermark < base)
@@ -80,31 +81,38 @@ impl Shard {
 
     /// Looks up a command id in the idempotency table.
     #[must_use]
-    pub fn known(&self, auction: &AuctionId, actor: &Id, id: &Id, body: BodyHash) -> Option<Known> {
+    pub fn lookup_command(&self, auction: &AuctionId, actor: &Id, id: &Id, body: BodyHash) -> Option<DedupResult> {
         let auction = self.get(auction)?;
-        let record = auction.once.look(Key::new(actor, id), self.top, self.memory_ms())?;
-        Some(tell(auction, record, body, self.top))
+        let record = auction
+            .idempotency
+            .get(HashedKey::new(actor, id), self.time, self.rejection_retention_ms())?;
+        Some(dedup_result(auction, record, body, self.time))
     }
 
     /// A rejection that the leader need not log: `expired`, `low` and `closed` are permanent, and `rate` means that the
     /// actor has reached the limit on logged rejections. Call `known` first.
     #[must_use]
-    pub fn early(&self, command: &Command) -> Option<Verdict> {
+    pub fn early_rejection(&self, command: &Command) -> Option<Verdict> {
         let auction = self.get(&command.auction)?;
-        let alive = || auction.once.alive(&command.actor.id, self.top, self.memory_ms());
-        let full = || (command.id.is_some() && alive() >= self.limits.refusals_max).then_some(Reason::Rate);
-        let reason = self.for_good(auction, command).or_else(full)?;
+        let unexpired = || {
+            auction
+                .idempotency
+                .unexpired_rejections(&command.actor.id, self.time, self.rejection_retention_ms())
+        };
+        let full = || (command.id.is_some() && unexpired() >= self.limits.per_actor_max).then_some(Reason::Rate);
+        let reason = self.permanent_rejection(auction, command).or_else(full)?;
         Some(auction.verdict(Err(reason), self.watermark(&command.auction)))
     }
 
     /// The reason why a command with an unknown id would be rejected at any later log position, if there is one.
-    fn for_good(&self, auction: &Auction, command: &Command) -> Option<Reason> {
+    fn permanent_rejection(&self, auction: &Auction, command: &Command) -> Option<Reason> {
         // Use the auction's watermark, not `top`: its queued commands can have any time from the watermark on.
-        let too_old = || self.too_old(command, self.watermark(&command.auction));
-        let over = (self.rules() >= cold::SINCE).then(|| auction.over(&command.action));
-        let absorbing = || auction.absorbing(&command.actor, &command.action);
-        over.flatten()
-            .or_else(absorbing)
+        let too_old = || self.may_have_expired(command, self.watermark(&command.auction));
+        let closed = (self.rules() >= cold::RULES_V2).then(|| auction.closed_rejection(&command.action));
+        let hopeless = || auction.permanent_bid_rejection(&command.actor, &command.action);
+        closed
+            .flatten()
+            .or_else(hopeless)
             .or_else(|| too_old().then_some(Reason::Expired))
     }
 
@@ -115,58 +123,59 @@ impl Shard {
     ///
     /// `rate` does not qualify, because an earlier attempt with the same id may still be accepted.
     #[must_use]
-    pub fn settled(&self, command: &Command) -> Option<Verdict> {
+    pub fn final_verdict(&self, command: &Command) -> Option<Verdict> {
         let auction = self.get(&command.auction)?;
-        let known = command.id.as_ref().and_then(|id| {
+        let found = command.id.as_ref().and_then(|id| {
             let body = body_hash(&command.action);
-            self.known(&command.auction, &command.actor.id, id, body)
+            self.lookup_command(&command.auction, &command.actor.id, id, body)
         });
-        if let Some(known) = known {
-            return Some(known.verdict());
+        if let Some(found) = found {
+            return Some(found.into_verdict());
         }
-        let reason = self.for_good(auction, command)?;
+        let reason = self.permanent_rejection(auction, command)?;
         Some(auction.verdict(Err(reason), self.watermark(&command.auction)))
     }
 
     /// An auction's detail view, if it is in memory.
     #[must_use]
     pub fn view(&self, auction: &AuctionId) -> Option<AuctionView> {
-        self.get(auction).map(Auction::whole)
+        self.get(auction).map(Auction::detail_view)
     }
 
     /// The auction's seller, if its phase allows this kind of access.
     #[must_use]
-    pub fn seller(&self, auction: &AuctionId, door: Door) -> Option<&Id> {
-        let open = self.get(auction).filter(|a| enter(a.phase, door).is_ok());
+    pub fn seller(&self, auction: &AuctionId, access: Access) -> Option<&Id> {
+        let open = self.get(auction).filter(|a| check_access(a.phase, access).is_ok());
         open.map(|a| &a.definition.seller)
     }
 
     /// The seller of an auction in memory, in any phase. Replicas page out independently, so `apply` must not use this.
     #[must_use]
-    pub fn seller_here(&self, auction: &AuctionId) -> Option<&Id> {
+    pub fn seller_in_memory(&self, auction: &AuctionId) -> Option<&Id> {
         self.get(auction).map(|a| &a.definition.seller)
     }
 
     /// Whether `who` is banned from an auction that is in memory.
     #[must_use]
-    pub fn bars(&self, auction: &AuctionId, who: &Id) -> bool {
-        self.get(auction).is_some_and(|a| a.bidders.may(who, false).is_err())
+    pub fn is_banned(&self, auction: &AuctionId, bidder: &Id) -> bool {
+        self.get(auction)
+            .is_some_and(|a| a.bidders.check_may_bid(bidder, false).is_err())
     }
 
     /// Detail views of all auctions that are not cold, by id.
     pub fn views(&self) -> impl Iterator<Item = AuctionView> + '_ {
-        let warm = self.shelf.warm().map(|settled| &settled.auction);
+        let warm = self.finalized.warm().map(|finalized| &finalized.auction);
         let mut all: Vec<&Auction> = self.auctions.iter().chain(warm).collect();
         all.sort_unstable_by(|a, b| a.id.cmp(&b.id));
-        all.into_iter().map(Auction::whole)
+        all.into_iter().map(Auction::detail_view)
     }
 
     /// List views of the auctions that are not closed, by id.
-    pub fn going_on(&self) -> impl Iterator<Item = AuctionView> + '_ {
-        let going = self.auctions.iter().filter(|a| !matches!(a.phase, Phase::Closed(_)));
-        let mut all: Vec<&Auction> = going.collect();
+    pub fn unclosed_views(&self) -> impl Iterator<Item = AuctionView> + '_ {
+        let unclosed = self.auctions.iter().filter(|a| !matches!(a.phase, Phase::Closed(_)));
+        let mut all: Vec<&Auction> = unclosed.collect();
         all.sort_unstable_by(|a, b| a.id.cmp(&b.id));
-        all.into_iter().map(Auction::view)
+        all.into_iter().map(Auction::list_view)
     }
 
     /// The streams recorded as up, as (auction, node, stream id).
@@ -180,20 +189,20 @@ impl Shard {
 
     /// Up to `many` ids of closed auctions that are not cold, in order, starting after `after`.
     #[must_use]
-    pub fn over(&self, after: Option<&AuctionId>, many: usize) -> Vec<AuctionId> {
-        let warm = self.shelf.warm().map(|settled| &settled.auction);
+    pub fn closed_ids(&self, after: Option<&AuctionId>, limit: usize) -> Vec<AuctionId> {
+        let warm = self.finalized.warm().map(|finalized| &finalized.auction);
         let closed = self.auctions.iter().filter(|a| matches!(a.phase, Phase::Closed(_)));
         let ids = closed.chain(warm).map(|a| &a.id);
         let mut ids: Vec<&AuctionId> = ids.filter(|id| after.is_none_or(|after| *id > after)).collect();
         ids.sort_unstable();
-        ids.into_iter().take(many).cloned().collect()
+        ids.into_iter().take(limit).cloned().collect()
     }
 
     /// How many auctions there are, and how many of them are live or paused.
     #[must_use]
     pub fn count(&self) -> (usize, usize) {
         (
-            self.auctions.len() + usize::try_from(self.shelf.len()).unwrap_or(usize::MAX),
+            self.auctions.len() + usize::try_from(self.finalized.len()).unwrap_or(usize::MAX),
             self.auctions.iter().filter(|a| a.is_open()).count(),
         )
     }

@@ -1,6 +1,6 @@
 //! Responses to commands, and the items that a feed subscriber receives.
 
-use crate::{AuctionView, Event, Id, Money, Phase, Reason, Stamp};
+use crate::{AuctionView, Event, Id, Money, Phase, Reason, ShardTime};
 
 /// The final result of a command, with the auction's state at the version where it was decided.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -12,19 +12,19 @@ pub struct Verdict {
     /// The visible price at that version. After an accepted bid it is the bid's amount, unless a proxy bid outbid it.
     pub price: Money,
     /// The minimum next bid at that version, so that a rejection can suggest a valid amount.
-    pub least: Money,
+    pub min_next_bid: Money,
     /// The leading bidder at that version.
     pub leader: Option<Id>,
     /// Phase at that version.
     pub phase: Phase,
     /// The shard time at which the command was decided.
-    pub ct: Stamp,
+    pub shard_time: ShardTime,
     /// Deadline at that version.
-    pub ends_at: Option<Stamp>,
+    pub ends_at: Option<ShardTime>,
     /// Hash at that version.
     pub hash: [u8; 32],
     /// Whether this is the stored verdict of an earlier attempt.
-    pub dup: bool,
+    pub duplicate: bool,
 }
 
 /// A replica's response to a command. Only `Verdict` is final: after any other response the same id may still be
@@ -51,19 +51,19 @@ pub enum Reply {
         retry_after_ms: u32,
     },
     /// The leader's disk is full and the command was not executed. Retry later, or on the next leader.
-    NoRoom {
+    DiskFull {
         /// Milliseconds to wait.
         retry_after_ms: u32,
     },
     /// The command has definitely not been executed yet. Retry.
-    NotJudged,
+    NotExecuted,
     /// The command may have been executed. Retry with the same id.
     Unknown,
 }
 
 /// A position in a shard's or an auction's feed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Position {
+pub struct FeedPosition {
     /// The feed's epoch. Only a restore changes it.
     pub epoch: u64,
     /// An auction's `seq`.
@@ -76,7 +76,7 @@ pub enum FeedItem {
     /// The auction's state at `view.seq`. Earlier events are not sent.
     Snapshot {
         /// The position from which the feed continues.
-        position: Position,
+        position: FeedPosition,
         /// The auction at that position.
         view: alloc::boxed::Box<AuctionView>,
     },

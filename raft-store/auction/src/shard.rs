@@ -17,14 +17,15 @@
 //! An out-of-range timestamp is clamped and counted. A nonzero count means a leader bug, but does not stop the replica.
 
 use crate::{
-    Action, Actor, AuctionId, Command, Entry, Event, Id, Office, Reason, Rights, Stamp, Stamped, Verdict,
-    auction::{Auction, Out},
-    cold::{self, Shelf},
+    Action, Actor, AuctionId, Command, Event, Id, LeaderEpoch, Reason, Rights, ShardEntry, ShardTime, TimedCommand,
+    Verdict,
+    auction::{Auction, Effects},
+    cold::{self, FinalizedIndex},
     fold::body_hash,
-    hold::Holds,
-    once::{Key, Record},
-    plant::{Plant, Plants},
-    table::{Table, hash_one},
+    hold::PendingStalls,
+    once::{HashedKey, StoredResult},
+    plant::{Mutant, Mutants},
+    table::{PrehashedTable, hash_str},
     terms,
     view::Phase,
 };
@@ -38,44 +39,44 @@ pub const RULES_VERSION: u32 = if cfg!(feature = "next") { 4 } else { 3 };
 
 /// Limits on the rejections kept for idempotency.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Limits {
+pub struct RejectionLimits {
     /// Unexpired logged rejections per (auction, actor). At this limit the leader rejects commands before logging them.
-    pub refusals_max: usize,
+    pub per_actor_max: usize,
     /// How long a logged rejection is kept, on the shard's clock.
-    pub refusals_ms: u64,
+    pub retention_ms: u64,
 }
 
-impl Limits {
+impl RejectionLimits {
     /// Whether a rejection of an id first sent at `first_sent` could have expired by `now`.
     ///
     /// The margin of one second (at most a quarter of the retention) covers the sender's clock error.
-    pub(crate) fn too_old(&self, first_sent: Stamp, now: Stamp) -> bool {
-        let doubt_ms = (self.refusals_ms / 4).min(1_000);
-        first_sent.plus(self.refusals_ms - doubt_ms) <= now
+    pub(crate) fn may_have_expired(&self, first_sent: ShardTime, now: ShardTime) -> bool {
+        let margin_ms = (self.retention_ms / 4).min(1_000);
+        first_sent.plus(self.retention_ms - margin_ms) <= now
     }
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
-            refusals_max: 256,
-            refusals_ms: 600_000,
+impl Default for RejectionLimits {
+    fn default() -> RejectionLimits {
+        RejectionLimits {
+            per_actor_max: 256,
+            retention_ms: 600_000,
         }
     }
 }
 
 /// The result of applying an entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Applied {
+pub enum ApplyResult {
     /// The entry is from another leader epoch or out of sequence. None of its commands was executed.
     Void,
     /// Applied.
-    Done(Done),
+    Applied(ApplyOutput),
 }
 
 /// The output of an applied entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Done {
+pub struct ApplyOutput {
     /// One verdict per command, in entry order.
     pub verdicts: Vec<Verdict>,
     /// The new events. Those of one auction are in `seq` order.
@@ -86,11 +87,11 @@ pub struct Done {
 
 /// The result of finding a command id in the idempotency table.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Known {
+pub enum DedupResult {
     /// Same body: the original verdict, with `dup` set.
-    Verdict(Verdict),
+    Duplicate(Verdict),
     /// The id was used with a different body: a `dup_body` rejection at the current version.
-    OtherBody(Verdict),
+    BodyMismatch(Verdict),
 }
 
 /// A stable hash of a command's action, used to detect an id that is reused with a different body.
@@ -99,37 +100,37 @@ pub type BodyHash = u64;
 /// The state that one Raft group replicates: its auctions with their timers and event logs.
 #[derive(Clone, Debug, Default)]
 pub struct Shard {
-    pub(crate) limits: Limits,
-    pub(crate) office: Office,
-    pub(crate) n: u64,
-    pub(crate) top: Stamp,
+    pub(crate) limits: RejectionLimits,
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) entry_seq: u64,
+    pub(crate) time: ShardTime,
     pub(crate) clamped: u64,
-    pub(crate) holds: Holds,
+    pub(crate) stalls: PendingStalls,
     /// Auctions that can still change, indexed by slot. Order is irrelevant, except that rules version 1 keeps every
     /// auction here in creation order.
     pub(crate) auctions: Vec<Auction>,
-    pub(crate) index: Table<usize>,
+    pub(crate) index: PrehashedTable<usize>,
     /// Every pending timer: (due, slot).
-    pub(crate) timers: BTreeSet<(Stamp, usize)>,
+    pub(crate) timers: BTreeSet<(ShardTime, usize)>,
     /// Every auction with logged rejections: (expiry of the oldest, slot).
-    expiries: BTreeSet<(Stamp, usize)>,
+    expiries: BTreeSet<(ShardTime, usize)>,
     /// Scheduled starts: (wall time, slot).
     pub(crate) starts: BTreeSet<(u64, usize)>,
     /// The slots whose watermark is below `top`.
     pub(crate) lagging: Vec<usize>,
-    pub(crate) plants: Plants,
+    pub(crate) mutants: Mutants,
     /// The rules version for auctions that go live. 0 means 1.
     pub(crate) rules: u32,
     /// Finalized auctions, which are immutable.
-    pub(crate) shelf: Shelf,
+    pub(crate) finalized: FinalizedIndex,
     /// Slots of closed auctions touched since the last `settle`: the candidates for finalization.
-    pub(crate) ripe: Vec<usize>,
+    pub(crate) finalize_slots: Vec<usize>,
 }
 
 impl Shard {
     /// An empty shard.
     #[must_use]
-    pub fn new(limits: Limits) -> Shard {
+    pub fn new(limits: RejectionLimits) -> Shard {
         Shard {
             limits,
             ..Shard::default()
@@ -137,35 +138,36 @@ impl Shard {
     }
 
     /// Applies one log entry. Deterministic and infallible.
-    pub fn apply(&mut self, entry: &Entry) -> Applied {
-        if entry.n == 0 {
-            return self.take_office(entry.office);
+    pub fn apply(&mut self, entry: &ShardEntry) -> ApplyResult {
+        if entry.seq == 0 {
+            return self.begin_epoch(entry.epoch);
         }
-        let follows = entry.office == self.office && Some(entry.n) == self.n.checked_add(1);
-        if !follows && !self.plants.has(Plant::NoVoid) {
-            return Applied::Void;
+        let follows = entry.epoch == self.epoch && Some(entry.seq) == self.entry_seq.checked_add(1);
+        if !follows && !self.mutants.has(Mutant::AppliesVoidEntries) {
+            return ApplyResult::Void;
         }
-        self.n = entry.n;
-        let at = entry.at.max(self.top);
-        self.clamped += u64::from(entry.at < self.top);
+        self.entry_seq = entry.seq;
+        let at = entry.at.max(self.time);
+        self.clamped += u64::from(entry.at < self.time);
         // A stall at exactly `top` is passed by the next entry, for all auctions at once.
-        let walk_all = self.take_holds(entry, at) || self.holds.list.back().is_some_and(|last| last.stamp >= self.top);
-        let mut out = Out {
+        let walk_all =
+            self.queue_stalls(entry, at) || self.stalls.queue.back().is_some_and(|last| last.at >= self.time);
+        let mut out = Effects {
             wall_ms: entry.wall.map(|wall| wall.ms),
-            ..Out::default()
+            ..Effects::default()
         };
         let mut verdicts = Vec::with_capacity(entry.commands.len());
         out.events.reserve(entry.commands.len());
-        for stamped in &entry.commands {
-            verdicts.push(self.command(stamped, at, &mut out));
+        for timed in &entry.commands {
+            verdicts.push(self.apply_command(timed, at, &mut out));
         }
-        let was_behind = self.raise(entry, at);
-        self.ripen(&was_behind);
-        self.run_due(at, &mut out);
-        self.run_holds(at, walk_all, was_behind, entry, &mut out);
-        self.forget(at);
-        self.settle();
-        Applied::Done(Done {
+        let was_lagging = self.raise_watermarks(entry, at);
+        self.mark_for_finalization(&was_lagging);
+        self.fire_due_timers(at, &mut out);
+        self.emit_stalls(at, walk_all, was_lagging, entry, &mut out);
+        self.expire_rejections(at);
+        self.finalize_candidates();
+        ApplyResult::Applied(ApplyOutput {
             verdicts,
             events: out.events,
             changed: out.changed,
@@ -185,85 +187,87 @@ impl Shard {
     pub fn raise_rules(&mut self, version: u32) {
         self.rules = version.min(RULES_VERSION).max(self.rules());
         let all: Vec<usize> = (0..self.auctions.len()).collect();
-        self.ripen(&all);
-        self.settle();
+        self.mark_for_finalization(&all);
+        self.finalize_candidates();
     }
 
     /// Applies the marker that opens a leader epoch. It has no effect unless the epoch is newer.
-    fn take_office(&mut self, office: Office) -> Applied {
-        if office <= self.office {
-            return Applied::Void;
+    fn begin_epoch(&mut self, epoch: LeaderEpoch) -> ApplyResult {
+        if epoch <= self.epoch {
+            return ApplyResult::Void;
         }
-        (self.office, self.n) = (office, 0);
-        Applied::Done(Done::default())
+        (self.epoch, self.entry_seq) = (epoch, 0);
+        ApplyResult::Applied(ApplyOutput::default())
     }
 
     // ---- commands
 
-    fn command(&mut self, stamped: &Stamped, at: Stamp, out: &mut Out) -> Verdict {
-        let command = &stamped.command;
+    fn apply_command(&mut self, timed: &TimedCommand, at: ShardTime, out: &mut Effects) -> Verdict {
+        let command = &timed.command;
         let Some(slot) = self.slot(&command.auction) else {
-            let arrived = stamped.arrived.min(at);
-            self.clamped += u64::from(arrived != stamped.arrived);
-            if let Some(settled) = self.shelf.get(&command.auction) {
-                return settled.answer(command, arrived);
+            let arrived = timed.arrived.min(at);
+            self.clamped += u64::from(arrived != timed.arrived);
+            if let Some(finalized) = self.finalized.get(&command.auction) {
+                return finalized.verdict_for(command, arrived);
             }
             return self.create(command, arrived, out);
         };
         let watermark = self.watermark_of(slot);
-        let arrived = stamped.arrived.min(at).max(watermark);
-        self.clamped += u64::from(arrived != stamped.arrived);
+        let arrived = timed.arrived.min(at).max(watermark);
+        self.clamped += u64::from(arrived != timed.arrived);
         let auction = &mut self.auctions[slot];
         auction.watermark = arrived;
-        if self.plants.has(Plant::CommandFirst) {
-            let verdict = self.judge(slot, command, arrived, out);
-            self.auctions[slot].run(arrived, &self.holds, self.plants, at, out);
+        if self.mutants.has(Mutant::CommandFirst) {
+            let verdict = self.execute_once(slot, command, arrived, out);
+            self.auctions[slot].advance_to(arrived, &self.stalls, self.mutants, at, out);
             self.reindex(slot);
             return verdict;
         }
-        auction.run(arrived, &self.holds, self.plants, at, out);
-        let verdict = self.judge(slot, command, arrived, out);
+        auction.advance_to(arrived, &self.stalls, self.mutants, at, out);
+        let verdict = self.execute_once(slot, command, arrived, out);
         self.reindex(slot);
         verdict
     }
 
     /// Handles a command for an auction that does not exist. Only `Create` can succeed.
-    fn create(&mut self, command: &Command, arrived: Stamp, out: &mut Out) -> Verdict {
-        let nothing = |reason| Verdict {
+    fn create(&mut self, command: &Command, arrived: ShardTime, out: &mut Effects) -> Verdict {
+        let reject = |reason| Verdict {
             outcome: Err(reason),
             seq: 0,
             price: 0,
-            least: 0,
+            min_next_bid: 0,
             leader: None,
             phase: Phase::Draft,
-            ct: arrived,
+            shard_time: arrived,
             ends_at: None,
             hash: crate::chain::genesis(),
-            dup: false,
+            duplicate: false,
         };
         let Action::Create(definition) = &command.action else {
-            return nothing(Reason::NotFound);
+            return reject(Reason::NotFound);
         };
-        if self.too_old(command, arrived) {
-            return nothing(Reason::Expired);
+        if self.may_have_expired(command, arrived) {
+            return reject(Reason::Expired);
         }
         if !may_create(&command.actor, &definition.seller) {
-            return nothing(Reason::Auth);
+            return reject(Reason::Auth);
         }
-        if definition.validate().is_err() || definition.terms.since() > self.rules() {
-            return nothing(Reason::Invalid);
+        if definition.validate().is_err() || definition.terms.min_rules_version() > self.rules() {
+            return reject(Reason::Invalid);
         }
         let mut auction = Auction::new(command.auction.clone(), (**definition).clone());
         // A new auction has no earlier watermark to respect, so its watermark can start below `top`.
         (auction.watermark, auction.lagging) = (arrived, true);
         // Before rules version 3, a draft keeps version 1 until its next command.
-        if self.rules() >= terms::SINCE {
+        if self.rules() >= terms::RULES_V3 {
             auction.rules = self.rules();
         }
-        auction.hold_next = self.holds.first;
-        let record = auction.record(body_hash(&command.action), Ok(()), arrived);
+        auction.next_stall = self.stalls.first;
+        let record = auction.idempotency_record(body_hash(&command.action), Ok(()), arrived);
         if let Some(id) = &command.id {
-            auction.once.put(Key::new(&command.actor.id, id), record);
+            auction
+                .idempotency
+                .insert(HashedKey::new(&command.actor.id, id), record);
         }
         let verdict = auction.verdict(Ok(()), arrived);
         out.changed.push(auction.id.clone());
@@ -273,8 +277,8 @@ impl Shard {
     }
 
     /// Executes a command at most once. A repeated id gets its original verdict.
-    fn judge(&mut self, slot: usize, command: &Command, arrived: Stamp, out: &mut Out) -> Verdict {
-        let ms = self.memory_ms();
+    fn execute_once(&mut self, slot: usize, command: &Command, arrived: ShardTime, out: &mut Effects) -> Verdict {
+        let retention_ms = self.rejection_retention_ms();
         let rules = self.rules();
         let auction = &mut self.auctions[slot];
         if matches!(auction.phase, Phase::Draft | Phase::Scheduled) {
@@ -282,80 +286,93 @@ impl Shard {
             auction.rules = rules;
         }
         let (actor, action) = (&command.actor, &command.action);
-        let over = (rules >= cold::SINCE).then(|| auction.over(action)).flatten();
+        let closed_rejection = (rules >= cold::RULES_V2)
+            .then(|| auction.closed_rejection(action))
+            .flatten();
         let Some(id) = &command.id else {
-            if let Some(reason) = over {
+            if let Some(reason) = closed_rejection {
                 return auction.verdict(Err(reason), arrived);
             }
-            let outcome = auction.judge(arrived, actor, None, action, out);
+            let outcome = auction.execute(arrived, actor, None, action, out);
             return auction.verdict(outcome, arrived);
         };
         let body = body_hash(action);
-        let key = Key::new(&actor.id, id);
-        auction.once.prune(arrived, ms);
-        if let Some(record) = auction.once.look(key, arrived, ms)
-            && !self.plants.has(Plant::Twice)
+        let key = HashedKey::new(&actor.id, id);
+        auction.idempotency.prune(arrived, retention_ms);
+        if let Some(record) = auction.idempotency.get(key, arrived, retention_ms)
+            && !self.mutants.has(Mutant::ExecutesDuplicates)
         {
-            return tell(auction, record, body, arrived).verdict();
+            return dedup_result(auction, record, body, arrived).into_verdict();
         }
-        if let Some(reason) = over {
+        if let Some(reason) = closed_rejection {
             // This rejection is permanent, so a retry gets it again without a record.
             return auction.verdict(Err(reason), arrived);
         }
-        if self.too_old(command, arrived) {
+        if self.may_have_expired(command, arrived) {
             // No record is needed: every retry is too old as well.
             return self.auctions[slot].verdict(Err(Reason::Expired), arrived);
         }
         let auction = &mut self.auctions[slot];
-        let outcome = auction.judge(arrived, actor, Some(id), action, out);
-        let record = auction.record(body, outcome, arrived);
-        auction.once.put(key, record);
-        let evict = self.plants.has(Plant::RefusalsEvict);
-        if evict && outcome.is_err() && auction.once.alive(&actor.id, arrived, ms) > self.limits.refusals_max {
-            auction.once.forget_oldest();
+        let outcome = auction.execute(arrived, actor, Some(id), action, out);
+        let record = auction.idempotency_record(body, outcome, arrived);
+        auction.idempotency.insert(key, record);
+        let evict = self.mutants.has(Mutant::EvictsRejections);
+        if evict
+            && outcome.is_err()
+            && auction
+                .idempotency
+                .unexpired_rejections(&actor.id, arrived, retention_ms)
+                > self.limits.per_actor_max
+        {
+            auction.idempotency.drop_oldest();
         }
-        if self.plants.has(Plant::RefusalsPerBidder) && outcome.is_err() {
-            let alive = |auction: &Auction| auction.once.alive(&actor.id, arrived, ms);
-            if self.auctions.iter().map(alive).sum::<usize>() > self.limits.refusals_max {
-                let any = self.auctions.iter_mut().find(|auction| alive(auction) > 0);
-                any.into_iter().for_each(|auction| auction.once.forget_oldest());
+        if self.mutants.has(Mutant::RejectionLimitPerBidder) && outcome.is_err() {
+            let unexpired = |auction: &Auction| {
+                auction
+                    .idempotency
+                    .unexpired_rejections(&actor.id, arrived, retention_ms)
+            };
+            if self.auctions.iter().map(unexpired).sum::<usize>() > self.limits.per_actor_max {
+                let any = self.auctions.iter_mut().find(|auction| unexpired(auction) > 0);
+                any.into_iter().for_each(|auction| auction.idempotency.drop_oldest());
             }
         }
         self.auctions[slot].verdict(outcome, arrived)
     }
 
     /// How long a logged rejection is kept.
-    pub(crate) fn memory_ms(&self) -> u64 {
-        if self.plants.has(Plant::ForgetsEarly) {
-            return self.limits.refusals_ms / 2;
+    pub(crate) fn rejection_retention_ms(&self) -> u64 {
+        if self.mutants.has(Mutant::ExpiresRejectionsEarly) {
+            return self.limits.retention_ms / 2;
         }
-        self.limits.refusals_ms
+        self.limits.retention_ms
     }
 
     /// Whether a command with an unknown id could have had a rejection that has since expired. Such a command must not
     /// be accepted, because its sender may have seen the rejection.
-    pub(crate) fn too_old(&self, command: &Command, now: Stamp) -> bool {
+    pub(crate) fn may_have_expired(&self, command: &Command, now: ShardTime) -> bool {
         let first_sent = command.first_sent.filter(|_| command.id.is_some() && self.rules() >= 2);
-        first_sent.is_some_and(|sent| self.limits.too_old(sent, now)) && !self.plants.has(Plant::NeverTooOld)
+        first_sent.is_some_and(|sent| self.limits.may_have_expired(sent, now))
+            && !self.mutants.has(Mutant::IgnoresFirstSent)
     }
 
     // ---- watermarks and timers
 
     /// Raises `top` and every watermark. Returns the slots that were lagging before.
-    fn raise(&mut self, entry: &Entry, at: Stamp) -> Vec<usize> {
-        let was_behind = core::mem::take(&mut self.lagging);
-        let mut behind: Vec<(usize, Stamp)> = Vec::with_capacity(entry.behind.len());
-        if !self.plants.has(Plant::NowForAll) {
-            for (id, stamp) in &entry.behind {
+    fn raise_watermarks(&mut self, entry: &ShardEntry, at: ShardTime) -> Vec<usize> {
+        let was_lagging = core::mem::take(&mut self.lagging);
+        let mut backlog: Vec<(usize, ShardTime)> = Vec::with_capacity(entry.backlog.len());
+        if !self.mutants.has(Mutant::IgnoresBacklog) {
+            for (id, oldest_queued) in &entry.backlog {
                 if let Some(slot) = self.slot(id) {
-                    behind.push((slot, self.watermark_of(slot).max(*stamp)));
+                    backlog.push((slot, self.watermark_of(slot).max(*oldest_queued)));
                 }
             }
         }
-        for &slot in &was_behind {
+        for &slot in &was_lagging {
             self.auctions[slot].lagging = false;
         }
-        for (slot, watermark) in behind {
+        for (slot, watermark) in backlog {
             let auction = &mut self.auctions[slot];
             // An auction listed twice keeps the lower watermark.
             let watermark = if auction.lagging {
@@ -371,12 +388,12 @@ impl Shard {
             }
         }
         self.lagging.sort_unstable();
-        self.top = at;
-        was_behind
+        self.time = at;
+        was_lagging
     }
 
     /// Runs every auction that has a due timer up to its own watermark.
-    fn run_due(&mut self, at: Stamp, out: &mut Out) {
+    fn fire_due_timers(&mut self, at: ShardTime, out: &mut Effects) {
         if self.timers.first().is_none_or(|timer| timer.0 > at) {
             return;
         }
@@ -387,41 +404,41 @@ impl Shard {
             .map(|timer| timer.1)
             .collect();
         for slot in due {
-            self.run(slot, at, out);
+            self.advance_auction(slot, at, out);
         }
     }
 
-    pub(crate) fn run(&mut self, slot: usize, at: Stamp, out: &mut Out) {
+    pub(crate) fn advance_auction(&mut self, slot: usize, at: ShardTime, out: &mut Effects) {
         let watermark = self.watermark_of(slot);
-        self.auctions[slot].run(watermark, &self.holds, self.plants, at, out);
+        self.auctions[slot].advance_to(watermark, &self.stalls, self.mutants, at, out);
         self.reindex(slot);
     }
 
     /// Drops expired rejections, including those of auctions that receive no commands.
-    fn forget(&mut self, at: Stamp) {
+    fn expire_rejections(&mut self, at: ShardTime) {
         if self.expiries.first().is_none_or(|expiry| expiry.0 > at) {
             return;
         }
-        let over: Vec<usize> = self
+        let expired: Vec<usize> = self
             .expiries
             .iter()
             .take_while(|expiry| expiry.0 <= at)
             .map(|expiry| expiry.1)
             .collect();
-        for slot in over {
+        for slot in expired {
             let watermark = self.watermark_of(slot);
-            let ms = self.memory_ms();
-            self.auctions[slot].once.prune(watermark, ms);
+            let retention_ms = self.rejection_retention_ms();
+            self.auctions[slot].idempotency.prune(watermark, retention_ms);
             self.reindex(slot);
         }
     }
 
-    pub(crate) fn watermark_of(&self, slot: usize) -> Stamp {
+    pub(crate) fn watermark_of(&self, slot: usize) -> ShardTime {
         let auction = &self.auctions[slot];
         if auction.lagging {
             auction.watermark
         } else {
-            auction.watermark.max(self.top)
+            auction.watermark.max(self.time)
         }
     }
 
@@ -429,21 +446,21 @@ impl Shard {
 
     pub(crate) fn slot(&self, id: &AuctionId) -> Option<usize> {
         self.index
-            .get(hash_one(id.as_str()), |&slot| self.auctions[slot].id == *id)
+            .get(hash_str(id.as_str()), |&slot| self.auctions[slot].id == *id)
             .copied()
     }
 
     pub(crate) fn get(&self, id: &AuctionId) -> Option<&Auction> {
         match self.slot(id) {
             Some(slot) => self.auctions.get(slot),
-            None => self.shelf.get(id).map(|settled| &settled.auction),
+            None => self.finalized.get(id).map(|finalized| &finalized.auction),
         }
     }
 
     /// Adds an auction and returns its slot. Its id must be new.
     pub(crate) fn insert(&mut self, auction: Auction) -> usize {
         let slot = self.auctions.len();
-        self.index.insert(hash_one(auction.id.as_str()), slot);
+        self.index.insert(hash_str(auction.id.as_str()), slot);
         if auction.lagging {
             self.lagging.push(slot);
         }
@@ -452,25 +469,29 @@ impl Shard {
     }
 
     /// Marks the closed auctions among `slots` as candidates for finalization.
-    fn ripen(&mut self, slots: &[usize]) {
-        if self.rules() >= cold::SINCE {
-            let Shard { auctions, ripe, .. } = self;
+    fn mark_for_finalization(&mut self, slots: &[usize]) {
+        if self.rules() >= cold::RULES_V2 {
+            let Shard {
+                auctions,
+                finalize_slots,
+                ..
+            } = self;
             let closed = |slot: &&usize| matches!(auctions[**slot].phase, Phase::Closed(_));
-            ripe.extend(slots.iter().filter(closed));
+            finalize_slots.extend(slots.iter().filter(closed));
         }
     }
 
     /// Removes an auction. The last auction moves into its slot.
-    pub(crate) fn take_out(&mut self, slot: usize) -> Auction {
+    pub(crate) fn remove(&mut self, slot: usize) -> Auction {
         let old = self.auctions.len() - 1;
         for at in [slot, old] {
-            self.unkey(at);
+            self.unindex(at);
         }
         self.lagging.retain(|at| *at != slot);
-        let gone = self.auctions.swap_remove(slot);
-        self.index.remove(hash_one(gone.id.as_str()), |at| *at == slot);
+        let removed = self.auctions.swap_remove(slot);
+        self.index.remove(hash_str(removed.id.as_str()), |at| *at == slot);
         if slot != old {
-            let moved = hash_one(self.auctions[slot].id.as_str());
+            let moved = hash_str(self.auctions[slot].id.as_str());
             if let Some(at) = self.index.get_mut(moved, |at| *at == old) {
                 *at = slot;
             }
@@ -481,30 +502,30 @@ impl Shard {
             self.lagging.sort_unstable();
             self.reindex(slot);
         }
-        gone
+        removed
     }
 
     /// Removes a slot from the timer, expiry and start indexes.
-    fn unkey(&mut self, slot: usize) {
+    fn unindex(&mut self, slot: usize) {
         let auction = &mut self.auctions[slot];
-        move_key(&mut self.timers, &mut auction.timer, None, slot);
-        move_key(&mut self.expiries, &mut auction.expiry, None, slot);
+        move_key(&mut self.timers, &mut auction.timer_key, None, slot);
+        move_key(&mut self.expiries, &mut auction.expiry_key, None, slot);
         move_key(&mut self.starts, &mut auction.start_key, None, slot);
     }
 
     /// Updates the indexes for one auction. They depend only on current state, so a replica restored from a snapshot
     /// fires timers and expires rejections at the same entries as the others.
     pub(crate) fn reindex(&mut self, slot: usize) {
-        let ms = self.memory_ms();
+        let retention_ms = self.rejection_retention_ms();
         let auction = &mut self.auctions[slot];
-        let due = auction.due();
-        move_key(&mut self.timers, &mut auction.timer, due, slot);
-        let expiry = auction.once.next_expiry(ms);
-        move_key(&mut self.expiries, &mut auction.expiry, expiry, slot);
+        let due = auction.next_timer();
+        move_key(&mut self.timers, &mut auction.timer_key, due, slot);
+        let expiry = auction.idempotency.next_expiry(retention_ms);
+        move_key(&mut self.expiries, &mut auction.expiry_key, expiry, slot);
         // An auction cancelled before its start keeps `start_wall_ms` for display only.
         let start = auction.start_wall_ms.filter(|_| auction.phase == Phase::Scheduled);
         move_key(&mut self.starts, &mut auction.start_key, start, slot);
-        self.ripen(&[slot]);
+        self.mark_for_finalization(&[slot]);
     }
 }
 
@@ -523,25 +544,25 @@ fn move_key<K: Ord + Copy>(index: &mut BTreeSet<(K, usize)>, old: &mut Option<K>
 
 /// Whether `actor` may create an auction for `seller`.
 fn may_create(actor: &Actor, seller: &Id) -> bool {
-    let over = actor.rights.has(Rights::OPERATOR) || actor.rights.has(Rights::SYSTEM);
-    over || (actor.rights.has(Rights::SELLER) && actor.id == *seller)
+    let privileged = actor.rights.has(Rights::OPERATOR) || actor.rights.has(Rights::SYSTEM);
+    privileged || (actor.rights.has(Rights::SELLER) && actor.id == *seller)
 }
 
 /// The response to a command whose id is already in the idempotency table.
-pub(crate) fn tell(auction: &Auction, record: &Record, body: BodyHash, now: Stamp) -> Known {
+pub(crate) fn dedup_result(auction: &Auction, record: &StoredResult, body: BodyHash, now: ShardTime) -> DedupResult {
     if record.body == body {
-        Known::Verdict(auction.remembered(record))
+        DedupResult::Duplicate(auction.stored_verdict(record))
     } else {
-        Known::OtherBody(auction.verdict(Err(Reason::DupBody), now))
+        DedupResult::BodyMismatch(auction.verdict(Err(Reason::DupBody), now))
     }
 }
 
-impl Known {
+impl DedupResult {
     /// The verdict to return to the sender.
     #[must_use]
-    pub fn verdict(self) -> Verdict {
+    pub fn into_verdict(self) -> Verdict {
         match self {
-            Known::Verdict(verdict) | Known::OtherBody(verdict) => verdict,
+            DedupResult::Duplicate(verdict) | DedupResult::BodyMismatch(verdict) => verdict,
         }
     }
 }

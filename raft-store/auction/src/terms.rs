@@ -21,7 +21,7 @@ pub struct Definition {
     /// The auction's terms.
     pub terms: Terms,
     /// The earlier auction of the same item, if this one relists it.
-    pub again_of: Option<crate::AuctionId>,
+    pub relist_of: Option<crate::AuctionId>,
 }
 
 /// The rules of price, time and admission.
@@ -83,15 +83,15 @@ pub struct SoftClose {
 
 /// A validation error: a field that is out of range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Wrong {
+pub struct ValidationError {
     /// The field's name in the API.
     pub field: &'static str,
     /// The constraint that the field violates.
-    pub must: &'static str,
+    pub constraint: &'static str,
 }
 
 /// The rules version that introduced buy-now, bidder approval and commitments to proxy bids.
-pub const SINCE: u32 = 3;
+pub const RULES_V3: u32 = 3;
 /// Maximum length of a title, in characters.
 pub const TITLE_MAX: usize = 120;
 /// Maximum length of a description, in characters.
@@ -107,8 +107,15 @@ pub const PAUSE_MS: core::ops::RangeInclusive<u64> = 1_000..=86_400_000;
 /// Maximum length of a cancellation reason, in characters.
 pub const REASON_MAX: usize = 300;
 
-fn must(field: &'static str, holds: bool, must: &'static str) -> Result<(), Wrong> {
-    if holds { Ok(()) } else { Err(Wrong { field, must }) }
+fn require(field: &'static str, is_valid: bool, require: &'static str) -> Result<(), ValidationError> {
+    if is_valid {
+        Ok(())
+    } else {
+        Err(ValidationError {
+            field,
+            constraint: require,
+        })
+    }
 }
 
 impl Definition {
@@ -122,18 +129,18 @@ impl Definition {
     ///
     /// # Errors
     /// The first invalid field.
-    pub fn validate(&self) -> Result<(), Wrong> {
+    pub fn validate(&self) -> Result<(), ValidationError> {
         let one_line = |text: &str| !text.chars().any(char::is_control);
         let text = |text: &str| !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
         let title = self.title.chars().count();
-        must(
+        require(
             "title",
             (1..=TITLE_MAX).contains(&title) && one_line(&self.title),
             "one line of 1 to 120 characters",
         )?;
-        must("title", !self.title.trim().is_empty(), "not only spaces")?;
+        require("title", !self.title.trim().is_empty(), "not only spaces")?;
         let description = self.description.chars().count();
-        must(
+        require(
             "description",
             description <= DESCRIPTION_MAX && text(&self.description),
             "at most 4,000 characters",
@@ -147,12 +154,12 @@ impl Terms {
     ///
     /// # Errors
     /// The first invalid field.
-    pub fn validate(&self) -> Result<(), Wrong> {
+    pub fn validate(&self) -> Result<(), ValidationError> {
         let upper = self.currency.0.iter().all(u8::is_ascii_uppercase);
-        must("currency", upper, "three capital letters (ISO 4217)")?;
-        must("start_price", self.start_price <= MONEY_MAX, "at most 10^15")?;
+        require("currency", upper, "three capital letters (ISO 4217)")?;
+        require("start_price", self.start_price <= MONEY_MAX, "at most 10^15")?;
         self.validate_increments()?;
-        must(
+        require(
             "reserve",
             self.reserve.is_none_or(|r| r.amount <= MONEY_MAX),
             "at most 10^15",
@@ -161,42 +168,42 @@ impl Terms {
             .start_price
             .max(self.reserve.map_or(1, |reserve| reserve.amount))
             .max(1);
-        must(
+        require(
             "buy_now",
             self.buy_now.is_none_or(|now| (floor..=MONEY_MAX).contains(&now)),
             "at least the start price and the reserve, at most 10^15",
         )?;
-        must(
+        require(
             "duration_ms",
             DURATION_MS.contains(&self.duration_ms),
             "one second to thirty days",
         )?;
         if let Some(rush) = self.time.rush {
-            must("rush.cut_ppm_max", rush.cut_ppm_max <= 900_000, "at most 900,000")?;
-            must(
+            require("rush.cut_ppm_max", rush.cut_ppm_max <= 900_000, "at most 900,000")?;
+            require(
                 "rush.cut_per_raise_ppm",
                 rush.cut_per_raise_ppm <= 1_000_000_000,
                 "at most 1,000,000,000",
             )?;
-            must(
+            require(
                 "rush.floor_ms",
                 (3_000..=86_400_000).contains(&rush.floor_ms),
                 "three seconds to a day",
             )?;
         }
         if let Some(soft) = self.time.soft_close {
-            must(
+            require(
                 "soft_close.window_ms",
                 (1_000..=3_600_000).contains(&soft.window_ms),
                 "one second to an hour",
             )?;
             let reset = soft.window_ms..=3_600_000;
-            must(
+            require(
                 "soft_close.reset_to_ms",
                 reset.contains(&soft.reset_to_ms),
                 "from window_ms to an hour",
             )?;
-            must(
+            require(
                 "soft_close.extensions_max",
                 (1..=10_000).contains(&soft.extensions_max),
                 "1 to 10,000",
@@ -206,29 +213,29 @@ impl Terms {
     }
 
     /// Rows must ascend from 0, and `p + increment(p)` must never decrease, or a higher price could allow a lower bid.
-    fn validate_increments(&self) -> Result<(), Wrong> {
+    fn validate_increments(&self) -> Result<(), ValidationError> {
         let rows = &self.increments;
-        must("increments", (1..=INCREMENTS_MAX).contains(&rows.len()), "1 to 32 rows")?;
-        must(
+        require("increments", (1..=INCREMENTS_MAX).contains(&rows.len()), "1 to 32 rows")?;
+        require(
             "increments",
             rows.first().is_some_and(|row| row.0 == 0),
             "a first row from 0",
         )?;
-        must(
+        require(
             "increments",
             rows.iter().all(|row| row.0 <= MONEY_MAX),
             "rows at most from 10^15",
         )?;
-        must(
+        require(
             "increments",
             rows.iter().all(|row| (1..=MONEY_MAX).contains(&row.1)),
             "increments of 1 to 10^15",
         )?;
         for pair in rows.windows(2) {
             let ((_, before), (from, after)) = (pair[0], pair[1]);
-            must("increments", pair[0].0 < from, "rows in rising order")?;
+            require("increments", pair[0].0 < from, "rows in rising order")?;
             // At the highest price below this row, the minimum next bid is `from - 1 + before`.
-            must(
+            require(
                 "increments",
                 from - 1 + before <= from + after,
                 "p + increment(p) that never falls",
@@ -248,15 +255,15 @@ impl Terms {
 
     /// One increment above `price`. The result can exceed `MONEY_MAX`, in which case no further bid is possible.
     #[must_use]
-    pub fn above(&self, price: Money) -> Money {
+    pub fn one_increment_above(&self, price: Money) -> Money {
         price.saturating_add(self.increment(price))
     }
 
     /// The minimum next bid, capped at the buy-now price. Before the first bid it is the start price, but at least 1.
     #[must_use]
-    pub fn least(&self, price: Money, led: bool) -> Money {
-        let next = if led {
-            self.above(price)
+    pub fn min_next_bid(&self, price: Money, has_leader: bool) -> Money {
+        let next = if has_leader {
+            self.one_increment_above(price)
         } else {
             self.start_price.max(1)
         };
@@ -266,7 +273,7 @@ impl Terms {
     /// Raises `price` to the reserve if the leading bidder's `maximum` covers it. Otherwise a lone bidder who is
     /// willing to pay the reserve would not win.
     #[must_use]
-    pub fn lifted(&self, price: Money, maximum: Money) -> Money {
+    pub fn raised_to_reserve(&self, price: Money, maximum: Money) -> Money {
         let covered = self
             .reserve
             .map(|reserve| reserve.amount)
@@ -276,9 +283,9 @@ impl Terms {
 
     /// The lowest rules version that supports these terms.
     #[must_use]
-    pub fn since(&self) -> u32 {
+    pub fn min_rules_version(&self) -> u32 {
         if self.buy_now.is_some() || self.approval {
-            SINCE
+            RULES_V3
         } else {
             1
         }
@@ -287,6 +294,6 @@ impl Terms {
 
 /// Whether a cancellation reason is short enough and free of control characters.
 #[must_use]
-pub fn reason_fits(reason: &str) -> bool {
+pub fn is_valid_cancel_reason(reason: &str) -> bool {
     reason.chars().count() <= REASON_MAX && !reason.chars().any(char::is_control)
 }

@@ -19,19 +19,19 @@ mod head;
 mod line;
 mod replay;
 
-pub use line::Line;
+pub use line::ExportedEvent;
 
 use crate::{
-    AuctionView, Maximum, Money, Phase, Terms,
+    AuctionView, Money, Phase, ProxyBid, Terms,
     chain::{self, Hash},
 };
 use alloc::{format, string::String, vec::Vec};
 #[cfg(test)]
-pub(crate) use line::{cells, digest_of, opening};
+pub(crate) use line::{chain_line, details_digest, open_digest};
 
 /// The header of an export, which precedes its events.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Head {
+pub struct ExportHeader {
     /// The auction's id.
     pub auction: String,
     /// Version of the definition.
@@ -47,15 +47,15 @@ pub struct Head {
     /// The rules version that it went live with.
     pub rules: u32,
     /// The proxy bids, once they are revealed.
-    pub maxima: Vec<Maximum>,
+    pub proxy_bids: Vec<ProxyBid>,
     /// The claimed state.
-    pub shown: Shown,
+    pub claimed: ClaimedState,
 }
 
 /// The auction state that an export's header claims.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[allow(missing_docs)] // the fields of `Auction` in docs/openapi.json, by the same names
-pub struct Shown {
+pub struct ClaimedState {
     pub phase: String,
     pub outcome: Option<String>,
     pub seq: u64,
@@ -71,9 +71,9 @@ pub struct Shown {
     pub h: Hash,
 }
 
-impl From<&AuctionView> for Head {
-    fn from(view: &AuctionView) -> Head {
-        Head {
+impl From<&AuctionView> for ExportHeader {
+    fn from(view: &AuctionView) -> ExportHeader {
+        ExportHeader {
             auction: (&view.id).into(),
             version: view.version,
             seller: (&view.definition.seller).into(),
@@ -81,23 +81,23 @@ impl From<&AuctionView> for Head {
             description: view.definition.description.clone(),
             terms: view.definition.terms.clone(),
             rules: view.rules,
-            maxima: view.maxima.clone(),
-            shown: Shown {
-                phase: view.phase.word().into(),
+            proxy_bids: view.proxy_bids.clone(),
+            claimed: ClaimedState {
+                phase: view.phase.as_str().into(),
                 outcome: match view.phase {
-                    Phase::Closed(outcome) => Some(outcome.word().into()),
+                    Phase::Closed(outcome) => Some(outcome.as_str().into()),
                     _ => None,
                 },
                 seq: view.seq,
                 price: view.price,
-                least: view.least,
+                least: view.min_next_bid,
                 leader: view.leader.as_ref().map(String::from),
                 bids: view.bids,
                 reserve_met: view.reserve_met,
                 ends_at: view.ends_at.map(|stamp| stamp.0),
                 left_ms: view.left_ms,
                 start_at_ms: view.start_wall_ms,
-                ct: view.ct.0,
+                ct: view.shard_time.0,
                 h: view.hash,
             },
         }
@@ -106,18 +106,18 @@ impl From<&AuctionView> for Head {
 
 /// What the export reveals about the reserve.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Reserved {
+pub enum ReserveDisclosure {
     /// There is none.
     None,
     /// Only its commitment is known.
-    Sealed,
+    Committed,
     /// It was revealed, matches its commitment, and agrees with the outcome.
-    Opened(Money),
+    Revealed(Money),
 }
 
 /// The result of a successful verification.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Summary {
+pub struct VerifiedSummary {
     /// Events verified.
     pub events: u64,
     /// Bids among them.
@@ -129,66 +129,78 @@ pub struct Summary {
     /// `sold`, `unsold` or `cancelled`. `None` if the auction has not closed.
     pub outcome: Option<String>,
     /// Whether an `open` event commits to the terms. Without one (never live) they are unverified.
-    pub bound: bool,
+    pub terms_committed: bool,
     /// The reserve.
-    pub reserve: Reserved,
+    pub reserve: ReserveDisclosure,
     /// Whether every amount that affected a price is revealed, so that all prices were recomputed exactly.
     pub exact: bool,
     /// The number of revealed proxy bids, each checked against its commitment and the resulting prices.
-    pub maxima: usize,
+    pub proxy_bids: usize,
     /// The hash of the last event: two exports that agree on it agree on everything.
     pub hash: Hash,
 }
 
 /// A verification error: the first check that failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Broken {
+pub struct FailedCheck {
     /// The event's number, or `None` for the header.
     pub seq: Option<u64>,
     /// The name of the check.
     pub code: &'static str,
     /// A description of the mismatch.
-    pub what: String,
+    pub detail: String,
 }
 
 /// A failed check: its code and description.
-type Fault = (&'static str, String);
-type Check = Result<(), Fault>;
+type Mismatch = (&'static str, String);
+type CheckResult = Result<(), Mismatch>;
 
-fn holds(holds: bool, code: &'static str, what: impl FnOnce() -> String) -> Check {
-    if holds { Ok(()) } else { Err((code, what())) }
+fn require(require: bool, code: &'static str, detail: impl FnOnce() -> String) -> CheckResult {
+    if require { Ok(()) } else { Err((code, detail())) }
 }
 
 /// Verifies an export by replaying it.
 ///
 /// # Errors
 /// The first line that breaks the hash chain or a rule, or the first header field that the events contradict.
-pub fn verify(head: &Head, lines: impl IntoIterator<Item = Line>) -> Result<Summary, Broken> {
-    let of_head = |(code, what)| Broken { seq: None, code, what };
-    if let Err(wrong) = head.terms.validate() {
-        return Err(of_head(("terms", format!("{} must be {}", wrong.field, wrong.must))));
+pub fn verify(
+    header: &ExportHeader,
+    lines: impl IntoIterator<Item = ExportedEvent>,
+) -> Result<VerifiedSummary, FailedCheck> {
+    let header_error = |(code, detail)| FailedCheck {
+        seq: None,
+        code,
+        detail,
+    };
+    if let Err(invalid) = header.terms.validate() {
+        return Err(header_error((
+            "terms",
+            format!("{} must be {}", invalid.field, invalid.constraint),
+        )));
     }
-    let mut replay = replay::Replay::new(head);
+    let mut replay = replay::Replay::new(header);
     for line in lines {
         let seq = Some(line.seq);
-        replay.step(&line).map_err(|(code, what)| Broken { seq, code, what })?;
+        replay
+            .step(&line)
+            .map_err(|(code, detail)| FailedCheck { seq, code, detail })?;
     }
-    head::check(head, &replay).map_err(of_head)?;
-    let exact = replay.exact();
-    Ok(Summary {
+    head::check(header, &replay).map_err(header_error)?;
+    let exact = replay.is_exact();
+    Ok(VerifiedSummary {
         events: replay.seq,
         bids: replay.bids,
         price: replay.price,
         winner: replay.leader.filter(|_| replay.outcome.as_deref() == Some("sold")),
         outcome: replay.outcome,
-        bound: replay.bound,
-        reserve: match (replay.seal, head.terms.reserve) {
-            (None, _) => Reserved::None,
-            (Some(_), None) => Reserved::Sealed,
-            (Some(_), Some(reserve)) => Reserved::Opened(reserve.amount),
+        terms_committed: replay.terms_committed,
+        reserve: match (replay.reserve_commitment, header.terms.reserve) {
+            (None, _) => ReserveDisclosure::None,
+            (Some(_), None) => ReserveDisclosure::Committed,
+            (Some(_), Some(reserve)) => ReserveDisclosure::Revealed(reserve.amount),
         },
         exact,
-        maxima: head.maxima.len(),
+        proxy_bids: header.proxy_bids.len(),
         hash: replay.hash.unwrap_or(chain::genesis()),
     })
 }

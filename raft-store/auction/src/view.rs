@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::{AuctionId, Definition, Id, Maximum, Money, Outcome, Stamp, Standing};
+use crate::{ApprovalStatus, AuctionId, Definition, Id, Money, Outcome, ProxyBid, ShardTime};
 
 /// An auction's lifecycle phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,7 +23,7 @@ pub enum Phase {
 impl Phase {
     /// The phase's name in the API.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Phase::Draft => "draft",
             Phase::Scheduled => "scheduled",
@@ -51,7 +51,7 @@ pub struct AuctionView {
     /// Visible price: the start price before the first bid.
     pub price: Money,
     /// The minimum next bid.
-    pub least: Money,
+    pub min_next_bid: Money,
     /// The leading bidder.
     pub leader: Option<Id>,
     /// Accepted bids so far.
@@ -59,20 +59,20 @@ pub struct AuctionView {
     /// Whether the reserve is met. `None` if there is no reserve.
     pub reserve_met: Option<bool>,
     /// The current deadline, or the final one after the close.
-    pub ends_at: Option<Stamp>,
+    pub ends_at: Option<ShardTime>,
     /// Time left while paused, ms.
     pub left_ms: Option<u64>,
     /// Unix time of the scheduled start. Kept if the auction is cancelled before it starts.
     pub start_wall_ms: Option<u64>,
     /// The shard time of the latest event (0 before the first).
-    pub ct: Stamp,
+    pub shard_time: ShardTime,
     /// The hash of the latest event (`chain::genesis` before the first).
     pub hash: [u8; 32],
     /// The seller's stream: (node, stream id).
     pub stream: Option<(u64, Id)>,
     /// Points where a restore truncated the history, oldest first, as (new epoch, version that it continues from). This
     /// crate leaves it empty for the store to fill in.
-    pub cuts: Vec<(u64, u64)>,
+    pub truncations: Vec<(u64, u64)>,
     /// The rules version that it went live with, or would go live with.
     pub rules: u32,
     /// An operator paused it.
@@ -80,9 +80,9 @@ pub struct AuctionView {
     /// The reason given by the user who cancelled it.
     pub cancel_reason: Option<Box<str>>,
     /// Bidder approval status, for the seller. Empty in list views.
-    pub bidders: Vec<(Id, Standing)>,
+    pub bidders: Vec<(Id, ApprovalStatus)>,
     /// The proxy bids, revealed once it closed sold or unsold. Empty in list views.
-    pub maxima: Vec<Maximum>,
+    pub proxy_bids: Vec<ProxyBid>,
 }
 
 impl AuctionView {

@@ -19,7 +19,7 @@ fn bytes(seed: u64) -> Vec<u8> {
 }
 
 #[test]
-fn arbitrary_entries_keep_every_promise() {
+fn arbitrary_entries_preserve_the_invariants() {
     let (mut events, mut closes) = (0, 0);
     for seed in 0..4_000 {
         let Ok(made) = std::panic::catch_unwind(|| drive::drive(&bytes(seed))) else {
@@ -33,7 +33,7 @@ fn arbitrary_entries_keep_every_promise() {
 }
 
 #[test]
-fn no_bytes_and_one_byte() {
+fn empty_and_single_byte_inputs() {
     assert_eq!(drive::drive(&[]), (0, 0));
     for byte in 0..=255 {
         drive::drive(&[byte]);

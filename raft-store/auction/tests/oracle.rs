@@ -19,8 +19,9 @@ mod live;
 
 use auction::terms::{Rush, SoftClose};
 use auction::{
-    Action, Actor, Applied, AuctionParts, Cold, Command, Currency, Definition, Entry, Event, EventKind, Hold, Id,
-    Limits, Office, Outcome, Parts, Phase, Reason, Reserve, Rights, Shard, Stamp, Stamped, Terms, TimeRule,
+    Action, Actor, ApplyResult, AuctionSnapshot, ClockStall, ColdSummary, Command, Currency, Definition, Event,
+    EventKind, Id, LeaderEpoch, Outcome, Phase, Reason, RejectionLimits, Reserve, Rights, Shard, ShardEntry,
+    ShardSnapshot, ShardTime, Terms, TimeRule, TimedCommand,
 };
 
 fn id(text: &str) -> Id {
@@ -38,7 +39,7 @@ fn numbers(text: &str) -> Vec<u64> {
 }
 
 /// A scheduled auction with the model's terms. The model compresses time, so its durations are below our minimums.
-fn auction(words: &[&str]) -> AuctionParts {
+fn auction(words: &[&str]) -> AuctionSnapshot {
     let number = |i: usize| words[i].parse::<u64>().unwrap();
     let mode = words[4];
     let rush = Rush {
@@ -69,7 +70,7 @@ fn auction(words: &[&str]) -> AuctionParts {
         buy_now: None,
         approval: false,
     };
-    AuctionParts {
+    AuctionSnapshot {
         id: name(words[0]),
         version: 1,
         price: terms.start_price,
@@ -77,37 +78,37 @@ fn auction(words: &[&str]) -> AuctionParts {
             seller: id("seller"),
             title: "t".into(),
             description: String::new(),
-            again_of: None,
+            relist_of: None,
             terms,
         },
         phase: Phase::Scheduled,
         start_wall_ms: Some(1),
         leader: None,
-        maximum: 0,
+        leader_maximum: 0,
         bids: 0,
         extensions: 0,
-        live_at: Stamp(0),
+        live_at: ShardTime(0),
         ends_at: None,
         paused_at: None,
-        until: None,
+        pause_ends_at: None,
         paused_by_stream: false,
         stream: None,
-        stream_gone: false,
-        behind: None,
-        hold_next: 0,
+        stream_lost: false,
+        watermark: None,
+        next_stall: 0,
         events: Vec::new(),
-        once: Vec::new(),
+        idempotency: Vec::new(),
         rules: 1,
-        settled: None,
+        finalized: None,
         frozen: false,
         cancel_reason: None,
         bidders: Vec::new(),
-        maxima: Vec::new(),
+        proxy_bids: Vec::new(),
     }
 }
 
 /// Parses a command. The model's only actors are bidders, and they may send any command.
-fn command(text: &str) -> Stamped {
+fn command(text: &str) -> TimedCommand {
     let cells: Vec<&str> = text.split(':').collect();
     let [arrived, auction, kind, arg, bidder, key] = cells[..] else {
         panic!("{text}")
@@ -134,8 +135,8 @@ fn command(text: &str) -> Stamped {
         rights,
     };
     let key = (key != "0").then(|| id(key));
-    Stamped {
-        arrived: Stamp(arrived.parse().unwrap()),
+    TimedCommand {
+        arrived: ShardTime(arrived.parse().unwrap()),
         command: Command {
             auction: name(auction),
             actor,
@@ -150,29 +151,29 @@ fn list<T>(text: &str, item: impl Fn(&str) -> T) -> Vec<T> {
     text.split(',').filter(|part| !part.is_empty()).map(item).collect()
 }
 
-fn entry(line: &str) -> (Entry, &str) {
+fn entry(line: &str) -> (ShardEntry, &str) {
     let cells: Vec<&str> = line.split('|').collect();
-    let [head, behind, holds, commands, verdicts] = cells[..] else {
+    let [head, backlog, stalls, commands, verdicts] = cells[..] else {
         panic!("{line}")
     };
     let head = numbers(head);
-    let entry = Entry {
-        office: Office {
+    let entry = ShardEntry {
+        epoch: LeaderEpoch {
             term: head[0],
-            turn: head[1] as u32,
+            sub_epoch: head[1] as u32,
         },
-        n: head[2],
-        at: Stamp(head[3]),
-        behind: list(behind, |part| {
-            let (auction, stamp) = part.split_once(':').unwrap();
-            (name(auction), Stamp(stamp.parse().unwrap()))
+        seq: head[2],
+        at: ShardTime(head[3]),
+        backlog: list(backlog, |part| {
+            let (auction, time) = part.split_once(':').unwrap();
+            (name(auction), ShardTime(time.parse().unwrap()))
         }),
-        holds: list(holds, |part| {
-            let [stamp, lost_ms] = numbers(part)[..] else {
+        stalls: list(stalls, |part| {
+            let [time, lost_ms] = numbers(part)[..] else {
                 panic!("{part}")
             };
-            Hold {
-                stamp: Stamp(stamp),
+            ClockStall {
+                at: ShardTime(time),
                 lost_ms,
             }
         }),
@@ -183,7 +184,7 @@ fn entry(line: &str) -> (Entry, &str) {
 }
 
 /// Whether a verdict matches the model's. The model uses one code for every rejected start.
-fn same(want: &str, got: Result<(), Reason>, command: &Command) -> bool {
+fn verdict_matches(want: &str, got: Result<(), Reason>, command: &Command) -> bool {
     let starts = matches!(command.action, Action::Start { .. });
     match got {
         Ok(()) => want == "accepted",
@@ -211,18 +212,18 @@ fn event(event: &Event) -> String {
         EventKind::Pause { left_ms, until } => format!("pause {left_ms} {}", until.unwrap().0),
         EventKind::Resume { .. } => format!("resume {end}"),
         EventKind::Extend { .. } => format!("extend {end}"),
-        EventKind::Held { dms } => format!("held {dms}"),
+        EventKind::ClockStall { duration_ms: dms } => format!("held {dms}"),
         EventKind::Close { outcome } => {
             let winner = if *outcome == Outcome::Sold {
                 bidder(&event.leader)
             } else {
                 String::new()
             };
-            format!("close {} {} {winner}", outcome.word(), event.price)
+            format!("close {} {} {winner}", outcome.as_str(), event.price)
         }
         EventKind::Stream { .. } => panic!("the model has no streams"),
     };
-    format!("{} {} {what}", event.seq, event.ct.0)
+    format!("{} {} {what}", event.seq, event.shard_time.0)
 }
 
 fn model_event(words: &[&str]) -> String {
@@ -236,9 +237,9 @@ fn model_event(words: &[&str]) -> String {
 }
 
 /// Replays one story. Returns the counts of (entries, void entries, stalls, events), or the first difference.
-fn tell(story: &str) -> Result<[usize; 4], String> {
-    let title = story.lines().next().unwrap();
-    let of = |word: &'static str| story.lines().filter_map(move |line| line.strip_prefix(word));
+fn replay_scenario(scenario: &str) -> Result<[usize; 4], String> {
+    let title = scenario.lines().next().unwrap();
+    let of = |word: &'static str| scenario.lines().filter_map(move |line| line.strip_prefix(word));
     let auctions = of("auction ")
         .map(|line| auction(&line.split(' ').collect::<Vec<_>>()))
         .collect::<Vec<_>>();
@@ -248,9 +249,10 @@ fn tell(story: &str) -> Result<[usize; 4], String> {
     for line in of("entry ") {
         let (entry, verdicts) = entry(line);
         count[0] += 1;
-        count[2] += entry.holds.len();
-        count[1] +=
-            usize::from(judge(&mut shard, &entry, verdicts).map_err(|what| format!("{title}: {what} in {line}"))?);
+        count[2] += entry.stalls.len();
+        count[1] += usize::from(
+            apply_and_compare(&mut shard, &entry, verdicts).map_err(|what| format!("{title}: {what} in {line}"))?,
+        );
     }
     for auction in ids {
         let number = &auction.as_str()[1..];
@@ -271,7 +273,7 @@ fn tell(story: &str) -> Result<[usize; 4], String> {
         count[3] += got.len();
     }
     let end = numbers(of("end ").next().unwrap());
-    let (top, clamped) = (shard.top().0, shard.clamped());
+    let (top, clamped) = (shard.time().0, shard.clamped());
     if (top, clamped) != (end[0], end[1]) {
         return Err(format!("{title}: top {top}, {clamped} clamped, the model says {end:?}"));
     }
@@ -279,37 +281,37 @@ fn tell(story: &str) -> Result<[usize; 4], String> {
 }
 
 /// A new shard with these auctions.
-fn shard(auctions: Vec<AuctionParts>) -> Shard {
-    let parts = Parts {
-        office: Office::default(),
-        n: 0,
-        top: Stamp(0),
+fn shard(auctions: Vec<AuctionSnapshot>) -> Shard {
+    let snapshot = ShardSnapshot {
+        epoch: LeaderEpoch::default(),
+        entry_seq: 0,
+        time: ShardTime(0),
         clamped: 0,
-        holds: Vec::new(),
-        hold_first: 0,
+        stalls: Vec::new(),
+        first_stall: 0,
         auctions,
         rules: 1,
-        cold: Cold::default(),
+        cold: ColdSummary::default(),
     };
-    let limits = Limits {
-        refusals_max: 3,
-        refusals_ms: u64::MAX,
+    let limits = RejectionLimits {
+        per_actor_max: 3,
+        retention_ms: u64::MAX,
     };
-    Shard::from_parts(limits, parts).unwrap()
+    Shard::from_snapshot(limits, snapshot).unwrap()
 }
 
 /// Applies an entry and compares it with the model's verdicts. Returns whether it was void, or the difference.
-fn judge(shard: &mut Shard, entry: &Entry, verdicts: &str) -> Result<bool, String> {
+fn apply_and_compare(shard: &mut Shard, entry: &ShardEntry, verdicts: &str) -> Result<bool, String> {
     match shard.apply(entry) {
-        Applied::Void if verdicts == "void" => Ok(true),
-        Applied::Void => Err("void here".to_owned()),
-        Applied::Done(done) => {
+        ApplyResult::Void if verdicts == "void" => Ok(true),
+        ApplyResult::Void => Err("void here".to_owned()),
+        ApplyResult::Applied(done) => {
             let want = list(verdicts, str::to_owned);
             if want.len() != done.verdicts.len() {
                 return Err(format!("{} verdicts", done.verdicts.len()));
             }
-            for ((want, verdict), stamped) in want.iter().zip(&done.verdicts).zip(&entry.commands) {
-                if !same(want, verdict.outcome, &stamped.command) {
+            for ((want, verdict), timed) in want.iter().zip(&done.verdicts).zip(&entry.commands) {
+                if !verdict_matches(want, verdict.outcome, &timed.command) {
                     return Err(format!("{verdict:?}"));
                 }
             }
@@ -319,19 +321,19 @@ fn judge(shard: &mut Shard, entry: &Entry, verdicts: &str) -> Result<bool, Strin
 }
 
 #[test]
-fn every_story_of_the_model_comes_out_the_same() {
+fn recorded_model_runs_match() {
     let text = include_str!("data/clock_model.txt");
-    let stories: Vec<String> = text
+    let scenarios: Vec<String> = text
         .split("\nstory ")
-        .map(|story| format!("story {}", story.trim_start_matches("story ")))
+        .map(|scenario| format!("story {}", scenario.trim_start_matches("story ")))
         .collect();
-    let sum = stories
+    let sum = scenarios
         .iter()
-        .map(|story| tell(story).unwrap_or_else(|difference| panic!("{difference}")))
+        .map(|scenario| replay_scenario(scenario).unwrap_or_else(|difference| panic!("{difference}")))
         .fold([0; 4], |sum, one| [0, 1, 2, 3].map(|i| sum[i] + one[i]));
     // The stories must include enough void entries and stalls to test them.
     assert!(
-        stories.len() > 20 && sum[0] > 1_000 && sum[1] > 50 && sum[2] > 50 && sum[3] > 500,
+        scenarios.len() > 20 && sum[0] > 1_000 && sum[1] > 50 && sum[2] > 50 && sum[3] > 500,
         "{sum:?}"
     );
 }

@@ -3,7 +3,7 @@
 //! Each rejection has a code for scripts and a message for operators. Some can be forced by giving a reason, which is
 //! recorded.
 
-use crate::{Node, NodeId, Origin, Override, ReplicaId, ShardId};
+use crate::{Node, NodeId, Override, RecoverySource, ReplicaId, ShardId};
 use std::fmt;
 
 /// Maximum node weight. Above it, small shares would be lost to rounding.
@@ -13,7 +13,7 @@ pub const TEXT_MAX: usize = 200;
 
 /// A requested change to the cluster map.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Change {
+pub enum MapChange {
     /// Adds a node, or adds again one that holds no replicas.
     Join(Node),
     /// A member has lost its data. It gets a fresh meta replica, and the mover replaces its other replicas in place.
@@ -34,11 +34,11 @@ pub enum Change {
     /// Removes a node permanently.
     Decommission(NodeId),
     /// Marks a node that was unreachable for too long as lost, so that its replicas are replaced.
-    Lose(NodeId),
+    MarkLost(NodeId),
     /// Adds a placement override for one shard.
     Override(Override),
     /// Removes the override for a shard and node.
-    Lift(ShardId, NodeId),
+    ClearOverride(ShardId, NodeId),
     /// Moves one replica to another node and pins it there temporarily.
     Move {
         /// The shard.
@@ -55,11 +55,11 @@ pub enum Change {
     /// Drops the target of one shard (or of all), and rolls back moves in progress where that is still possible.
     Cancel(Option<ShardId>),
     /// Pauses rebalancing.
-    Pause,
+    PauseRebalance,
     /// Resumes rebalancing.
-    Go,
+    ResumeRebalance,
     /// Records a leadership transfer in the audit log. The placement is unchanged.
-    HandedOver {
+    LeadershipTransferred {
         /// The shard.
         shard: ShardId,
         /// The previous leader.
@@ -68,112 +68,114 @@ pub enum Change {
     /// Announces an external restart of a node, so that it is checked for safety and recorded in the audit log.
     Restart(NodeId),
     /// Records a backup in the audit log. The placement is unchanged.
-    Copy,
+    Backup,
     /// Raises the cluster version. This cannot be undone.
     Upgrade(u32),
     /// Fences a shard on every node so that it can be recovered on one. The old replicas keep their data.
-    Seal {
+    BeginRecovery {
         /// The shard.
         shard: ShardId,
         /// The node that restores it.
         node: NodeId,
         /// The recovery source.
-        from: Origin,
+        from: RecoverySource,
     },
     /// Lifts the fence and makes the restored replica the shard's only one. Sent by the node, not by an operator.
-    Found(ShardId),
+    FinishRecovery(ShardId),
 }
 
-impl fmt::Display for Change {
+impl fmt::Display for MapChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Change::Join(node) => write!(f, "node {} joins", node.id.0),
-            Change::Rejoin { node, .. } => write!(f, "node {} rejoins with an empty data directory", node.id.0),
-            Change::Address(node) => write!(f, "node {} is at {} now", node.id.0, node.grpc),
-            Change::Drain(node) => write!(f, "node {} drains", node.0),
-            Change::Resume(node) => write!(f, "node {} takes shards again", node.0),
-            Change::Weight(node, weight) => write!(f, "node {} has weight {weight}", node.0),
-            Change::Decommission(node) => write!(f, "node {} goes for good", node.0),
-            Change::Lose(node) => write!(f, "node {} is lost", node.0),
-            Change::Override(o) => write!(
+            MapChange::Join(node) => write!(f, "node {} joins", node.id.0),
+            MapChange::Rejoin { node, .. } => write!(f, "node {} rejoins with an empty data directory", node.id.0),
+            MapChange::Address(node) => write!(f, "node {} is at {} now", node.id.0, node.grpc),
+            MapChange::Drain(node) => write!(f, "node {} drains", node.0),
+            MapChange::Resume(node) => write!(f, "node {} takes shards again", node.0),
+            MapChange::Weight(node, weight) => write!(f, "node {} has weight {weight}", node.0),
+            MapChange::Decommission(node) => write!(f, "node {} goes for good", node.0),
+            MapChange::MarkLost(node) => write!(f, "node {} is lost", node.0),
+            MapChange::Override(o) => write!(
                 f,
                 "shard {}: {} {} for {}",
                 o.shard.0,
-                o.wish.word(),
-                o.wish.node().0,
+                o.constraint.as_str(),
+                o.constraint.node().0,
                 o.owner
             ),
-            Change::Lift(shard, node) => write!(f, "shard {}: no override for node {}", shard.0, node.0),
-            Change::Move { shard, from, to, owner } => {
+            MapChange::ClearOverride(shard, node) => write!(f, "shard {}: no override for node {}", shard.0, node.0),
+            MapChange::Move { shard, from, to, owner } => {
                 write!(
                     f,
                     "shard {}: from node {} to node {} for {owner}",
                     shard.0, from.0, to.0
                 )
             }
-            Change::Rebalance => f.write_str("rebalance"),
-            Change::Cancel(Some(shard)) => write!(f, "shard {}: cancel", shard.0),
-            Change::Cancel(None) => f.write_str("cancel all"),
-            Change::Pause => f.write_str("pause"),
-            Change::Go => f.write_str("go on"),
-            Change::HandedOver { shard, from } => write!(f, "shard {}: leadership away from node {}", shard.0, from.0),
-            Change::Restart(node) => write!(f, "node {} is restarted", node.0),
-            Change::Copy => f.write_str("shards are copied into a backup"),
-            Change::Upgrade(to) => write!(f, "cluster version {to}"),
-            Change::Seal { shard, node, from } => {
-                let from = from.word();
+            MapChange::Rebalance => f.write_str("rebalance"),
+            MapChange::Cancel(Some(shard)) => write!(f, "shard {}: cancel", shard.0),
+            MapChange::Cancel(None) => f.write_str("cancel all"),
+            MapChange::PauseRebalance => f.write_str("pause"),
+            MapChange::ResumeRebalance => f.write_str("go on"),
+            MapChange::LeadershipTransferred { shard, from } => {
+                write!(f, "shard {}: leadership away from node {}", shard.0, from.0)
+            }
+            MapChange::Restart(node) => write!(f, "node {} is restarted", node.0),
+            MapChange::Backup => f.write_str("shards are copied into a backup"),
+            MapChange::Upgrade(to) => write!(f, "cluster version {to}"),
+            MapChange::BeginRecovery { shard, node, from } => {
+                let from = from.as_str();
                 write!(
                     f,
                     "shard {}: closed, to be founded anew from {from} on node {}",
                     shard.0, node.0
                 )
             }
-            Change::Found(shard) => write!(f, "shard {}: founded anew", shard.0),
+            MapChange::FinishRecovery(shard) => write!(f, "shard {}: founded anew", shard.0),
         }
     }
 }
 
 /// Why a change is rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Refusal {
+pub enum ChangeRejection {
     /// No such node.
     UnknownNode(NodeId),
     /// No such shard.
     UnknownShard(ShardId),
     /// The node is decommissioned: its id is never used again.
-    Gone(NodeId),
+    Decommissioned(NodeId),
     /// The node id is in use.
-    Taken(NodeId),
+    NodeIdInUse(NodeId),
     /// The map holds the maximum number of these objects.
     TooMany(&'static str),
     /// Fewer nodes would accept shards than the replication factor requires.
-    TooFew {
+    TooFewNodes {
         /// The number of nodes that would accept shards.
         left: usize,
         /// The required number of replicas per shard.
         wanted: usize,
     },
     /// The node is the last one that accepts shards.
-    Last(NodeId),
+    LastActiveNode(NodeId),
     /// The node has no replica of the shard.
-    NotThere(ShardId, NodeId),
+    NoReplica(ShardId, NodeId),
     /// The node has a replica of the shard already.
-    There(ShardId, NodeId),
+    HasReplica(ShardId, NodeId),
     /// The node accepts no shards.
-    TakesNone(NodeId),
+    AcceptsNoShards(NodeId),
     /// Two replicas would share a zone although there are enough zones.
     SameZone(ShardId, String),
     /// The shard has a move in progress.
-    UnderWay(ShardId),
+    MoveInProgress(ShardId),
     /// There is nothing to cancel, or it is too late to roll back.
     NothingToCancel,
     /// The cluster is already at this version or a later one.
     NotNewer {
         /// The current cluster version.
-        now: u32,
+        current: u32,
     },
     /// A node's build does not support the version.
-    TooOld {
+    BuildTooOld {
         /// The node.
         node: NodeId,
         /// The newest version that it supports.
@@ -182,15 +184,15 @@ pub enum Refusal {
         wanted: u32,
     },
     /// A node is unreachable, so its build is unknown.
-    Unheard(NodeId),
+    Unreachable(NodeId),
     /// Recovery permanently discards the shard's other replicas.
-    GivesUp(ShardId),
+    DiscardsReplicas(ShardId),
     /// The shard is not being recovered.
-    NotSealed(ShardId),
+    NotRecovering(ShardId),
     /// The shard is fenced for recovery and accepts no other change.
-    Sealed(ShardId),
+    Recovering(ShardId),
     /// Without the node, the shard would lack a quorum of caught-up replicas.
-    NotWhole(ShardId, String),
+    WouldLoseQuorum(ShardId, String),
     /// The change would disturb a live auction that closes soon.
     ClosesSoon {
         /// The shard.
@@ -201,56 +203,56 @@ pub enum Refusal {
     /// A string exceeds its length limit.
     TooLong {
         /// The field.
-        what: &'static str,
+        field: &'static str,
         /// The limit, in characters.
-        most: usize,
+        max: usize,
     },
     /// The weight exceeds `WEIGHT_MAX`.
-    TooHeavy(u32),
+    WeightTooHigh(u32),
     /// A change was forced with an empty reason.
     NoReason,
     /// A leadership transfer is not possible now, or timed out.
-    NotNow(ShardId, String),
+    TransferFailed(ShardId, String),
     /// The plan was made for another version of the map.
-    Stale {
+    StalePlan {
         /// The plan's base version.
-        of: u64,
+        base: u64,
         /// The current version.
-        now: u64,
+        current: u64,
     },
 }
 
-impl Refusal {
+impl ChangeRejection {
     /// A code that scripts can match.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
-            Refusal::UnknownNode(_) => "unknown_node",
-            Refusal::UnknownShard(_) => "unknown_shard",
-            Refusal::Gone(_) => "gone",
-            Refusal::Taken(_) => "taken",
-            Refusal::TooMany(_) => "too_many",
-            Refusal::TooFew { .. } => "too_few",
-            Refusal::Last(_) => "last",
-            Refusal::NotThere(..) => "not_there",
-            Refusal::There(..) => "there",
-            Refusal::TakesNone(_) => "takes_none",
-            Refusal::SameZone(..) => "same_zone",
-            Refusal::UnderWay(_) => "under_way",
-            Refusal::NothingToCancel => "nothing_to_cancel",
-            Refusal::NotNewer { .. } => "not_newer",
-            Refusal::TooOld { .. } => "version_newer",
-            Refusal::Unheard(_) => "unheard",
-            Refusal::GivesUp(_) => "gives_up",
-            Refusal::NotSealed(_) => "not_sealed",
-            Refusal::Sealed(_) => "shard_sealed",
-            Refusal::NotWhole(..) => "not_whole",
-            Refusal::ClosesSoon { .. } => "closes_soon",
-            Refusal::TooLong { .. } => "too_long",
-            Refusal::TooHeavy(_) => "too_heavy",
-            Refusal::NoReason => "no_reason",
-            Refusal::NotNow(..) => "not_now",
-            Refusal::Stale { .. } => "stale",
+            ChangeRejection::UnknownNode(_) => "unknown_node",
+            ChangeRejection::UnknownShard(_) => "unknown_shard",
+            ChangeRejection::Decommissioned(_) => "gone",
+            ChangeRejection::NodeIdInUse(_) => "taken",
+            ChangeRejection::TooMany(_) => "too_many",
+            ChangeRejection::TooFewNodes { .. } => "too_few",
+            ChangeRejection::LastActiveNode(_) => "last",
+            ChangeRejection::NoReplica(..) => "not_there",
+            ChangeRejection::HasReplica(..) => "there",
+            ChangeRejection::AcceptsNoShards(_) => "takes_none",
+            ChangeRejection::SameZone(..) => "same_zone",
+            ChangeRejection::MoveInProgress(_) => "under_way",
+            ChangeRejection::NothingToCancel => "nothing_to_cancel",
+            ChangeRejection::NotNewer { .. } => "not_newer",
+            ChangeRejection::BuildTooOld { .. } => "version_newer",
+            ChangeRejection::Unreachable(_) => "unheard",
+            ChangeRejection::DiscardsReplicas(_) => "gives_up",
+            ChangeRejection::NotRecovering(_) => "not_sealed",
+            ChangeRejection::Recovering(_) => "shard_sealed",
+            ChangeRejection::WouldLoseQuorum(..) => "not_whole",
+            ChangeRejection::ClosesSoon { .. } => "closes_soon",
+            ChangeRejection::TooLong { .. } => "too_long",
+            ChangeRejection::WeightTooHigh(_) => "too_heavy",
+            ChangeRejection::NoReason => "no_reason",
+            ChangeRejection::TransferFailed(..) => "not_now",
+            ChangeRejection::StalePlan { .. } => "stale",
         }
     }
 
@@ -259,64 +261,77 @@ impl Refusal {
     pub fn may_be_forced(&self) -> bool {
         matches!(
             self,
-            Refusal::TooFew { .. }
-                | Refusal::SameZone(..)
-                | Refusal::GivesUp(_)
-                | Refusal::NotWhole(..)
-                | Refusal::ClosesSoon { .. }
+            ChangeRejection::TooFewNodes { .. }
+                | ChangeRejection::SameZone(..)
+                | ChangeRejection::DiscardsReplicas(_)
+                | ChangeRejection::WouldLoseQuorum(..)
+                | ChangeRejection::ClosesSoon { .. }
         )
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for ChangeRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::UnknownNode(node) => write!(f, "there is no node {}", node.0),
-            Refusal::UnknownShard(shard) => write!(f, "there is no shard {}", shard.0),
-            Refusal::Gone(node) => write!(f, "node {} is decommissioned; its id is never used again", node.0),
-            Refusal::Taken(node) => write!(f, "node id {} is in use: choose another node.id", node.0),
-            Refusal::TooMany(what) => write!(f, "too many {what}"),
-            Refusal::TooFew { left, wanted } => {
+            ChangeRejection::UnknownNode(node) => write!(f, "there is no node {}", node.0),
+            ChangeRejection::UnknownShard(shard) => write!(f, "there is no shard {}", shard.0),
+            ChangeRejection::Decommissioned(node) => {
+                write!(f, "node {} is decommissioned; its id is never used again", node.0)
+            }
+            ChangeRejection::NodeIdInUse(node) => write!(f, "node id {} is in use: choose another node.id", node.0),
+            ChangeRejection::TooMany(objects) => write!(f, "too many {objects}"),
+            ChangeRejection::TooFewNodes { left, wanted } => {
                 write!(
                     f,
                     "only {left} nodes would take shards, and each shard wants {wanted} replicas"
                 )
             }
-            Refusal::Last(node) => write!(f, "node {} is the last that takes shards", node.0),
-            Refusal::NotThere(shard, node) => write!(f, "node {} has no replica of shard {}", node.0, shard.0),
-            Refusal::There(shard, node) => write!(f, "node {} has a replica of shard {} already", node.0, shard.0),
-            Refusal::TakesNone(node) => write!(f, "node {} takes no shards", node.0),
-            Refusal::SameZone(shard, zone) => {
+            ChangeRejection::LastActiveNode(node) => write!(f, "node {} is the last that takes shards", node.0),
+            ChangeRejection::NoReplica(shard, node) => write!(f, "node {} has no replica of shard {}", node.0, shard.0),
+            ChangeRejection::HasReplica(shard, node) => {
+                write!(f, "node {} has a replica of shard {} already", node.0, shard.0)
+            }
+            ChangeRejection::AcceptsNoShards(node) => write!(f, "node {} takes no shards", node.0),
+            ChangeRejection::SameZone(shard, zone) => {
                 write!(f, "shard {} would have two replicas in zone {zone}", shard.0)
             }
-            Refusal::UnderWay(shard) => write!(f, "a move of shard {} is under way", shard.0),
-            Refusal::NothingToCancel => f.write_str("nothing is under way that could still be cancelled"),
-            Refusal::NotNewer { now } => write!(f, "the cluster is at version {now} already; there is no way back"),
-            Refusal::TooOld { node, newest, wanted } => write!(
+            ChangeRejection::MoveInProgress(shard) => write!(f, "a move of shard {} is under way", shard.0),
+            ChangeRejection::NothingToCancel => f.write_str("nothing is under way that could still be cancelled"),
+            ChangeRejection::NotNewer { current } => {
+                write!(f, "the cluster is at version {current} already; there is no way back")
+            }
+            ChangeRejection::BuildTooOld { node, newest, wanted } => write!(
                 f,
                 "node {}: its build knows up to cluster version {newest}, not {wanted}: give it a newer build",
                 node.0
             ),
-            Refusal::Unheard(node) => write!(
+            ChangeRejection::Unreachable(node) => write!(
                 f,
                 "node {} doesn't answer: bring it back, or decommission it, so that no old build comes back later",
                 node.0
             ),
-            Refusal::GivesUp(shard) => write!(
+            ChangeRejection::DiscardsReplicas(shard) => write!(
                 f,
                 "shard {}: whatever its present replicas have and the new one hasn't is lost for good",
                 shard.0
             ),
-            Refusal::NotSealed(shard) => write!(f, "shard {} isn't being founded anew", shard.0),
-            Refusal::Sealed(shard) => write!(f, "shard {} is closed while it is founded anew", shard.0),
-            Refusal::NotWhole(shard, why) | Refusal::NotNow(shard, why) => write!(f, "shard {}: {why}", shard.0),
-            Refusal::ClosesSoon { shard, in_ms } => {
+            ChangeRejection::NotRecovering(shard) => write!(f, "shard {} isn't being founded anew", shard.0),
+            ChangeRejection::Recovering(shard) => write!(f, "shard {} is closed while it is founded anew", shard.0),
+            ChangeRejection::WouldLoseQuorum(shard, why) | ChangeRejection::TransferFailed(shard, why) => {
+                write!(f, "shard {}: {why}", shard.0)
+            }
+            ChangeRejection::ClosesSoon { shard, in_ms } => {
                 write!(f, "a live auction of shard {} closes in {in_ms} ms", shard.0)
             }
-            Refusal::TooLong { what, most } => write!(f, "the {what} is longer than {most} characters"),
-            Refusal::NoReason => f.write_str("guard rails are overridden for a reason only, and none was given"),
-            Refusal::TooHeavy(weight) => write!(f, "a weight of {weight}: at most {WEIGHT_MAX}"),
-            Refusal::Stale { of, now } => write!(f, "the plan is of version {of}; the map is at {now}: read it again"),
+            ChangeRejection::TooLong { field, max } => write!(f, "the {field} is longer than {max} characters"),
+            ChangeRejection::NoReason => {
+                f.write_str("guard rails are overridden for a reason only, and none was given")
+            }
+            ChangeRejection::WeightTooHigh(weight) => write!(f, "a weight of {weight}: at most {WEIGHT_MAX}"),
+            ChangeRejection::StalePlan { base, current } => write!(
+                f,
+                "the plan is of version {base}; the map is at {current}: read it again"
+            ),
         }
     }
 }

@@ -4,9 +4,9 @@
 //! node liveness.
 
 use crate::{
-    ClusterMap, Node, NodeId, Override, Rules, ShardId, Standing,
-    place::{bounds, wanted},
-    plan::{META_VOTERS, meta_order, meta_wanted},
+    ClusterMap, Node, NodeId, NodeState, Override, PlacementRules, ShardId,
+    place::{load_bounds, target_placement},
+    plan::{META_VOTERS, meta_order, meta_target},
     rank::{rank_shard, score},
 };
 
@@ -18,7 +18,7 @@ pub struct Candidate {
     /// Its zone.
     pub zone: String,
     /// Its membership state.
-    pub standing: Standing,
+    pub state: NodeState,
     /// Its weight.
     pub weight: u32,
     /// Its rendezvous score, highest first. `None` if it accepts no shards.
@@ -26,18 +26,18 @@ pub struct Candidate {
     /// Its position in the rendezvous order, from 1. `None` if it accepts no shards.
     pub rank: Option<usize>,
     /// The number of auction shard replicas that it holds.
-    pub held: u64,
+    pub replica_count: u64,
     /// The maximum number that it may hold.
-    pub bound: u64,
+    pub load_bound: u64,
     /// Has a replica of the shard.
-    pub has: bool,
+    pub has_replica: bool,
     /// Would have one after a rebalance now.
-    pub wanted: bool,
+    pub in_target: bool,
 }
 
 /// The explanation of a shard's placement.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Explained {
+pub struct PlacementExplanation {
     /// The shard.
     pub shard: ShardId,
     /// All nodes, best first. Those that accept no shards come last.
@@ -45,85 +45,85 @@ pub struct Explained {
     /// Its overrides, including ignored ones.
     pub overrides: Vec<Override>,
     /// The ignored overrides with their reasons, and other notes.
-    pub void: Vec<String>,
+    pub notes: Vec<String>,
     /// Its target nodes, if it has not reached them yet.
-    pub goal: Option<Vec<NodeId>>,
+    pub target: Option<Vec<NodeId>>,
 }
 
 /// Shard 0 has its own placement rule: current voters stay, and others are added in a separate rendezvous order until
 /// there are enough.
-fn explain_meta(map: &ClusterMap) -> Explained {
-    let (order, wanted) = (meta_order(map), meta_wanted(map));
+fn explain_meta(map: &ClusterMap) -> PlacementExplanation {
+    let (order, wanted) = (meta_order(map), meta_target(map));
     let candidate = |node: &Node| {
-        let has = map.replica_on(ShardId::META, node.id).is_some();
+        let has_replica = map.replica_on(ShardId::META, node.id).is_some();
         Candidate {
             node: node.id,
             zone: node.zone.clone(),
-            standing: map.standing(node.id),
+            state: map.node_state(node.id),
             weight: node.weight,
             score: None,
-            rank: order.iter().position(|other| *other == node.id).map(|place| place + 1),
-            held: u64::from(has),
-            bound: 1,
-            has,
-            wanted: wanted.contains(&node.id),
+            rank: order.iter().position(|other| *other == node.id).map(|index| index + 1),
+            replica_count: u64::from(has_replica),
+            load_bound: 1,
+            has_replica,
+            in_target: wanted.contains(&node.id),
         }
     };
     let mut candidates: Vec<Candidate> = map.nodes.values().map(candidate).collect();
-    candidates.sort_by_key(|candidate| (!candidate.has, candidate.rank.unwrap_or(usize::MAX)));
+    candidates.sort_by_key(|candidate| (!candidate.has_replica, candidate.rank.unwrap_or(usize::MAX)));
     let note = format!(
         "shard 0 is the cluster's map: an odd number of nodes keep it, {META_VOTERS} at most, in distinct zones if they can; \
          weights and overrides don't count, who keeps it stays, and all others follow it without a vote"
     );
-    Explained {
+    PlacementExplanation {
         shard: ShardId::META,
         candidates,
         overrides: Vec::new(),
-        void: vec![note],
-        goal: map.steering.goal.get(&ShardId::META).cloned(),
+        notes: vec![note],
+        target: map.rebalance.target.get(&ShardId::META).cloned(),
     }
 }
 
 /// Explains a shard's placement.
 #[must_use]
-pub fn explain(map: &ClusterMap, shard: ShardId, rules: Rules, now_ms: u64) -> Explained {
+pub fn explain(map: &ClusterMap, shard: ShardId, rules: PlacementRules, now_ms: u64) -> PlacementExplanation {
     if shard == ShardId::META {
         return explain_meta(map);
     }
-    let (goals, void) = wanted(map, rules, now_ms);
-    let wanted = goals.get(&shard).cloned().unwrap_or_default();
-    let order = rank_shard(shard, map.nodes.keys().map(|node| (*node, map.share(*node))));
-    let bounds = bounds(map, rules);
+    let (targets, notes) = target_placement(map, rules, now_ms);
+    let wanted = targets.get(&shard).cloned().unwrap_or_default();
+    let order = rank_shard(shard, map.nodes.keys().map(|node| (*node, map.effective_weight(*node))));
+    let bounds = load_bounds(map, rules);
     let candidate = |node: NodeId| {
         let known = map.nodes.get(&node);
-        let share = map.share(node);
+        let share = map.effective_weight(node);
         Candidate {
             node,
             zone: known.map_or(String::new(), |known| known.zone.clone()),
-            standing: map.standing(node),
+            state: map.node_state(node),
             weight: known.map_or(0, |known| known.weight),
             score: (share > 0).then(|| score(shard, node, share)),
-            rank: order.iter().position(|other| *other == node).map(|place| place + 1),
-            held: map.shards_on(node).filter(|seat| seat.0 != ShardId::META).count() as u64,
-            bound: bounds.get(&node).copied().unwrap_or(0),
-            has: map.replica_on(shard, node).is_some(),
-            wanted: wanted.contains(&node),
+            rank: order.iter().position(|other| *other == node).map(|index| index + 1),
+            replica_count: map.shards_on(node).filter(|replica| replica.0 != ShardId::META).count() as u64,
+            load_bound: bounds.get(&node).copied().unwrap_or(0),
+            has_replica: map.replica_on(shard, node).is_some(),
+            in_target: wanted.contains(&node),
         }
     };
     let mut candidates: Vec<Candidate> = map.nodes.keys().map(|node| candidate(*node)).collect();
     candidates.sort_by_key(|candidate| candidate.rank.unwrap_or(usize::MAX));
-    let ours = |text: &String| text.starts_with(&format!("shard {}:", shard.0));
-    Explained {
+    let is_about_shard = |text: &String| text.starts_with(&format!("shard {}:", shard.0));
+    PlacementExplanation {
         shard,
         candidates,
         overrides: map
-            .steering
+            .rebalance
             .overrides
             .iter()
             .filter(|o| o.shard == shard)
             .cloned()
             .collect(),
-        void: void.into_iter().filter(ours).collect(),
-        goal: map.steering.goal.get(&shard).cloned(),
+        notes: notes.into_iter().filter(is_about_shard).collect(),
+        target: map.rebalance.target.get(&shard).cloned(),
     }
 }

@@ -25,15 +25,17 @@ pub mod rank;
 mod restart;
 mod steering;
 
-pub use change::{Change, Refusal, TEXT_MAX, WEIGHT_MAX};
-pub use explain::{Candidate, Explained, explain};
-pub use mover::{Decision, Facts, GroupFacts, Work, decide};
-pub use overrides::{Override, Wish};
-pub use place::{Rules, place};
+pub use change::{ChangeRejection, MapChange, TEXT_MAX, WEIGHT_MAX};
+pub use explain::{Candidate, PlacementExplanation, explain};
+pub use mover::{GroupOp, ObservedCluster, ObservedGroup, ReconcileOutput, reconcile_once};
+pub use overrides::{Constraint, Override};
+pub use place::{PlacementRules, place};
 pub use plan::{Plan, PlannedMove, plan};
 pub use rank::{rank, shard_of};
-pub use restart::{may_hand_over, may_stop};
-pub use steering::{Ended, Move, Origin, Said, Seal, Standing, Steering, Step};
+pub use restart::{check_safe_to_stop, check_safe_to_transfer};
+pub use steering::{
+    AuditEntry, FinishedMove, MoveStep, NodeState, RebalanceState, RecoveryFence, RecoverySource, ReplicaMove,
+};
 
 /// A node's id, chosen by the operator and never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -90,9 +92,9 @@ pub struct ClusterMap {
     /// Shard to replicas.
     pub placement: BTreeMap<ShardId, Placement>,
     /// The last replica id issued. It only increases, so no id is reused.
-    pub replica_ids: u64,
+    pub last_replica_id: u64,
     /// The rebalancing state: target placement and moves in progress.
-    pub steering: Steering,
+    pub rebalance: RebalanceState,
 }
 
 impl ClusterMap {
@@ -132,70 +134,70 @@ impl ClusterMap {
 
     /// A node's state: active, draining, lost or decommissioned.
     #[must_use]
-    pub fn standing(&self, node: NodeId) -> Standing {
-        self.steering.standings.get(&node).copied().unwrap_or_default()
+    pub fn node_state(&self, node: NodeId) -> NodeState {
+        self.rebalance.node_states.get(&node).copied().unwrap_or_default()
     }
 
     /// The cluster version, whose features every node is known to support.
     #[must_use]
     pub fn cluster_version(&self) -> u32 {
-        self.steering.cluster_version.max(1)
+        self.rebalance.cluster_version.max(1)
     }
 
     /// A node's effective weight: 0 unless it is active.
     #[must_use]
-    pub fn share(&self, node: NodeId) -> u32 {
-        match self.standing(node) {
-            Standing::Active => self.nodes.get(&node).map_or(0, |known| known.weight),
-            Standing::Draining | Standing::Lost | Standing::Decommissioned => 0,
+    pub fn effective_weight(&self, node: NodeId) -> u32 {
+        match self.node_state(node) {
+            NodeState::Active => self.nodes.get(&node).map_or(0, |known| known.weight),
+            NodeState::Draining | NodeState::Lost | NodeState::Decommissioned => 0,
         }
     }
 
     /// The replica of a shard that a node must run: a placed replica, the target of a move, or a meta learner.
     #[must_use]
-    pub fn seat_on(&self, shard: ShardId, node: NodeId) -> Option<ReplicaId> {
-        let one = self.steering.moves.get(&shard);
-        let in_place = one.filter(|one| one.from.map(|from| from.0) == one.to.map(|to| to.0));
-        if let Some((there, fresh)) = in_place.and_then(|one| one.to)
+    pub fn assigned_replica(&self, shard: ShardId, node: NodeId) -> Option<ReplicaId> {
+        let current = self.rebalance.moves.get(&shard);
+        let in_place = current.filter(|current| current.from.map(|from| from.0) == current.to.map(|to| to.0));
+        if let Some((there, fresh)) = in_place.and_then(|current| current.to)
             && there == node
         {
             return Some(fresh);
         }
         let placed = self.replica_on(shard, node);
-        let coming = || {
-            let to = self.steering.moves.get(&shard)?.to?;
+        let incoming = || {
+            let to = self.rebalance.moves.get(&shard)?.to?;
             (to.0 == node).then_some(to.1)
         };
-        let watching = || {
-            let watcher = self.steering.watchers.get(&node)?;
-            (shard == ShardId::META).then_some(*watcher)
+        let meta_learner = || {
+            let learner = self.rebalance.meta_learners.get(&node)?;
+            (shard == ShardId::META).then_some(*learner)
         };
-        placed.or_else(coming).or_else(watching)
+        placed.or_else(incoming).or_else(meta_learner)
     }
 
     /// All replicas that a node must run, by shard.
-    pub fn seats_on(&self, node: NodeId) -> impl Iterator<Item = (ShardId, ReplicaId)> + '_ {
+    pub fn assigned_replicas(&self, node: NodeId) -> impl Iterator<Item = (ShardId, ReplicaId)> + '_ {
         self.placement
             .keys()
-            .filter_map(move |&shard| Some((shard, self.seat_on(shard, node)?)))
+            .filter_map(move |&shard| Some((shard, self.assigned_replica(shard, node)?)))
     }
 
     /// The meta replica that a node was given last. While a node rejoins, it has both this one and a lost voter.
     #[must_use]
     pub fn newest_meta_replica(&self, node: NodeId) -> Option<ReplicaId> {
-        let learner = self.steering.watchers.get(&node).copied();
+        let learner = self.rebalance.meta_learners.get(&node).copied();
         learner.or_else(|| self.replica_on(ShardId::META, node))
     }
 
     /// Whether a shard is fenced for recovery, so that no node may open it.
     #[must_use]
-    pub fn is_sealed(&self, shard: ShardId) -> bool {
-        self.steering.sealed.contains_key(&shard)
+    pub fn is_fenced(&self, shard: ShardId) -> bool {
+        self.rebalance.fenced.contains_key(&shard)
     }
 
     /// Allocates a new replica id.
-    pub fn next_replica(&mut self) -> ReplicaId {
-        self.replica_ids += 1;
-        ReplicaId(self.replica_ids)
+    pub fn allocate_replica_id(&mut self) -> ReplicaId {
+        self.last_replica_id += 1;
+        ReplicaId(self.last_replica_id)
     }
 }

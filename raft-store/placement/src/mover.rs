@@ -17,7 +17,7 @@
 //!   meta leader therefore cannot undo its successor's work.
 //! - A replica is dropped from the map only after it has left the membership, and only then does its node delete it.
 //!
-//! Three more limit disruption: a node takes part in at most `per_node` moves, planned work waits a bounded time for a
+//! Three more limit disruption: a node takes part in at most `moves_per_node` moves, planned work waits a bounded time for a
 //! moment without an imminent close (`quiet`), and nothing starts while rebalancing is paused.
 
 mod advance;
@@ -29,7 +29,7 @@ mod tests;
 
 pub use quiet::QuietWaits;
 
-use crate::{ClusterMap, NodeId, ReplicaId, Rules, ShardId, Standing};
+use crate::{ClusterMap, NodeId, NodeState, PlacementRules, ReplicaId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The wait reason for a shard with an imminent close.
@@ -37,11 +37,11 @@ const CLOSES_SOON: &str = "a live auction closes soon";
 
 /// How moves are paced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Limits {
+pub struct MoveLimits {
     /// Maximum number of concurrent moves per node.
-    pub per_node: usize,
+    pub moves_per_node: usize,
     /// Planned work avoids a shard in which a live auction closes within this time.
-    pub hot_ms: u64,
+    pub close_guard_ms: u64,
     /// Longest total time for which imminent closes delay a shard's planned work.
     pub quiet_wait_ms: u64,
     /// A new replica has caught up when it lags by at most this many entries.
@@ -49,25 +49,25 @@ pub struct Limits {
     /// A node that is unreachable for this long is marked lost, and its replicas are replaced.
     pub dead_after_ms: u64,
     /// Placement parameters.
-    pub rules: Rules,
+    pub rules: PlacementRules,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
-            per_node: 2,
-            hot_ms: 30_000,
+impl Default for MoveLimits {
+    fn default() -> MoveLimits {
+        MoveLimits {
+            moves_per_node: 2,
+            close_guard_ms: 30_000,
             quiet_wait_ms: 60_000,
             lag_max: 64,
             dead_after_ms: 300_000,
-            rules: Rules::default(),
+            rules: PlacementRules::default(),
         }
     }
 }
 
 /// A Raft group's state, as reported by its leader.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct GroupFacts {
+pub struct ObservedGroup {
     /// The leader's node.
     pub leader: NodeId,
     /// The voters: one set, or two in a joint configuration.
@@ -82,7 +82,7 @@ pub struct GroupFacts {
     pub closes_in_ms: Option<u64>,
 }
 
-impl GroupFacts {
+impl ObservedGroup {
     /// Whether a membership change is in progress, so that no decision can rely on the membership.
     pub(crate) fn is_changing(&self) -> bool {
         self.pending || self.voters.len() > 1
@@ -93,197 +93,197 @@ impl GroupFacts {
     }
 
     /// All voters, from both sets of a joint configuration.
-    pub(crate) fn voting(&self) -> BTreeSet<ReplicaId> {
+    pub(crate) fn all_voters(&self) -> BTreeSet<ReplicaId> {
         self.voters.iter().flatten().copied().collect()
     }
 
-    pub(crate) fn votes(&self, replica: ReplicaId) -> bool {
+    pub(crate) fn is_voter(&self, replica: ReplicaId) -> bool {
         self.voters.iter().any(|set| set.contains(&replica))
     }
 
     pub(crate) fn is_member(&self, replica: ReplicaId) -> bool {
-        self.votes(replica) || self.learners.contains(&replica)
+        self.is_voter(replica) || self.learners.contains(&replica)
     }
 }
 
 /// The observed cluster state from one poll.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Facts {
+pub struct ObservedCluster {
     /// The current Unix time.
     pub now_ms: u64,
     /// How long each node has been unreachable. Nodes that were never polled are absent.
-    pub silent_ms: BTreeMap<NodeId, u64>,
+    pub unreachable_ms: BTreeMap<NodeId, u64>,
     /// For each node that responded, the map version according to which it has opened and closed its replicas.
-    pub knows: BTreeMap<NodeId, u64>,
+    pub applied_versions: BTreeMap<NodeId, u64>,
     /// The open replicas of each node that responded.
-    pub seats: BTreeMap<NodeId, BTreeMap<ShardId, ReplicaId>>,
+    pub open_replicas: BTreeMap<NodeId, BTreeMap<ShardId, ReplicaId>>,
     /// The groups whose leader responded.
-    pub groups: BTreeMap<ShardId, GroupFacts>,
+    pub groups: BTreeMap<ShardId, ObservedGroup>,
     /// How long each shard's work has waited for a quiet moment.
     pub quiet_waits: QuietWaits,
 }
 
-impl Facts {
+impl ObservedCluster {
     /// Whether the node responded to the last poll.
     #[must_use]
-    pub fn alive(&self, node: NodeId) -> bool {
-        self.seats.contains_key(&node)
+    pub fn is_reachable(&self, node: NodeId) -> bool {
+        self.open_replicas.contains_key(&node)
     }
 }
 
 /// An operation for a group's leader.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Work {
+pub enum GroupOp {
     /// Adds a replica on a node as a learner.
     AddLearner(ReplicaId, NodeId),
     /// Promotes a learner to a voter.
     Promote(ReplicaId),
     /// Transfers leadership, to the given node if it can lead.
-    HandOver(Option<NodeId>),
+    TransferLeadership(Option<NodeId>),
     /// Removes a replica, or demotes it to a learner.
     Remove {
         /// The replica.
         replica: ReplicaId,
         /// Whether it stays as a learner.
-        keep: bool,
+        keep_as_learner: bool,
     },
     /// Completes a half-finished membership change by leaving the joint configuration.
-    Settle,
+    LeaveJoint,
 }
 
-impl Work {
+impl GroupOp {
     /// The operation's display name.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
-            Work::AddLearner(..) => "add learner",
-            Work::Promote(_) => "promote",
-            Work::HandOver(_) => "hand over",
-            Work::Remove { .. } => "remove",
-            Work::Settle => "settle",
+            GroupOp::AddLearner(..) => "add learner",
+            GroupOp::Promote(_) => "promote",
+            GroupOp::TransferLeadership(_) => "hand over",
+            GroupOp::Remove { .. } => "remove",
+            GroupOp::LeaveJoint => "settle",
         }
     }
 }
 
 /// The result of one reconciliation pass.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Decision {
+pub struct ReconcileOutput {
     /// The new map, if it changed. Store it before doing any of the work.
     pub map: Option<ClusterMap>,
     /// One line per change, for the log and the audit log.
-    pub news: Vec<String>,
+    pub changes: Vec<String>,
     /// Operations for group leaders, as (shard, leader, operation).
-    pub work: Vec<(ShardId, NodeId, Work)>,
+    pub ops: Vec<(ShardId, NodeId, GroupOp)>,
     /// What each blocked move or leadership transfer is waiting for.
     pub waits: BTreeMap<ShardId, String>,
 }
 
 /// Runs one reconciliation pass.
 #[must_use]
-pub fn decide(map: &ClusterMap, facts: &Facts, limits: &Limits) -> Decision {
-    let mut run = Run {
+pub fn reconcile_once(map: &ClusterMap, observed: &ObservedCluster, limits: &MoveLimits) -> ReconcileOutput {
+    let mut pass = ReconcilePass {
         map: map.clone(),
-        facts,
+        observed,
         limits,
-        out: Decision::default(),
+        out: ReconcileOutput::default(),
     };
-    if !map.steering.paused {
-        run.lose_the_silent();
-        run.revert_moves_to_lost_replicas(map);
-        run.advance_moves();
-        run.replace_lost_meta_voter(map);
-        run.replace_hurt(map);
-        run.begin_moves();
+    if !map.rebalance.paused {
+        pass.mark_unreachable_nodes_lost();
+        pass.revert_moves_to_lost_replicas(map);
+        pass.advance_moves();
+        pass.replace_lost_meta_voter(map);
+        pass.replace_corrupt_replicas(map);
+        pass.begin_moves();
     }
-    run.forget_the_gone();
-    run.tidy_groups(map);
-    run.relieve_draining();
-    let Run {
+    pass.remove_decommissioned_learners();
+    pass.repair_memberships(map);
+    pass.transfer_leadership_from_inactive_nodes();
+    let ReconcilePass {
         map: mut next, mut out, ..
-    } = run;
-    out.map = (!out.news.is_empty()).then(|| {
-        next.steering.version = map.steering.version + 1;
+    } = pass;
+    out.map = (!out.changes.is_empty()).then(|| {
+        next.rebalance.version = map.rebalance.version + 1;
         next
     });
     out
 }
 
 /// The working state of one pass.
-struct Run<'a> {
+struct ReconcilePass<'a> {
     map: ClusterMap,
-    facts: &'a Facts,
-    limits: &'a Limits,
-    out: Decision,
+    observed: &'a ObservedCluster,
+    limits: &'a MoveLimits,
+    out: ReconcileOutput,
 }
 
-impl Run<'_> {
-    fn news(&mut self, line: String) {
-        self.out.news.push(line);
+impl ReconcilePass<'_> {
+    fn note_change(&mut self, line: String) {
+        self.out.changes.push(line);
     }
 
-    fn wait(&mut self, shard: ShardId, why: impl Into<String>) {
-        self.out.waits.insert(shard, why.into());
+    fn wait(&mut self, shard: ShardId, reason: impl Into<String>) {
+        self.out.waits.insert(shard, reason.into());
     }
 
-    fn work(&mut self, shard: ShardId, work: Work) {
-        if let Some(group) = self.facts.groups.get(&shard) {
-            self.out.work.push((shard, group.leader, work));
+    fn request(&mut self, shard: ShardId, op: GroupOp) {
+        if let Some(group) = self.observed.groups.get(&shard) {
+            self.out.ops.push((shard, group.leader, op));
         }
     }
 
     /// Whether a majority of `voters` is running on reachable nodes.
-    fn majority_alive(&self, shard: ShardId, voters: &BTreeSet<ReplicaId>) -> bool {
+    fn has_running_quorum(&self, shard: ShardId, voters: &BTreeSet<ReplicaId>) -> bool {
         let open = voters.iter().filter(|replica| self.is_open(shard, **replica));
         open.count() * 2 > voters.len()
     }
 
     /// Marks nodes that were unreachable for too long as lost, if other nodes can take their shards.
-    fn lose_the_silent(&mut self) {
-        let silent: Vec<NodeId> = self
-            .facts
-            .silent_ms
+    fn mark_unreachable_nodes_lost(&mut self) {
+        let unreachable: Vec<NodeId> = self
+            .observed
+            .unreachable_ms
             .iter()
             .filter(|(node, ms)| {
-                let standing = self.map.standing(**node);
-                **ms >= self.limits.dead_after_ms && matches!(standing, Standing::Active | Standing::Draining)
+                let state = self.map.node_state(**node);
+                **ms >= self.limits.dead_after_ms && matches!(state, NodeState::Active | NodeState::Draining)
             })
             .map(|(node, _)| *node)
             .collect();
-        for node in silent {
-            let change = crate::Change::Lose(node);
+        for node in unreachable {
+            let change = crate::MapChange::MarkLost(node);
             // The plan is rejected if no node can take the shards. The next pass tries again.
-            if let Ok(plan) = crate::plan(&self.map, &change, self.limits.rules, self.facts.now_ms, None) {
+            if let Ok(plan) = crate::plan(&self.map, &change, self.limits.rules, self.observed.now_ms, None) {
                 self.map = plan.map;
-                self.news(format!("node {} was silent for too long: it is lost", node.0));
+                self.note_change(format!("node {} was silent for too long: it is lost", node.0));
             }
         }
     }
 
     /// Removes a decommissioned node's meta learner once the node has closed all its other replicas. A lost node stays
     /// a learner, so that it learns its state when it returns.
-    fn forget_the_gone(&mut self) {
-        let watchers: Vec<NodeId> = self.map.steering.watchers.keys().copied().collect();
-        for node in watchers {
-            let holds = self.map.shards_on(node).next().is_some() || self.map.steering.moves_of(node) > 0;
-            let open = self.facts.seats.get(&node);
-            let closed = open.is_none_or(|seats| seats.keys().all(|shard| *shard == ShardId::META));
-            if self.map.standing(node) == Standing::Decommissioned && !holds && closed {
-                self.map.steering.watchers.remove(&node);
-                self.news(format!("node {} has gone: it holds nothing any more", node.0));
+    fn remove_decommissioned_learners(&mut self) {
+        let learners: Vec<NodeId> = self.map.rebalance.meta_learners.keys().copied().collect();
+        for node in learners {
+            let holds = self.map.shards_on(node).next().is_some() || self.map.rebalance.moves_of(node) > 0;
+            let open = self.observed.open_replicas.get(&node);
+            let closed = open.is_none_or(|open_replicas| open_replicas.keys().all(|shard| *shard == ShardId::META));
+            if self.map.node_state(node) == NodeState::Decommissioned && !holds && closed {
+                self.map.rebalance.meta_learners.remove(&node);
+                self.note_change(format!("node {} has gone: it holds nothing any more", node.0));
             }
         }
     }
 
     /// Repairs memberships that differ from the map: completes joint configurations, removes stray replicas and adds
     /// meta learners. Uses the stored map, not the one that this pass is building.
-    fn tidy_groups(&mut self, stored: &ClusterMap) {
-        for (shard, group) in &self.facts.groups {
-            if self.out.work.iter().any(|work| work.0 == *shard) {
+    fn repair_memberships(&mut self, stored: &ClusterMap) {
+        for (shard, group) in &self.observed.groups {
+            if self.out.ops.iter().any(|op| op.0 == *shard) {
                 continue;
             }
             if group.is_changing() {
                 if !group.pending {
-                    self.work(*shard, Work::Settle);
+                    self.request(*shard, GroupOp::LeaveJoint);
                 }
                 continue;
             }
@@ -292,9 +292,9 @@ impl Run<'_> {
                 .iter()
                 .map(|(node, replica)| (*replica, *node))
                 .collect();
-            if let Some(one) = stored.steering.moves.get(shard) {
+            if let Some(current) = stored.rebalance.moves.get(shard) {
                 known.extend(
-                    [one.from, one.to]
+                    [current.from, current.to]
                         .iter()
                         .flatten()
                         .map(|(node, replica)| (*replica, *node)),
@@ -302,71 +302,83 @@ impl Run<'_> {
             }
             let placed = known.clone();
             if *shard == ShardId::META {
-                known.extend(stored.steering.watchers.iter().map(|(node, replica)| (*replica, *node)));
+                known.extend(
+                    stored
+                        .rebalance
+                        .meta_learners
+                        .iter()
+                        .map(|(node, replica)| (*replica, *node)),
+                );
                 let missing = stored
-                    .steering
-                    .watchers
+                    .rebalance
+                    .meta_learners
                     .iter()
                     .find(|(_, replica)| !group.is_member(**replica));
                 if let Some((node, replica)) = missing {
-                    self.work(*shard, Work::AddLearner(*replica, *node));
+                    self.request(*shard, GroupOp::AddLearner(*replica, *node));
                     continue;
                 }
             }
             // A stray voter comes from a promotion that took effect after its move was rolled back.
             let voters = group.voters.iter().flatten();
             let members = group.learners.iter().filter(|replica| !known.contains_key(replica));
-            let stranger = members.chain(voters.filter(|replica| !placed.contains_key(replica)));
-            if let Some(replica) = stranger.copied().next() {
-                self.send_away(*shard, group, replica, known.contains_key(&replica));
+            let stray = members.chain(voters.filter(|replica| !placed.contains_key(replica)));
+            if let Some(replica) = stray.copied().next() {
+                self.remove_stray(*shard, group, replica, known.contains_key(&replica));
             }
         }
     }
 
     /// Removes a stray replica from its group. Only a running voter waits for a quiet moment.
-    fn send_away(&mut self, shard: ShardId, group: &GroupFacts, replica: ReplicaId, keep: bool) {
-        let mut left = group.voting();
-        let votes = left.remove(&replica);
-        let seats = self.facts.seats.get(&group.leader);
-        let leads = seats.and_then(|seats| seats.get(&shard)) == Some(&replica);
-        if votes && self.is_open(shard, replica) && self.defers_move(shard, false) {
+    fn remove_stray(&mut self, shard: ShardId, group: &ObservedGroup, replica: ReplicaId, keep_as_learner: bool) {
+        let mut left = group.all_voters();
+        let is_voter = left.remove(&replica);
+        let open_replicas = self.observed.open_replicas.get(&group.leader);
+        let leads = open_replicas.and_then(|open_replicas| open_replicas.get(&shard)) == Some(&replica);
+        if is_voter && self.is_open(shard, replica) && self.defers_move(shard, false) {
             self.wait(shard, CLOSES_SOON);
         } else if leads {
             let mut placed = self.map.replicas_of(shard).iter().map(|placed| placed.0);
-            let to = placed.find(|node| self.map.share(*node) > 0 && self.facts.alive(*node));
-            self.work(shard, Work::HandOver(to));
-        } else if self.majority_alive(shard, &left) {
-            self.work(shard, Work::Remove { replica, keep });
+            let to = placed.find(|node| self.map.effective_weight(*node) > 0 && self.observed.is_reachable(*node));
+            self.request(shard, GroupOp::TransferLeadership(to));
+        } else if self.has_running_quorum(shard, &left) {
+            self.request(
+                shard,
+                GroupOp::Remove {
+                    replica,
+                    keep_as_learner,
+                },
+            );
         }
     }
 
     /// Transfers leadership away from nodes that are not active.
-    fn relieve_draining(&mut self) {
-        if self.map.steering.paused {
+    fn transfer_leadership_from_inactive_nodes(&mut self) {
+        if self.map.rebalance.paused {
             return;
         }
-        for (shard, group) in &self.facts.groups {
-            let drains = self.map.standing(group.leader) != Standing::Active;
-            let busy = self.out.work.iter().any(|work| work.0 == *shard);
-            let forced = self.map.steering.forced.is_some();
-            let others = group.voting().len() > 1;
+        for (shard, group) in &self.observed.groups {
+            let drains = self.map.node_state(group.leader) != NodeState::Active;
+            let busy = self.out.ops.iter().any(|op| op.0 == *shard);
+            let forced = self.map.rebalance.forced.is_some();
+            let others = group.all_voters().len() > 1;
             if !drains || !others || busy {
                 continue;
             }
             let mut others = self.map.replicas_of(*shard).iter().map(|replica| replica.0);
             // Choose an active node, because another draining node would transfer it straight back.
-            let to = others.find(|node| self.map.share(*node) > 0 && self.facts.alive(*node));
-            let why = match to {
+            let to = others.find(|node| self.map.effective_weight(*node) > 0 && self.observed.is_reachable(*node));
+            let reason = match to {
                 _ if self.awaits_quiet(*shard) && !forced => CLOSES_SOON,
                 Some(to) => {
-                    self.work(*shard, Work::HandOver(Some(to)));
+                    self.request(*shard, GroupOp::TransferLeadership(Some(to)));
                     continue;
                 }
                 None => "an active node with a replica to answer",
             };
             // Keep the wait reason of the shard's move, if it has one.
             if !self.out.waits.contains_key(shard) {
-                self.wait(*shard, why);
+                self.wait(*shard, reason);
             }
         }
     }

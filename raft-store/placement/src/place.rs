@@ -14,24 +14,24 @@
 //! This module only computes the target placement. `mover` reaches it one step at a time.
 
 use crate::{
-    ClusterMap, NodeId, Placement, ShardId, Standing,
-    overrides::{Holding, holding},
+    ClusterMap, NodeId, NodeState, Placement, ShardId,
+    overrides::{ActiveConstraints, active_constraints},
     rank::rank_shard,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Placement parameters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Rules {
+pub struct PlacementRules {
     /// The replication factor. Shards get fewer replicas if there are fewer nodes.
     pub replicas: usize,
     /// A node's load bound, in parts per million of its weighted share.
     pub bound_ppm: u64,
 }
 
-impl Default for Rules {
-    fn default() -> Rules {
-        Rules {
+impl Default for PlacementRules {
+    fn default() -> PlacementRules {
+        PlacementRules {
             replicas: 3,
             bound_ppm: 1_100_000,
         }
@@ -43,15 +43,21 @@ impl Default for Rules {
 /// Replicas that stay keep their ids, and new ones get new ids. Shard 0's placement is left unchanged. Use this only at
 /// bootstrap: existing Raft groups must be moved with `plan` and `mover`.
 #[must_use]
-pub fn place(map: &ClusterMap, rules: Rules) -> ClusterMap {
+pub fn place(map: &ClusterMap, rules: PlacementRules) -> ClusterMap {
     let mut next = map.clone();
     let auction_shards = 1..=map.shards;
     next.placement
         .retain(|shard, _| *shard == ShardId::META || auction_shards.contains(&shard.0));
-    for (shard, nodes) in wanted(map, rules, 0).0 {
+    for (shard, nodes) in target_placement(map, rules, 0).0 {
         let replicas = nodes
             .into_iter()
-            .map(|node| (node, map.replica_on(shard, node).unwrap_or_else(|| next.next_replica())))
+            .map(|node| {
+                (
+                    node,
+                    map.replica_on(shard, node)
+                        .unwrap_or_else(|| next.allocate_replica_id()),
+                )
+            })
             .collect();
         next.placement.insert(shard, Placement { replicas });
     }
@@ -60,35 +66,43 @@ pub fn place(map: &ClusterMap, rules: Rules) -> ClusterMap {
 }
 
 /// Each auction shard's target nodes, leader first, and a warning for each ignored override.
-pub(crate) fn wanted(map: &ClusterMap, rules: Rules, now_ms: u64) -> (BTreeMap<ShardId, Vec<NodeId>>, Vec<String>) {
-    let mut void = Vec::new();
-    let held: BTreeMap<ShardId, Holding> = (1..=map.shards)
+pub(crate) fn target_placement(
+    map: &ClusterMap,
+    rules: PlacementRules,
+    now_ms: u64,
+) -> (BTreeMap<ShardId, Vec<NodeId>>, Vec<String>) {
+    let mut warnings = Vec::new();
+    let held: BTreeMap<ShardId, ActiveConstraints> = (1..=map.shards)
         .map(ShardId)
         .map(|shard| {
-            let (holds, left_out) = holding(map, shard, rules.replicas, now_ms);
-            void.extend(left_out);
-            (shard, holds)
+            let (active, ignored) = active_constraints(map, shard, rules.replicas, now_ms);
+            warnings.extend(ignored);
+            (shard, active)
         })
         .collect();
-    (spread_leaders(map, choose(map, rules, &held), &held), void)
+    (spread_leaders(map, choose_nodes(map, rules, &held), &held), warnings)
 }
 
 /// The nodes of each shard, in rendezvous order.
-fn choose(map: &ClusterMap, rules: Rules, wishes: &BTreeMap<ShardId, Holding>) -> BTreeMap<ShardId, Vec<NodeId>> {
-    let bounds = bounds(map, rules);
+fn choose_nodes(
+    map: &ClusterMap,
+    rules: PlacementRules,
+    constraints: &BTreeMap<ShardId, ActiveConstraints>,
+) -> BTreeMap<ShardId, Vec<NodeId>> {
+    let limits = load_bounds(map, rules);
     let mut held: BTreeMap<NodeId, u64> = BTreeMap::new();
     let mut chosen = BTreeMap::new();
-    for (&shard, wish) in wishes {
-        let order = rank_shard(shard, map.nodes.keys().map(|&node| (node, map.share(node))));
-        let mut picked = wish.pins.clone();
+    for (&shard, constraint) in constraints {
+        let order = rank_shard(shard, map.nodes.keys().map(|&node| (node, map.effective_weight(node))));
+        let mut picked = constraint.pins.clone();
         let zone = |node: &NodeId| map.nodes.get(node).map_or("", |known| known.zone.as_str());
         let mut zones: BTreeSet<&str> = picked.iter().map(zone).collect();
         // Start with all constraints, and relax them until the shard has enough replicas.
         for (distinct_zones, bounded) in [(true, true), (true, false), (false, true), (false, false)] {
-            for &node in order.iter().filter(|node| !wish.excluded.contains(node)) {
-                let full = held.get(&node).copied().unwrap_or(0) >= bounds.get(&node).copied().unwrap_or(0);
-                let near = distinct_zones && zones.contains(zone(&node));
-                let fits = !(picked.contains(&node) || near || bounded && full);
+            for &node in order.iter().filter(|node| !constraint.excluded.contains(node)) {
+                let full = held.get(&node).copied().unwrap_or(0) >= limits.get(&node).copied().unwrap_or(0);
+                let same_zone = distinct_zones && zones.contains(zone(&node));
+                let fits = !(picked.contains(&node) || same_zone || bounded && full);
                 if fits && picked.len() < rules.replicas {
                     picked.push(node);
                     zones.insert(zone(&node));
@@ -101,7 +115,7 @@ fn choose(map: &ClusterMap, rules: Rules, wishes: &BTreeMap<ShardId, Holding>) -
         picked.sort_by_key(|node| order.iter().position(|other| other == node));
         // A draining node keeps a replica that no other node can take.
         let stays = map.replicas_of(shard).iter().map(|replica| replica.0);
-        let stays = stays.filter(|node| map.standing(*node) == Standing::Draining);
+        let stays = stays.filter(|node| map.node_state(*node) == NodeState::Draining);
         let missing = rules.replicas.saturating_sub(picked.len());
         picked.extend(stays.take(missing));
         chosen.insert(shard, picked);
@@ -110,35 +124,35 @@ fn choose(map: &ClusterMap, rules: Rules, wishes: &BTreeMap<ShardId, Holding>) -
 }
 
 /// The maximum replica count of each node: its weighted share times the bound, rounded up.
-pub(crate) fn bounds(map: &ClusterMap, rules: Rules) -> BTreeMap<NodeId, u64> {
-    let share = |node: &NodeId| u128::from(map.share(*node));
-    let taking: Vec<NodeId> = map.nodes.keys().copied().filter(|node| share(node) > 0).collect();
-    let weights: u128 = taking.iter().map(share).sum();
-    let replicas = u128::from(map.shards) * rules.replicas.min(taking.len()) as u128;
+pub(crate) fn load_bounds(map: &ClusterMap, rules: PlacementRules) -> BTreeMap<NodeId, u64> {
+    let share = |node: &NodeId| u128::from(map.effective_weight(*node));
+    let accepting: Vec<NodeId> = map.nodes.keys().copied().filter(|node| share(node) > 0).collect();
+    let weights: u128 = accepting.iter().map(share).sum();
+    let replicas = u128::from(map.shards) * rules.replicas.min(accepting.len()) as u128;
     let bound = |node: &NodeId| {
         (replicas * share(node) * u128::from(rules.bound_ppm)).div_ceil((weights * 1_000_000).max(1)) as u64
     };
-    taking.iter().map(|node| (*node, bound(node))).collect()
+    accepting.iter().map(|node| (*node, bound(node))).collect()
 }
 
 /// Puts each shard's preferred leader first, balancing leadership by weight. Rendezvous order breaks ties.
 fn spread_leaders(
     map: &ClusterMap,
     chosen: BTreeMap<ShardId, Vec<NodeId>>,
-    wishes: &BTreeMap<ShardId, Holding>,
+    constraints: &BTreeMap<ShardId, ActiveConstraints>,
 ) -> BTreeMap<ShardId, Vec<NodeId>> {
     let mut leads: BTreeMap<NodeId, u64> = BTreeMap::new();
     let mut spread = BTreeMap::new();
     for (shard, mut nodes) in chosen {
         // (leads + 1) / weight in fixed point. A node that accepts no shards leads only as a last resort.
         let load = |node: &NodeId| {
-            let share = u128::from(map.share(*node));
+            let share = u128::from(map.effective_weight(*node));
             let leads = u128::from(leads.get(node).copied().unwrap_or(0));
             (share == 0, (leads + 1) * 1_000_000 / share.max(1))
         };
-        let wish = wishes.get(&shard).and_then(|wish| wish.leader);
-        let wished = nodes.iter().position(|node| Some(*node) == wish);
-        let first = wished.or_else(|| (0..nodes.len()).min_by_key(|&i| load(&nodes[i])));
+        let constraint = constraints.get(&shard).and_then(|constraint| constraint.leader);
+        let preferred = nodes.iter().position(|node| Some(*node) == constraint);
+        let first = preferred.or_else(|| (0..nodes.len()).min_by_key(|&i| load(&nodes[i])));
         if let Some(first) = first {
             nodes[..=first].rotate_right(1);
             *leads.entry(nodes[0]).or_default() += 1;
@@ -187,7 +201,7 @@ mod tests {
     }
 
     /// A naive reference implementation: for each replica, scan the whole order once per set of constraints.
-    fn naive(map: &ClusterMap, rules: Rules) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
+    fn naive(map: &ClusterMap, rules: PlacementRules) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
         let total: u64 = map.nodes.values().map(|n| u64::from(n.weight)).sum();
         let alive = map.nodes.values().filter(|n| n.weight > 0).count();
         let want = rules.replicas.min(alive);
@@ -197,15 +211,17 @@ mod tests {
             while picked.len() < want {
                 let order = rank_shard(ShardId(s), map.nodes.values().map(|n| (n.id, n.weight)));
                 let zone_free = |n: &NodeId| !picked.iter().any(|p| map.nodes[p].zone == map.nodes[n].zone);
-                let room = |n: &NodeId| {
+                let has_capacity = |n: &NodeId| {
                     let held = out.values().filter(|nodes| nodes.contains(n)).count() as f64;
                     let share = f64::from(map.shards) * want as f64 * f64::from(map.nodes[n].weight) / total as f64;
                     held < (share * rules.bound_ppm as f64 / 1e6 - 1e-9).ceil()
                 };
                 let left: Vec<NodeId> = order.into_iter().filter(|n| !picked.contains(n)).collect();
-                let best = left.iter().find(|n| zone_free(n) && room(n));
+                let best = left.iter().find(|n| zone_free(n) && has_capacity(n));
                 let best = best.or_else(|| left.iter().find(|n| zone_free(n)));
-                let best = best.or_else(|| left.iter().find(|n| room(n))).or_else(|| left.first());
+                let best = best
+                    .or_else(|| left.iter().find(|n| has_capacity(n)))
+                    .or_else(|| left.first());
                 picked.push(*best.unwrap());
             }
             out.insert(ShardId(s), picked.into_iter().collect());
@@ -228,16 +244,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn equals_the_dumbest_algorithm(map in cluster()) {
-            let placed = place(&map, Rules::default());
+        fn matches_the_naive_algorithm(map in cluster()) {
+            let placed = place(&map, PlacementRules::default());
             let sets: BTreeMap<_, BTreeSet<_>> =
                 placed.placement.iter().map(|(s, p)| (*s, p.replicas.iter().map(|r| r.0).collect())).collect();
-            prop_assert_eq!(sets, naive(&map, Rules::default()));
+            prop_assert_eq!(sets, naive(&map, PlacementRules::default()));
         }
 
         #[test]
-        fn keeps_its_promises(map in cluster()) {
-            let placed = place(&map, Rules::default());
+        fn uses_distinct_nodes_zones_and_ids(map in cluster()) {
+            let placed = place(&map, PlacementRules::default());
             let alive: Vec<_> = map.nodes.values().filter(|n| n.weight > 0).collect();
             let zones: BTreeSet<_> = alive.iter().map(|n| n.zone.as_str()).collect();
             let mut ids = BTreeSet::new();
@@ -250,31 +266,31 @@ mod tests {
                 prop_assert!(placement.replicas.iter().all(|r| ids.insert(r.1)), "a replica id twice");
             }
             // Placement is idempotent, including the epoch.
-            prop_assert_eq!(place(&placed, Rules::default()), placed);
+            prop_assert_eq!(place(&placed, PlacementRules::default()), placed);
         }
 
         /// A drained node loses all its replicas, the other replicas keep their ids, and no id is reused.
         #[test]
         fn ids_are_never_used_twice(map in cluster(), drained in 1u64..9) {
-            let before = place(&map, Rules::default());
+            let before = place(&map, PlacementRules::default());
             let mut without = before.clone();
             if let Some(node) = without.nodes.get_mut(&NodeId(drained)) {
                 node.weight = 0;
             }
-            let after = place(&without, Rules::default());
+            let after = place(&without, PlacementRules::default());
             prop_assert_eq!(after.shards_on(NodeId(drained)).count(), 0);
             for (shard, placement) in &after.placement {
                 for &(node, replica) in &placement.replicas {
                     match before.replica_on(*shard, node) {
                         Some(old) => prop_assert_eq!(old, replica),
-                        None => prop_assert!(replica > ReplicaId(before.replica_ids)),
+                        None => prop_assert!(replica > ReplicaId(before.last_replica_id)),
                     }
                 }
             }
             // A node that returns gets new replica ids.
             let mut back = after;
             back.nodes.clone_from(&before.nodes);
-            let back = place(&back, Rules::default());
+            let back = place(&back, PlacementRules::default());
             for (shard, replica) in back.shards_on(NodeId(drained)) {
                 prop_assert!(Some(replica) != before.replica_on(shard, NodeId(drained)));
             }
@@ -282,9 +298,9 @@ mod tests {
     }
 
     #[test]
-    fn the_bound_holds_where_zones_allow_it() {
+    fn load_bound_holds_where_zones_allow_it() {
         let nine: Vec<_> = (1..=9).map(|id| (id, ["a", "b", "c"][id as usize % 3], 1)).collect();
-        let placed = place(&map(128, &nine), Rules::default());
+        let placed = place(&map(128, &nine), PlacementRules::default());
         let most = counts(&placed).into_values().max().unwrap();
         // The share is 128 * 3 / 9 = 42.7; 1.10 of it, rounded up, is 47.
         assert!(most <= 47, "{:?}", counts(&placed));
@@ -292,7 +308,10 @@ mod tests {
 
     #[test]
     fn leaders_are_spread() {
-        let placed = place(&map(16, &[(1, "a", 1), (2, "b", 1), (3, "c", 1)]), Rules::default());
+        let placed = place(
+            &map(16, &[(1, "a", 1), (2, "b", 1), (3, "c", 1)]),
+            PlacementRules::default(),
+        );
         let mut leads: BTreeMap<NodeId, u32> = BTreeMap::new();
         for shard in (1..=16).map(ShardId) {
             *leads.entry(placed.preferred_leader(shard).unwrap()).or_default() += 1;
@@ -305,13 +324,13 @@ mod tests {
 
     /// Bounds how many of 128 * 3 replicas move when a tenth node joins.
     #[test]
-    fn a_new_node_moves_little() {
+    fn joining_node_moves_few_replicas() {
         let zone = |id: u64| ["a", "b", "c"][id as usize % 3];
         let nine: Vec<_> = (1..=9).map(|id| (id, zone(id), 1)).collect();
-        let before = place(&map(128, &nine), Rules::default());
+        let before = place(&map(128, &nine), PlacementRules::default());
         let mut joined = before.clone();
         joined.nodes.extend(map(128, &[(10, "a", 1)]).nodes);
-        let after = place(&joined, Rules::default());
+        let after = place(&joined, PlacementRules::default());
         let moved = |from: &ClusterMap, to: &ClusterMap| {
             to.placement
                 .iter()
@@ -330,14 +349,14 @@ mod tests {
     #[test]
     fn shard_0_stays_where_it_is() {
         let mut start = map(4, &[(1, "a", 1), (2, "b", 1)]);
-        let id = start.next_replica();
+        let id = start.allocate_replica_id();
         start.placement.insert(
             ShardId::META,
             Placement {
                 replicas: vec![(NodeId(2), id)],
             },
         );
-        let placed = place(&start, Rules::default());
+        let placed = place(&start, PlacementRules::default());
         assert_eq!(placed.replicas_of(ShardId::META), [(NodeId(2), ReplicaId(1))]);
         assert_eq!(placed.placement.len(), 5);
         assert_eq!(placed.replicas_of(ShardId(9)), []);

@@ -27,7 +27,7 @@ pub fn shard_of(auction: &str, shards: u32) -> ShardId {
 #[must_use]
 pub fn rank(key: &str, nodes: impl IntoIterator<Item = (NodeId, u32)>) -> Vec<NodeId> {
     let item = xxh3_64_with_seed(key.as_bytes(), RANK_SEED);
-    let mut all = RendezvousNodes::new(Stable);
+    let mut all = RendezvousNodes::new(StableNodeHasher);
     for (node, weight) in nodes {
         if let Some(capacity) = Capacity::new(f64::from(weight)) {
             all.insert(WeightedNode::new(IdNode::new(node), capacity));
@@ -40,7 +40,7 @@ pub fn rank(key: &str, nodes: impl IntoIterator<Item = (NodeId, u32)>) -> Vec<No
 #[must_use]
 pub fn score(shard: ShardId, node: NodeId, weight: u32) -> f64 {
     let item = xxh3_64_with_seed(format!("shard/{}", shard.0).as_bytes(), RANK_SEED);
-    let drawn = Stable.hash(&node, &item) as f64 / u64::MAX as f64;
+    let drawn = StableNodeHasher.hash(&node, &item) as f64 / u64::MAX as f64;
     -f64::from(weight) / drawn.ln()
 }
 
@@ -51,9 +51,9 @@ pub(crate) fn rank_shard(shard: ShardId, nodes: impl IntoIterator<Item = (NodeId
 }
 
 /// The stable hasher for (key, node).
-struct Stable;
+struct StableNodeHasher;
 
-impl NodeHasher<NodeId> for Stable {
+impl NodeHasher<NodeId> for StableNodeHasher {
     fn hash<T: Hash>(&self, node: &NodeId, item: &T) -> u64 {
         let mut hasher = LittleEndian(Xxh3::with_seed(RANK_SEED));
         item.hash(&mut hasher);
@@ -98,7 +98,7 @@ mod tests {
 
     /// These values must never change, or every stored auction would map to the wrong shard.
     #[test]
-    fn shard_of_is_golden() {
+    fn shard_of_matches_golden_vectors() {
         let got = [
             "a",
             "demo-1",
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn rank_is_golden() {
+    fn rank_matches_golden_vectors() {
         let even = |key| {
             rank(key, (1..=5).map(|id| (NodeId(id), 1)))
                 .iter()
@@ -168,7 +168,7 @@ mod tests {
 
     /// When a node joins, keys move only to that node.
     #[test]
-    fn only_what_must_moves() {
+    fn keys_move_only_to_the_joining_node() {
         let with = |ids: &[u64], key: &str| rank(key, ids.iter().map(|&id| (NodeId(id), 1)))[0];
         let mut joined = 0;
         for key in 0..5_000 {

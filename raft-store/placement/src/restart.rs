@@ -6,55 +6,79 @@
 //!
 //! An operator can force either check by giving a reason. The checks do not wait: the caller retries.
 
-use crate::{ClusterMap, Facts, GroupFacts, NodeId, Refusal, ReplicaId, ShardId, mover::Limits};
+use crate::{
+    ChangeRejection, ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, mover::MoveLimits,
+};
 
 /// Checks that every shard on `node` stays available without it.
 ///
 /// # Errors
 /// The first shard that fails a check, and why.
-pub fn may_stop(map: &ClusterMap, facts: &Facts, limits: &Limits, node: NodeId) -> Result<(), Refusal> {
+pub fn check_safe_to_stop(
+    map: &ClusterMap,
+    observed: &ObservedCluster,
+    limits: &MoveLimits,
+    node: NodeId,
+) -> Result<(), ChangeRejection> {
     for (shard, _) in map.shards_on(node) {
-        let Some(group) = facts.groups.get(&shard) else {
-            return Err(Refusal::NotWhole(shard, "it has no leader that answers".into()));
+        let Some(group) = observed.groups.get(&shard) else {
+            return Err(ChangeRejection::WouldLoseQuorum(
+                shard,
+                "it has no leader that answers".into(),
+            ));
         };
         if group.is_changing() {
-            return Err(Refusal::NotWhole(shard, "a change of its members is under way".into()));
+            return Err(ChangeRejection::WouldLoseQuorum(
+                shard,
+                "a change of its members is under way".into(),
+            ));
         }
-        let voters = group.voting();
-        let goes = map.replica_on(shard, node);
-        let stays = |voter: &&ReplicaId| Some(**voter) != goes && is_whole(facts, limits, shard, group, **voter);
+        let voters = group.all_voters();
+        let leaving = map.replica_on(shard, node);
+        let stays =
+            |voter: &&ReplicaId| Some(**voter) != leaving && is_caught_up(observed, limits, shard, group, **voter);
         let left = voters.iter().filter(stays).count();
         if left * 2 <= voters.len() {
-            let why = format!(
+            let reason = format!(
                 "without node {} only {left} of its {} replicas are open and have the whole log",
                 node.0,
                 voters.len()
             );
-            return Err(Refusal::NotWhole(shard, why));
+            return Err(ChangeRejection::WouldLoseQuorum(shard, reason));
         }
     }
     // Checked last, because a rolling restart responds to `ClosesSoon` by transferring leadership.
-    let mut led = facts.groups.iter().filter(|(_, group)| group.leader == node);
-    led.try_for_each(|(shard, group)| may_hand_over(*shard, group, limits))
+    let mut led = observed.groups.iter().filter(|(_, group)| group.leader == node);
+    led.try_for_each(|(shard, group)| check_safe_to_transfer(*shard, group, limits))
 }
 
 /// Checks that a shard's leadership can be transferred now.
 ///
 /// # Errors
 /// If a live auction closes soon.
-pub fn may_hand_over(shard: ShardId, group: &GroupFacts, limits: &Limits) -> Result<(), Refusal> {
-    match group.closes_in_ms.filter(|in_ms| *in_ms <= limits.hot_ms) {
-        Some(in_ms) => Err(Refusal::ClosesSoon { shard, in_ms }),
+pub fn check_safe_to_transfer(
+    shard: ShardId,
+    group: &ObservedGroup,
+    limits: &MoveLimits,
+) -> Result<(), ChangeRejection> {
+    match group.closes_in_ms.filter(|in_ms| *in_ms <= limits.close_guard_ms) {
+        Some(in_ms) => Err(ChangeRejection::ClosesSoon { shard, in_ms }),
         None => Ok(()),
     }
 }
 
 /// Whether the voter is running on a reachable node and is caught up.
-fn is_whole(facts: &Facts, limits: &Limits, shard: ShardId, group: &GroupFacts, voter: ReplicaId) -> bool {
-    let mut homes = facts
-        .seats
+fn is_caught_up(
+    observed: &ObservedCluster,
+    limits: &MoveLimits,
+    shard: ShardId,
+    group: &ObservedGroup,
+    voter: ReplicaId,
+) -> bool {
+    let mut homes = observed
+        .open_replicas
         .iter()
-        .filter(|(_, seats)| seats.get(&shard) == Some(&voter));
+        .filter(|(_, open)| open.get(&shard) == Some(&voter));
     let Some((home, _)) = homes.next() else {
         return false;
     };
@@ -65,11 +89,11 @@ fn is_whole(facts: &Facts, limits: &Limits, shard: ShardId, group: &GroupFacts, 
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::{Node, Rules, place};
+    use crate::{Node, PlacementRules, place};
     use std::collections::{BTreeMap, BTreeSet};
 
     /// Three nodes with one shard, all replicas running, and node 1 as the leader.
-    fn world() -> (ClusterMap, Facts) {
+    fn healthy_cluster() -> (ClusterMap, ObservedCluster) {
         let node = |id: u64| Node {
             id: NodeId(id),
             zone: format!("zone-{id}"),
@@ -84,107 +108,110 @@ mod tests {
             nodes: (1..=3).map(|id| (NodeId(id), node(id))).collect(),
             ..ClusterMap::default()
         };
-        let map = place(&map, Rules::default());
+        let map = place(&map, PlacementRules::default());
         let replicas: BTreeMap<NodeId, ReplicaId> = map.replicas_of(ShardId(1)).iter().copied().collect();
-        let group = GroupFacts {
+        let group = ObservedGroup {
             leader: NodeId(1),
             voters: vec![replicas.values().copied().collect()],
             lag: replicas.values().map(|replica| (*replica, 0)).collect(),
-            ..GroupFacts::default()
+            ..ObservedGroup::default()
         };
-        let seat = |(node, replica): (&NodeId, &ReplicaId)| (*node, BTreeMap::from([(ShardId(1), *replica)]));
-        let facts = Facts {
-            seats: replicas.iter().map(seat).collect(),
+        let open_replica = |(node, replica): (&NodeId, &ReplicaId)| (*node, BTreeMap::from([(ShardId(1), *replica)]));
+        let observed = ObservedCluster {
+            open_replicas: replicas.iter().map(open_replica).collect(),
             groups: BTreeMap::from([(ShardId(1), group)]),
-            ..Facts::default()
+            ..ObservedCluster::default()
         };
-        (map, facts)
+        (map, observed)
     }
 
     /// Columns: name | fault | rejection code for stopping node 1 (the leader) | for stopping node 2.
     #[test]
-    fn a_node_stops_only_where_nobody_misses_it() {
-        type Wrong = fn(&mut Facts, ReplicaId);
-        let rows: [(&str, Wrong, &str, &str); 8] = [
+    fn node_may_stop_only_if_every_quorum_survives() {
+        type Fault = fn(&mut ObservedCluster, ReplicaId);
+        let rows: [(&str, Fault, &str, &str); 8] = [
             ("nothing", |_, _| {}, "", ""),
             (
                 "node 3 doesn't answer",
-                |facts, _| drop(facts.seats.remove(&NodeId(3))),
+                |observed, _| drop(observed.open_replicas.remove(&NodeId(3))),
                 "not_whole",
                 "not_whole",
             ),
             (
                 "node 3 answers, and its replica isn't open",
-                |facts, _| facts.seats.get_mut(&NodeId(3)).unwrap().clear(),
+                |observed, _| observed.open_replicas.get_mut(&NodeId(3)).unwrap().clear(),
                 "not_whole",
                 "not_whole",
             ),
             (
                 "node 3 is catching up",
-                |facts, third| {
-                    group(facts).lag.insert(third, 65);
+                |observed, third| {
+                    group(observed).lag.insert(third, 65);
                 },
                 "not_whole",
                 "not_whole",
             ),
             (
                 "node 3 lacks a little",
-                |facts, third| {
-                    group(facts).lag.insert(third, 64);
+                |observed, third| {
+                    group(observed).lag.insert(third, 64);
                 },
                 "",
                 "",
             ),
             (
                 "nobody leads",
-                |facts, _| facts.groups.clear(),
+                |observed, _| observed.groups.clear(),
                 "not_whole",
                 "not_whole",
             ),
             (
                 "a change is half done",
-                |facts, _| group(facts).voters.push(BTreeSet::new()),
+                |observed, _| group(observed).voters.push(BTreeSet::new()),
                 "not_whole",
                 "not_whole",
             ),
             (
                 "an auction closes in 30 s",
-                |facts, _| group(facts).closes_in_ms = Some(30_000),
+                |observed, _| group(observed).closes_in_ms = Some(30_000),
                 "closes_soon",
                 "",
             ),
         ];
-        for (what, wrong, first, second) in rows {
-            let (map, mut facts) = world();
+        for (what, fault, first, second) in rows {
+            let (map, mut observed) = healthy_cluster();
             let third = map.replica_on(ShardId(1), NodeId(3)).unwrap();
-            wrong(&mut facts, third);
+            fault(&mut observed, third);
             for (node, expected) in [(1, first), (2, second)] {
-                let may = may_stop(&map, &facts, &Limits::default(), NodeId(node));
-                let code = may.as_ref().map_or_else(Refusal::code, |()| "");
+                let result = check_safe_to_stop(&map, &observed, &MoveLimits::default(), NodeId(node));
+                let code = result.as_ref().map_or_else(ChangeRejection::code, |()| "");
                 assert_eq!(code, expected, "{what}, node {node}");
-                assert!(may.is_ok() || may.unwrap_err().may_be_forced(), "{what}, node {node}");
+                assert!(
+                    result.is_ok() || result.unwrap_err().may_be_forced(),
+                    "{what}, node {node}"
+                );
             }
         }
     }
 
-    fn group(facts: &mut Facts) -> &mut GroupFacts {
-        facts.groups.get_mut(&ShardId(1)).unwrap()
+    fn group(observed: &mut ObservedCluster) -> &mut ObservedGroup {
+        observed.groups.get_mut(&ShardId(1)).unwrap()
     }
 
     #[test]
-    fn a_leadership_stays_where_an_auction_closes_soon() {
-        for (closes_in_ms, goes) in [
+    fn transfer_is_rejected_before_an_imminent_close() {
+        for (closes_in_ms, allowed) in [
             (None, true),
             (Some(30_001), true),
             (Some(30_000), false),
             (Some(0), false),
         ] {
-            let group = GroupFacts {
+            let group = ObservedGroup {
                 closes_in_ms,
-                ..GroupFacts::default()
+                ..ObservedGroup::default()
             };
-            let may = may_hand_over(ShardId(1), &group, &Limits::default());
-            assert_eq!(may.is_ok(), goes, "{closes_in_ms:?}");
+            let result = check_safe_to_transfer(ShardId(1), &group, &MoveLimits::default());
+            assert_eq!(result.is_ok(), allowed, "{closes_in_ms:?}");
         }
     }
 }

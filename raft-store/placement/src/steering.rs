@@ -18,13 +18,13 @@ use crate::{NodeId, Override, ReplicaId, ShardId};
 use std::collections::BTreeMap;
 
 /// The number of finished moves kept.
-const ENDED_MAX: usize = 128;
+const FINISHED_MOVES_MAX: usize = 128;
 /// The number of audit entries kept.
-const SAID_MAX: usize = 128;
+const AUDIT_ENTRIES_MAX: usize = 128;
 
 /// A node's membership state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub enum Standing {
+pub enum NodeState {
     /// Receives shards according to its weight.
     #[default]
     Active,
@@ -36,22 +36,22 @@ pub enum Standing {
     Decommissioned,
 }
 
-impl Standing {
+impl NodeState {
     /// The state's display name.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
-            Standing::Active => "active",
-            Standing::Draining => "draining",
-            Standing::Lost => "lost",
-            Standing::Decommissioned => "decommissioned",
+            NodeState::Active => "active",
+            NodeState::Draining => "draining",
+            NodeState::Lost => "lost",
+            NodeState::Decommissioned => "decommissioned",
         }
     }
 }
 
 /// The last completed step of a move.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Step {
+pub enum MoveStep {
     /// The move is recorded, and the new replica may be opened.
     Planned,
     /// The new replica is a learner.
@@ -59,41 +59,41 @@ pub enum Step {
     /// The new replica has almost the whole log.
     CaughtUp,
     /// The new replica is a voter.
-    Joint,
+    Promoted,
     /// The old replica is not the leader.
-    HandedOver,
+    LeadershipTransferred,
     /// The old replica is no longer a voter, and the placement reflects that.
     Removed,
 }
 
-impl Step {
+impl MoveStep {
     /// Every step, in order.
-    pub const ALL: [Step; 6] = [
-        Step::Planned,
-        Step::Learner,
-        Step::CaughtUp,
-        Step::Joint,
-        Step::HandedOver,
-        Step::Removed,
+    pub const ALL: [MoveStep; 6] = [
+        MoveStep::Planned,
+        MoveStep::Learner,
+        MoveStep::CaughtUp,
+        MoveStep::Promoted,
+        MoveStep::LeadershipTransferred,
+        MoveStep::Removed,
     ];
 
     /// The step's display name.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
-            Step::Planned => "planned",
-            Step::Learner => "learner",
-            Step::CaughtUp => "caught up",
-            Step::Joint => "joint",
-            Step::HandedOver => "handed over",
-            Step::Removed => "removed",
+            MoveStep::Planned => "planned",
+            MoveStep::Learner => "learner",
+            MoveStep::CaughtUp => "caught up",
+            MoveStep::Promoted => "joint",
+            MoveStep::LeadershipTransferred => "handed over",
+            MoveStep::Removed => "removed",
         }
     }
 }
 
 /// A replica move in progress.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Move {
+pub struct ReplicaMove {
     /// A sequence number, in the order in which moves began.
     pub id: u64,
     /// The replica to remove. `None` if the move only adds one.
@@ -101,18 +101,18 @@ pub struct Move {
     /// The replica to add, with a new id. `None` if the move only removes one.
     pub to: Option<(NodeId, ReplicaId)>,
     /// The last completed step.
-    pub step: Step,
+    pub step: MoveStep,
     /// Whether the move was cancelled and is being rolled back.
-    pub back: bool,
+    pub rolling_back: bool,
     /// The operator's reason for forcing the move despite auctions that close soon.
     pub forced: Option<String>,
     /// Why the replica moves.
     pub reason: String,
     /// Unix time at which it was planned. Informational only.
-    pub began_ms: u64,
+    pub started_ms: u64,
 }
 
-impl Move {
+impl ReplicaMove {
     /// Whether `node` is the move's source or target.
     pub(crate) fn involves(&self, node: NodeId) -> bool {
         [self.from, self.to].iter().flatten().any(|end| end.0 == node)
@@ -121,126 +121,126 @@ impl Move {
 
 /// A move that finished or was rolled back.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ended {
+pub struct FinishedMove {
     /// The shard.
     pub shard: ShardId,
     /// The move's final state.
-    pub what: Move,
+    pub state: ReplicaMove,
     /// Unix time at which it ended.
-    pub ended_ms: u64,
+    pub finished_ms: u64,
 }
 
 /// A recovery fence: no node may open the shard while it is restored on one node, from a backup or a surviving replica.
 ///
 /// The old replicas keep their data while the fence is up. When it is lifted, the new replica is the only one.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Seal {
+pub struct RecoveryFence {
     /// The node that restores the shard.
     pub node: NodeId,
     /// The restored replica's new id.
     pub replica: ReplicaId,
     /// The recovery source.
-    pub from: Origin,
+    pub source: RecoverySource,
     /// The operator's reason.
-    pub why: String,
+    pub reason: String,
     /// Unix time at which the fence was set. It becomes the new epoch of all the shard's feeds.
     pub since_ms: u64,
 }
 
 /// The source from which a shard is recovered.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Origin {
+pub enum RecoverySource {
     /// A backup.
     Backup,
     /// A surviving replica (unsafe recovery).
     Survivor,
 }
 
-impl Origin {
+impl RecoverySource {
     /// The source's display name.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
-            Origin::Backup => "a backup",
-            Origin::Survivor => "a survivor",
+            RecoverySource::Backup => "a backup",
+            RecoverySource::Survivor => "a survivor",
         }
     }
 }
 
 /// An audit entry for an applied change.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Said {
+pub struct AuditEntry {
     /// Unix time of the change.
     pub at_ms: u64,
     /// Who requested it.
-    pub who: String,
+    pub actor: String,
     /// A description of the change.
-    pub what: String,
+    pub description: String,
     /// The reason given to force it, if it was forced.
-    pub why: Option<String>,
+    pub force_reason: Option<String>,
     /// The resulting map version.
     pub version: u64,
 }
 
 /// The rebalancing state.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Steering {
+pub struct RebalanceState {
     /// Increases with every change to the cluster map.
     pub version: u64,
     /// The state of each node that is not `Active`.
-    pub standings: BTreeMap<NodeId, Standing>,
+    pub node_states: BTreeMap<NodeId, NodeState>,
     /// Meta learners: nodes that replicate shard 0 without a vote, with their replica ids.
-    pub watchers: BTreeMap<NodeId, ReplicaId>,
+    pub meta_learners: BTreeMap<NodeId, ReplicaId>,
     /// Target nodes, leader first, for each shard whose placement differs from its target.
-    pub goal: BTreeMap<ShardId, Vec<NodeId>>,
+    pub target: BTreeMap<ShardId, Vec<NodeId>>,
     /// The change that set the targets.
     pub reason: String,
     /// The operator's reason for forcing the last plan's moves despite auctions that close soon.
     pub forced: Option<String>,
     /// Moves in progress, at most one per shard.
-    pub moves: BTreeMap<ShardId, Move>,
+    pub moves: BTreeMap<ShardId, ReplicaMove>,
     /// Moves begun so far.
-    pub move_ids: u64,
+    pub last_move_id: u64,
     /// The most recently ended moves, oldest first.
-    pub ended: Vec<Ended>,
+    pub finished: Vec<FinishedMove>,
     /// Operator overrides of the computed placement.
     pub overrides: Vec<Override>,
     /// Whether rebalancing is paused: no move starts or advances.
     pub paused: bool,
     /// The most recent audit entries, oldest first.
-    pub said: Vec<Said>,
+    pub audit_log: Vec<AuditEntry>,
     /// The version whose features every node supports. 0 means 1. Operators raise it, and it never decreases.
     pub cluster_version: u32,
     /// Shards that are fenced for recovery.
-    pub sealed: BTreeMap<ShardId, Seal>,
+    pub fenced: BTreeMap<ShardId, RecoveryFence>,
 }
 
-impl Steering {
+impl RebalanceState {
     /// Counts the moves that have `node` as their source or target.
     #[must_use]
     pub fn moves_of(&self, node: NodeId) -> usize {
-        self.moves.values().filter(|one| one.involves(node)).count()
+        self.moves.values().filter(|current| current.involves(node)).count()
     }
 
     /// Appends an audit entry.
-    pub fn say(&mut self, said: Said) {
-        if self.said.len() >= SAID_MAX {
-            self.said.remove(0);
+    pub fn append_audit(&mut self, entry: AuditEntry) {
+        if self.audit_log.len() >= AUDIT_ENTRIES_MAX {
+            self.audit_log.remove(0);
         }
-        self.said.push(said);
+        self.audit_log.push(entry);
     }
 
     /// Transfers a shard's move from `moves` to `ended`.
-    pub fn end(&mut self, shard: ShardId, now_ms: u64) -> Option<Move> {
-        let what = self.moves.remove(&shard)?;
-        if self.ended.len() >= ENDED_MAX {
-            self.ended.remove(0);
+    pub fn finish_move(&mut self, shard: ShardId, now_ms: u64) -> Option<ReplicaMove> {
+        let state = self.moves.remove(&shard)?;
+        if self.finished.len() >= FINISHED_MOVES_MAX {
+            self.finished.remove(0);
         }
-        self.ended.push(Ended {
+        self.finished.push(FinishedMove {
             shard,
-            what: what.clone(),
-            ended_ms: now_ms,
+            state: state.clone(),
+            finished_ms: now_ms,
         });
-        Some(what)
+        Some(state)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Within a shard the log is the clock. That leaves two assumptions: the leader's monotonic clock runs at the right
 //! *rate*, and scheduled starts have a correct wall time. A node cannot check either alone. So each heartbeat carries a
-//! sample (`Word`): the sender's clocks, and an echo of the receiver's latest sample, which completes a round trip.
+//! sample (`ClockSample`): the sender's clocks, and an echo of the receiver's latest sample, which completes a round trip.
 //!
 //! ```text
 //!      A ----{mono 7}----------------------------------> B       by A's clock: sent 7, back at 29, B held it 10
@@ -13,7 +13,7 @@
 //! asymmetric the delay. Each `slot_ms` keeps its sample with the least error, which filters out load spikes, and slots
 //! are kept for `window_ms`.
 //!
-//! **Drift.** Two clocks disagree if the offset between two kept samples changed by more than `stray_ms`, after
+//! **Drift.** Two clocks disagree if the offset between two kept samples changed by more than `max_drift_ms`, after
 //! subtracting both errors. A slow network therefore causes no false positives. The default, 50 ms in 10 s, is 0.5 %. A
 //! rate of 1.1 shows within a second, and a 2 s step in the next sample.
 //!
@@ -40,13 +40,13 @@ pub struct Options {
     /// Length of a slot. Each slot keeps its best sample.
     pub slot_ms: u64,
     /// Offset change within the window, beyond the error bounds, above which two clocks disagree.
-    pub stray_ms: u64,
+    pub max_drift_ms: u64,
     /// Offset change between adjacent slots that counts as a step.
-    pub step_ms: u64,
+    pub min_jump_ms: u64,
     /// Distance from the median above which a wall clock is wrong.
-    pub wall_ms: u64,
+    pub max_wall_offset_ms: u64,
     /// A peer is ignored after this long without a sample.
-    pub silent_ms: u64,
+    pub sample_expiry_ms: u64,
 }
 
 impl Default for Options {
@@ -54,17 +54,17 @@ impl Default for Options {
         Self {
             window_ms: 10_000,
             slot_ms: 500,
-            stray_ms: 50,
-            step_ms: 100,
-            wall_ms: 1_000,
-            silent_ms: 2_000,
+            max_drift_ms: 50,
+            min_jump_ms: 100,
+            max_wall_offset_ms: 1_000,
+            sample_expiry_ms: 2_000,
         }
     }
 }
 
 /// A node's clocks at one instant, in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Clocks {
+pub struct ClockPair {
     /// Monotonic time.
     pub mono: u64,
     /// Unix time.
@@ -73,27 +73,27 @@ pub struct Clocks {
 
 /// A clock sample from a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Word {
+pub struct ClockSample {
     /// The peer's clocks.
-    pub clocks: Clocks,
+    pub clocks: ClockPair,
     /// The latest sample that the peer received from this node, if any.
-    pub echo: Option<Echo>,
+    pub echo: Option<SampleEcho>,
 }
 
 /// The receiver's own sample, echoed back to measure the round trip.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Echo {
+pub struct SampleEcho {
     /// The receiver's incarnation when it sent the sample.
-    pub life: u64,
+    pub incarnation: u64,
     /// The receiver's monotonic time when it sent the sample.
     pub mono: u64,
     /// Microseconds between the peer receiving the sample and echoing it.
-    pub held: u64,
+    pub held_us: u64,
 }
 
 /// A retained sample: the offsets of the peer's clocks from the local monotonic clock.
 #[derive(Clone, Copy, Debug)]
-struct Kept {
+struct OffsetSample {
     at: u64,
     mono: i64,
     wall: i64,
@@ -101,25 +101,25 @@ struct Kept {
 }
 
 /// Maximum samples per slot, so that slots advance even if the local clock has stopped.
-const SLOT_WORDS: u32 = 40;
+const SLOT_SAMPLES: u32 = 40;
 /// Samples with a longer round trip, in microseconds, are discarded.
-const TRIP_MAX: u64 = 2_000_000;
+const ROUND_TRIP_MAX_US: u64 = 2_000_000;
 
 #[derive(Debug)]
-struct Peer {
-    life: u64,
+struct PeerSamples {
+    incarnation: u64,
     /// The latest sample's `mono`, and its local arrival time.
-    heard: (u64, u64),
-    slots: VecDeque<Kept>,
+    latest: (u64, u64),
+    slots: VecDeque<OffsetSample>,
     /// The current slot's start time and sample count.
     slot: (u64, u32),
 }
 
 /// How one clock drifted against another within the window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Drift {
+pub struct ClockDrift {
     /// Signed drift beyond the error bounds, in microseconds. 0 if the errors could explain all of it.
-    pub sure: i64,
+    pub certain: i64,
     /// The largest such drift between adjacent slots.
     pub jump: i64,
     /// Estimated rate difference.
@@ -128,7 +128,7 @@ pub struct Drift {
 
 /// A fault of a monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fault {
+pub enum ClockFault {
     /// It runs at the wrong rate.
     Rate {
         /// The rate difference from the majority.
@@ -143,133 +143,135 @@ pub enum Fault {
 
 /// The cluster's median wall time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Wall {
+pub struct MedianWallTime {
     /// Add this to the monotonic clock to get Unix time in microseconds.
     pub base: i64,
     /// More than half of the clocks are within this many microseconds of the median.
     pub error: u64,
     /// The local wall clock minus the median, in microseconds.
-    pub off: i64,
+    pub local_offset: i64,
     /// Number of clocks in the median, including the local one.
-    pub voices: usize,
+    pub sources: usize,
     /// Whether the local wall clock is an outlier from a majority that agrees.
-    pub wrong: bool,
+    pub is_outlier: bool,
 }
 
 /// The skew detector: recent clock samples of all peers.
 #[derive(Debug)]
-pub struct Compare {
+pub struct SkewDetector {
     options: Options,
     /// This process's incarnation.
-    life: u64,
-    peers: BTreeMap<NodeId, Peer>,
+    incarnation: u64,
+    peers: BTreeMap<NodeId, PeerSamples>,
 }
 
-impl Compare {
+impl SkewDetector {
     /// Creates an empty detector for incarnation `life` of this process.
     #[must_use]
-    pub fn new(options: Options, life: u64) -> Self {
+    pub fn new(options: Options, incarnation: u64) -> Self {
         Self {
             options,
-            life,
+            incarnation,
             peers: BTreeMap::new(),
         }
     }
 
     /// The echo to include in the next sample for `node`.
     #[must_use]
-    pub fn echo(&self, node: NodeId, now: Clocks) -> Option<Echo> {
+    pub fn echo(&self, node: NodeId, now: ClockPair) -> Option<SampleEcho> {
         let peer = self.peers.get(&node)?;
-        let (mono, at) = peer.heard;
-        Some(Echo {
-            life: peer.life,
+        let (mono, at) = peer.latest;
+        Some(SampleEcho {
+            incarnation: peer.incarnation,
             mono,
-            held: now.mono.saturating_sub(at),
+            held_us: now.mono.saturating_sub(at),
         })
     }
 
     /// Records a sample from incarnation `life` of a peer.
-    pub fn hear(&mut self, node: NodeId, life: u64, now: Clocks, word: Word) {
-        let heard = (word.clocks.mono, now.mono);
-        let fresh = || Peer {
-            life,
-            heard,
+    pub fn record_sample(&mut self, node: NodeId, incarnation: u64, now: ClockPair, sample: ClockSample) {
+        let latest = (sample.clocks.mono, now.mono);
+        let fresh = || PeerSamples {
+            incarnation,
+            latest,
             slots: VecDeque::new(),
             slot: (now.mono, 0),
         };
         let peer = self.peers.entry(node).or_insert_with(fresh);
-        if peer.life != life {
+        if peer.incarnation != incarnation {
             *peer = fresh();
         }
-        peer.heard = heard;
+        peer.latest = latest;
         // If the local clock is slow or stopped, less time may have passed than the peer held the sample. The whole
         // elapsed time is then the round trip, which is a valid bound whatever the peer's clock did.
-        let ours = word.echo.filter(|echo| echo.life == self.life);
-        let trip = ours.and_then(|echo| {
+        let ours = sample.echo.filter(|echo| echo.incarnation == self.incarnation);
+        let round_trip = ours.and_then(|echo| {
             let passed = now.mono.checked_sub(echo.mono)?;
-            Some(passed.checked_sub(echo.held).unwrap_or(passed))
+            Some(passed.checked_sub(echo.held_us).unwrap_or(passed))
         });
-        if let Some(trip) = trip.filter(|trip| *trip <= TRIP_MAX) {
-            let since = |clock: u64| signed(clock) - signed(now.mono) + signed(trip / 2);
-            let kept = Kept {
+        if let Some(round_trip) = round_trip.filter(|round_trip| *round_trip <= ROUND_TRIP_MAX_US) {
+            let since = |clock: u64| signed(clock) - signed(now.mono) + signed(round_trip / 2);
+            let offset = OffsetSample {
                 at: now.mono,
-                mono: since(word.clocks.mono),
-                wall: since(word.clocks.wall),
-                error: trip.div_ceil(2),
+                mono: since(sample.clocks.mono),
+                wall: since(sample.clocks.wall),
+                error: round_trip.div_ceil(2),
             };
-            peer.keep(kept, &self.options);
+            peer.add(offset, &self.options);
         }
     }
 
     /// Drops the peers that have left the cluster.
-    pub fn retain(&mut self, stays: impl Fn(NodeId) -> bool) {
-        self.peers.retain(|node, _| stays(*node));
+    pub fn retain(&mut self, is_member: impl Fn(NodeId) -> bool) {
+        self.peers.retain(|node, _| is_member(*node));
     }
 
-    fn heard_lately(&self, now: Clocks) -> impl Iterator<Item = (NodeId, &Peer)> {
+    fn recent_peers(&self, now: ClockPair) -> impl Iterator<Item = (NodeId, &PeerSamples)> {
         // The absolute difference covers a local jump in either direction: peers are ignored until their next sample.
-        let silent = self.options.silent_ms * 1_000;
-        let lately = move |peer: &&Peer| now.mono.abs_diff(peer.heard.1) <= silent;
+        let silent = self.options.sample_expiry_ms * 1_000;
+        let is_recent = move |peer: &&PeerSamples| now.mono.abs_diff(peer.latest.1) <= silent;
         let peers = self.peers.iter().map(|(node, peer)| (*node, peer));
-        peers.filter(move |(_, peer)| lately(peer))
+        peers.filter(move |(_, peer)| is_recent(peer))
     }
 
     /// The drift of each recently sampled peer, positive if it runs faster. Peers with fewer than two slots are
     /// omitted.
     #[must_use]
-    pub fn drifts(&self, now: Clocks) -> BTreeMap<NodeId, Drift> {
-        let lately = self.heard_lately(now);
-        lately.filter_map(|(node, peer)| Some((node, peer.drift()?))).collect()
+    pub fn drifts(&self, now: ClockPair) -> BTreeMap<NodeId, ClockDrift> {
+        let is_recent = self.recent_peers(now);
+        is_recent
+            .filter_map(|(node, peer)| Some((node, peer.drift()?)))
+            .collect()
     }
 
     /// The local monotonic clock's fault, if most peers show one.
     #[must_use]
-    pub fn own_fault(&self, drifts: &BTreeMap<NodeId, Drift>) -> Option<Fault> {
-        let bound = signed(self.options.stray_ms * 1_000);
-        let faster: Vec<Drift> = drifts.values().copied().filter(|d| d.sure > bound).collect();
-        let slower: Vec<Drift> = drifts.values().copied().filter(|d| d.sure < -bound).collect();
+    pub fn own_fault(&self, drifts: &BTreeMap<NodeId, ClockDrift>) -> Option<ClockFault> {
+        let bound = signed(self.options.max_drift_ms * 1_000);
+        let faster: Vec<ClockDrift> = drifts.values().copied().filter(|d| d.certain > bound).collect();
+        let slower: Vec<ClockDrift> = drifts.values().copied().filter(|d| d.certain < -bound).collect();
         let against = if faster.len() > slower.len() { faster } else { slower };
         if against.len() < 2 || against.len() * 2 <= drifts.len() {
             return None;
         }
         let mut sorted = against;
-        sorted.sort_by_key(|d| d.sure);
+        sorted.sort_by_key(|d| d.certain);
         let most = sorted.get(sorted.len() / 2)?;
-        let (moved, jump, ppm) = (-most.sure, -most.jump, -most.rate_ppm);
-        let step = signed(self.options.step_ms * 1_000);
+        let (moved, jump, ppm) = (-most.certain, -most.jump, -most.rate_ppm);
+        let step = signed(self.options.min_jump_ms * 1_000);
         // A wrong rate moves every slot, whereas a step moves one.
         if jump.abs() > step && jump.abs() * 2 >= moved.abs() {
-            Some(Fault::Step { ms: jump / 1_000 })
+            Some(ClockFault::Step { ms: jump / 1_000 })
         } else {
-            Some(Fault::Rate { ppm })
+            Some(ClockFault::Rate { ppm })
         }
     }
 
     /// Peers with a faulty monotonic clock. Empty unless a majority agrees with the local clock.
     #[must_use]
-    pub fn strays(&self, drifts: &BTreeMap<NodeId, Drift>) -> Vec<NodeId> {
-        let bound = self.options.stray_ms * 1_000;
-        let (out, agree): (Vec<_>, Vec<_>) = drifts.iter().partition(|(_, d)| d.sure.unsigned_abs() > bound);
+    pub fn faulty_peers(&self, drifts: &BTreeMap<NodeId, ClockDrift>) -> Vec<NodeId> {
+        let bound = self.options.max_drift_ms * 1_000;
+        let (out, agree): (Vec<_>, Vec<_>) = drifts.iter().partition(|(_, d)| d.certain.unsigned_abs() > bound);
         // Both counts include this node.
         if (agree.len() + 1) * 2 <= drifts.len() + 1 {
             return Vec::new();
@@ -279,52 +281,52 @@ impl Compare {
 
     /// The cluster's wall time.
     #[must_use]
-    pub fn wall(&self, now: Clocks) -> Wall {
+    pub fn wall(&self, now: ClockPair) -> MedianWallTime {
         let own = signed(now.wall) - signed(now.mono);
-        let heard = self.heard_lately(now).filter_map(|(_, peer)| peer.slots.back());
-        let mut voices: Vec<(i64, u64)> = heard.map(|kept| (kept.wall, kept.error)).collect();
-        voices.push((own, 0));
-        voices.sort_unstable();
-        let middle = voices.len() / 2;
-        let at = |k: usize| voices.get(k).map_or(own, |voice| voice.0);
-        let base = if voices.len() % 2 == 1 {
+        let latest = self.recent_peers(now).filter_map(|(_, peer)| peer.slots.back());
+        let mut sources: Vec<(i64, u64)> = latest.map(|offset| (offset.wall, offset.error)).collect();
+        sources.push((own, 0));
+        sources.sort_unstable();
+        let middle = sources.len() / 2;
+        let at = |k: usize| sources.get(k).map_or(own, |source| source.0);
+        let base = if sources.len() % 2 == 1 {
             at(middle)
         } else {
             at(middle - 1) + (at(middle) - at(middle - 1)) / 2
         };
-        let mut apart: Vec<u64> = voices.iter().map(|(wall, e)| wall.abs_diff(base) + e).collect();
+        let mut apart: Vec<u64> = sources.iter().map(|(wall, e)| wall.abs_diff(base) + e).collect();
         apart.sort_unstable();
         let error = apart.get(middle).copied().unwrap_or(0);
         let off = own - base;
-        Wall {
+        MedianWallTime {
             base,
             error,
-            off,
-            voices: voices.len(),
-            wrong: voices.len() > 2 && off.unsigned_abs() > error.saturating_add(self.options.wall_ms * 1_000),
+            local_offset: off,
+            sources: sources.len(),
+            is_outlier: sources.len() > 2
+                && off.unsigned_abs() > error.saturating_add(self.options.max_wall_offset_ms * 1_000),
         }
     }
 }
 
-impl Peer {
-    fn keep(&mut self, kept: Kept, options: &Options) {
-        let (began, words) = self.slot;
-        let over = kept.at.abs_diff(began) >= options.slot_ms * 1_000 || words >= SLOT_WORDS;
+impl PeerSamples {
+    fn add(&mut self, offset: OffsetSample, options: &Options) {
+        let (began, samples) = self.slot;
+        let over = offset.at.abs_diff(began) >= options.slot_ms * 1_000 || samples >= SLOT_SAMPLES;
         // A definite change starts a new slot, so that the slot's best sample cannot hide a step.
-        let moved = self
-            .slots
-            .back()
-            .is_some_and(|best| best.mono.abs_diff(kept.mono) > best.error + kept.error + options.stray_ms * 1_000);
+        let moved = self.slots.back().is_some_and(|best| {
+            best.mono.abs_diff(offset.mono) > best.error + offset.error + options.max_drift_ms * 1_000
+        });
         match self.slots.back_mut() {
             Some(best) if !over && !moved => {
-                if kept.error < best.error {
-                    *best = kept;
+                if offset.error < best.error {
+                    *best = offset;
                 }
                 self.slot.1 += 1;
             }
             _ => {
-                self.slots.push_back(kept);
-                self.slot = (kept.at, 1);
+                self.slots.push_back(offset);
+                self.slot = (offset.at, 1);
                 let most = usize::try_from(options.window_ms / options.slot_ms.max(1)).unwrap_or(usize::MAX);
                 while self.slots.len() > most.max(2) {
                     self.slots.pop_front();
@@ -333,24 +335,24 @@ impl Peer {
         }
     }
 
-    fn drift(&self) -> Option<Drift> {
+    fn drift(&self) -> Option<ClockDrift> {
         let (first, last) = (self.slots.front()?, self.slots.back()?);
         if self.slots.len() < 2 {
             return None;
         }
-        let sure = |a: &Kept, b: &Kept| {
+        let certain = |a: &OffsetSample, b: &OffsetSample| {
             let moved = b.mono - a.mono;
-            let sure = moved.unsigned_abs().saturating_sub(a.error + b.error);
-            moved.signum() * signed(sure)
+            let certain = moved.unsigned_abs().saturating_sub(a.error + b.error);
+            moved.signum() * signed(certain)
         };
-        let since = self.slots.iter().map(|slot| sure(slot, last));
+        let since = self.slots.iter().map(|slot| certain(slot, last));
         let pairs = self.slots.iter().zip(self.slots.iter().skip(1));
-        let jumps = pairs.map(|(a, b)| sure(a, b));
+        let jumps = pairs.map(|(a, b)| certain(a, b));
         // Use the faster clock's elapsed time, because one of them may have stopped.
         let ours = signed(last.at.abs_diff(first.at));
         let elapsed = ours.max(ours + last.mono - first.mono).max(1);
-        Some(Drift {
-            sure: since.max_by_key(|d| d.unsigned_abs()).unwrap_or(0),
+        Some(ClockDrift {
+            certain: since.max_by_key(|d| d.unsigned_abs()).unwrap_or(0),
             jump: jumps.max_by_key(|d| d.unsigned_abs()).unwrap_or(0),
             rate_ppm: (last.mono - first.mono).saturating_mul(1_000_000) / elapsed,
         })

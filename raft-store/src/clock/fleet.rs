@@ -17,14 +17,14 @@
 //! `compare` has the arithmetic, and `host::care` transfers the leaderships.
 
 use super::{
-    compare::{Clocks, Compare, Echo, Fault, Options, Word},
-    time::Time,
+    compare::{ClockFault, ClockPair, ClockSample, Options, SampleEcho, SkewDetector},
+    time::NodeTime,
 };
 use crate::{
-    fitness::{Fitness, Unfit},
+    fitness::{HealthProblem, NodeHealth},
     metrics,
 };
-use auction::Wall;
+use auction::WallTime;
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
@@ -35,222 +35,226 @@ use std::{
 
 /// A node's clock status, for operators.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct NodeClock {
+pub struct ClockStatus {
     /// The median wall time and its error.
-    pub wall: Wall,
+    pub wall: WallTime,
     /// The local wall clock minus the median.
-    pub wall_off_ms: i64,
+    pub wall_offset_ms: i64,
     /// Number of clocks in the median.
-    pub voices: usize,
+    pub sources: usize,
     /// How much faster each peer's monotonic clock runs than the local one.
     pub rates_ppm: BTreeMap<NodeId, i64>,
     /// This node's health problems, each with a description.
-    pub unfit: Vec<(Unfit, String)>,
+    pub problems: Vec<(HealthProblem, String)>,
     /// Peers with a faulty clock. This node transfers no leadership to them.
-    pub shunned: Vec<NodeId>,
+    pub faulty_peers: Vec<NodeId>,
 }
 
 /// The most recently computed median.
 #[derive(Clone, Copy, Debug)]
-struct Found {
-    /// The median minus the local monotonic clock, in microseconds. `by_wall` is the same for the wall clock.
-    by_mono: i64,
-    by_wall: i64,
+struct MedianOffsets {
+    /// The median minus the local monotonic clock, in microseconds. `from_wall` is the same for the wall clock.
+    from_mono: i64,
+    from_wall: i64,
     error: u64,
-    voices: usize,
+    sources: usize,
 }
 
 #[derive(Debug, Default)]
-struct Judged {
+struct ClockFaults {
     /// The latest monotonic clock fault, and when it was seen by the caller's clock.
-    fault: Option<(u64, Fault)>,
+    fault: Option<(u64, ClockFault)>,
     /// The latest wall clock fault: when it was seen, and the offset in microseconds.
     wall: Option<(u64, i64)>,
     rates: BTreeMap<NodeId, i64>,
-    strays: BTreeSet<NodeId>,
+    faulty_peers: BTreeSet<NodeId>,
 }
 
 /// This node's view of cluster time and clock health.
 #[derive(Debug)]
-pub(crate) struct Fleet {
+pub(crate) struct ClusterTime {
     /// This process's incarnation.
-    life: u64,
-    time: Time,
+    incarnation: u64,
+    time: NodeTime,
     options: Options,
-    compare: Mutex<Compare>,
-    fitness: Arc<Fitness>,
-    found: Mutex<Found>,
-    judged: Mutex<Judged>,
+    detector: Mutex<SkewDetector>,
+    health: Arc<NodeHealth>,
+    median: Mutex<MedianOffsets>,
+    faults: Mutex<ClockFaults>,
 }
 
-impl Fleet {
-    pub(crate) fn new(time: Time, options: Options, fitness: Arc<Fitness>) -> Fleet {
-        let found = Found {
-            by_mono: gap(time.wall_us(), time.mono_us()),
-            by_wall: 0,
+impl ClusterTime {
+    pub(crate) fn new(time: NodeTime, options: Options, health: Arc<NodeHealth>) -> ClusterTime {
+        let median = MedianOffsets {
+            from_mono: signed_diff(time.wall_us(), time.mono_us()),
+            from_wall: 0,
             error: 0,
-            voices: 1,
+            sources: 1,
         };
         // 0 is reserved: it is the echo of a peer that does not report incarnations.
-        let life = rand::random::<u64>().max(1);
-        Fleet {
-            life,
+        let incarnation = rand::random::<u64>().max(1);
+        ClusterTime {
+            incarnation,
             time,
             options,
-            compare: Mutex::new(Compare::new(options, life)),
-            fitness,
-            found: Mutex::new(found),
-            judged: Mutex::default(),
+            detector: Mutex::new(SkewDetector::new(options, incarnation)),
+            health,
+            median: Mutex::new(median),
+            faults: Mutex::default(),
         }
     }
 
     /// This process's incarnation.
-    pub(crate) fn life(&self) -> u64 {
-        self.life
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.incarnation
     }
 
     /// The node's health state.
-    pub(crate) fn fitness(&self) -> &Arc<Fitness> {
-        &self.fitness
+    pub(crate) fn health(&self) -> &Arc<NodeHealth> {
+        &self.health
     }
 
-    fn clocks(&self) -> Clocks {
-        Clocks {
+    fn clocks(&self) -> ClockPair {
+        ClockPair {
             mono: self.time.mono_us(),
             wall: self.time.wall_us(),
         }
     }
 
     /// A fresh clock sample to send to `node`.
-    pub(crate) fn word(&self, node: NodeId) -> pb::ClockWord {
+    pub(crate) fn sample_for(&self, node: NodeId) -> pb::ClockWord {
         // Read the clocks after locking, because any later delay counts as round-trip time.
-        let compare = self.compare.lock();
+        let detector = self.detector.lock();
         let clocks = self.clocks();
-        let echo = compare.echo(node, clocks);
+        let echo = detector.echo(node, clocks);
         pb::ClockWord {
             mono_us: clocks.mono,
             wall_us: clocks.wall,
             echo_us: echo.map_or(0, |echo| echo.mono),
-            held_us: echo.map(|echo| echo.held),
-            echo_life: echo.map_or(0, |echo| echo.life),
+            held_us: echo.map(|echo| echo.held_us),
+            echo_life: echo.map_or(0, |echo| echo.incarnation),
         }
     }
 
     /// Records a peer's clock sample.
-    pub(crate) fn hear(&self, node: NodeId, life: u64, word: Option<pb::ClockWord>) {
-        if let Some(word) = word {
-            let clocks = Clocks {
-                mono: word.mono_us,
-                wall: word.wall_us,
+    pub(crate) fn record_sample(&self, node: NodeId, incarnation: u64, sample: Option<pb::ClockWord>) {
+        if let Some(sample) = sample {
+            let clocks = ClockPair {
+                mono: sample.mono_us,
+                wall: sample.wall_us,
             };
-            let echo = word.held_us.map(|held| Echo {
-                life: word.echo_life,
-                mono: word.echo_us,
-                held,
+            let echo = sample.held_us.map(|held| SampleEcho {
+                incarnation: sample.echo_life,
+                mono: sample.echo_us,
+                held_us: held,
             });
-            self.compare
+            self.detector
                 .lock()
-                .hear(node, life, self.clocks(), Word { clocks, echo });
+                .record_sample(node, incarnation, self.clocks(), ClockSample { clocks, echo });
         }
     }
 
     /// Whether this node considers a peer's monotonic clock faulty.
-    pub(crate) fn strays(&self, node: NodeId) -> bool {
-        self.judged.lock().strays.contains(&node)
+    pub(crate) fn is_faulty(&self, node: NodeId) -> bool {
+        self.faults.lock().faulty_peers.contains(&node)
     }
 
     /// The cluster's median wall time.
-    pub(crate) fn wall(&self) -> Wall {
+    pub(crate) fn wall(&self) -> WallTime {
         let now = self.clocks();
-        let found = *self.found.lock();
+        let median = *self.median.lock();
         let us = now
             .mono
-            .saturating_add_signed(found.by_mono)
-            .min(now.wall.saturating_add_signed(found.by_wall));
-        Wall {
+            .saturating_add_signed(median.from_mono)
+            .min(now.wall.saturating_add_signed(median.from_wall));
+        WallTime {
             ms: us / 1_000,
-            error_ms: found.error.div_ceil(1_000),
+            error_ms: median.error.div_ceil(1_000),
         }
     }
 
     /// Recomputes the median and the faults. `at` is the caller's time in milliseconds, used only to expire faults.
-    pub(crate) fn look(&self, at: u64) {
-        let (drifts, fault, strays, wall, now) = {
-            let compare = self.compare.lock();
+    pub(crate) fn update(&self, at: u64) {
+        let (drifts, fault, faulty_peers, wall, now) = {
+            let detector = self.detector.lock();
             let now = self.clocks();
-            let drifts = compare.drifts(now);
-            let fault = compare.own_fault(&drifts);
-            let strays = compare.strays(&drifts);
-            (drifts, fault, strays, compare.wall(now), now)
+            let drifts = detector.drifts(now);
+            let fault = detector.own_fault(&drifts);
+            let faulty_peers = detector.faulty_peers(&drifts);
+            (drifts, fault, faulty_peers, detector.wall(now), now)
         };
-        *self.found.lock() = Found {
-            by_mono: wall.base,
-            by_wall: wall.off.saturating_neg(),
+        *self.median.lock() = MedianOffsets {
+            from_mono: wall.base,
+            from_wall: wall.local_offset.saturating_neg(),
             error: wall.error,
-            voices: wall.voices,
+            sources: wall.sources,
         };
-        metrics::wall(wall.off, wall.error);
-        let mut judged = self.judged.lock();
-        let jumped = |fault: &Option<(u64, Fault)>| matches!(fault, Some((_, Fault::Step { .. })));
-        let before = jumped(&judged.fault);
+        metrics::wall_clock_offset(wall.local_offset, wall.error);
+        let mut faults = self.faults.lock();
+        let jumped = |fault: &Option<(u64, ClockFault)>| matches!(fault, Some((_, ClockFault::Step { .. })));
+        let before = jumped(&faults.fault);
         if let Some(fault) = fault {
-            judged.fault = Some((at, fault));
+            faults.fault = Some((at, fault));
         }
-        if wall.wrong {
-            judged.wall = Some((at, wall.off));
+        if wall.is_outlier {
+            faults.wall = Some((at, wall.local_offset));
         }
         let window = self.options.window_ms;
-        let over = |since: u64| at.saturating_sub(since) >= window;
-        judged.fault = judged.fault.filter(|fault| fault.0 == at || !over(fault.0));
-        judged.wall = judged.wall.filter(|wall| wall.0 == at || !over(wall.0));
-        if jumped(&judged.fault) && !before {
-            metrics::jumped();
+        let expired = |since: u64| at.saturating_sub(since) >= window;
+        faults.fault = faults.fault.filter(|fault| fault.0 == at || !expired(fault.0));
+        faults.wall = faults.wall.filter(|wall| wall.0 == at || !expired(wall.0));
+        if jumped(&faults.fault) && !before {
+            metrics::clock_jumped();
         }
-        judged.strays = strays.into_iter().collect();
-        judged.rates = drifts.iter().map(|(node, drift)| (*node, drift.rate_ppm)).collect();
-        for (node, ppm) in &judged.rates {
-            metrics::rate(*node, *ppm);
+        faults.faulty_peers = faulty_peers.into_iter().collect();
+        faults.rates = drifts.iter().map(|(node, drift)| (*node, drift.rate_ppm)).collect();
+        for (node, ppm) in &faults.rates {
+            metrics::peer_clock_rate(*node, *ppm);
         }
-        self.tell(judged.fault.map(|fault| fault.1), judged.wall.map(|wall| wall.1));
+        self.report_faults(faults.fault.map(|fault| fault.1), faults.wall.map(|wall| wall.1));
         tracing::trace!(mono = now.mono, "clocks compared");
     }
 
-    fn tell(&self, fault: Option<Fault>, wall_off: Option<i64>) {
+    fn report_faults(&self, fault: Option<ClockFault>, wall_off: Option<i64>) {
         let (rate, step) = (
-            matches!(fault, Some(Fault::Rate { .. })),
-            matches!(fault, Some(Fault::Step { .. })),
+            matches!(fault, Some(ClockFault::Rate { .. })),
+            matches!(fault, Some(ClockFault::Step { .. })),
         );
-        self.fitness.set(Unfit::ClockRate, rate);
-        self.fitness.set(Unfit::ClockStep, step);
-        self.fitness.set(Unfit::WallTime, wall_off.is_some());
+        self.health.set(HealthProblem::ClockRate, rate);
+        self.health.set(HealthProblem::ClockStep, step);
+        self.health.set(HealthProblem::WallTime, wall_off.is_some());
     }
 
     /// The clock status, for operators.
-    pub(crate) fn status(&self) -> NodeClock {
+    pub(crate) fn status(&self) -> ClockStatus {
         let wall = self.wall();
-        let found = *self.found.lock();
-        let judged = self.judged.lock();
-        let line = |reason: Unfit| match (reason, judged.fault, judged.wall) {
-            (Unfit::ClockRate, Some((_, Fault::Rate { ppm })), _) => {
+        let median = *self.median.lock();
+        let faults = self.faults.lock();
+        let describe = |reason: HealthProblem| match (reason, faults.fault, faults.wall) {
+            (HealthProblem::ClockRate, Some((_, ClockFault::Rate { ppm })), _) => {
                 format!("the monotonic clock runs {ppm} ppm faster than most peers'")
             }
-            (Unfit::ClockStep, Some((_, Fault::Step { ms })), _) => format!("the monotonic clock jumped by {ms} ms"),
-            (Unfit::WallTime, _, Some((_, us))) => format!("the wall clock is {} ms off the median", us / 1_000),
-            (other, ..) => other.says().to_owned(),
+            (HealthProblem::ClockStep, Some((_, ClockFault::Step { ms })), _) => {
+                format!("the monotonic clock jumped by {ms} ms")
+            }
+            (HealthProblem::WallTime, _, Some((_, us))) => {
+                format!("the wall clock is {} ms off the median", us / 1_000)
+            }
+            (other, ..) => other.description().to_owned(),
         };
-        let reasons = self.fitness.reasons();
-        NodeClock {
+        let reasons = self.health.problems();
+        ClockStatus {
             wall,
-            wall_off_ms: found.by_wall.saturating_neg() / 1_000,
-            voices: found.voices,
-            rates_ppm: judged.rates.clone(),
-            unfit: reasons.into_iter().map(|reason| (reason, line(reason))).collect(),
-            shunned: judged.strays.iter().copied().collect(),
+            wall_offset_ms: median.from_wall.saturating_neg() / 1_000,
+            sources: median.sources,
+            rates_ppm: faults.rates.clone(),
+            problems: reasons.into_iter().map(|reason| (reason, describe(reason))).collect(),
+            faulty_peers: faults.faulty_peers.iter().copied().collect(),
         }
     }
 }
 
-fn gap(a: u64, b: u64) -> i64 {
+fn signed_diff(a: u64, b: u64) -> i64 {
     let of = |us: u64| i64::try_from(us).unwrap_or(i64::MAX);
     of(a) - of(b)
 }
@@ -258,17 +262,17 @@ fn gap(a: u64, b: u64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::time::Source;
+    use crate::clock::time::TimeSource;
     use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
     /// Manually set clocks.
     #[derive(Debug, Default)]
-    struct Hands {
+    struct ManualClocks {
         mono: AtomicU64,
         wall: AtomicU64,
     }
 
-    impl Source for Hands {
+    impl TimeSource for ManualClocks {
         fn mono_us(&self) -> u64 {
             self.mono.load(Relaxed)
         }
@@ -281,53 +285,61 @@ mod tests {
 
     /// Each row is (monotonic advance, wall clock advance, expected advance of cluster time), in milliseconds.
     #[test]
-    fn wall_time_between_looks_goes_by_the_slower_clock() {
-        for (mono, wall, went) in [
+    fn wall_time_between_samples_follows_the_slower_clock() {
+        for (mono, wall, advanced) in [
             (40, 40, 40),
             (40, 3_600_040, 40),
             (2_040, 40, 40),
             (40, 0, 0),
             (0, 40, 0),
         ] {
-            let hands = Arc::new(Hands::default());
-            hands.wall.store(9_000_000 * MS, Relaxed);
-            let fleet = Fleet::new(Time::of(hands.clone()), Options::default(), Arc::default());
-            fleet.look(0);
-            assert_eq!(fleet.wall().ms, 9_000_000);
-            hands.mono.fetch_add(mono * MS, Relaxed);
-            hands.wall.fetch_add(wall * MS, Relaxed);
-            assert_eq!(fleet.wall().ms, 9_000_000 + went, "mono {mono}, wall {wall}");
+            let clocks = Arc::new(ManualClocks::default());
+            clocks.wall.store(9_000_000 * MS, Relaxed);
+            let cluster_time = ClusterTime::new(
+                NodeTime::from_source(clocks.clone()),
+                Options::default(),
+                Arc::default(),
+            );
+            cluster_time.update(0);
+            assert_eq!(cluster_time.wall().ms, 9_000_000);
+            clocks.mono.fetch_add(mono * MS, Relaxed);
+            clocks.wall.fetch_add(wall * MS, Relaxed);
+            assert_eq!(cluster_time.wall().ms, 9_000_000 + advanced, "mono {mono}, wall {wall}");
         }
     }
 
     #[test]
-    fn a_reason_holds_for_a_window_after_it_was_last_seen() {
-        let (hands, window) = (Arc::new(Hands::default()), Options::default().window_ms);
-        let fleet = Fleet::new(Time::of(hands.clone()), Options::default(), Arc::default());
-        let peers = |fleet: &Fleet, wall: u64| {
+    fn clock_fault_persists_for_one_window() {
+        let (clocks, window) = (Arc::new(ManualClocks::default()), Options::default().window_ms);
+        let cluster_time = ClusterTime::new(
+            NodeTime::from_source(clocks.clone()),
+            Options::default(),
+            Arc::default(),
+        );
+        let peers = |cluster_time: &ClusterTime, wall: u64| {
             for node in [2, 3] {
-                let echo = fleet.word(NodeId(node)).mono_us;
-                let word = pb::ClockWord {
+                let echo = cluster_time.sample_for(NodeId(node)).mono_us;
+                let sample = pb::ClockWord {
                     mono_us: echo,
                     wall_us: wall,
                     echo_us: echo,
                     held_us: Some(0),
-                    echo_life: fleet.life(),
+                    echo_life: cluster_time.incarnation(),
                 };
-                fleet.hear(NodeId(node), 1, Some(word));
+                cluster_time.record_sample(NodeId(node), 1, Some(sample));
             }
         };
-        peers(&fleet, 5_000_000 * MS);
-        fleet.look(100);
-        assert_eq!(fleet.fitness().reasons().len(), 1);
-        assert_eq!(fleet.status().wall_off_ms, -5_000_000);
+        peers(&cluster_time, 5_000_000 * MS);
+        cluster_time.update(100);
+        assert_eq!(cluster_time.health().problems().len(), 1);
+        assert_eq!(cluster_time.status().wall_offset_ms, -5_000_000);
         // Correct the wall clock.
-        hands.wall.store(5_000_000 * MS, Relaxed);
-        fleet.look(200);
-        assert!(!fleet.fitness().is_fit());
-        fleet.look(99 + window);
-        assert!(!fleet.fitness().is_fit());
-        fleet.look(100 + window);
-        assert!(fleet.fitness().is_fit());
+        clocks.wall.store(5_000_000 * MS, Relaxed);
+        cluster_time.update(200);
+        assert!(!cluster_time.health().is_healthy());
+        cluster_time.update(99 + window);
+        assert!(!cluster_time.health().is_healthy());
+        cluster_time.update(100 + window);
+        assert!(cluster_time.health().is_healthy());
     }
 }

@@ -11,7 +11,7 @@
 //!                                                              Entry { commands, behind: (auction, oldest queued) }
 //! ```
 //!
-//! **Capacity is shared (a dynamic threshold).** The shard's budget is what it can commit in `lane_ms`. A queue may
+//! **Capacity is shared (a dynamic threshold).** The shard's budget is what it can commit in `queue_ms`. A queue may
 //! grow to the size of the *unused* budget, and to at least one command. With k hot queues each gets 1/(k+1) of the
 //! budget and one share stays free, so a quiet auction is always admitted. With only per-queue limits, several hot
 //! queues together hold many times the budget and delay a close (338 ms in the model, against a target of 100).
@@ -21,23 +21,23 @@
 //!
 //! `pending` maps each queued command's ticket to the senders that wait for it.
 
-use auction::{AuctionId, Command, Stamp, Stamped};
+use auction::{AuctionId, Command, ShardTime, TimedCommand};
 use std::collections::{HashMap, VecDeque};
 
 /// The bounds of a shard's queues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
     /// Target time to drain all of a shard's queues.
-    pub lane_ms: u64,
+    pub queue_ms: u64,
     /// Maximum commands in flight (proposed but not applied). Tick entries do not count.
-    pub window: usize,
+    pub max_in_flight: usize,
     /// Maximum commands per entry.
-    pub entry_max: usize,
+    pub max_batch: usize,
     /// Entries in flight above which only full batches are proposed. This improves batching under load. Use 1 if CPU
     /// is the limit (an entry costs three nodes more than ten bids in it do), and more on high-latency links.
-    pub pipeline: usize,
+    pub pipeline_depth: usize,
     /// Hard limit on queued commands per shard. Bounds memory when every command is for a different auction.
-    pub depth_max: usize,
+    pub max_queued: usize,
     /// Maximum retries that may wait on the same pending command.
     pub joiners_max: usize,
 }
@@ -45,11 +45,11 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         Self {
-            lane_ms: 40,
-            window: 256,
-            entry_max: 128,
-            pipeline: 1,
-            depth_max: 16_384,
+            queue_ms: 40,
+            max_in_flight: 256,
+            max_batch: 128,
+            pipeline_depth: 1,
+            max_queued: 16_384,
             joiners_max: 32,
         }
     }
@@ -61,105 +61,110 @@ pub struct Ticket(pub u64);
 
 /// A queued command.
 #[derive(Debug)]
-pub struct Waiting {
+pub struct QueuedCommand {
     /// The command and its timestamp.
-    pub stamped: Stamped,
+    pub stamped: TimedCommand,
     /// `None` for commands that the leader generated.
     pub ticket: Option<Ticket>,
 }
 
 #[derive(Debug, Default)]
-struct Lane {
-    queue: VecDeque<Waiting>,
+struct AuctionQueue {
+    commands: VecDeque<QueuedCommand>,
     /// The latest timestamp assigned in this queue during this leader epoch.
-    newest: Stamp,
+    newest: ShardTime,
     /// Whether the queue is in the round-robin list. An empty queue leaves the list at its next turn.
-    has_turn: bool,
+    is_scheduled: bool,
 }
 
 /// A shard's fair queue: one FIFO per auction, served round robin.
 #[derive(Debug)]
-pub struct Lanes {
+pub struct FairQueue {
     options: Options,
-    lanes: HashMap<AuctionId, Lane>,
-    turns: VecDeque<AuctionId>,
-    waiting: usize,
+    queues: HashMap<AuctionId, AuctionQueue>,
+    round_robin: VecDeque<AuctionId>,
+    queued: usize,
 }
 
-impl Lanes {
+impl FairQueue {
     /// Creates empty queues.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self {
             options,
-            lanes: HashMap::new(),
-            turns: VecDeque::new(),
-            waiting: 0,
+            queues: HashMap::new(),
+            round_robin: VecDeque::new(),
+            queued: 0,
         }
     }
 
     /// Total number of queued commands.
     #[must_use]
-    pub fn waiting(&self) -> usize {
-        self.waiting
+    pub fn queued(&self) -> usize {
+        self.queued
     }
 
     /// Number of queued commands for one auction.
     #[must_use]
     pub fn depth(&self, auction: &AuctionId) -> usize {
-        self.lanes.get(auction).map_or(0, |lane| lane.queue.len())
+        self.queues.get(auction).map_or(0, |queue| queue.commands.len())
     }
 
     /// The latest timestamp assigned in an auction's queue during this leader epoch.
     #[must_use]
-    pub fn newest(&self, auction: &AuctionId) -> Stamp {
-        self.lanes.get(auction).map_or(Stamp(0), |lane| lane.newest)
+    pub fn newest(&self, auction: &AuctionId) -> ShardTime {
+        self.queues.get(auction).map_or(ShardTime(0), |queue| queue.newest)
     }
 
-    /// How many commands the shard commits in `lane_ms` at commit latency `trip_ms`. This is both the budget of all
+    /// How many commands the shard commits in `queue_ms` at commit latency `commit_latency_ms`. This is both the budget of all
     /// queues together and the flow-control credit of all edges together.
     #[must_use]
-    pub fn drains(&self, trip_ms: u64) -> usize {
-        let drains = self.options.window as u64 * self.options.lane_ms / trip_ms.max(1);
-        usize::try_from(drains)
+    pub fn credit(&self, commit_latency_ms: u64) -> usize {
+        let credit = self.options.max_in_flight as u64 * self.options.queue_ms / commit_latency_ms.max(1);
+        usize::try_from(credit)
             .unwrap_or(usize::MAX)
-            .clamp(2, self.options.depth_max.max(2))
+            .clamp(2, self.options.max_queued.max(2))
     }
 
-    /// Whether an auction's queue can admit another command at commit latency `trip_ms`.
+    /// Whether an auction's queue can admit another command at commit latency `commit_latency_ms`.
     #[must_use]
-    pub fn room(&self, auction: &AuctionId, trip_ms: u64) -> bool {
+    pub fn has_capacity(&self, auction: &AuctionId, commit_latency_ms: u64) -> bool {
         #[cfg(feature = "sim")]
-        if crate::sim::planted(crate::sim::Plant::RoomForAll) {
+        if crate::sim::is_enabled(crate::sim::Mutant::QueueUnbounded) {
             return true;
         }
-        let drains = self.drains(trip_ms);
-        let free = drains.saturating_sub(self.waiting).max(1);
-        self.waiting < self.options.depth_max && self.depth(auction) < free
+        let credit = self.credit(commit_latency_ms);
+        let free = credit.saturating_sub(self.queued).max(1);
+        self.queued < self.options.max_queued && self.depth(auction) < free
     }
 
     /// Appends a command to its auction's queue. Timestamps within a queue must not decrease.
-    pub fn push(&mut self, arrived: Stamp, command: Command, ticket: Option<Ticket>) {
+    pub fn push(&mut self, arrived: ShardTime, command: Command, ticket: Option<Ticket>) {
         let auction = command.auction.clone();
-        let lane = self.lanes.entry(auction.clone()).or_default();
-        debug_assert!(arrived >= lane.newest, "{arrived:?} after {:?}", lane.newest);
-        lane.newest = lane.newest.max(arrived);
-        lane.queue.push_back(Waiting {
-            stamped: Stamped { arrived, command },
+        let queue = self.queues.entry(auction.clone()).or_default();
+        debug_assert!(arrived >= queue.newest, "{arrived:?} after {:?}", queue.newest);
+        queue.newest = queue.newest.max(arrived);
+        queue.commands.push_back(QueuedCommand {
+            stamped: TimedCommand { arrived, command },
             ticket,
         });
-        self.waiting += 1;
-        if !lane.has_turn {
-            lane.has_turn = true;
-            self.turns.push_back(auction);
+        self.queued += 1;
+        if !queue.is_scheduled {
+            queue.is_scheduled = true;
+            self.round_robin.push_back(auction);
         }
     }
 
     /// Dequeues up to `limit` commands round robin: first from the queues in `due`, in that order, then from all.
     /// `keep` retains the latest timestamp of emptied queues, which the grace period needs.
-    pub fn take<'a>(&mut self, limit: usize, due: impl Iterator<Item = &'a AuctionId>, keep: bool) -> Vec<Waiting> {
-        let mut taken = Vec::with_capacity(limit.min(self.waiting));
-        if limit == 0 || self.waiting == 0 {
+    pub fn take<'a>(
+        &mut self,
+        limit: usize,
+        due: impl Iterator<Item = &'a AuctionId>,
+        keep: bool,
+    ) -> Vec<QueuedCommand> {
+        let mut taken = Vec::with_capacity(limit.min(self.queued));
+        if limit == 0 || self.queued == 0 {
             return taken;
         }
         let mut first: Vec<&AuctionId> = due.filter(|id| self.depth(id) > 0).collect();
@@ -168,8 +173,8 @@ impl Lanes {
         }
         while taken.len() < limit {
             #[cfg(feature = "sim")]
-            self.favour_the_hottest();
-            let Some(id) = self.turns.pop_front() else { break };
+            self.serve_longest_queue_first();
+            let Some(id) = self.round_robin.pop_front() else { break };
             self.pop(&id, &mut taken);
             self.end_turn(id, keep);
         }
@@ -178,59 +183,60 @@ impl Lanes {
 
     /// An injected bug.
     #[cfg(feature = "sim")]
-    fn favour_the_hottest(&mut self) {
-        if crate::sim::planted(crate::sim::Plant::HotFirst)
-            && let Some(hottest) = (0..self.turns.len()).max_by_key(|at| self.depth(&self.turns[*at]))
+    fn serve_longest_queue_first(&mut self) {
+        if crate::sim::is_enabled(crate::sim::Mutant::LongestQueueFirst)
+            && let Some(hottest) = (0..self.round_robin.len()).max_by_key(|at| self.depth(&self.round_robin[*at]))
         {
-            self.turns.swap(0, hottest);
+            self.round_robin.swap(0, hottest);
         }
     }
 
     /// Moves a queue's oldest command to `taken`. Returns `false` if the queue is empty.
-    fn pop(&mut self, id: &AuctionId, taken: &mut Vec<Waiting>) -> bool {
+    fn pop(&mut self, id: &AuctionId, taken: &mut Vec<QueuedCommand>) -> bool {
         #[cfg(feature = "sim")]
-        if crate::sim::planted(crate::sim::Plant::LaneBackwards)
-            && let Some(lane) = self.lanes.get_mut(id)
+        if crate::sim::is_enabled(crate::sim::Mutant::QueueIsLifo)
+            && let Some(queue) = self.queues.get_mut(id)
         {
-            lane.queue.make_contiguous().reverse();
+            queue.commands.make_contiguous().reverse();
         }
-        let Some(waiting) = self.lanes.get_mut(id).and_then(|lane| lane.queue.pop_front()) else {
+        let Some(queued) = self.queues.get_mut(id).and_then(|queue| queue.commands.pop_front()) else {
             return false;
         };
-        self.waiting -= 1;
-        taken.push(waiting);
+        self.queued -= 1;
+        taken.push(queued);
         true
     }
 
     fn end_turn(&mut self, id: AuctionId, keep: bool) {
-        let Some(lane) = self.lanes.get_mut(&id) else { return };
-        if !lane.queue.is_empty() {
-            self.turns.push_back(id);
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        if !queue.commands.is_empty() {
+            self.round_robin.push_back(id);
         } else if keep {
-            lane.has_turn = false;
+            queue.is_scheduled = false;
         } else {
-            self.lanes.remove(&id);
+            self.queues.remove(&id);
         }
     }
 
     /// Drops empty queues. After the grace period none of their latest timestamps exceeds the clock.
-    pub fn forget_empty(&mut self) {
-        self.lanes.retain(|_, lane| lane.has_turn || !lane.queue.is_empty());
+    pub fn remove_empty(&mut self) {
+        self.queues
+            .retain(|_, queue| queue.is_scheduled || !queue.commands.is_empty());
     }
 
     /// Each auction with a backlog, and its oldest queued timestamp.
-    pub fn behind(&self) -> impl Iterator<Item = (&AuctionId, Stamp)> {
-        self.turns.iter().filter_map(|id| {
-            let oldest = self.lanes.get(id)?.queue.front()?;
+    pub fn backlogs(&self) -> impl Iterator<Item = (&AuctionId, ShardTime)> {
+        self.round_robin.iter().filter_map(|id| {
+            let oldest = self.queues.get(id)?.commands.front()?;
             Some((id, oldest.stamped.arrived))
         })
     }
 
     /// Removes and returns all queued commands. None of them has been proposed.
-    pub fn drain(&mut self) -> Vec<Waiting> {
-        self.turns.clear();
-        self.waiting = 0;
-        self.lanes.drain().flat_map(|(_, lane)| lane.queue).collect()
+    pub fn drain(&mut self) -> Vec<QueuedCommand> {
+        self.round_robin.clear();
+        self.queued = 0;
+        self.queues.drain().flat_map(|(_, queue)| queue.commands).collect()
     }
 }
 
@@ -255,17 +261,17 @@ mod tests {
     }
 
     /// Builds queues from `text`: `"aab"` is two commands for `a` and one for `b`, with timestamps 1, 2, 3.
-    fn filled(text: &str) -> Lanes {
-        let mut lanes = Lanes::new(Options::default());
+    fn filled(text: &str) -> FairQueue {
+        let mut queues = FairQueue::new(Options::default());
         for (k, c) in text.chars().enumerate() {
-            lanes.push(Stamp(k as u64 + 1), command(&c.to_string()), None);
+            queues.push(ShardTime(k as u64 + 1), command(&c.to_string()), None);
         }
-        lanes
+        queues
     }
 
-    fn take(lanes: &mut Lanes, limit: usize, due: &str) -> String {
+    fn take(queues: &mut FairQueue, limit: usize, due: &str) -> String {
         let due: Vec<_> = due.chars().map(|c| Id::parse(&c.to_string()).unwrap()).collect();
-        lanes
+        queues
             .take(limit, due.iter(), false)
             .iter()
             .map(|w| w.stamped.command.auction.to_string())
@@ -273,8 +279,8 @@ mod tests {
     }
 
     #[test]
-    fn turns_are_fair_and_due_lanes_go_first() {
-        for (waiting, limit, due, taken) in [
+    fn due_queues_go_first_then_round_robin() {
+        for (queued, limit, due, taken) in [
             ("aaaab", 3, "", "aba"),
             ("aaaabbc", 9, "", "abcabaa"),
             ("aaaabbc", 3, "c", "cab"),
@@ -283,72 +289,75 @@ mod tests {
             ("", 9, "", ""),
             ("aab", 0, "a", ""),
         ] {
-            assert_eq!(take(&mut filled(waiting), limit, due), taken, "{waiting} {limit} {due}");
+            assert_eq!(take(&mut filled(queued), limit, due), taken, "{queued} {limit} {due}");
         }
     }
 
     #[test]
-    fn a_lane_emptied_out_of_turn_keeps_one_turn_only() {
-        let mut lanes = filled("ab");
-        assert_eq!(take(&mut lanes, 1, "b"), "b");
-        lanes.push(Stamp(9), command("b"), None);
-        lanes.push(Stamp(9), command("b"), None);
-        assert_eq!(take(&mut lanes, 9, ""), "abb");
-        assert_eq!((lanes.waiting(), lanes.lanes.len(), lanes.turns.len()), (0, 0, 0));
+    fn queue_emptied_out_of_turn_is_scheduled_only_once() {
+        let mut queues = filled("ab");
+        assert_eq!(take(&mut queues, 1, "b"), "b");
+        queues.push(ShardTime(9), command("b"), None);
+        queues.push(ShardTime(9), command("b"), None);
+        assert_eq!(take(&mut queues, 9, ""), "abb");
+        assert_eq!(
+            (queues.queued(), queues.queues.len(), queues.round_robin.len()),
+            (0, 0, 0)
+        );
     }
 
     #[test]
-    fn behind_names_the_oldest_that_waits() {
-        let mut lanes = filled("abab");
-        assert_eq!(take(&mut lanes, 1, ""), "a");
-        let mut behind: Vec<_> = lanes.behind().map(|(id, at)| (id.to_string(), at.0)).collect();
-        behind.sort();
-        assert_eq!(behind, [("a".to_string(), 3), ("b".to_string(), 2)]);
+    fn backlogs_report_the_oldest_queued_timestamp() {
+        let mut queues = filled("abab");
+        assert_eq!(take(&mut queues, 1, ""), "a");
+        let mut backlogs: Vec<_> = queues.backlogs().map(|(id, at)| (id.to_string(), at.0)).collect();
+        backlogs.sort();
+        assert_eq!(backlogs, [("a".to_string(), 3), ("b".to_string(), 2)]);
     }
 
     #[test]
-    fn hot_lanes_share_and_a_newcomer_finds_room() {
+    fn hot_queues_share_the_budget_and_leave_capacity_for_a_new_one() {
         // A window of 32 at 25 ms latency commits 51 commands in 40 ms.
         let options = Options {
-            window: 32,
+            max_in_flight: 32,
             ..Options::default()
         };
         for hot in 1..=4_usize {
-            let mut lanes = Lanes::new(options);
+            let mut queues = FairQueue::new(options);
             let names: Vec<_> = (0..hot).map(|k| format!("hot{k}")).collect();
             for _ in 0..100 {
                 for name in &names {
-                    if lanes.room(&Id::parse(name).unwrap(), 25) {
-                        lanes.push(Stamp(0), command(name), None);
+                    if queues.has_capacity(&Id::parse(name).unwrap(), 25) {
+                        queues.push(ShardTime(0), command(name), None);
                     }
                 }
             }
             let share = 51 / (hot + 1);
             for name in &names {
-                let depth = lanes.depth(&Id::parse(name).unwrap());
+                let depth = queues.depth(&Id::parse(name).unwrap());
                 assert!(
                     depth.abs_diff(share) <= 2,
                     "{hot} hot lanes: {depth}, a fair share is {share}"
                 );
             }
-            assert!(lanes.room(&Id::parse("new").unwrap(), 25));
-            assert!(lanes.waiting() <= 51);
+            assert!(queues.has_capacity(&Id::parse("new").unwrap(), 25));
+            assert!(queues.queued() <= 51);
         }
     }
 
     #[test]
-    fn depth_is_bounded_whatever_drains() {
-        let mut lanes = Lanes::new(Options {
-            depth_max: 10,
+    fn total_depth_is_bounded_regardless_of_credit() {
+        let mut queues = FairQueue::new(Options {
+            max_queued: 10,
             ..Options::default()
         });
         let admitted = (0..100).filter(|k| {
             let name = format!("a{k}");
-            let room = lanes.room(&Id::parse(&name).unwrap(), 1);
-            if room {
-                lanes.push(Stamp(0), command(&name), None);
+            let has_capacity = queues.has_capacity(&Id::parse(&name).unwrap(), 1);
+            if has_capacity {
+                queues.push(ShardTime(0), command(&name), None);
             }
-            room
+            has_capacity
         });
         assert_eq!(admitted.count(), 10);
     }

@@ -15,29 +15,29 @@
 //! `W` is the caller's reply handle.
 
 use super::lanes::Ticket;
-use auction::{BodyHash, Command, Key};
+use auction::{BodyHash, Command, IdempotencyKey};
 use std::collections::HashMap;
 
 #[derive(Debug)]
-struct Wait<W> {
-    key: Option<Key>,
+struct PendingCommand<W> {
+    key: Option<IdempotencyKey>,
     body: BodyHash,
     first: W,
-    more: Vec<W>,
+    retries: Vec<W>,
 }
 
 /// The pending commands of one leader epoch.
 #[derive(Debug)]
-pub struct Pending<W> {
-    keys: HashMap<Key, Ticket>,
-    waits: HashMap<Ticket, Wait<W>>,
+pub struct PendingCommands<W> {
+    keys: HashMap<IdempotencyKey, Ticket>,
+    commands: HashMap<Ticket, PendingCommand<W>>,
     next: u64,
     joiners_max: usize,
 }
 
-/// The result of `Pending::join`.
+/// The result of `PendingCommands::join`.
 #[derive(Debug)]
-pub enum Join<W> {
+pub enum JoinResult<W> {
     /// The sender now waits on the original command.
     Joined,
     /// The key is not pending. Returns the waiter.
@@ -46,13 +46,13 @@ pub enum Join<W> {
     Refused(W),
 }
 
-impl<W> Pending<W> {
+impl<W> PendingCommands<W> {
     /// Creates an empty map that lets up to `joiners_max` retries join each command.
     #[must_use]
     pub fn new(joiners_max: usize) -> Self {
         Self {
             keys: HashMap::new(),
-            waits: HashMap::new(),
+            commands: HashMap::new(),
             next: 0,
             joiners_max,
         }
@@ -61,41 +61,41 @@ impl<W> Pending<W> {
     /// Number of pending commands.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.waits.len()
+        self.commands.len()
     }
 
     /// Whether nothing is pending.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.waits.is_empty()
+        self.commands.is_empty()
     }
 
     /// Joins the pending command of that key, if there is one.
-    pub fn join(&mut self, key: &Key, body: BodyHash, waiter: W) -> Join<W> {
-        let Some(wait) = self.keys.get(key).and_then(|ticket| self.waits.get_mut(ticket)) else {
-            return Join::New(waiter);
+    pub fn join(&mut self, key: &IdempotencyKey, body: BodyHash, waiter: W) -> JoinResult<W> {
+        let Some(entry) = self.keys.get(key).and_then(|ticket| self.commands.get_mut(ticket)) else {
+            return JoinResult::New(waiter);
         };
-        if wait.body != body || wait.more.len() >= self.joiners_max {
-            return Join::Refused(waiter);
+        if entry.body != body || entry.retries.len() >= self.joiners_max {
+            return JoinResult::Refused(waiter);
         }
-        wait.more.push(waiter);
-        Join::Joined
+        entry.retries.push(waiter);
+        JoinResult::Joined
     }
 
     /// Registers a command. Its key, if it has one, must not be pending.
-    pub fn add(&mut self, key: Option<Key>, body: BodyHash, waiter: W) -> Ticket {
+    pub fn add(&mut self, key: Option<IdempotencyKey>, body: BodyHash, waiter: W) -> Ticket {
         self.next += 1;
         let ticket = Ticket(self.next);
         if let Some(key) = &key {
             self.keys.insert(key.clone(), ticket);
         }
-        self.waits.insert(
+        self.commands.insert(
             ticket,
-            Wait {
+            PendingCommand {
                 key,
                 body,
                 first: waiter,
-                more: Vec::new(),
+                retries: Vec::new(),
             },
         );
         ticket
@@ -104,34 +104,35 @@ impl<W> Pending<W> {
     /// The first sender of a pending command.
     #[must_use]
     pub fn first(&self, ticket: Ticket) -> Option<&W> {
-        self.waits.get(&ticket).map(|wait| &wait.first)
+        self.commands.get(&ticket).map(|entry| &entry.first)
     }
 
     /// Removes a command and returns its waiters.
-    pub fn settle(&mut self, ticket: Ticket) -> impl Iterator<Item = W> + use<W> {
-        let wait = self.waits.remove(&ticket);
-        if let Some(key) = wait.as_ref().and_then(|wait| wait.key.as_ref()) {
+    pub fn complete(&mut self, ticket: Ticket) -> impl Iterator<Item = W> + use<W> {
+        let entry = self.commands.remove(&ticket);
+        if let Some(key) = entry.as_ref().and_then(|entry| entry.key.as_ref()) {
             self.keys.remove(key);
         }
-        wait.into_iter()
-            .flat_map(|wait| std::iter::once(wait.first).chain(wait.more))
+        entry
+            .into_iter()
+            .flat_map(|entry| std::iter::once(entry.first).chain(entry.retries))
     }
 
     /// Removes all commands and returns their waiters.
     pub fn drain(&mut self) -> impl Iterator<Item = W> + use<W> {
         self.keys.clear();
-        let waits = std::mem::take(&mut self.waits);
-        waits
+        let commands = std::mem::take(&mut self.commands);
+        commands
             .into_values()
-            .flat_map(|wait| std::iter::once(wait.first).chain(wait.more))
+            .flat_map(|entry| std::iter::once(entry.first).chain(entry.retries))
     }
 }
 
 /// A command's idempotency key, if it has an id.
 #[must_use]
-pub fn key_of(command: &Command) -> Option<Key> {
+pub fn key_of(command: &Command) -> Option<IdempotencyKey> {
     let id = command.id.clone()?;
-    Some(Key {
+    Some(IdempotencyKey {
         auction: command.auction.clone(),
         actor: command.actor.id.clone(),
         id,
@@ -144,45 +145,48 @@ mod tests {
     use super::*;
     use auction::Id;
 
-    fn key(id: &str) -> Key {
+    fn key(id: &str) -> IdempotencyKey {
         let [auction, actor, id] = ["a", "ann", id].map(|text| Id::parse(text).unwrap());
-        Key { auction, actor, id }
+        IdempotencyKey { auction, actor, id }
     }
 
     #[test]
-    fn a_retry_joins_and_is_told_the_same() {
-        let mut pending = Pending::new(2);
-        assert!(matches!(pending.join(&key("1"), 7, "early"), Join::New("early")));
+    fn retry_joins_the_original_and_gets_the_same_reply() {
+        let mut pending = PendingCommands::new(2);
+        assert!(matches!(pending.join(&key("1"), 7, "early"), JoinResult::New("early")));
         let ticket = pending.add(Some(key("1")), 7, "first");
-        assert!(matches!(pending.join(&key("1"), 7, "again"), Join::Joined));
+        assert!(matches!(pending.join(&key("1"), 7, "again"), JoinResult::Joined));
         assert!(matches!(
             pending.join(&key("1"), 8, "other body"),
-            Join::Refused("other body")
+            JoinResult::Refused("other body")
         ));
-        assert!(matches!(pending.join(&key("2"), 7, "other id"), Join::New("other id")));
+        assert!(matches!(
+            pending.join(&key("2"), 7, "other id"),
+            JoinResult::New("other id")
+        ));
         assert_eq!(pending.first(ticket), Some(&"first"));
-        assert_eq!(pending.settle(ticket).collect::<Vec<_>>(), ["first", "again"]);
+        assert_eq!(pending.complete(ticket).collect::<Vec<_>>(), ["first", "again"]);
         assert!(pending.is_empty());
-        assert!(matches!(pending.join(&key("1"), 7, "later"), Join::New("later")));
+        assert!(matches!(pending.join(&key("1"), 7, "later"), JoinResult::New("later")));
     }
 
     #[test]
     fn joiners_are_bounded() {
-        let mut pending = Pending::new(1);
+        let mut pending = PendingCommands::new(1);
         let ticket = pending.add(Some(key("1")), 7, 0);
-        assert!(matches!(pending.join(&key("1"), 7, 1), Join::Joined));
-        assert!(matches!(pending.join(&key("1"), 7, 2), Join::Refused(2)));
-        assert_eq!(pending.settle(ticket).count(), 2);
+        assert!(matches!(pending.join(&key("1"), 7, 1), JoinResult::Joined));
+        assert!(matches!(pending.join(&key("1"), 7, 2), JoinResult::Refused(2)));
+        assert_eq!(pending.complete(ticket).count(), 2);
     }
 
     #[test]
-    fn drain_tells_everyone_once() {
-        let mut pending = Pending::new(8);
+    fn drain_returns_every_waiter_once() {
+        let mut pending = PendingCommands::new(8);
         pending.add(Some(key("1")), 7, 1);
         pending.add(None, 7, 2);
         pending.join(&key("1"), 7, 3);
-        let mut told: Vec<_> = pending.drain().collect();
-        told.sort_unstable();
-        assert_eq!((told, pending.len()), (vec![1, 2, 3], 0));
+        let mut waiters: Vec<_> = pending.drain().collect();
+        waiters.sort_unstable();
+        assert_eq!((waiters, pending.len()), (vec![1, 2, 3], 0));
     }
 }

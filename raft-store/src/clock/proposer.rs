@@ -1,6 +1,6 @@
 //! The proposer: the task that turns a shard's commands into log entries while its replica leads.
 //!
-//! `Office` makes the decisions. This module supplies the I/O: the lock that makes admission, timestamping and queueing
+//! `LeaderState` makes the decisions. This module supplies the I/O: the lock that makes admission, timestamping and queueing
 //! atomic, the task that polls the clock, and the futures of in-flight entries.
 //!
 //! ```text
@@ -17,7 +17,7 @@
 //! The lock order is state, then office, and neither is held across an await. `apply` takes only the state lock and
 //! never replies to senders; its output returns as the result of the proposal.
 //!
-//! On election the task commits an epoch marker, calls `Office::take`, and polls until the leader epoch ends. If
+//! On election the task commits an epoch marker, calls `LeaderState::take`, and polls until the leader epoch ends. If
 //! another replica leads, senders get a leader hint. If a proposal failed, the next epoch starts after a short backoff.
 //!
 //! During a leader change, commands wait briefly at admission instead of being rejected. Otherwise hundreds of senders
@@ -27,14 +27,14 @@ mod reign;
 
 use crate::{
     clock::{
-        office::{Office, Options},
-        time::Time,
+        office::{LeaderState, Options},
+        time::NodeTime,
     },
-    fitness::Intake,
+    fitness::AdmissionLevel,
     metrics,
-    port::{Leadership, Log},
+    port::{Leadership, ReplicatedLog},
 };
-use auction::{Command, Reply, Stamp};
+use auction::{Command, Reply, ShardTime};
 use parking_lot::Mutex;
 use placement::ShardId;
 use std::{
@@ -53,27 +53,27 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
 /// Maximum admission pause for a leadership transfer.
-pub const SHUT_MAX: Duration = Duration::from_millis(50);
+pub const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Maximum wait at admission while there is no leader to redirect to. An election normally finishes by then.
-const DOOR_MAX: Duration = Duration::from_millis(100);
+const ADMISSION_WAIT_MAX: Duration = Duration::from_millis(100);
 
 /// Wall time: the median of what the nodes report, with its error.
-pub type Wall = Arc<dyn Fn() -> auction::Wall + Send + Sync>;
+pub type WallClock = Arc<dyn Fn() -> auction::WallTime + Send + Sync>;
 
 /// A leader's clock reading, as sent to edges.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Reading {
+pub struct LeaderReading {
     /// The leader epoch that took the reading.
-    pub office: auction::Office,
+    pub epoch: auction::LeaderEpoch,
     /// The current shard time.
-    pub now: Stamp,
+    pub now: ShardTime,
     /// The latest applied timestamp.
-    pub top: Stamp,
+    pub top: ShardTime,
     /// Whether any timer is pending. If not, nothing depends on this clock.
-    pub timers: bool,
-    /// Flow-control credit: how many commands the shard commits in `lane_ms`. Edges queue any excess.
-    pub drains: u32,
+    pub has_timers: bool,
+    /// Flow-control credit: how many commands the shard commits in `queue_ms`. Edges queue any excess.
+    pub credit: u32,
 }
 
 /// A sender waiting for its reply.
@@ -83,42 +83,42 @@ struct Waiter {
 }
 
 /// An admission decision.
-enum Door {
+enum Admission {
     /// An immediate reply.
-    Said(Reply),
+    Immediate(Reply),
     /// Admitted. The reply arrives on this channel.
-    In(oneshot::Receiver<Reply>),
+    Admitted(oneshot::Receiver<Reply>),
     /// A leader change is in progress. Carries the command to retry, and the reply to use on timeout.
-    Between(Command, Reply),
+    LeaderChanging(Command, Reply),
 }
 
-struct Shared {
+struct ProposerShared {
     shard: ShardId,
     options: Options,
-    log: Arc<dyn Log>,
-    wall: Wall,
-    time: Time,
+    log: Arc<dyn ReplicatedLog>,
+    wall: WallClock,
+    time: NodeTime,
     /// `None` outside a leader epoch. Lock it after the state lock.
-    office: Mutex<Option<Office<Waiter>>>,
+    leader: Mutex<Option<LeaderState<Waiter>>>,
     /// Wakes the task when a command is queued.
     work: Notify,
     /// Notified when nothing is queued or in flight.
-    still: Notify,
+    idle: Notify,
     /// Wakes commands waiting at admission, because the decision may have changed.
-    door: Notify,
+    admission_changed: Notify,
     /// Total stall time of finished epochs, in milliseconds.
-    held_before: AtomicU64,
-    /// The admission level, an `Intake`.
-    intake: AtomicU8,
+    past_stall_ms: AtomicU64,
+    /// The admission level, an `AdmissionLevel`.
+    admission_level: AtomicU8,
     /// The `top` at which recent epochs ended without advancing it, and their stall time. The next epoch at that `top`
     /// measures from the same instant and subtracts this, or repeated elections would count one outage many times.
-    stretch: Mutex<(Stamp, u64)>,
+    counted_stall: Mutex<(ShardTime, u64)>,
     stop: CancellationToken,
 }
 
 /// Handle to a shard's proposer. Dropping it stops the task.
 pub struct ProposerHandle {
-    shared: Arc<Shared>,
+    shared: Arc<ProposerShared>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -127,20 +127,26 @@ pub struct Proposer;
 
 impl Proposer {
     /// Spawns the proposer of one replica, which is idle until the replica leads. Requires a tokio runtime.
-    pub fn spawn(shard: ShardId, log: Arc<dyn Log>, options: Options, time: Time, wall: Wall) -> ProposerHandle {
-        let shared = Arc::new(Shared {
+    pub fn spawn(
+        shard: ShardId,
+        log: Arc<dyn ReplicatedLog>,
+        options: Options,
+        time: NodeTime,
+        wall: WallClock,
+    ) -> ProposerHandle {
+        let shared = Arc::new(ProposerShared {
             shard,
             options,
             log,
             wall,
             time,
-            office: Mutex::new(None),
+            leader: Mutex::new(None),
             work: Notify::new(),
-            still: Notify::new(),
-            door: Notify::new(),
-            held_before: AtomicU64::new(0),
-            intake: AtomicU8::new(Intake::All as u8),
-            stretch: Mutex::default(),
+            idle: Notify::new(),
+            admission_changed: Notify::new(),
+            past_stall_ms: AtomicU64::new(0),
+            admission_level: AtomicU8::new(AdmissionLevel::All as u8),
+            counted_stall: Mutex::default(),
             stop: CancellationToken::new(),
         });
         let task = tokio::spawn(reign::run(shared.clone()));
@@ -156,79 +162,84 @@ impl ProposerHandle {
     pub async fn submit(&self, command: Command) -> Reply {
         let span = tracing::info_span!("shard.submit", shard = self.shared.shard.0, auction = %command.auction);
         let reply = self.shared.submit(command, span.clone()).instrument(span).await;
-        metrics::judged(&reply);
+        metrics::command_reply(&reply);
         reply
     }
 
     /// Advances and reads the shard's clock. Returns `None` outside a leader epoch.
-    pub fn reading(&self) -> Option<Reading> {
+    pub fn reading(&self) -> Option<LeaderReading> {
         let state = self.shared.log.state().read();
-        let mut office = self.shared.office.lock();
-        let office = office.as_mut()?;
-        let now = office.read(self.shared.mono(), &state.shard);
-        Some(Reading {
-            office: office.id(),
+        let mut leader = self.shared.leader.lock();
+        let leader = leader.as_mut()?;
+        let now = leader.read(self.shared.mono(), &state.shard);
+        Some(LeaderReading {
+            epoch: leader.id(),
             now,
-            top: state.shard.top(),
-            timers: state.shard.has_timers(),
-            drains: u32::try_from(office.load().drains).unwrap_or(u32::MAX),
+            top: state.shard.time(),
+            has_timers: state.shard.has_timers(),
+            credit: u32::try_from(leader.load().credit).unwrap_or(u32::MAX),
         })
     }
 
     /// Total clock stall time over all of this replica's leader epochs.
-    pub fn held_total_ms(&self) -> u64 {
-        let office = self.shared.office.lock();
-        let now = office.as_ref().map_or(0, |office| office.clock().held_total_ms());
-        self.shared.held_before.load(Ordering::Relaxed) + now
+    pub fn stalled_total_ms(&self) -> u64 {
+        let leader = self.shared.leader.lock();
+        let now = leader.as_ref().map_or(0, |leader| leader.clock().stalled_total_ms());
+        self.shared.past_stall_ms.load(Ordering::Relaxed) + now
     }
 
     /// Whether the clock recently stalled so much that another replica should lead (see `clock::Options`).
-    pub fn is_strained(&self) -> bool {
+    pub fn stalls_too_often(&self) -> bool {
         self.shared
-            .office
+            .leader
             .lock()
             .as_ref()
-            .is_some_and(|office| office.clock().is_strained())
+            .is_some_and(|leader| leader.clock().stalls_too_often())
     }
 
     /// Whether nothing is queued or in flight. A caller that also needs the state lock must take it first.
-    pub fn is_still(&self) -> bool {
-        self.shared.office.lock().as_ref().is_none_or(Office::is_still)
+    pub fn is_idle(&self) -> bool {
+        self.shared.leader.lock().as_ref().is_none_or(LeaderState::is_idle)
     }
 
     /// Pauses admission and waits for the queues to drain, so that a leadership transfer finds an up-to-date follower.
-    /// Returns whether they drained. Admission resumes after `SHUT_MAX` in any case, so a failed transfer cannot block
+    /// Returns whether they drained. Admission resumes after `PAUSE_MAX` in any case, so a failed transfer cannot block
     /// the shard.
-    pub async fn quiesce(&self) -> bool {
-        let shut_ms = u64::try_from(SHUT_MAX.as_millis()).unwrap_or(u64::MAX);
-        match self.shared.office.lock().as_mut() {
-            Some(office) => office.shut(self.shared.mono(), shut_ms),
+    pub async fn pause_and_drain(&self) -> bool {
+        let pause_ms = u64::try_from(PAUSE_MAX.as_millis()).unwrap_or(u64::MAX);
+        match self.shared.leader.lock().as_mut() {
+            Some(leader) => leader.pause_admission(self.shared.mono(), pause_ms),
             None => return true,
         }
-        let becomes_still = async {
+        let drained = async {
             loop {
-                let changed = self.shared.still.notified();
-                if self.shared.office.lock().as_ref().is_none_or(Office::is_still) {
+                let changed = self.shared.idle.notified();
+                if self.shared.leader.lock().as_ref().is_none_or(LeaderState::is_idle) {
                     return;
                 }
                 changed.await;
             }
         };
-        tokio::time::timeout(SHUT_MAX, becomes_still).await.is_ok()
+        tokio::time::timeout(PAUSE_MAX, drained).await.is_ok()
     }
 
     /// Resumes admission immediately.
-    pub fn reopen(&self) {
-        if let Some(office) = self.shared.office.lock().as_mut() {
-            office.reopen();
+    pub fn resume_admission(&self) {
+        if let Some(leader) = self.shared.leader.lock().as_mut() {
+            leader.resume_admission();
         }
-        self.shared.door.notify_waiters();
+        self.shared.admission_changed.notify_waiters();
         self.shared.work.notify_one();
     }
 
     /// Sets the admission level. A node that is low on disk space admits fewer kinds of command.
-    pub fn narrow(&self, intake: Intake) {
-        if self.shared.intake.swap(intake as u8, Ordering::Relaxed) != intake as u8 {
+    pub fn set_admission_level(&self, admission_level: AdmissionLevel) {
+        if self
+            .shared
+            .admission_level
+            .swap(admission_level as u8, Ordering::Relaxed)
+            != admission_level as u8
+        {
             // Scheduled starts may have become due in the meantime.
             self.shared.work.notify_one();
         }
@@ -252,9 +263,9 @@ impl Drop for ProposerHandle {
     }
 }
 
-impl Shared {
-    fn intake(&self) -> Intake {
-        Intake::from_number(self.intake.load(Ordering::Relaxed))
+impl ProposerShared {
+    fn admission_level(&self) -> AdmissionLevel {
+        AdmissionLevel::from_number(self.admission_level.load(Ordering::Relaxed))
     }
 
     /// This node's monotonic clock, ms.
@@ -264,86 +275,89 @@ impl Shared {
 
     async fn submit(&self, mut command: Command, span: Span) -> Reply {
         #[cfg(feature = "sim")]
-        let hoped = crate::sim::planted(crate::sim::Plant::AckBeforeCommit).then(|| self.hoped(&command));
-        let until = Instant::now() + DOOR_MAX;
-        let waits = loop {
+        let speculative_reply =
+            crate::sim::is_enabled(crate::sim::Mutant::AckBeforeCommit).then(|| self.speculative_reply(&command));
+        let until = Instant::now() + ADMISSION_WAIT_MAX;
+        let receiver = loop {
             // Register before checking, so that no change is missed.
-            let turns = self.door.notified();
-            match self.knock(command, &span) {
-                Door::Said(reply) => return reply,
-                Door::In(waits) => break waits,
-                Door::Between(_, otherwise) if Instant::now() >= until => return otherwise,
-                Door::Between(again, _) => {
+            let changed = self.admission_changed.notified();
+            match self.try_admit(command, &span) {
+                Admission::Immediate(reply) => return reply,
+                Admission::Admitted(receiver) => break receiver,
+                Admission::LeaderChanging(_, otherwise) if Instant::now() >= until => return otherwise,
+                Admission::LeaderChanging(retry, _) => {
                     // A pause for a leadership transfer expires without a notification.
-                    let _ = tokio::time::timeout_at(until.min(Instant::now() + SHUT_MAX), turns).await;
-                    command = again;
+                    let _ = tokio::time::timeout_at(until.min(Instant::now() + PAUSE_MAX), changed).await;
+                    command = retry;
                 }
             }
         };
         #[cfg(feature = "sim")]
-        if let Some(hoped) = hoped {
-            return hoped;
+        if let Some(speculative_reply) = speculative_reply {
+            return speculative_reply;
         }
         // The channel closes without a reply only if the task died, so the outcome is unknown.
-        waits.await.unwrap_or(Reply::Unknown)
+        receiver.await.unwrap_or(Reply::Unknown)
     }
 
     /// One admission attempt.
-    fn knock(&self, command: Command, span: &Span) -> Door {
-        let (reply, waits) = oneshot::channel();
+    fn try_admit(&self, command: Command, span: &Span) -> Admission {
+        let (reply, receiver) = oneshot::channel();
         let waiter = Waiter {
             reply,
             span: span.clone(),
         };
-        let look = {
+        let should_poll = {
             let state = self.log.state().read();
-            let mut office = self.office.lock();
-            let Some(office) = office.as_mut() else {
-                return self.elsewhere(command);
+            let mut leader = self.leader.lock();
+            let Some(leader) = leader.as_mut() else {
+                return self.admit_without_epoch(command);
             };
-            office.narrow(self.intake());
+            leader.set_admission_level(self.admission_level());
             let mono = self.mono();
-            let again = office.is_shut(mono).then(|| command.clone());
-            match (office.submit(mono, &state.shard, command, waiter), again) {
-                (Some((_, busy @ Reply::Busy { .. })), Some(again)) => return Door::Between(again, busy),
-                (Some((_, reply)), _) => return Door::Said(reply),
-                (None, _) => office.wants_look(),
+            let retry = leader.is_paused(mono).then(|| command.clone());
+            match (leader.submit(mono, &state.shard, command, waiter), retry) {
+                (Some((_, busy @ Reply::Busy { .. })), Some(retry)) => return Admission::LeaderChanging(retry, busy),
+                (Some((_, reply)), _) => return Admission::Immediate(reply),
+                (None, _) => leader.wants_poll(),
             }
         };
         // Under load, avoid waking the task for every bid when it cannot propose anyway.
-        if look {
+        if should_poll {
             self.work.notify_one();
         }
-        Door::In(waits)
+        Admission::Admitted(receiver)
     }
 
     /// For the injected bug `AckBeforeCommit`: the verdict that a command would get if it were applied now.
     #[cfg(feature = "sim")]
-    fn hoped(&self, command: &Command) -> Reply {
+    fn speculative_reply(&self, command: &Command) -> Reply {
         let mut shard = self.log.state().read().shard.clone();
-        let (office, n, at) = (shard.office(), shard.next_n(), shard.top());
+        let (leader, n, at) = (shard.epoch(), shard.next_entry_seq(), shard.time());
         let (arrived, command) = (at, command.clone());
-        let entry = auction::Entry {
-            office,
-            n,
+        let entry = auction::ShardEntry {
+            epoch: leader,
+            seq: n,
             at,
-            commands: vec![auction::Stamped { arrived, command }],
-            ..auction::Entry::default()
+            commands: vec![auction::TimedCommand { arrived, command }],
+            ..auction::ShardEntry::default()
         };
         match shard.apply(&entry) {
-            auction::Applied::Done(done) => done.verdicts.into_iter().next().map_or(Reply::Unknown, Reply::Verdict),
-            auction::Applied::Void => Reply::Unknown,
+            auction::ApplyResult::Applied(done) => {
+                done.verdicts.into_iter().next().map_or(Reply::Unknown, Reply::Verdict)
+            }
+            auction::ApplyResult::Void => Reply::Unknown,
         }
     }
 
     /// The admission decision outside a leader epoch.
-    fn elsewhere(&self, command: Command) -> Door {
+    fn admit_without_epoch(&self, command: Command) -> Admission {
         let now = *self.log.leadership().borrow();
         match now.leader {
             // This replica is about to start its epoch, so a redirect would only bounce the sender.
-            _ if now.leading || now.elected => Door::Between(command, Reply::NotJudged),
-            Some(_) => Door::Said(not_leader(now)),
-            None => Door::Between(command, not_leader(now)),
+            _ if now.leading || now.elected => Admission::LeaderChanging(command, Reply::NotExecuted),
+            Some(_) => Admission::Immediate(not_leader(now)),
+            None => Admission::LeaderChanging(command, not_leader(now)),
         }
     }
 }

@@ -11,7 +11,7 @@ use std::{
 use tokio::time::Instant;
 
 /// A source of monotonic and wall time.
-pub trait Source: Send + Sync + fmt::Debug {
+pub trait TimeSource: Send + Sync + fmt::Debug {
     /// Microseconds since an arbitrary origin. Should never decrease.
     fn mono_us(&self) -> u64;
     /// Microseconds since the Unix epoch, by this node's clock.
@@ -20,13 +20,13 @@ pub trait Source: Send + Sync + fmt::Debug {
 
 /// A node's clocks. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Time(Arc<dyn Source>);
+pub struct NodeTime(Arc<dyn TimeSource>);
 
-impl Time {
+impl NodeTime {
     /// Uses `source` instead of the system clocks.
     #[must_use]
-    pub fn of(source: Arc<dyn Source>) -> Time {
-        Time(source)
+    pub fn from_source(source: Arc<dyn TimeSource>) -> NodeTime {
+        NodeTime(source)
     }
 
     /// Monotonic time in microseconds.
@@ -48,20 +48,20 @@ impl Time {
     }
 }
 
-impl Default for Time {
+impl Default for NodeTime {
     /// The system clocks.
-    fn default() -> Time {
-        Time(Arc::new(Machine::default()))
+    fn default() -> NodeTime {
+        NodeTime(Arc::new(SystemClocks::default()))
     }
 }
 
 /// The system clocks. The origin is set on first use, so it comes from the calling runtime, whose clock may be paused.
 #[derive(Debug, Default)]
-struct Machine {
+struct SystemClocks {
     origin: OnceLock<Instant>,
 }
 
-impl Source for Machine {
+impl TimeSource for SystemClocks {
     fn mono_us(&self) -> u64 {
         u64::try_from(self.origin.get_or_init(Instant::now).elapsed().as_micros()).unwrap_or(u64::MAX)
     }

@@ -1,14 +1,15 @@
 //! Protobuf encoding of auction commands and definitions.
 
-use super::{BadWire, Wire, hash, hash_bytes, id, need, opt_id};
+use super::{DecodeError, ProtoCodec, hash_bytes, optional_id, parse_hash, parse_id, required};
 use auction::{
-    Action, Actor, Command, Currency, Definition, Id, Maximum, Reserve, Rights, Stamp, Standing, Terms, TimeRule,
+    Action, Actor, ApprovalStatus, Command, Currency, Definition, Id, ProxyBid, Reserve, Rights, ShardTime, Terms,
+    TimeRule,
     terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
 use proto::log::v1::{self as pb, command::Action as Pb};
 
-impl Wire for Command {
+impl ProtoCodec for Command {
     type Proto = pb::Command;
 
     fn to_proto(&self) -> pb::Command {
@@ -20,27 +21,27 @@ impl Wire for Command {
             }),
             id: self.id.as_ref().map(Into::into),
             first_sent: self.first_sent.map(|stamp| stamp.0),
-            action: Some(action_to(&self.action)),
+            action: Some(action_to_proto(&self.action)),
         }
     }
 
-    fn from_proto(proto: pb::Command) -> Result<Command, BadWire> {
-        let actor = need(proto.actor, "command.actor")?;
-        let rights = u16::try_from(actor.rights).map_err(|_| BadWire::Invalid("actor.rights"))?;
+    fn from_proto(proto: pb::Command) -> Result<Command, DecodeError> {
+        let actor = required(proto.actor, "command.actor")?;
+        let rights = u16::try_from(actor.rights).map_err(|_| DecodeError::Invalid("actor.rights"))?;
         Ok(Command {
-            auction: id(&proto.auction, "command.auction")?,
+            auction: parse_id(&proto.auction, "command.auction")?,
             actor: Actor {
-                id: id(&actor.id, "actor.id")?,
+                id: parse_id(&actor.id, "actor.id")?,
                 rights: Rights(rights),
             },
-            id: opt_id(proto.id, "command.id")?,
-            first_sent: proto.first_sent.map(Stamp),
-            action: action_from(need(proto.action, "command.action")?)?,
+            id: optional_id(proto.id, "command.id")?,
+            first_sent: proto.first_sent.map(ShardTime),
+            action: action_from_proto(required(proto.action, "command.action")?)?,
         })
     }
 }
 
-fn action_to(action: &Action) -> Pb {
+fn action_to_proto(action: &Action) -> Pb {
     match action {
         Action::Create(definition) => Pb::Create(definition.to_proto()),
         Action::Edit { version, definition } => Pb::Edit(pb::Edit {
@@ -59,7 +60,7 @@ fn action_to(action: &Action) -> Pb {
         }),
         Action::MaxBid { maximum, salt } => Pb::MaxBid(pb::Amount {
             amount: *maximum,
-            salt: salt_to(salt),
+            salt: salt_to_proto(salt),
         }),
         Action::Pause { for_ms } => Pb::Pause(pb::Pause { for_ms: *for_ms }),
         Action::Resume => Pb::Resume(pb::Nothing {}),
@@ -70,21 +71,24 @@ fn action_to(action: &Action) -> Pb {
             stream: stream.into(),
         }),
         Action::StreamDown { stream } => Pb::StreamDown(pb::StreamDown { stream: stream.into() }),
-        Action::AskIn => Pb::AskIn(pb::Nothing {}),
-        Action::Stand { who, standing } => Pb::Stand(pb::Stand {
+        Action::RequestApproval => Pb::AskIn(pb::Nothing {}),
+        Action::SetApproval {
+            bidder: who,
+            status: standing,
+        } => Pb::Stand(pb::Stand {
             who: who.into(),
-            standing: standing.as_ref().map(standing_to),
+            standing: standing.as_ref().map(approval_to_proto),
         }),
         Action::Delete { version } => Pb::Delete(pb::Delete { version: *version }),
     }
 }
 
-fn action_from(action: Pb) -> Result<Action, BadWire> {
+fn action_from_proto(action: Pb) -> Result<Action, DecodeError> {
     Ok(match action {
         Pb::Create(definition) => Action::Create(Box::new(Definition::from_proto(definition)?)),
         Pb::Edit(edit) => Action::Edit {
             version: edit.version,
-            definition: Box::new(Definition::from_proto(need(edit.definition, "edit.definition")?)?),
+            definition: Box::new(Definition::from_proto(required(edit.definition, "edit.definition")?)?),
         },
         Pb::Schedule(schedule) => Action::Schedule {
             start_wall_ms: schedule.start_wall_ms,
@@ -95,7 +99,7 @@ fn action_from(action: Pb) -> Result<Action, BadWire> {
         Pb::Bid(bid) => Action::Bid { amount: bid.amount },
         Pb::MaxBid(bid) => Action::MaxBid {
             maximum: bid.amount,
-            salt: salt_from(&bid.salt)?,
+            salt: salt_from_proto(&bid.salt)?,
         },
         Pb::Pause(pause) => Action::Pause { for_ms: pause.for_ms },
         Pb::Resume(_) => Action::Resume,
@@ -103,15 +107,15 @@ fn action_from(action: Pb) -> Result<Action, BadWire> {
         Pb::Cancel(cancel) => Action::Cancel { reason: cancel.reason },
         Pb::StreamUp(up) => Action::StreamUp {
             node: up.node,
-            stream: id(&up.stream, "stream_up.stream")?,
+            stream: parse_id(&up.stream, "stream_up.stream")?,
         },
         Pb::StreamDown(down) => Action::StreamDown {
-            stream: id(&down.stream, "stream_down.stream")?,
+            stream: parse_id(&down.stream, "stream_down.stream")?,
         },
-        Pb::AskIn(_) => Action::AskIn,
-        Pb::Stand(stand) => Action::Stand {
-            who: id(&stand.who, "stand.who")?,
-            standing: stand.standing.map(standing_from).transpose()?,
+        Pb::AskIn(_) => Action::RequestApproval,
+        Pb::Stand(stand) => Action::SetApproval {
+            bidder: parse_id(&stand.who, "stand.who")?,
+            status: stand.standing.map(approval_from_proto).transpose()?,
         },
         Pb::Delete(delete) => Action::Delete {
             version: delete.version,
@@ -120,7 +124,7 @@ fn action_from(action: Pb) -> Result<Action, BadWire> {
 }
 
 /// Omits an all-zero salt, so that the encoding of a maximum bid matches that of builds without salts.
-fn salt_to(salt: &[u8; 32]) -> Bytes {
+fn salt_to_proto(salt: &[u8; 32]) -> Bytes {
     if *salt == [0; 32] {
         Bytes::new()
     } else {
@@ -128,66 +132,70 @@ fn salt_to(salt: &[u8; 32]) -> Bytes {
     }
 }
 
-fn salt_from(bytes: &Bytes) -> Result<[u8; 32], BadWire> {
-    if bytes.is_empty() { Ok([0; 32]) } else { hash(bytes) }
+fn salt_from_proto(bytes: &Bytes) -> Result<[u8; 32], DecodeError> {
+    if bytes.is_empty() {
+        Ok([0; 32])
+    } else {
+        parse_hash(bytes)
+    }
 }
 
-fn standing_to(standing: &Standing) -> pb::BidderStanding {
+fn approval_to_proto(standing: &ApprovalStatus) -> pb::BidderStanding {
     use pb::bidder_standing::Is;
     let is = match *standing {
-        Standing::Asked => Is::Asked(pb::Nothing {}),
-        Standing::Admitted { up_to } => Is::Admitted(up_to),
-        Standing::Barred { staff } => Is::Barred(staff),
+        ApprovalStatus::Requested => Is::Asked(pb::Nothing {}),
+        ApprovalStatus::Approved { up_to } => Is::Admitted(up_to),
+        ApprovalStatus::Banned { staff } => Is::Barred(staff),
     };
     pb::BidderStanding { is: Some(is) }
 }
 
-fn standing_from(standing: pb::BidderStanding) -> Result<Standing, BadWire> {
+fn approval_from_proto(standing: pb::BidderStanding) -> Result<ApprovalStatus, DecodeError> {
     use pb::bidder_standing::Is;
-    Ok(match need(standing.is, "standing")? {
-        Is::Asked(_) => Standing::Asked,
-        Is::Admitted(up_to) => Standing::Admitted { up_to },
-        Is::Barred(staff) => Standing::Barred { staff },
+    Ok(match required(standing.is, "standing")? {
+        Is::Asked(_) => ApprovalStatus::Requested,
+        Is::Admitted(up_to) => ApprovalStatus::Approved { up_to },
+        Is::Barred(staff) => ApprovalStatus::Banned { staff },
     })
 }
 
-impl Wire for (Id, Standing) {
+impl ProtoCodec for (Id, ApprovalStatus) {
     type Proto = pb::Bidder;
 
     fn to_proto(&self) -> pb::Bidder {
         pb::Bidder {
             who: (&self.0).into(),
-            standing: Some(standing_to(&self.1)),
+            standing: Some(approval_to_proto(&self.1)),
         }
     }
 
-    fn from_proto(proto: pb::Bidder) -> Result<(Id, Standing), BadWire> {
-        let standing = need(proto.standing, "bidder.standing")?;
-        Ok((id(&proto.who, "bidder.who")?, standing_from(standing)?))
+    fn from_proto(proto: pb::Bidder) -> Result<(Id, ApprovalStatus), DecodeError> {
+        let standing = required(proto.standing, "bidder.standing")?;
+        Ok((parse_id(&proto.who, "bidder.who")?, approval_from_proto(standing)?))
     }
 }
 
-impl Wire for Maximum {
+impl ProtoCodec for ProxyBid {
     type Proto = pb::Maximum;
 
     fn to_proto(&self) -> pb::Maximum {
         pb::Maximum {
             seq: self.seq,
             amount: self.amount,
-            salt: salt_to(&self.salt),
+            salt: salt_to_proto(&self.salt),
         }
     }
 
-    fn from_proto(proto: pb::Maximum) -> Result<Maximum, BadWire> {
-        Ok(Maximum {
+    fn from_proto(proto: pb::Maximum) -> Result<ProxyBid, DecodeError> {
+        Ok(ProxyBid {
             seq: proto.seq,
             amount: proto.amount,
-            salt: salt_from(&proto.salt)?,
+            salt: salt_from_proto(&proto.salt)?,
         })
     }
 }
 
-impl Wire for Definition {
+impl ProtoCodec for Definition {
     type Proto = pb::Definition;
 
     fn to_proto(&self) -> pb::Definition {
@@ -196,22 +204,22 @@ impl Wire for Definition {
             title: self.title.clone(),
             description: self.description.clone(),
             terms: Some(self.terms.to_proto()),
-            again_of: self.again_of.as_ref().map(Into::into),
+            again_of: self.relist_of.as_ref().map(Into::into),
         }
     }
 
-    fn from_proto(proto: pb::Definition) -> Result<Definition, BadWire> {
+    fn from_proto(proto: pb::Definition) -> Result<Definition, DecodeError> {
         Ok(Definition {
-            seller: id(&proto.seller, "definition.seller")?,
+            seller: parse_id(&proto.seller, "definition.seller")?,
             title: proto.title,
             description: proto.description,
-            terms: Terms::from_proto(need(proto.terms, "definition.terms")?)?,
-            again_of: opt_id(proto.again_of, "definition.again_of")?,
+            terms: Terms::from_proto(required(proto.terms, "definition.terms")?)?,
+            relist_of: optional_id(proto.again_of, "definition.again_of")?,
         })
     }
 }
 
-impl Wire for Terms {
+impl ProtoCodec for Terms {
     type Proto = pb::Terms;
 
     fn to_proto(&self) -> pb::Terms {
@@ -245,7 +253,7 @@ impl Wire for Terms {
         }
     }
 
-    fn from_proto(proto: pb::Terms) -> Result<Terms, BadWire> {
+    fn from_proto(proto: pb::Terms) -> Result<Terms, DecodeError> {
         let rush = proto.rush.map(|r| Rush {
             cut_ppm_max: r.cut_ppm_max,
             cut_per_raise_ppm: r.cut_per_raise_ppm,
@@ -257,11 +265,11 @@ impl Wire for Terms {
             extensions_max: s.extensions_max,
         });
         let reserve = proto.reserve.map(|r| {
-            let (amount, salt) = (r.amount, hash(&r.salt)?);
-            Ok::<_, BadWire>(Reserve { amount, salt })
+            let (amount, salt) = (r.amount, parse_hash(&r.salt)?);
+            Ok::<_, DecodeError>(Reserve { amount, salt })
         });
         Ok(Terms {
-            currency: Currency::parse(&proto.currency).ok_or(BadWire::Invalid("terms.currency"))?,
+            currency: Currency::parse(&proto.currency).ok_or(DecodeError::Invalid("terms.currency"))?,
             start_price: proto.start_price,
             increments: proto.increments.iter().map(|s| (s.from, s.increment)).collect(),
             reserve: reserve.transpose()?,

@@ -1,13 +1,13 @@
-//! Protobuf encoding of history gaps (`Cut`) and lost auctions (`Lost`), which a restore or unsafe recovery records.
+//! Protobuf encoding of history gaps (`HistoryGap`) and lost auctions (`LostAuctions`), which a restore or unsafe recovery records.
 
 use super::{
-    BadWire, Wire, id,
-    steering::{origin_from, origin_to},
+    DecodeError, ProtoCodec, parse_id,
+    steering::{source_from_proto, source_to_proto},
 };
-use crate::state::{Cut, Lost};
+use crate::state::{HistoryGap, LostAuctions};
 use proto::log::v1 as pb;
 
-impl Wire for Cut {
+impl ProtoCodec for HistoryGap {
     type Proto = pb::Cut;
 
     fn to_proto(&self) -> pb::Cut {
@@ -17,25 +17,25 @@ impl Wire for Cut {
         });
         pb::Cut {
             epoch: self.epoch,
-            from: origin_to(self.from).into(),
+            from: source_to_proto(self.from).into(),
             auctions: auctions.collect(),
         }
     }
 
-    fn from_proto(proto: pb::Cut) -> Result<Cut, BadWire> {
+    fn from_proto(proto: pb::Cut) -> Result<HistoryGap, DecodeError> {
         let auctions = proto
             .auctions
             .iter()
-            .map(|one| Ok((id(&one.auction, "cut.auction")?, one.seq)));
-        Ok(Cut {
+            .map(|one| Ok((parse_id(&one.auction, "cut.auction")?, one.seq)));
+        Ok(HistoryGap {
             epoch: proto.epoch,
-            from: origin_from(proto.from)?,
-            auctions: auctions.collect::<Result<_, BadWire>>()?,
+            from: source_from_proto(proto.from)?,
+            auctions: auctions.collect::<Result<_, DecodeError>>()?,
         })
     }
 }
 
-impl Wire for Lost {
+impl ProtoCodec for LostAuctions {
     type Proto = pb::Lost;
 
     fn to_proto(&self) -> pb::Lost {
@@ -49,11 +49,11 @@ impl Wire for Lost {
         }
     }
 
-    fn from_proto(proto: pb::Lost) -> Result<Lost, BadWire> {
+    fn from_proto(proto: pb::Lost) -> Result<LostAuctions, DecodeError> {
         let auctions = proto.auctions.into_iter();
-        let auctions = auctions.map(|one| Ok((id(&one.auction, "lost.auction")?, one.what)));
-        Ok(Lost {
-            auctions: auctions.collect::<Result<_, BadWire>>()?,
+        let auctions = auctions.map(|one| Ok((parse_id(&one.auction, "lost.auction")?, one.what)));
+        Ok(LostAuctions {
+            auctions: auctions.collect::<Result<_, DecodeError>>()?,
             unnamed: proto.unnamed,
         })
     }

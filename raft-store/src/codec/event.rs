@@ -1,18 +1,18 @@
 //! Protobuf encoding of auction events and verdicts.
 
-use super::{BadWire, Wire, hash, hash_bytes, id, need, opt_id};
-use auction::{Event, EventKind, Opening, Outcome, Phase, Reason, Stamp, Verdict};
+use super::{DecodeError, ProtoCodec, hash_bytes, optional_id, parse_hash, parse_id, required};
+use auction::{Event, EventKind, OpenPayload, Outcome, Phase, Reason, ShardTime, Verdict};
 use bytes::Bytes;
 use proto::log::v1::{self as pb, event::Kind as Pb};
 
-impl Wire for Event {
+impl ProtoCodec for Event {
     type Proto = pb::Event;
 
     fn to_proto(&self) -> pb::Event {
         pb::Event {
             auction: (&self.auction).into(),
             seq: self.seq,
-            ct: self.ct.0,
+            ct: self.shard_time.0,
             ends_at: self.ends_at.0,
             actor: self.actor.as_ref().map(Into::into),
             id: self.id.as_ref().map(Into::into),
@@ -20,57 +20,57 @@ impl Wire for Event {
             leader: self.leader.as_ref().map(Into::into),
             hash: hash_bytes(&self.hash),
             at_ms: self.at_ms,
-            kind: Some(kind_to(&self.kind)),
+            kind: Some(kind_to_proto(&self.kind)),
         }
     }
 
-    fn from_proto(proto: pb::Event) -> Result<Event, BadWire> {
+    fn from_proto(proto: pb::Event) -> Result<Event, DecodeError> {
         Ok(Event {
-            auction: id(&proto.auction, "event.auction")?,
+            auction: parse_id(&proto.auction, "event.auction")?,
             seq: proto.seq,
-            ct: Stamp(proto.ct),
-            ends_at: Stamp(proto.ends_at),
-            actor: opt_id(proto.actor, "event.actor")?,
-            id: opt_id(proto.id, "event.id")?,
+            shard_time: ShardTime(proto.ct),
+            ends_at: ShardTime(proto.ends_at),
+            actor: optional_id(proto.actor, "event.actor")?,
+            id: optional_id(proto.id, "event.id")?,
             price: proto.price,
-            leader: opt_id(proto.leader, "event.leader")?,
+            leader: optional_id(proto.leader, "event.leader")?,
             at_ms: proto.at_ms,
-            hash: hash(&proto.hash)?,
-            kind: kind_from(need(proto.kind, "event.kind")?)?,
+            hash: parse_hash(&proto.hash)?,
+            kind: kind_from_proto(required(proto.kind, "event.kind")?)?,
         })
     }
 }
 
-fn kind_to(kind: &EventKind) -> Pb {
+fn kind_to_proto(kind: &EventKind) -> Pb {
     match kind {
         EventKind::Open(opening) => Pb::Open(pb::Opening {
             seller: (&opening.seller).into(),
-            terms: hash_bytes(&opening.terms),
-            seal: opening.seal.as_ref().map(hash_bytes),
+            terms: hash_bytes(&opening.terms_digest),
+            seal: opening.reserve_commitment.as_ref().map(hash_bytes),
         }),
         EventKind::Bid {
             amount,
             cut_ms,
             extended_ms,
-            seal,
+            commitment: seal,
         } => Pb::Bid(pb::BidMade {
             amount: *amount,
             cut_ms: *cut_ms,
             extended_ms: *extended_ms,
             seal: seal.as_deref().map(hash_bytes),
         }),
-        EventKind::Raise { seal } => Pb::Raise(pb::Raise {
+        EventKind::Raise { commitment: seal } => Pb::Raise(pb::Raise {
             seal: seal.as_deref().map(hash_bytes),
         }),
         EventKind::Pause { left_ms, until } => Pb::Pause(pb::Paused {
             left_ms: *left_ms,
             until: until.map(|stamp| stamp.0),
         }),
-        EventKind::Resume { dms } => Pb::Resume(pb::Duration { dms: *dms }),
-        EventKind::Extend { dms } => Pb::Extend(pb::Duration { dms: *dms }),
-        EventKind::Held { dms } => Pb::Held(pb::Duration { dms: *dms }),
+        EventKind::Resume { duration_ms: dms } => Pb::Resume(pb::Duration { dms: *dms }),
+        EventKind::Extend { duration_ms: dms } => Pb::Extend(pb::Duration { dms: *dms }),
+        EventKind::ClockStall { duration_ms: dms } => Pb::Held(pb::Duration { dms: *dms }),
         EventKind::Close { outcome } => Pb::Close(pb::Close {
-            outcome: outcome_to(*outcome) as i32,
+            outcome: outcome_to_proto(*outcome) as i32,
         }),
         EventKind::Stream { node, stream } => Pb::Stream(pb::Stream {
             node: *node,
@@ -79,44 +79,44 @@ fn kind_to(kind: &EventKind) -> Pb {
     }
 }
 
-fn kind_from(kind: Pb) -> Result<EventKind, BadWire> {
+fn kind_from_proto(kind: Pb) -> Result<EventKind, DecodeError> {
     Ok(match kind {
-        Pb::Open(opening) => EventKind::Open(Box::new(Opening {
-            seller: id(&opening.seller, "open.seller")?,
-            terms: hash(&opening.terms)?,
-            seal: opening.seal.as_deref().map(hash).transpose()?,
+        Pb::Open(opening) => EventKind::Open(Box::new(OpenPayload {
+            seller: parse_id(&opening.seller, "open.seller")?,
+            terms_digest: parse_hash(&opening.terms)?,
+            reserve_commitment: opening.seal.as_deref().map(parse_hash).transpose()?,
         })),
         Pb::Bid(bid) => EventKind::Bid {
             amount: bid.amount,
             cut_ms: bid.cut_ms,
             extended_ms: bid.extended_ms,
-            seal: seal_from(bid.seal)?,
+            commitment: commitment_from_proto(bid.seal)?,
         },
         Pb::Raise(raise) => EventKind::Raise {
-            seal: seal_from(raise.seal)?,
+            commitment: commitment_from_proto(raise.seal)?,
         },
         Pb::Pause(pause) => EventKind::Pause {
             left_ms: pause.left_ms,
-            until: pause.until.map(Stamp),
+            until: pause.until.map(ShardTime),
         },
-        Pb::Resume(d) => EventKind::Resume { dms: d.dms },
-        Pb::Extend(d) => EventKind::Extend { dms: d.dms },
-        Pb::Held(d) => EventKind::Held { dms: d.dms },
+        Pb::Resume(d) => EventKind::Resume { duration_ms: d.dms },
+        Pb::Extend(d) => EventKind::Extend { duration_ms: d.dms },
+        Pb::Held(d) => EventKind::ClockStall { duration_ms: d.dms },
         Pb::Close(close) => EventKind::Close {
-            outcome: outcome_from(close.outcome)?,
+            outcome: outcome_from_proto(close.outcome)?,
         },
         Pb::Stream(stream) => EventKind::Stream {
             node: stream.node,
-            stream: id(&stream.stream, "stream.stream")?,
+            stream: parse_id(&stream.stream, "stream.stream")?,
         },
     })
 }
 
-fn seal_from(seal: Option<Bytes>) -> Result<Option<Box<[u8; 32]>>, BadWire> {
-    Ok(seal.as_deref().map(hash).transpose()?.map(Box::new))
+fn commitment_from_proto(seal: Option<Bytes>) -> Result<Option<Box<[u8; 32]>>, DecodeError> {
+    Ok(seal.as_deref().map(parse_hash).transpose()?.map(Box::new))
 }
 
-fn outcome_to(outcome: Outcome) -> pb::Outcome {
+fn outcome_to_proto(outcome: Outcome) -> pb::Outcome {
     match outcome {
         Outcome::Sold => pb::Outcome::Sold,
         Outcome::Unsold => pb::Outcome::Unsold,
@@ -124,16 +124,16 @@ fn outcome_to(outcome: Outcome) -> pb::Outcome {
     }
 }
 
-fn outcome_from(outcome: i32) -> Result<Outcome, BadWire> {
+fn outcome_from_proto(outcome: i32) -> Result<Outcome, DecodeError> {
     match pb::Outcome::try_from(outcome) {
         Ok(pb::Outcome::Sold) => Ok(Outcome::Sold),
         Ok(pb::Outcome::Unsold) => Ok(Outcome::Unsold),
         Ok(pb::Outcome::Cancelled) => Ok(Outcome::Cancelled),
-        Ok(pb::Outcome::Unspecified) | Err(_) => Err(BadWire::Invalid("outcome")),
+        Ok(pb::Outcome::Unspecified) | Err(_) => Err(DecodeError::Invalid("outcome")),
     }
 }
 
-impl Wire for Phase {
+impl ProtoCodec for Phase {
     type Proto = pb::Phase;
 
     fn to_proto(&self) -> pb::Phase {
@@ -142,7 +142,7 @@ impl Wire for Phase {
             Phase::Scheduled => (pb::PhaseKind::Scheduled, pb::Outcome::Unspecified),
             Phase::Live => (pb::PhaseKind::Live, pb::Outcome::Unspecified),
             Phase::Paused => (pb::PhaseKind::Paused, pb::Outcome::Unspecified),
-            Phase::Closed(outcome) => (pb::PhaseKind::Closed, outcome_to(*outcome)),
+            Phase::Closed(outcome) => (pb::PhaseKind::Closed, outcome_to_proto(*outcome)),
         };
         pb::Phase {
             kind: kind as i32,
@@ -150,61 +150,61 @@ impl Wire for Phase {
         }
     }
 
-    fn from_proto(proto: pb::Phase) -> Result<Phase, BadWire> {
+    fn from_proto(proto: pb::Phase) -> Result<Phase, DecodeError> {
         Ok(match pb::PhaseKind::try_from(proto.kind) {
             Ok(pb::PhaseKind::Draft) => Phase::Draft,
             Ok(pb::PhaseKind::Scheduled) => Phase::Scheduled,
             Ok(pb::PhaseKind::Live) => Phase::Live,
             Ok(pb::PhaseKind::Paused) => Phase::Paused,
-            Ok(pb::PhaseKind::Closed) => Phase::Closed(outcome_from(proto.outcome)?),
-            Ok(pb::PhaseKind::Unspecified) | Err(_) => return Err(BadWire::Invalid("phase")),
+            Ok(pb::PhaseKind::Closed) => Phase::Closed(outcome_from_proto(proto.outcome)?),
+            Ok(pb::PhaseKind::Unspecified) | Err(_) => return Err(DecodeError::Invalid("phase")),
         })
     }
 }
 
 /// Encodes a rejection reason. 0 means accepted.
-pub(super) fn reason_to(reason: Option<Reason>) -> u32 {
+pub(super) fn reason_to_proto(reason: Option<Reason>) -> u32 {
     reason.map_or(0, |reason| u32::from(reason.number()))
 }
 
-pub(super) fn reason_from(number: u32) -> Result<Option<Reason>, BadWire> {
+pub(super) fn reason_from_proto(number: u32) -> Result<Option<Reason>, DecodeError> {
     if number == 0 {
         return Ok(None);
     }
     let reason = u16::try_from(number).ok().and_then(Reason::from_number);
-    reason.map(Some).ok_or(BadWire::Invalid("reason"))
+    reason.map(Some).ok_or(DecodeError::Invalid("reason"))
 }
 
-impl Wire for Verdict {
+impl ProtoCodec for Verdict {
     type Proto = pb::Verdict;
 
     fn to_proto(&self) -> pb::Verdict {
         pb::Verdict {
-            reason: reason_to(self.outcome.err()),
+            reason: reason_to_proto(self.outcome.err()),
             seq: self.seq,
             price: self.price,
-            least: self.least,
+            least: self.min_next_bid,
             leader: self.leader.as_ref().map(Into::into),
             phase: Some(self.phase.to_proto()),
-            ct: self.ct.0,
+            ct: self.shard_time.0,
             ends_at: self.ends_at.map(|stamp| stamp.0),
             hash: hash_bytes(&self.hash),
-            dup: self.dup,
+            dup: self.duplicate,
         }
     }
 
-    fn from_proto(proto: pb::Verdict) -> Result<Verdict, BadWire> {
+    fn from_proto(proto: pb::Verdict) -> Result<Verdict, DecodeError> {
         Ok(Verdict {
-            outcome: reason_from(proto.reason)?.map_or(Ok(()), Err),
+            outcome: reason_from_proto(proto.reason)?.map_or(Ok(()), Err),
             seq: proto.seq,
             price: proto.price,
-            least: proto.least,
-            leader: opt_id(proto.leader, "verdict.leader")?,
-            phase: Phase::from_proto(need(proto.phase, "verdict.phase")?)?,
-            ct: Stamp(proto.ct),
-            ends_at: proto.ends_at.map(Stamp),
-            hash: hash(&proto.hash)?,
-            dup: proto.dup,
+            min_next_bid: proto.least,
+            leader: optional_id(proto.leader, "verdict.leader")?,
+            phase: Phase::from_proto(required(proto.phase, "verdict.phase")?)?,
+            shard_time: ShardTime(proto.ct),
+            ends_at: proto.ends_at.map(ShardTime),
+            hash: parse_hash(&proto.hash)?,
+            duplicate: proto.dup,
         })
     }
 }

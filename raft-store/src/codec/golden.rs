@@ -9,20 +9,20 @@
 //! `GOLDEN=write cargo test -p raft-store golden` writes the missing files.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::Wire;
+use super::ProtoCodec;
 use crate::{
     snapshot,
-    state::State,
-    types::{Logged, MetaCommand, Payload},
+    state::ReplicatedState,
+    types::{EncodedPayload, MetaCommand, Payload},
     versions,
 };
 use auction::{
-    Action, Actor, Command, Currency, Definition, Entry, Hold, Id, Limits, Office, Reason, Reserve, Rights, Stamp,
-    Stamped, Standing, Terms, TimeRule, Wall,
+    Action, Actor, ApprovalStatus, ClockStall, Command, Currency, Definition, Id, LeaderEpoch, Reason, RejectionLimits,
+    Reserve, Rights, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, WallTime,
     terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
-use placement::{Change, ClusterMap, Node, NodeId, Rules, place, plan};
+use placement::{ClusterMap, MapChange, Node, NodeId, PlacementRules, place, plan};
 use std::{fmt::Write as _, path::PathBuf, sync::Arc};
 
 fn id(text: &str) -> Id {
@@ -46,7 +46,7 @@ fn definition(reserve: Option<u64>) -> Box<Definition> {
         seller: id("seller"),
         title: "a lamp, ein Stück, 등불".into(),
         description: "of brass".into(),
-        again_of: None,
+        relist_of: None,
         terms: Terms {
             currency: Currency::parse("KRW").unwrap(),
             start_price: 1_000,
@@ -63,16 +63,16 @@ fn definition(reserve: Option<u64>) -> Box<Definition> {
 }
 
 /// Builds a scenario, as a sequence of log payloads.
-struct Story {
-    office: Office,
+struct Scenario {
+    new_epoch: LeaderEpoch,
     n: u64,
     told: Vec<Payload>,
 }
 
-impl Story {
-    fn entry(&mut self, at: u64, said: &[(u64, &str, &str, &str, Action)]) -> &mut Entry {
-        let commands = said.iter().map(|(arrived, auction, who, key, action)| Stamped {
-            arrived: Stamp(*arrived),
+impl Scenario {
+    fn entry(&mut self, at: u64, rows: &[(u64, &str, &str, &str, Action)]) -> &mut ShardEntry {
+        let commands = rows.iter().map(|(arrived, auction, who, key, action)| TimedCommand {
+            arrived: ShardTime(*arrived),
             command: Command {
                 auction: id(auction),
                 actor: Actor {
@@ -84,12 +84,12 @@ impl Story {
                 action: action.clone(),
             },
         });
-        let entry = Entry {
-            office: self.office,
-            n: self.n,
-            at: Stamp(at),
+        let entry = ShardEntry {
+            epoch: self.new_epoch,
+            seq: self.n,
+            at: ShardTime(at),
             commands: commands.collect(),
-            ..Entry::default()
+            ..ShardEntry::default()
         };
         self.n += 1;
         let entry = Arc::new(entry);
@@ -103,8 +103,8 @@ impl Story {
         }
     }
 
-    fn office(&mut self, term: u64, turn: u32) {
-        (self.office, self.n) = (Office { term, turn }, 0);
+    fn new_epoch(&mut self, term: u64, turn: u32) {
+        (self.new_epoch, self.n) = (LeaderEpoch { term, sub_epoch: turn }, 0);
     }
 }
 
@@ -114,16 +114,16 @@ fn bid(amount: u64) -> Action {
 
 /// Three auctions on one shard: commands, verdicts, timers, a clock stall and ignored entries, over two leader epochs.
 fn auctions() -> Vec<Payload> {
-    let mut story = Story {
-        office: Office { term: 1, turn: 0 },
+    let mut scenario = Scenario {
+        new_epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
         n: 0,
         told: vec![Payload::Rules(1)],
     };
-    open(&mut story);
-    bids(&mut story);
-    pauses(&mut story);
-    offices(&mut story);
-    story.told
+    open(&mut scenario);
+    bids(&mut scenario);
+    pauses(&mut scenario);
+    leader_change(&mut scenario);
+    scenario.told
 }
 
 fn start() -> Action {
@@ -135,15 +135,15 @@ fn stream() -> Id {
 }
 
 /// Creates the three auctions and starts two.
-fn open(story: &mut Story) {
+fn open(scenario: &mut Scenario) {
     use Action::{Create, Edit, Schedule};
-    story.entry(0, &[]);
+    scenario.entry(0, &[]);
     let (version, reserve) = (1, Some(9_000));
     let edit = Edit {
         version,
         definition: definition(reserve),
     };
-    story.entry(
+    scenario.entry(
         100,
         &[
             (10, "lamp", "seller", "c1", Create(definition(None))),
@@ -166,10 +166,10 @@ fn open(story: &mut Story) {
 }
 
 /// Places every kind of bid and starts the third auction.
-fn bids(story: &mut Story) {
+fn bids(scenario: &mut Scenario) {
     use Action::{Extend, MaxBid, Start, StreamUp};
     let (node, ms) = (2, 7_000);
-    story.entry(
+    scenario.entry(
         2_000,
         &[
             (1_000, "lamp", "seller", "u1", StreamUp { node, stream: stream() }),
@@ -195,37 +195,39 @@ fn bids(story: &mut Story) {
     let start_version = Start {
         schedule_version: Some(1),
     };
-    story.entry(3_000, &[(2_900, "rug", "system", "", start_version)]).wall = Some(Wall {
+    scenario
+        .entry(3_000, &[(2_900, "rug", "system", "", start_version)])
+        .wall = Some(WallTime {
         ms: 1_800_000_000_200,
         error_ms: 12,
     });
 }
 
 /// Stops auction time by a clock stall, a seller's pause and a lost stream.
-fn pauses(story: &mut Story) {
+fn pauses(scenario: &mut Scenario) {
     use Action::{Pause, Resume, StreamDown};
     // A backlog, a clock stall and an out-of-range timestamp.
-    let entry = story.entry(
+    let entry = scenario.entry(
         5_000,
         &[
             (2_000, "lamp", "ann", "b2", bid(3_500)),
             (9_000, "vase", "bob", "v2", bid(9_500)),
         ],
     );
-    entry.behind = vec![(id("lamp"), Stamp(3_500))];
-    entry.holds = vec![Hold {
-        stamp: Stamp(4_000),
+    entry.backlog = vec![(id("lamp"), ShardTime(3_500))];
+    entry.stalls = vec![ClockStall {
+        at: ShardTime(4_000),
         lost_ms: 321,
     }];
-    story.entry(6_000, &[(5_500, "lamp", "seller", "p1", Pause { for_ms: Some(2_000) })]);
-    story.entry(
+    scenario.entry(6_000, &[(5_500, "lamp", "seller", "p1", Pause { for_ms: Some(2_000) })]);
+    scenario.entry(
         9_000,
         &[
             (8_500, "vase", "seller", "p2", Pause { for_ms: None }),
             (8_800, "vase", "bob", "v3", bid(11_000)),
         ],
     );
-    story.entry(
+    scenario.entry(
         9_500,
         &[
             (9_200, "vase", "seller", "r2", Resume),
@@ -235,14 +237,14 @@ fn pauses(story: &mut Story) {
 }
 
 /// A leader change, with entries that apply must ignore.
-fn offices(story: &mut Story) {
+fn leader_change(scenario: &mut Scenario) {
     use Action::{Cancel, Resume};
     // One entry is out of sequence, and a later one is from an old leader epoch. Both are ignored.
-    story.n += 3;
-    story.entry(9_600, &[(9_550, "vase", "ann", "v4", bid(20_000))]);
-    story.office(2, 1);
-    story.entry(9_700, &[]);
-    story.entry(
+    scenario.n += 3;
+    scenario.entry(9_600, &[(9_550, "vase", "ann", "v4", bid(20_000))]);
+    scenario.new_epoch(2, 1);
+    scenario.entry(9_700, &[]);
+    scenario.entry(
         9_900,
         &[(
             9_800,
@@ -254,11 +256,11 @@ fn offices(story: &mut Story) {
             },
         )],
     );
-    story.office(1, 0);
-    story.entry(10_000, &[(9_950, "vase", "ann", "v5", bid(20_000))]);
-    story.office(2, 1);
-    story.n = 2;
-    story.entry(
+    scenario.new_epoch(1, 0);
+    scenario.entry(10_000, &[(9_950, "vase", "ann", "v5", bid(20_000))]);
+    scenario.new_epoch(2, 1);
+    scenario.n = 2;
+    scenario.entry(
         12_000,
         &[
             (11_000, "vase", "ann", "v6", bid(12_000)),
@@ -266,21 +268,21 @@ fn offices(story: &mut Story) {
         ],
     );
     // Fires all remaining timers and expires the stored rejections.
-    story.entry(900_000, &[]);
-    story.entry(900_100, &[(900_050, "vase", "ann", "v7", bid(99_000))]);
+    scenario.entry(900_000, &[]);
+    scenario.entry(900_100, &[(900_050, "vase", "ann", "v7", bid(99_000))]);
 }
 
 /// Rules 2 add a command's first-sent time. Retries commands under rules 1 and 2, within ten minutes and later.
-fn sent() -> Vec<Payload> {
+fn rules_2_scenario() -> Vec<Payload> {
     use Action::{Create, Pause, Resume};
-    let mut story = Story {
-        office: Office { term: 1, turn: 0 },
+    let mut scenario = Scenario {
+        new_epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
         n: 0,
         told: vec![Payload::Rules(1)],
     };
-    story.entry(0, &[]);
+    scenario.entry(0, &[]);
     let forever = Pause { for_ms: None };
-    let opened = story.entry(
+    let opened = scenario.entry(
         5_000,
         &[
             (100, "lamp", "seller", "c1", Create(definition(None))),
@@ -294,7 +296,7 @@ fn sent() -> Vec<Payload> {
     );
     first_sent(opened, &[2, 3, 5, 6], 900);
     // Rules 1 ignore the first-sent time, so a retry whose rejection has expired is executed again.
-    let anew = story.entry(
+    let anew = scenario.entry(
         610_000,
         &[
             (602_000, "lamp", "bob", "b2", bid(2_000)),
@@ -306,8 +308,8 @@ fn sent() -> Vec<Payload> {
     );
     first_sent(anew, &[0, 2], 900);
     first_sent(anew, &[4], 606_900);
-    story.told.push(Payload::Rules(2));
-    let late = story.entry(
+    scenario.told.push(Payload::Rules(2));
+    let late = scenario.entry(
         1_250_000,
         &[
             (1_206_000, "lamp", "ann", "b3", bid(3_000)),
@@ -323,33 +325,36 @@ fn sent() -> Vec<Payload> {
     first_sent(late, &[0, 1, 3], 606_900);
     first_sent(late, &[5, 7], 900);
     first_sent(late, &[6], u64::MAX);
-    story.entry(1_900_000, &[]);
-    story.told
+    scenario.entry(1_900_000, &[]);
+    scenario.told
 }
 
 /// Rules 3: commitments to maximum bids, maxima that meet the reserve, bidder approval, pauses and buy-now.
-fn third() -> Vec<Payload> {
-    use Action::{AskIn, Create, MaxBid, Pause, Resume, Stand};
-    let mut story = Story {
-        office: Office { term: 1, turn: 0 },
+fn rules_3_scenario() -> Vec<Payload> {
+    use Action::{Create, MaxBid, Pause, RequestApproval, Resume, SetApproval};
+    let mut scenario = Scenario {
+        new_epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
         n: 0,
         told: vec![Payload::Rules(3)],
     };
-    story.entry(0, &[]);
+    scenario.entry(0, &[]);
     let mut wanted = definition(Some(3_000));
     (wanted.terms.buy_now, wanted.terms.approval) = (Some(9_000), true);
     let most = |maximum| MaxBid { maximum, salt: [5; 32] };
-    let stand = |who: &str, standing| Stand { who: id(who), standing };
-    let up_to = |up_to| Some(Standing::Admitted { up_to });
-    let barred = Some(Standing::Barred { staff: false });
-    story.entry(
+    let stand = |who: &str, standing| SetApproval {
+        bidder: id(who),
+        status: standing,
+    };
+    let up_to = |up_to| Some(ApprovalStatus::Approved { up_to });
+    let barred = Some(ApprovalStatus::Banned { staff: false });
+    scenario.entry(
         9_000,
         &[
             (100, "lamp", "seller", "c1", Create(wanted)),
             (200, "vase", "seller", "c2", Create(definition(None))),
             (300, "lamp", "seller", "s1", start()),
             (400, "vase", "seller", "s2", start()),
-            (500, "lamp", "ann", "a1", AskIn),
+            (500, "lamp", "ann", "a1", RequestApproval),
             (600, "lamp", "ann", "b1", bid(1_000)),
             (700, "lamp", "seller", "l1", stand("ann", up_to(20_000))),
             (800, "lamp", "seller", "l2", stand("bob", up_to(4_000))),
@@ -368,14 +373,14 @@ fn third() -> Vec<Payload> {
             (2_100, "lamp", "bob", "b9", bid(4_000)),
         ],
     );
-    story.entry(900_000, &[]);
-    story.told
+    scenario.entry(900_000, &[]);
+    scenario.told
 }
 
 /// Sets the first-sent time of the commands at positions `which`.
-fn first_sent(entry: &mut Entry, which: &[usize], at: u64) {
+fn first_sent(entry: &mut ShardEntry, which: &[usize], at: u64) {
     for which in which {
-        entry.commands[*which].command.first_sent = Some(Stamp(at));
+        entry.commands[*which].command.first_sent = Some(ShardTime(at));
     }
 }
 
@@ -397,16 +402,23 @@ fn maps() -> Vec<Payload> {
     };
     let born = ClusterMap {
         epoch: 1,
-        ..place(&bare, Rules::default())
+        ..place(&bare, PlacementRules::default())
     };
-    let drained = plan(&born, &Change::Drain(NodeId(2)), Rules::default(), 1_000, None).unwrap();
+    let drained = plan(
+        &born,
+        &MapChange::Drain(NodeId(2)),
+        PlacementRules::default(),
+        1_000,
+        None,
+    )
+    .unwrap();
     let (first, next) = (Box::new(born), Box::new(drained.map));
     vec![
         Payload::Meta(MetaCommand::StoreMap {
             expected: 0,
             map: first,
         }),
-        Payload::Meta(MetaCommand::Steer { expected: 0, map: next }),
+        Payload::Meta(MetaCommand::UpdateMap { expected: 0, map: next }),
     ]
 }
 
@@ -428,59 +440,64 @@ fn file(name: &str) -> PathBuf {
 
 /// The name, entry format and scenarios of every golden file.
 fn all() -> Vec<(String, u32, Vec<Vec<Payload>>)> {
-    let forms = (1..=versions::FORMAT).map(|form| (form.to_string(), form, vec![auctions(), maps()]));
+    let forms = (1..=versions::MAX_ENTRY_FORMAT)
+        .map(|entry_format| (entry_format.to_string(), entry_format, vec![auctions(), maps()]));
     // A change to unreleased rules, or to their digest, deletes and regenerates their file.
     let rules = [
-        ("rules-2".to_owned(), 1, vec![sent()]),
-        ("rules-3".to_owned(), 1, vec![third()]),
+        ("rules-2".to_owned(), 1, vec![rules_2_scenario()]),
+        ("rules-3".to_owned(), 1, vec![rules_3_scenario()]),
     ];
     forms.chain(rules).collect()
 }
 
 /// The golden file that this build would write.
-fn written(form: u32, stories: &[Vec<Payload>]) -> String {
+fn render(entry_format: u32, scenarios: &[Vec<Payload>]) -> String {
     let mut text = String::new();
-    for story in stories.iter().cloned() {
-        let mut state = State::new(Limits::default());
-        for payload in story {
-            let logged = Logged::in_format(payload, form);
+    for scenario in scenarios.iter().cloned() {
+        let mut state = ReplicatedState::new(RejectionLimits::default());
+        for payload in scenario {
+            let logged = EncodedPayload::encode_in_format(payload, entry_format);
             state.apply(logged.payload());
             state.applied += 1;
             let _ = writeln!(text, "{} {}", hex(logged.bytes()), hex(&state.digest()));
         }
-        let _ = writeln!(text, "state {}", hex(&snapshot::Image::of(&state).encode()));
+        let _ = writeln!(
+            text,
+            "state {}",
+            hex(&snapshot::StateSnapshot::capture(&state).encode())
+        );
     }
     text
 }
 
 #[test]
-fn golden_logs_of_every_form_are_replayed_to_the_same_state() {
+fn golden_logs_of_every_format_replay_to_the_same_state() {
     let write = std::env::var("GOLDEN").is_ok_and(|what| what == "write");
-    for (name, form, stories) in all() {
-        if write && !file(&name).exists() && versions::BUILD == env!("CARGO_PKG_VERSION") {
-            std::fs::write(file(&name), written(form, &stories)).unwrap();
+    for (name, entry_format, scenarios) in all() {
+        if write && !file(&name).exists() && versions::BUILD_VERSION == env!("CARGO_PKG_VERSION") {
+            std::fs::write(file(&name), render(entry_format, &scenarios)).unwrap();
         }
         // An unreleased format has no golden file.
-        if form >= 2 && !file(&name).exists() {
+        if entry_format >= 2 && !file(&name).exists() {
             continue;
         }
         let text = std::fs::read_to_string(file(&name)).expect("a golden log for each released form");
-        let (mut state, mut entries, mut snapshots) = (State::new(Limits::default()), 0, 0);
+        let (mut state, mut entries, mut snapshots) = (ReplicatedState::new(RejectionLimits::default()), 0, 0);
         for (n, line) in text.lines().enumerate() {
             let (what, expected) = line.split_once(' ').unwrap();
             if what == "state" {
-                let kept = snapshot::decode(unhex(expected), Limits::default()).unwrap();
+                let kept = snapshot::decode(unhex(expected), RejectionLimits::default()).unwrap();
                 assert_eq!(
                     hex(&kept.digest()),
                     hex(&state.digest()),
                     "{name}, line {n}: a snapshot of then"
                 );
-                state = State::new(Limits::default());
+                state = ReplicatedState::new(RejectionLimits::default());
                 snapshots += 1;
                 continue;
             }
             let bytes = unhex(what);
-            let logged = Logged::read(bytes.clone()).unwrap_or_else(|bad| panic!("{name}, line {n}: {bad}"));
+            let logged = EncodedPayload::decode(bytes.clone()).unwrap_or_else(|bad| panic!("{name}, line {n}: {bad}"));
             state.apply(logged.payload());
             state.applied += 1;
             entries += 1;
@@ -490,27 +507,27 @@ fn golden_logs_of_every_form_are_replayed_to_the_same_state() {
                 "{name}, line {n}: the state behind {logged}"
             );
             // Re-encoding must keep the payload.
-            let again = Logged::in_format(logged.payload().clone(), form);
+            let again = EncodedPayload::encode_in_format(logged.payload().clone(), entry_format);
             assert_eq!(
                 again.payload().to_proto(),
                 logged.payload().to_proto(),
                 "{name}, line {n}"
             );
         }
-        let told: usize = stories.iter().map(Vec::len).sum();
-        assert_eq!((entries, snapshots), (told, stories.len()), "{name}");
+        let told: usize = scenarios.iter().map(Vec::len).sum();
+        assert_eq!((entries, snapshots), (told, scenarios.len()), "{name}");
     }
 }
 
 /// Checks the scenario's coverage, because a golden file can never be extended.
 #[test]
-fn the_golden_story_has_something_of_everything() {
-    let mut state = State::new(Limits::default());
+fn golden_scenario_covers_every_event_kind() {
+    let mut state = ReplicatedState::new(RejectionLimits::default());
     let (mut void, mut accepted, mut reasons) = (0, 0, std::collections::BTreeSet::new());
     for payload in auctions() {
-        if let crate::types::Answer::Entry(applied) = state.apply(&payload) {
+        if let crate::types::ApplyResponse::Entry(applied) = state.apply(&payload) {
             match &*applied {
-                auction::Applied::Done(done) => {
+                auction::ApplyResult::Applied(done) => {
                     for verdict in &done.verdicts {
                         match &verdict.outcome {
                             Ok(()) => accepted += 1,
@@ -535,12 +552,12 @@ fn the_golden_story_has_something_of_everything() {
 }
 
 #[test]
-fn the_golden_story_of_the_third_rules_has_what_they_brought() {
-    let mut state = State::new(Limits::default());
+fn rules_3_scenario_covers_its_features() {
+    let mut state = ReplicatedState::new(RejectionLimits::default());
     let mut told = Vec::new();
-    for payload in third() {
-        if let crate::types::Answer::Entry(applied) = state.apply(&payload)
-            && let auction::Applied::Done(done) = &*applied
+    for payload in rules_3_scenario() {
+        if let crate::types::ApplyResponse::Entry(applied) = state.apply(&payload)
+            && let auction::ApplyResult::Applied(done) = &*applied
         {
             told.extend(done.verdicts.iter().map(|v| v.outcome.err().map_or("ok", Reason::code)));
         }
@@ -552,12 +569,12 @@ fn the_golden_story_of_the_third_rules_has_what_they_brought() {
 
 /// A retry whose stored rejection has expired is executed again under rules 1, but rejected under rules 2.
 #[test]
-fn the_golden_story_of_the_second_rules_tells_them_from_the_first() {
-    let mut state = State::new(Limits::default());
+fn rules_2_scenario_differs_from_rules_1() {
+    let mut state = ReplicatedState::new(RejectionLimits::default());
     let mut told = Vec::new();
-    for payload in sent() {
-        if let crate::types::Answer::Entry(applied) = state.apply(&payload)
-            && let auction::Applied::Done(done) = &*applied
+    for payload in rules_2_scenario() {
+        if let crate::types::ApplyResponse::Entry(applied) = state.apply(&payload)
+            && let auction::ApplyResult::Applied(done) = &*applied
         {
             told.extend(done.verdicts.iter().map(|v| v.outcome.err().map_or("ok", Reason::code)));
         }

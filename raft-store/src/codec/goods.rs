@@ -1,19 +1,19 @@
 //! Protobuf encoding of item media and their commands (`auction::goods`).
 
-use super::{BadWire, Wire, actor, id, need};
+use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
 use auction::{
     AuctionId, Id,
-    goods::{Ask, Gallery, Good, Kind, Stage, Step},
+    goods::{Gallery, ItemMedia, JobStatus, MediaAction, MediaCommand, MediaKind},
 };
 use proto::log::v1 as pb;
 use std::sync::Arc;
 
-fn kind(number: u32) -> Result<Kind, BadWire> {
-    let kind = Kind::ALL.into_iter().find(|kind| *kind as u32 == number);
-    kind.ok_or(BadWire::Invalid("kind"))
+fn kind(number: u32) -> Result<MediaKind, DecodeError> {
+    let kind = MediaKind::ALL.into_iter().find(|kind| *kind as u32 == number);
+    kind.ok_or(DecodeError::Invalid("kind"))
 }
 
-impl Wire for Ask {
+impl ProtoCodec for MediaCommand {
     type Proto = pb::GoodsAsk;
 
     fn to_proto(&self) -> pb::GoodsAsk {
@@ -24,13 +24,13 @@ impl Wire for Ask {
             for_ms,
             done_ppm,
         };
-        let step = match self.step.clone() {
-            Step::Add {
+        let step = match self.action.clone() {
+            MediaAction::Add {
                 id,
                 kind,
                 name,
                 node,
-                for_ms,
+                lease_ms: for_ms,
             } => Pb::Add(Add {
                 id: (&id).into(),
                 kind: kind as u32,
@@ -38,30 +38,34 @@ impl Wire for Ask {
                 node,
                 for_ms,
             }),
-            Step::Drop { id } => Pb::Drop((&id).into()),
-            Step::Again { id } => Pb::Again((&id).into()),
-            Step::Arrange { ids } => Pb::Arrange(Arrange {
+            MediaAction::Delete { id } => Pb::Drop((&id).into()),
+            MediaAction::Retry { id } => Pb::Again((&id).into()),
+            MediaAction::Reorder { ids } => Pb::Arrange(Arrange {
                 ids: ids.iter().map(Into::into).collect(),
             }),
-            Step::Take { id, node, for_ms } => Pb::Take(work(id, node, for_ms, 0)),
-            Step::Go {
+            MediaAction::Claim {
                 id,
                 node,
-                for_ms,
-                done_ppm,
+                lease_ms: for_ms,
+            } => Pb::Take(work(id, node, for_ms, 0)),
+            MediaAction::RenewLease {
+                id,
+                node,
+                lease_ms: for_ms,
+                progress_ppm: done_ppm,
             } => Pb::Go(work(id, node, for_ms, done_ppm)),
-            Step::PutOff { id, node } => Pb::PutOff(work(id, node, 0, 0)),
-            Step::Ready { id, node, said } => Pb::Ready(Fail {
+            MediaAction::Postpone { id, node } => Pb::PutOff(work(id, node, 0, 0)),
+            MediaAction::Complete { id, node, detail: said } => Pb::Ready(Fail {
                 id: (&id).into(),
                 node,
                 said,
                 for_good: false,
             }),
-            Step::Fail {
+            MediaAction::Fail {
                 id,
                 node,
-                why,
-                for_good,
+                error: why,
+                permanent: for_good,
             } => Pb::Fail(Fail {
                 id: (&id).into(),
                 node,
@@ -78,59 +82,59 @@ impl Wire for Ask {
         }
     }
 
-    fn from_proto(proto: pb::GoodsAsk) -> Result<Ask, BadWire> {
+    fn from_proto(proto: pb::GoodsAsk) -> Result<MediaCommand, DecodeError> {
         use pb::goods_ask::Step as Pb;
-        let of = |text: &str| id(text, "good");
-        let step = match need(proto.step, "step")? {
-            Pb::Add(add) => Step::Add {
+        let of = |text: &str| parse_id(text, "good");
+        let step = match required(proto.step, "step")? {
+            Pb::Add(add) => MediaAction::Add {
                 id: of(&add.id)?,
                 kind: kind(add.kind)?,
                 name: add.name,
                 node: add.node,
-                for_ms: add.for_ms,
+                lease_ms: add.for_ms,
             },
-            Pb::Drop(id) => Step::Drop { id: of(&id)? },
-            Pb::Again(id) => Step::Again { id: of(&id)? },
-            Pb::Arrange(order) => Step::Arrange {
+            Pb::Drop(id) => MediaAction::Delete { id: of(&id)? },
+            Pb::Again(id) => MediaAction::Retry { id: of(&id)? },
+            Pb::Arrange(order) => MediaAction::Reorder {
                 ids: order.ids.iter().map(|id| of(id)).collect::<Result<_, _>>()?,
             },
-            Pb::Take(work) => Step::Take {
+            Pb::Take(work) => MediaAction::Claim {
                 id: of(&work.id)?,
                 node: work.node,
-                for_ms: work.for_ms,
+                lease_ms: work.for_ms,
             },
-            Pb::Go(work) => Step::Go {
+            Pb::Go(work) => MediaAction::RenewLease {
                 id: of(&work.id)?,
                 node: work.node,
-                for_ms: work.for_ms,
-                done_ppm: work.done_ppm,
+                lease_ms: work.for_ms,
+                progress_ppm: work.done_ppm,
             },
-            Pb::PutOff(work) => Step::PutOff {
+            Pb::PutOff(work) => MediaAction::Postpone {
                 id: of(&work.id)?,
                 node: work.node,
             },
-            Pb::Ready(end) => Step::Ready {
+            Pb::Ready(end) => MediaAction::Complete {
                 id: of(&end.id)?,
                 node: end.node,
-                said: end.said,
+                detail: end.said,
             },
-            Pb::Fail(end) => Step::Fail {
+            Pb::Fail(end) => MediaAction::Fail {
                 id: of(&end.id)?,
                 node: end.node,
-                why: end.said,
-                for_good: end.for_good,
+                error: end.said,
+                permanent: end.for_good,
             },
         };
-        Ok(Ask {
-            auction: id(&proto.auction, "auction")?,
-            actor: actor(&proto.actor, proto.rights)?,
+        Ok(MediaCommand {
+            auction: parse_id(&proto.auction, "auction")?,
+            actor: decode_actor(&proto.actor, proto.rights)?,
             now_ms: proto.now_ms,
-            step,
+            action: step,
         })
     }
 }
 
-impl Wire for Good {
+impl ProtoCodec for ItemMedia {
     type Proto = pb::Good;
 
     fn to_proto(&self) -> pb::Good {
@@ -138,32 +142,32 @@ impl Wire for Good {
             id: (&self.id).into(),
             kind: self.kind as u32,
             name: self.name.clone(),
-            stage: self.stage as u32,
+            stage: self.status as u32,
             node: self.node,
             until_ms: self.until_ms,
-            tries: self.tries,
-            done_ppm: self.done_ppm,
-            said: self.said.clone(),
+            tries: self.attempts,
+            done_ppm: self.progress_ppm,
+            said: self.detail.clone(),
         }
     }
 
-    fn from_proto(proto: pb::Good) -> Result<Good, BadWire> {
-        let stage = Stage::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
-        Ok(Good {
-            id: id(&proto.id, "good")?,
+    fn from_proto(proto: pb::Good) -> Result<ItemMedia, DecodeError> {
+        let stage = JobStatus::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
+        Ok(ItemMedia {
+            id: parse_id(&proto.id, "good")?,
             kind: kind(proto.kind)?,
             name: proto.name,
-            stage: stage.ok_or(BadWire::Invalid("stage"))?,
+            status: stage.ok_or(DecodeError::Invalid("stage"))?,
             node: proto.node,
             until_ms: proto.until_ms,
-            tries: proto.tries,
-            done_ppm: proto.done_ppm,
-            said: proto.said,
+            attempts: proto.tries,
+            progress_ppm: proto.done_ppm,
+            detail: proto.said,
         })
     }
 }
 
-impl Wire for (AuctionId, Gallery) {
+impl ProtoCodec for (AuctionId, Gallery) {
     type Proto = pb::Gallery;
 
     fn to_proto(&self) -> pb::Gallery {
@@ -171,16 +175,16 @@ impl Wire for (AuctionId, Gallery) {
         pb::Gallery {
             auction: auction.into(),
             seller: (&gallery.seller).into(),
-            goods: gallery.goods.iter().map(Wire::to_proto).collect(),
+            goods: gallery.items.iter().map(ProtoCodec::to_proto).collect(),
         }
     }
 
-    fn from_proto(proto: pb::Gallery) -> Result<(AuctionId, Gallery), BadWire> {
+    fn from_proto(proto: pb::Gallery) -> Result<(AuctionId, Gallery), DecodeError> {
         let gallery = Gallery {
-            seller: id(&proto.seller, "seller")?,
-            goods: Arc::new(super::all(proto.goods)?),
+            seller: parse_id(&proto.seller, "seller")?,
+            items: Arc::new(super::decode_all(proto.goods)?),
         };
-        Ok((id(&proto.auction, "auction")?, gallery))
+        Ok((parse_id(&proto.auction, "auction")?, gallery))
     }
 }
 
@@ -191,56 +195,64 @@ mod tests {
     use auction::{Actor, Rights, goods::Galleries};
 
     #[test]
-    fn every_step_and_what_it_makes_come_back_as_they_were() {
+    fn commands_and_resulting_state_round_trip() {
         let id = |text: &str| Id::parse(text).unwrap();
         let (of, node, for_ms) = (|| id("a"), 3, 100);
         let steps = [
-            Step::Add {
+            MediaAction::Add {
                 id: of(),
-                kind: Kind::Film,
+                kind: MediaKind::Video,
                 name: "film.mp4".into(),
                 node,
-                for_ms,
+                lease_ms: for_ms,
             },
-            Step::Go {
+            MediaAction::RenewLease {
                 id: of(),
                 node,
-                for_ms,
-                done_ppm: 9,
+                lease_ms: for_ms,
+                progress_ppm: 9,
             },
-            Step::Fail {
+            MediaAction::Fail {
                 id: of(),
                 node,
-                why: "no".into(),
-                for_good: false,
+                error: "no".into(),
+                permanent: false,
             },
-            Step::Take { id: of(), node, for_ms },
-            Step::PutOff { id: of(), node },
-            Step::Take { id: of(), node, for_ms },
-            Step::Again { id: of() },
-            Step::Ready {
+            MediaAction::Claim {
                 id: of(),
                 node,
-                said: "{}".into(),
+                lease_ms: for_ms,
             },
-            Step::Arrange {
+            MediaAction::Postpone { id: of(), node },
+            MediaAction::Claim {
+                id: of(),
+                node,
+                lease_ms: for_ms,
+            },
+            MediaAction::Retry { id: of() },
+            MediaAction::Complete {
+                id: of(),
+                node,
+                detail: "{}".into(),
+            },
+            MediaAction::Reorder {
                 ids: vec![of(), id("b")],
             },
-            Step::Drop { id: of() },
+            MediaAction::Delete { id: of() },
         ];
         let (mut galleries, seller) = (Galleries::default(), id("sel"));
         for (n, step) in steps.into_iter().enumerate() {
             let rights = Rights::SYSTEM.and(Rights::OPERATOR);
-            let ask = Ask {
+            let ask = MediaCommand {
                 auction: id("lot"),
                 actor: Actor {
                     id: seller.clone(),
                     rights,
                 },
                 now_ms: n as u64 * 1_000_000,
-                step,
+                action: step,
             };
-            assert_eq!(Ask::from_bytes(ask.to_bytes()).unwrap(), ask);
+            assert_eq!(MediaCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
             galleries.apply(&ask, |_| Some(&seller)).unwrap();
             for (auction, gallery) in galleries.iter() {
                 let one = (auction.clone(), gallery.clone());

@@ -1,26 +1,29 @@
 //! Protobuf encoding of chat moderation settings and commands (`auction::house`).
 
-use super::{BadWire, Wire, actor, id, need};
+use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
 use auction::{
     AuctionId, Id,
-    house::{Ask, House, Order},
+    house::{ChatModeration, ModerationAction, ModerationCommand},
 };
 use proto::log::v1 as pb;
 
-impl Wire for Ask {
+impl ProtoCodec for ModerationCommand {
     type Proto = pb::HouseAsk;
 
     fn to_proto(&self) -> pb::HouseAsk {
         use pb::house_ask::{self as ask, Order as Pb};
-        let order = match self.order.clone() {
-            Order::Slow { s } => Pb::SlowS(s),
-            Order::Quiet { who, for_ms } => Pb::Quiet(ask::Quiet {
+        let order = match self.action.clone() {
+            ModerationAction::SlowMode { interval_s: s } => Pb::SlowS(s),
+            ModerationAction::Mute {
+                user: who,
+                duration_ms: for_ms,
+            } => Pb::Quiet(ask::Quiet {
                 who: (&who).into(),
                 for_ms,
             }),
-            Order::Host { who, is } => Pb::Host(ask::Host { who: (&who).into(), is }),
-            Order::Pin { text } => Pb::Pin(text),
-            Order::Word { word, is } => Pb::Word(ask::Word { word, is }),
+            ModerationAction::SetModerator { user: who, enabled: is } => Pb::Host(ask::Host { who: (&who).into(), is }),
+            ModerationAction::Pin { text } => Pb::Pin(text),
+            ModerationAction::BanWord { word, enabled: is } => Pb::Word(ask::Word { word, is }),
         };
         pb::HouseAsk {
             auction: (&self.auction).into(),
@@ -31,34 +34,34 @@ impl Wire for Ask {
         }
     }
 
-    fn from_proto(proto: pb::HouseAsk) -> Result<Ask, BadWire> {
+    fn from_proto(proto: pb::HouseAsk) -> Result<ModerationCommand, DecodeError> {
         use pb::house_ask::Order as Pb;
-        let order = match need(proto.order, "order")? {
-            Pb::SlowS(s) => Order::Slow { s },
-            Pb::Quiet(ask) => Order::Quiet {
-                who: id(&ask.who, "who")?,
-                for_ms: ask.for_ms,
+        let order = match required(proto.order, "order")? {
+            Pb::SlowS(s) => ModerationAction::SlowMode { interval_s: s },
+            Pb::Quiet(ask) => ModerationAction::Mute {
+                user: parse_id(&ask.who, "who")?,
+                duration_ms: ask.for_ms,
             },
-            Pb::Host(ask) => Order::Host {
-                who: id(&ask.who, "who")?,
-                is: ask.is,
+            Pb::Host(ask) => ModerationAction::SetModerator {
+                user: parse_id(&ask.who, "who")?,
+                enabled: ask.is,
             },
-            Pb::Pin(text) => Order::Pin { text },
-            Pb::Word(ask) => Order::Word {
+            Pb::Pin(text) => ModerationAction::Pin { text },
+            Pb::Word(ask) => ModerationAction::BanWord {
                 word: ask.word,
-                is: ask.is,
+                enabled: ask.is,
             },
         };
-        Ok(Ask {
-            auction: id(&proto.auction, "auction")?,
-            actor: actor(&proto.actor, proto.rights)?,
+        Ok(ModerationCommand {
+            auction: parse_id(&proto.auction, "auction")?,
+            actor: decode_actor(&proto.actor, proto.rights)?,
             now_ms: proto.now_ms,
-            order,
+            action: order,
         })
     }
 }
 
-impl Wire for (AuctionId, House) {
+impl ProtoCodec for (AuctionId, ChatModeration) {
     type Proto = pb::House;
 
     fn to_proto(&self) -> pb::House {
@@ -70,29 +73,29 @@ impl Wire for (AuctionId, House) {
         pb::House {
             auction: auction.into(),
             seller: (&house.seller).into(),
-            slow_s: house.slow_s,
-            quiet: house.quiet.iter().map(quiet).collect(),
-            hosts: house.hosts.iter().map(Into::into).collect(),
+            slow_s: house.slow_mode_s,
+            quiet: house.muted.iter().map(quiet).collect(),
+            hosts: house.moderators.iter().map(Into::into).collect(),
             pinned: house.pinned.clone(),
-            words: house.words.iter().cloned().collect(),
+            words: house.banned_words.iter().cloned().collect(),
         }
     }
 
-    fn from_proto(proto: pb::House) -> Result<(AuctionId, House), BadWire> {
-        let quiet = |one: pb::house::Quiet| Ok((id(&one.who, "who")?, one.until_ms));
-        let house = House {
-            seller: id(&proto.seller, "seller")?,
-            slow_s: proto.slow_s,
-            quiet: proto.quiet.into_iter().map(quiet).collect::<Result<_, BadWire>>()?,
-            hosts: proto
+    fn from_proto(proto: pb::House) -> Result<(AuctionId, ChatModeration), DecodeError> {
+        let quiet = |one: pb::house::Quiet| Ok((parse_id(&one.who, "who")?, one.until_ms));
+        let house = ChatModeration {
+            seller: parse_id(&proto.seller, "seller")?,
+            slow_mode_s: proto.slow_s,
+            muted: proto.quiet.into_iter().map(quiet).collect::<Result<_, DecodeError>>()?,
+            moderators: proto
                 .hosts
                 .iter()
-                .map(|who| id(who, "host"))
+                .map(|who| parse_id(who, "host"))
                 .collect::<Result<_, _>>()?,
             pinned: proto.pinned,
-            words: proto.words.into_iter().collect(),
+            banned_words: proto.words.into_iter().collect(),
         };
-        Ok((id(&proto.auction, "auction")?, house))
+        Ok((parse_id(&proto.auction, "auction")?, house))
     }
 }
 
@@ -100,26 +103,26 @@ impl Wire for (AuctionId, House) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use auction::{Actor, Rights, house::Houses};
+    use auction::{Actor, Rights, house::ChatModerations};
 
     #[test]
-    fn every_order_and_what_it_makes_come_back_as_they_were() {
+    fn commands_and_resulting_state_round_trip() {
         let id = |text: &str| Id::parse(text).unwrap();
-        let (mut houses, seller) = (Houses::default(), id("sel"));
+        let (mut houses, seller) = (ChatModerations::default(), id("sel"));
         for order in [
-            Order::Slow { s: 7 },
-            Order::Quiet {
-                who: id("bob"),
-                for_ms: 9,
+            ModerationAction::SlowMode { interval_s: 7 },
+            ModerationAction::Mute {
+                user: id("bob"),
+                duration_ms: 9,
             },
-            Order::Host {
-                who: id("ann"),
-                is: true,
+            ModerationAction::SetModerator {
+                user: id("ann"),
+                enabled: true,
             },
-            Order::Pin { text: "안녕".into() },
-            Order::Word {
+            ModerationAction::Pin { text: "안녕".into() },
+            ModerationAction::BanWord {
                 word: "광고".into(),
-                is: true,
+                enabled: true,
             },
         ] {
             let actor = Actor {
@@ -127,16 +130,19 @@ mod tests {
                 rights: Rights::SELLER,
             };
             let (auction, now_ms) = (id("lot"), 5);
-            let ask = Ask {
+            let ask = ModerationCommand {
                 auction,
                 actor,
                 now_ms,
-                order,
+                action: order,
             };
-            assert_eq!(Ask::from_bytes(ask.to_bytes()).unwrap(), ask);
+            assert_eq!(ModerationCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
             houses.apply(&ask, |_| Some(&seller)).unwrap();
         }
         let said = (id("lot"), (*houses.get(&id("lot"), &seller)).clone());
-        assert_eq!(<(AuctionId, House)>::from_bytes(said.to_bytes()).unwrap(), said);
+        assert_eq!(
+            <(AuctionId, ChatModeration)>::from_bytes(said.to_bytes()).unwrap(),
+            said
+        );
     }
 }

@@ -1,11 +1,11 @@
 //! Protobuf encoding of the cluster map and the commands that change it.
 
-use super::{BadWire, Wire, need};
+use super::{DecodeError, ProtoCodec, required};
 use crate::types::MetaCommand;
-use placement::{ClusterMap, Node, NodeId, Placement, ReplicaId, ShardId, Steering};
+use placement::{ClusterMap, Node, NodeId, Placement, RebalanceState, ReplicaId, ShardId};
 use proto::log::v1::{self as pb, meta_command::Command as Pb};
 
-impl Wire for Node {
+impl ProtoCodec for Node {
     type Proto = pb::Node;
 
     fn to_proto(&self) -> pb::Node {
@@ -20,7 +20,7 @@ impl Wire for Node {
         }
     }
 
-    fn from_proto(proto: pb::Node) -> Result<Node, BadWire> {
+    fn from_proto(proto: pb::Node) -> Result<Node, DecodeError> {
         Ok(Node {
             id: NodeId(proto.id),
             zone: proto.zone,
@@ -33,7 +33,7 @@ impl Wire for Node {
     }
 }
 
-impl Wire for ClusterMap {
+impl ProtoCodec for ClusterMap {
     type Proto = pb::ClusterMap;
 
     fn to_proto(&self) -> pb::ClusterMap {
@@ -51,14 +51,14 @@ impl Wire for ClusterMap {
         pb::ClusterMap {
             epoch: self.epoch,
             shards: self.shards,
-            nodes: self.nodes.values().map(Wire::to_proto).collect(),
+            nodes: self.nodes.values().map(ProtoCodec::to_proto).collect(),
             placement: placement.collect(),
-            replica_ids: self.replica_ids,
-            steering: Some(self.steering.to_proto()),
+            replica_ids: self.last_replica_id,
+            steering: Some(self.rebalance.to_proto()),
         }
     }
 
-    fn from_proto(proto: pb::ClusterMap) -> Result<ClusterMap, BadWire> {
+    fn from_proto(proto: pb::ClusterMap) -> Result<ClusterMap, DecodeError> {
         let nodes = proto
             .nodes
             .into_iter()
@@ -76,17 +76,17 @@ impl Wire for ClusterMap {
             shards: proto.shards,
             nodes: nodes.collect::<Result<_, _>>()?,
             placement: placement.collect(),
-            replica_ids: proto.replica_ids,
-            steering: proto
+            last_replica_id: proto.replica_ids,
+            rebalance: proto
                 .steering
-                .map(Steering::from_proto)
+                .map(RebalanceState::from_proto)
                 .transpose()?
                 .unwrap_or_default(),
         })
     }
 }
 
-impl Wire for MetaCommand {
+impl ProtoCodec for MetaCommand {
     type Proto = pb::MetaCommand;
 
     fn to_proto(&self) -> pb::MetaCommand {
@@ -96,24 +96,24 @@ impl Wire for MetaCommand {
         };
         let command = match self {
             MetaCommand::StoreMap { expected, map } => Pb::StoreMap(store(expected, map)),
-            MetaCommand::Steer { expected, map } => Pb::Steer(store(expected, map)),
+            MetaCommand::UpdateMap { expected, map } => Pb::Steer(store(expected, map)),
         };
         pb::MetaCommand { command: Some(command) }
     }
 
-    fn from_proto(proto: pb::MetaCommand) -> Result<MetaCommand, BadWire> {
+    fn from_proto(proto: pb::MetaCommand) -> Result<MetaCommand, DecodeError> {
         let read = |store: pb::StoreMap| {
-            let map = Box::new(ClusterMap::from_proto(need(store.map, "store_map.map")?)?);
-            Ok::<_, BadWire>((store.expected, map))
+            let map = Box::new(ClusterMap::from_proto(required(store.map, "store_map.map")?)?);
+            Ok::<_, DecodeError>((store.expected, map))
         };
-        Ok(match need(proto.command, "meta.command")? {
+        Ok(match required(proto.command, "meta.command")? {
             Pb::StoreMap(store) => {
                 let (expected, map) = read(store)?;
                 MetaCommand::StoreMap { expected, map }
             }
             Pb::Steer(store) => {
                 let (expected, map) = read(store)?;
-                MetaCommand::Steer { expected, map }
+                MetaCommand::UpdateMap { expected, map }
             }
         })
     }

@@ -1,26 +1,26 @@
 //! Protobuf encoding of orders and their commands (`auction::order`).
 
-use super::{BadWire, Wire, actor, id, need};
+use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
 use auction::{
     AuctionId, Currency, Id, Money,
-    order::{Ask, Order, Stage, Step},
+    order::{Order, OrderAction, OrderCommand, OrderStatus},
 };
 use proto::log::v1 as pb;
 
-impl Wire for Ask {
+impl ProtoCodec for OrderCommand {
     type Proto = pb::OrderAsk;
 
     fn to_proto(&self) -> pb::OrderAsk {
         use pb::order_ask::{Pay, Step as Pb};
-        let step = match self.step.clone() {
-            Step::Pay { offer, hold } => Pb::Pay(Pay { offer, hold }),
-            Step::Decline => Pb::Decline(pb::Nothing {}),
-            Step::Due { for_ms } => Pb::DueMs(for_ms),
-            Step::Offer => Pb::Offer(pb::Nothing {}),
-            Step::Settle => Pb::Settle(pb::Nothing {}),
-            Step::Release => Pb::Release(pb::Nothing {}),
-            Step::End => Pb::End(pb::Nothing {}),
-            Step::Clear { offer } => Pb::Clear(offer),
+        let step = match self.action.clone() {
+            OrderAction::Pay { offer, hold } => Pb::Pay(Pay { offer, hold }),
+            OrderAction::Decline => Pb::Decline(pb::Nothing {}),
+            OrderAction::SetDeadline { for_ms } => Pb::DueMs(for_ms),
+            OrderAction::OfferToNext => Pb::Offer(pb::Nothing {}),
+            OrderAction::Settle => Pb::Settle(pb::Nothing {}),
+            OrderAction::Refund => Pb::Release(pb::Nothing {}),
+            OrderAction::EndOffer => Pb::End(pb::Nothing {}),
+            OrderAction::Clear { offer } => Pb::Clear(offer),
         };
         pb::OrderAsk {
             auction: (&self.auction).into(),
@@ -31,31 +31,31 @@ impl Wire for Ask {
         }
     }
 
-    fn from_proto(proto: pb::OrderAsk) -> Result<Ask, BadWire> {
+    fn from_proto(proto: pb::OrderAsk) -> Result<OrderCommand, DecodeError> {
         use pb::order_ask::Step as Pb;
-        let step = match need(proto.step, "step")? {
-            Pb::Pay(pay) => Step::Pay {
+        let step = match required(proto.step, "step")? {
+            Pb::Pay(pay) => OrderAction::Pay {
                 offer: pay.offer,
                 hold: pay.hold,
             },
-            Pb::Decline(_) => Step::Decline,
-            Pb::DueMs(for_ms) => Step::Due { for_ms },
-            Pb::Offer(_) => Step::Offer,
-            Pb::Settle(_) => Step::Settle,
-            Pb::Release(_) => Step::Release,
-            Pb::End(_) => Step::End,
-            Pb::Clear(offer) => Step::Clear { offer },
+            Pb::Decline(_) => OrderAction::Decline,
+            Pb::DueMs(for_ms) => OrderAction::SetDeadline { for_ms },
+            Pb::Offer(_) => OrderAction::OfferToNext,
+            Pb::Settle(_) => OrderAction::Settle,
+            Pb::Release(_) => OrderAction::Refund,
+            Pb::End(_) => OrderAction::EndOffer,
+            Pb::Clear(offer) => OrderAction::Clear { offer },
         };
-        Ok(Ask {
-            auction: id(&proto.auction, "auction")?,
-            actor: actor(&proto.actor, proto.rights)?,
+        Ok(OrderCommand {
+            auction: parse_id(&proto.auction, "auction")?,
+            actor: decode_actor(&proto.actor, proto.rights)?,
             now_ms: proto.now_ms,
-            step,
+            action: step,
         })
     }
 }
 
-impl Wire for (AuctionId, Order) {
+impl ProtoCodec for (AuctionId, Order) {
     type Proto = pb::Order;
 
     fn to_proto(&self) -> pb::Order {
@@ -67,36 +67,36 @@ impl Wire for (AuctionId, Order) {
         pb::Order {
             auction: auction.into(),
             seller: (&order.seller).into(),
-            to: (&order.to).into(),
+            to: (&order.buyer).into(),
             amount: order.amount,
             currency: order.currency.as_str().into(),
-            stage: order.stage as u32,
+            stage: order.status as u32,
             offer: order.offer,
             due_ms: order.due_ms,
             hold: order.hold.clone(),
             uncleared: order.uncleared,
             changed_ms: order.changed_ms,
-            next: order.next.iter().map(next).collect(),
+            next: order.runners_up.iter().map(next).collect(),
         }
     }
 
-    fn from_proto(proto: pb::Order) -> Result<(AuctionId, Order), BadWire> {
-        let stage = Stage::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
-        let next = |one: pb::order::Next| Ok((id(&one.who, "who")?, one.amount));
+    fn from_proto(proto: pb::Order) -> Result<(AuctionId, Order), DecodeError> {
+        let stage = OrderStatus::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
+        let next = |one: pb::order::Next| Ok((parse_id(&one.who, "who")?, one.amount));
         let order = Order {
-            seller: id(&proto.seller, "seller")?,
-            to: id(&proto.to, "to")?,
+            seller: parse_id(&proto.seller, "seller")?,
+            buyer: parse_id(&proto.to, "to")?,
             amount: proto.amount,
-            currency: Currency::parse(&proto.currency).ok_or(BadWire::Invalid("currency"))?,
-            stage: stage.ok_or(BadWire::Invalid("stage"))?,
+            currency: Currency::parse(&proto.currency).ok_or(DecodeError::Invalid("currency"))?,
+            status: stage.ok_or(DecodeError::Invalid("stage"))?,
             offer: proto.offer,
             due_ms: proto.due_ms,
             hold: proto.hold,
             uncleared: proto.uncleared,
             changed_ms: proto.changed_ms,
-            next: proto.next.into_iter().map(next).collect::<Result<_, BadWire>>()?,
+            runners_up: proto.next.into_iter().map(next).collect::<Result<_, DecodeError>>()?,
         };
-        Ok((id(&proto.auction, "auction")?, order))
+        Ok((parse_id(&proto.auction, "auction")?, order))
     }
 }
 
@@ -110,25 +110,25 @@ mod tests {
     };
 
     #[test]
-    fn every_step_and_what_it_makes_come_back_as_they_were() {
+    fn commands_and_resulting_state_round_trip() {
         let id = |text: &str| Id::parse(text).unwrap();
         let sale = Sale {
             seller: id("sel"),
             buyer: id("ann"),
             price: 9,
             currency: Currency::parse("KRW").unwrap(),
-            next: vec![(id("bob"), 8)],
+            runners_up: vec![(id("bob"), 8)],
         };
         let hold = "h-1".to_owned();
         let steps = [
-            Step::Due { for_ms: 3_600_000 },
-            Step::Decline,
-            Step::End,
-            Step::Offer,
-            Step::Pay { offer: 2, hold },
-            Step::Release,
-            Step::Settle,
-            Step::Clear { offer: 2 },
+            OrderAction::SetDeadline { for_ms: 3_600_000 },
+            OrderAction::Decline,
+            OrderAction::EndOffer,
+            OrderAction::OfferToNext,
+            OrderAction::Pay { offer: 2, hold },
+            OrderAction::Refund,
+            OrderAction::Settle,
+            OrderAction::Clear { offer: 2 },
         ];
         let mut orders = Orders::default();
         for (step, who) in steps
@@ -140,18 +140,18 @@ mod tests {
                 rights: Rights::MEMBER,
             };
             let (auction, now_ms) = (id("lot"), 5);
-            let ask = Ask {
+            let ask = OrderCommand {
                 auction,
                 actor,
                 now_ms,
-                step,
+                action: step,
             };
-            assert_eq!(Ask::from_bytes(ask.to_bytes()).unwrap(), ask);
+            assert_eq!(OrderCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
             if let Ok(order) = orders.apply(&ask, |_| Some(sale.clone())) {
                 let said = (id("lot"), (*order).clone());
                 assert_eq!(<(AuctionId, Order)>::from_bytes(said.to_bytes()).unwrap(), said);
             }
         }
-        assert_eq!(orders.get(&id("lot")).unwrap().stage, Stage::Free);
+        assert_eq!(orders.get(&id("lot")).unwrap().status, OrderStatus::Lapsed);
     }
 }

@@ -1,29 +1,31 @@
 //! Protobuf encoding of a shard's auction state in a snapshot body.
 
 use super::{
-    BadWire, Wire,
-    event::{reason_from, reason_to},
-    hold_from, hold_to, id, need, office_from, office_to, opt_id, rules,
-    view::{stream_from, stream_to},
+    DecodeError, ProtoCodec, check_rules, epoch_from_proto, epoch_to_proto,
+    event::{reason_from_proto, reason_to_proto},
+    optional_id, parse_id, required, stall_from_proto, stall_to_proto,
+    view::{stream_from_proto, stream_to_proto},
 };
-use auction::{AuctionParts, Cold, Definition, Event, OnceParts, Parts, Phase, Stamp, Sum};
+use auction::{
+    AuctionSnapshot, ColdSummary, Definition, DigestSum, Event, IdempotencyRecord, Phase, ShardSnapshot, ShardTime,
+};
 use bytes::Bytes;
 use proto::log::v1 as pb;
 use std::sync::Arc;
 
-impl Wire for Parts {
+impl ProtoCodec for ShardSnapshot {
     type Proto = pb::ShardParts;
 
     fn to_proto(&self) -> pb::ShardParts {
         pb::ShardParts {
-            office: Some(office_to(self.office)),
-            n: self.n,
-            top: self.top.0,
+            office: Some(epoch_to_proto(self.epoch)),
+            n: self.entry_seq,
+            top: self.time.0,
             clamped: self.clamped,
-            holds: self.holds.iter().map(hold_to).collect(),
-            hold_first: self.hold_first,
-            auctions: self.auctions.iter().map(Wire::to_proto).collect(),
-            rules: later(self.rules),
+            holds: self.stalls.iter().map(stall_to_proto).collect(),
+            hold_first: self.first_stall,
+            auctions: self.auctions.iter().map(ProtoCodec::to_proto).collect(),
+            rules: rules_to_proto(self.rules),
             cold: self.cold.count,
             // Omitted if no auction is cold, so that the encoding matches that of builds without a cold store.
             cold_sum: if self.cold.count == 0 {
@@ -34,40 +36,43 @@ impl Wire for Parts {
         }
     }
 
-    fn from_proto(proto: pb::ShardParts) -> Result<Parts, BadWire> {
-        Ok(Parts {
-            office: office_from(need(proto.office, "parts.office")?),
-            n: proto.n,
-            top: Stamp(proto.top),
+    fn from_proto(proto: pb::ShardParts) -> Result<ShardSnapshot, DecodeError> {
+        Ok(ShardSnapshot {
+            epoch: epoch_from_proto(required(proto.office, "parts.office")?),
+            entry_seq: proto.n,
+            time: ShardTime(proto.top),
             clamped: proto.clamped,
-            holds: proto.holds.iter().map(hold_from).collect(),
-            hold_first: proto.hold_first,
+            stalls: proto.holds.iter().map(stall_from_proto).collect(),
+            first_stall: proto.hold_first,
             auctions: proto
                 .auctions
                 .into_iter()
-                .map(Wire::from_proto)
+                .map(ProtoCodec::from_proto)
                 .collect::<Result<_, _>>()?,
-            rules: rules(proto.rules)?,
-            cold: cold(proto.cold, &proto.cold_sum)?,
+            rules: check_rules(proto.rules)?,
+            cold: decode_cold_summary(proto.cold, &proto.cold_sum)?,
         })
     }
 }
 
 /// Decodes the count and digest sum of the cold auctions.
-pub(crate) fn cold(count: u64, sum: &[u8]) -> Result<Cold, BadWire> {
+pub(crate) fn decode_cold_summary(count: u64, sum: &[u8]) -> Result<ColdSummary, DecodeError> {
     if count == 0 {
-        return Ok(Cold::default());
+        return Ok(ColdSummary::default());
     }
-    let sum = sum.try_into().map_err(|_| BadWire::Invalid("parts.cold_sum"))?;
-    Ok(Cold { count, sum: Sum(sum) })
+    let sum = sum.try_into().map_err(|_| DecodeError::Invalid("parts.cold_sum"))?;
+    Ok(ColdSummary {
+        count,
+        sum: DigestSum(sum),
+    })
 }
 
 /// Omits rules version 1, so that the encoding matches that of builds without rules versions.
-pub(super) fn later(rules: u32) -> u32 {
+pub(super) fn rules_to_proto(rules: u32) -> u32 {
     if rules > 1 { rules } else { 0 }
 }
 
-impl Wire for AuctionParts {
+impl ProtoCodec for AuctionSnapshot {
     type Proto = pb::AuctionParts;
 
     fn to_proto(&self) -> pb::AuctionParts {
@@ -79,67 +84,71 @@ impl Wire for AuctionParts {
             start_wall_ms: self.start_wall_ms,
             price: self.price,
             leader: self.leader.as_ref().map(Into::into),
-            maximum: self.maximum,
+            maximum: self.leader_maximum,
             bids: self.bids,
             extensions: self.extensions,
             live_at: self.live_at.0,
             ends_at: self.ends_at.map(|stamp| stamp.0),
             paused_at: self.paused_at.map(|stamp| stamp.0),
-            until: self.until.map(|stamp| stamp.0),
+            until: self.pause_ends_at.map(|stamp| stamp.0),
             paused_by_stream: self.paused_by_stream,
-            stream: stream_to(self.stream.as_ref()),
-            stream_gone: self.stream_gone,
-            behind: self.behind.map(|stamp| stamp.0),
-            hold_next: self.hold_next,
+            stream: stream_to_proto(self.stream.as_ref()),
+            stream_gone: self.stream_lost,
+            behind: self.watermark.map(|stamp| stamp.0),
+            hold_next: self.next_stall,
             events: self.events.iter().map(|event| event.to_proto()).collect(),
-            once: self.once.iter().map(Wire::to_proto).collect(),
-            rules: later(self.rules),
-            settled: self.settled,
+            once: self.idempotency.iter().map(ProtoCodec::to_proto).collect(),
+            rules: rules_to_proto(self.rules),
+            settled: self.finalized,
             frozen: self.frozen,
             cancel_reason: self.cancel_reason.as_deref().map(String::from),
-            bidders: self.bidders.iter().map(Wire::to_proto).collect(),
-            maxima: self.maxima.iter().map(Wire::to_proto).collect(),
+            bidders: self.bidders.iter().map(ProtoCodec::to_proto).collect(),
+            maxima: self.proxy_bids.iter().map(ProtoCodec::to_proto).collect(),
         }
     }
 
-    fn from_proto(proto: pb::AuctionParts) -> Result<AuctionParts, BadWire> {
+    fn from_proto(proto: pb::AuctionParts) -> Result<AuctionSnapshot, DecodeError> {
         let events = proto
             .events
             .into_iter()
             .map(|event| Event::from_proto(event).map(Arc::new));
-        Ok(AuctionParts {
-            id: id(&proto.id, "auction.id")?,
+        Ok(AuctionSnapshot {
+            id: parse_id(&proto.id, "auction.id")?,
             version: proto.version,
-            definition: Definition::from_proto(need(proto.definition, "auction.definition")?)?,
-            phase: Phase::from_proto(need(proto.phase, "auction.phase")?)?,
+            definition: Definition::from_proto(required(proto.definition, "auction.definition")?)?,
+            phase: Phase::from_proto(required(proto.phase, "auction.phase")?)?,
             start_wall_ms: proto.start_wall_ms,
             price: proto.price,
-            leader: opt_id(proto.leader, "auction.leader")?,
-            maximum: proto.maximum,
+            leader: optional_id(proto.leader, "auction.leader")?,
+            leader_maximum: proto.maximum,
             bids: proto.bids,
             extensions: proto.extensions,
-            live_at: Stamp(proto.live_at),
-            ends_at: proto.ends_at.map(Stamp),
-            paused_at: proto.paused_at.map(Stamp),
-            until: proto.until.map(Stamp),
+            live_at: ShardTime(proto.live_at),
+            ends_at: proto.ends_at.map(ShardTime),
+            paused_at: proto.paused_at.map(ShardTime),
+            pause_ends_at: proto.until.map(ShardTime),
             paused_by_stream: proto.paused_by_stream,
-            stream: stream_from(proto.stream)?,
-            stream_gone: proto.stream_gone,
-            behind: proto.behind.map(Stamp),
-            hold_next: proto.hold_next,
+            stream: stream_from_proto(proto.stream)?,
+            stream_lost: proto.stream_gone,
+            watermark: proto.behind.map(ShardTime),
+            next_stall: proto.hold_next,
             events: events.collect::<Result<_, _>>()?,
-            once: proto.once.into_iter().map(Wire::from_proto).collect::<Result<_, _>>()?,
-            rules: rules(proto.rules)?,
-            settled: proto.settled,
+            idempotency: proto
+                .once
+                .into_iter()
+                .map(ProtoCodec::from_proto)
+                .collect::<Result<_, _>>()?,
+            rules: check_rules(proto.rules)?,
+            finalized: proto.settled,
             frozen: proto.frozen,
             cancel_reason: proto.cancel_reason.map(Into::into),
-            bidders: super::all(proto.bidders)?,
-            maxima: super::all(proto.maxima)?,
+            bidders: super::decode_all(proto.bidders)?,
+            proxy_bids: super::decode_all(proto.maxima)?,
         })
     }
 }
 
-impl Wire for OnceParts {
+impl ProtoCodec for IdempotencyRecord {
     type Proto = pb::Once;
 
     fn to_proto(&self) -> pb::Once {
@@ -147,26 +156,26 @@ impl Wire for OnceParts {
             actor: (&self.actor).into(),
             id: (&self.id).into(),
             body: self.body,
-            refused: reason_to(self.refused),
+            refused: reason_to_proto(self.rejection),
             seq: self.seq,
-            ct: self.ct.0,
+            ct: self.shard_time.0,
             price: self.price,
-            least: self.least,
+            least: self.min_next_bid,
             phase: Some(self.phase.to_proto()),
         }
     }
 
-    fn from_proto(proto: pb::Once) -> Result<OnceParts, BadWire> {
-        Ok(OnceParts {
-            actor: id(&proto.actor, "once.actor")?,
-            id: id(&proto.id, "once.id")?,
+    fn from_proto(proto: pb::Once) -> Result<IdempotencyRecord, DecodeError> {
+        Ok(IdempotencyRecord {
+            actor: parse_id(&proto.actor, "once.actor")?,
+            id: parse_id(&proto.id, "once.id")?,
             body: proto.body,
-            refused: reason_from(proto.refused)?,
+            rejection: reason_from_proto(proto.refused)?,
             seq: proto.seq,
-            ct: Stamp(proto.ct),
+            shard_time: ShardTime(proto.ct),
             price: proto.price,
-            least: proto.least,
-            phase: Phase::from_proto(need(proto.phase, "once.phase")?)?,
+            min_next_bid: proto.least,
+            phase: Phase::from_proto(required(proto.phase, "once.phase")?)?,
         })
     }
 }

@@ -1,34 +1,40 @@
 //! Protobuf encoding of accounts and their commands (`auction::people`).
 
-use super::{BadWire, Wire, id, need};
+use super::{DecodeError, ProtoCodec, parse_id, required};
 use auction::{
     Rights,
-    people::{Ask, Link, Linked, Lot, Person, Push, Session, Ties, Wish},
+    people::{
+        Account, AccountCommand, AccountOp, AuctionRef, LinkOp, LinkedIdentity, PushSubscription, Relations, Session,
+    },
 };
 use proto::log::v1 as pb;
 
-pub(super) fn rights(bits: u32) -> Result<Rights, BadWire> {
-    u16::try_from(bits).map(Rights).map_err(|_| BadWire::Invalid("rights"))
+pub(super) fn rights(bits: u32) -> Result<Rights, DecodeError> {
+    u16::try_from(bits)
+        .map(Rights)
+        .map_err(|_| DecodeError::Invalid("rights"))
 }
 
-fn ties(bits: u32) -> Result<Ties, BadWire> {
-    u8::try_from(bits).map(Ties).map_err(|_| BadWire::Invalid("ties"))
+fn relations(bits: u32) -> Result<Relations, DecodeError> {
+    u8::try_from(bits)
+        .map(Relations)
+        .map_err(|_| DecodeError::Invalid("ties"))
 }
 
-impl Wire for Ask {
+impl ProtoCodec for AccountCommand {
     type Proto = pb::PersonAsk;
 
     fn to_proto(&self) -> pb::PersonAsk {
         use pb::person_ask::{self as ask, Wish as Pb};
-        let wish = match self.wish.clone() {
-            Wish::Look => Pb::Look(ask::Look {}),
-            Wish::SignIn {
+        let op = match self.op.clone() {
+            AccountOp::Read => Pb::Look(ask::Look {}),
+            AccountOp::SignIn {
                 issuer,
                 subject,
                 name,
                 session,
                 device,
-                lasts_ms,
+                idle_timeout_ms: lasts_ms,
             } => Pb::SignIn(ask::SignIn {
                 issuer,
                 subject,
@@ -37,92 +43,92 @@ impl Wire for Ask {
                 device,
                 lasts_ms,
             }),
-            Wish::Turn {
+            AccountOp::Refresh {
                 session,
-                turn,
-                lasts_ms,
+                generation: turn,
+                idle_timeout_ms: lasts_ms,
             } => Pb::Turn(ask::Turn {
                 session: (&session).into(),
                 turn,
                 lasts_ms,
             }),
-            Wish::SignOut { session } => Pb::SignOut(ask::SignOut {
+            AccountOp::SignOut { session } => Pb::SignOut(ask::SignOut {
                 session: session.as_ref().map(Into::into),
             }),
-            Wish::Rename { name } => Pb::Rename(name),
-            Wish::Grant { rights } => Pb::Grant(u32::from(rights.0)),
-            Wish::Block { reason } => Pb::Block(ask::Block { reason }),
-            Wish::Erase => Pb::Erase(ask::Erase {}),
-            Wish::Note { auction, add, drop } => Pb::Note(ask::Note {
+            AccountOp::Rename { name } => Pb::Rename(name),
+            AccountOp::SetRights { rights } => Pb::Grant(u32::from(rights.0)),
+            AccountOp::Ban { reason } => Pb::Block(ask::Block { reason }),
+            AccountOp::Erase => Pb::Erase(ask::Erase {}),
+            AccountOp::Relate { auction, add, drop } => Pb::Note(ask::Note {
                 auction: (&auction).into(),
                 add: u32::from(add.0),
                 drop: u32::from(drop.0),
             }),
-            Wish::Link(link) => Pb::Link(link.to_proto()),
-            Wish::Push { session, to } => Pb::Push(ask::Push {
+            AccountOp::Link(link) => Pb::Link(link.to_proto()),
+            AccountOp::SetPush { session, to } => Pb::Push(ask::Push {
                 session: (&session).into(),
-                to: to.as_ref().map(Wire::to_proto),
+                to: to.as_ref().map(ProtoCodec::to_proto),
             }),
         };
         pb::PersonAsk {
-            person: (&self.person).into(),
+            person: (&self.account).into(),
             now_ms: self.now_ms,
-            wish: Some(wish),
+            wish: Some(op),
         }
     }
 
-    fn from_proto(proto: pb::PersonAsk) -> Result<Ask, BadWire> {
+    fn from_proto(proto: pb::PersonAsk) -> Result<AccountCommand, DecodeError> {
         use pb::person_ask::Wish as Pb;
-        let wish = match need(proto.wish, "wish")? {
-            Pb::Look(_) => Wish::Look,
-            Pb::SignIn(ask) => Wish::SignIn {
+        let op = match required(proto.wish, "wish")? {
+            Pb::Look(_) => AccountOp::Read,
+            Pb::SignIn(ask) => AccountOp::SignIn {
                 issuer: ask.issuer,
                 subject: ask.subject,
                 name: ask.name,
-                session: id(&ask.session, "session")?,
+                session: parse_id(&ask.session, "session")?,
                 device: ask.device,
-                lasts_ms: ask.lasts_ms,
+                idle_timeout_ms: ask.lasts_ms,
             },
-            Pb::Turn(ask) => Wish::Turn {
-                session: id(&ask.session, "session")?,
-                turn: ask.turn,
-                lasts_ms: ask.lasts_ms,
+            Pb::Turn(ask) => AccountOp::Refresh {
+                session: parse_id(&ask.session, "session")?,
+                generation: ask.turn,
+                idle_timeout_ms: ask.lasts_ms,
             },
-            Pb::SignOut(ask) => Wish::SignOut {
-                session: super::opt_id(ask.session, "session")?,
+            Pb::SignOut(ask) => AccountOp::SignOut {
+                session: super::optional_id(ask.session, "session")?,
             },
-            Pb::Rename(name) => Wish::Rename { name },
-            Pb::Grant(bits) => Wish::Grant { rights: rights(bits)? },
-            Pb::Block(ask) => Wish::Block { reason: ask.reason },
-            Pb::Erase(_) => Wish::Erase,
-            Pb::Note(ask) => Wish::Note {
-                auction: id(&ask.auction, "auction")?,
-                add: ties(ask.add)?,
-                drop: ties(ask.drop)?,
+            Pb::Rename(name) => AccountOp::Rename { name },
+            Pb::Grant(bits) => AccountOp::SetRights { rights: rights(bits)? },
+            Pb::Block(ask) => AccountOp::Ban { reason: ask.reason },
+            Pb::Erase(_) => AccountOp::Erase,
+            Pb::Note(ask) => AccountOp::Relate {
+                auction: parse_id(&ask.auction, "auction")?,
+                add: relations(ask.add)?,
+                drop: relations(ask.drop)?,
             },
-            Pb::Link(link) => Wish::Link(Link::from_proto(link)?),
-            Pb::Push(ask) => Wish::Push {
-                session: id(&ask.session, "session")?,
-                to: ask.to.map(Push::from_proto).transpose()?,
+            Pb::Link(link) => AccountOp::Link(LinkOp::from_proto(link)?),
+            Pb::Push(ask) => AccountOp::SetPush {
+                session: parse_id(&ask.session, "session")?,
+                to: ask.to.map(PushSubscription::from_proto).transpose()?,
             },
         };
-        Ok(Ask {
-            person: id(&proto.person, "person")?,
+        Ok(AccountCommand {
+            account: parse_id(&proto.person, "person")?,
             now_ms: proto.now_ms,
-            wish,
+            op,
         })
     }
 }
 
-impl Wire for Push {
+impl ProtoCodec for PushSubscription {
     type Proto = pb::PersonPush;
 
     fn to_proto(&self) -> pb::PersonPush {
-        let Push {
+        let PushSubscription {
             endpoint,
             key,
             auth,
-            ours,
+            vapid_key: ours,
         } = self.clone();
         pb::PersonPush {
             endpoint,
@@ -132,29 +138,29 @@ impl Wire for Push {
         }
     }
 
-    fn from_proto(proto: pb::PersonPush) -> Result<Push, BadWire> {
+    fn from_proto(proto: pb::PersonPush) -> Result<PushSubscription, DecodeError> {
         let pb::PersonPush {
             endpoint,
             key,
             auth,
             ours,
         } = proto;
-        Ok(Push {
+        Ok(PushSubscription {
             endpoint,
             key,
             auth,
-            ours,
+            vapid_key: ours,
         })
     }
 }
 
-impl Wire for Link {
+impl ProtoCodec for LinkOp {
     type Proto = pb::PersonLinkAsk;
 
     fn to_proto(&self) -> pb::PersonLinkAsk {
         use pb::person_link_ask::{self as ask, Link as Pb};
         let link = match self.clone() {
-            Link::Add {
+            LinkOp::Add {
                 identity,
                 issuer,
                 subject,
@@ -164,76 +170,76 @@ impl Wire for Link {
                 subject,
                 since_ms: 0,
             }),
-            Link::Drop { identity } => Pb::Drop((&identity).into()),
-            Link::Enter {
+            LinkOp::Remove { identity } => Pb::Drop((&identity).into()),
+            LinkOp::SignIn {
                 by,
                 session,
                 device,
-                lasts_ms,
+                idle_timeout_ms: lasts_ms,
             } => Pb::Enter(ask::Enter {
                 by: (&by).into(),
                 session: (&session).into(),
                 device,
                 lasts_ms,
             }),
-            Link::Lead { to, from } => Pb::Lead(ask::Lead {
+            LinkOp::SetAlias { to, from } => Pb::Lead(ask::Lead {
                 to: to.as_ref().map(Into::into),
                 from: from.as_ref().map(Into::into),
             }),
-            Link::Handle { handle } => Pb::Handle(ask::Handle {
+            LinkOp::SetHandle { handle } => Pb::Handle(ask::Handle {
                 place: handle.as_ref().map(Into::into),
             }),
         };
         pb::PersonLinkAsk { link: Some(link) }
     }
 
-    fn from_proto(proto: pb::PersonLinkAsk) -> Result<Link, BadWire> {
+    fn from_proto(proto: pb::PersonLinkAsk) -> Result<LinkOp, DecodeError> {
         use pb::person_link_ask::Link as Pb;
-        Ok(match need(proto.link, "link")? {
-            Pb::Add(link) => Link::Add {
-                identity: id(&link.identity, "identity")?,
+        Ok(match required(proto.link, "link")? {
+            Pb::Add(link) => LinkOp::Add {
+                identity: parse_id(&link.identity, "identity")?,
                 issuer: link.issuer,
                 subject: link.subject,
             },
-            Pb::Drop(identity) => Link::Drop {
-                identity: id(&identity, "identity")?,
+            Pb::Drop(identity) => LinkOp::Remove {
+                identity: parse_id(&identity, "identity")?,
             },
-            Pb::Enter(ask) => Link::Enter {
-                by: id(&ask.by, "by")?,
-                session: id(&ask.session, "session")?,
+            Pb::Enter(ask) => LinkOp::SignIn {
+                by: parse_id(&ask.by, "by")?,
+                session: parse_id(&ask.session, "session")?,
                 device: ask.device,
-                lasts_ms: ask.lasts_ms,
+                idle_timeout_ms: ask.lasts_ms,
             },
-            Pb::Lead(ask) => Link::Lead {
-                to: super::opt_id(ask.to, "to")?,
-                from: super::opt_id(ask.from, "from")?,
+            Pb::Lead(ask) => LinkOp::SetAlias {
+                to: super::optional_id(ask.to, "to")?,
+                from: super::optional_id(ask.from, "from")?,
             },
-            Pb::Handle(ask) => Link::Handle {
-                handle: super::opt_id(ask.place, "place")?,
+            Pb::Handle(ask) => LinkOp::SetHandle {
+                handle: super::optional_id(ask.place, "place")?,
             },
         })
     }
 }
 
-impl Wire for Person {
+impl ProtoCodec for Account {
     type Proto = pb::Person;
 
     fn to_proto(&self) -> pb::Person {
         let session = |(id, session): (&auction::Id, &Session)| pb::PersonSession {
             id: id.into(),
-            turn: session.turn,
-            turned_ms: session.turned_ms,
-            since_ms: session.since_ms,
-            ends_ms: session.ends_ms,
+            turn: session.generation,
+            turned_ms: session.refreshed_ms,
+            since_ms: session.created_ms,
+            ends_ms: session.expires_ms,
             device: session.device.clone(),
-            push: session.push.as_ref().map(Wire::to_proto),
+            push: session.push.as_ref().map(ProtoCodec::to_proto),
         };
-        let lot = |(auction, lot): (&auction::Id, &Lot)| pb::PersonLot {
+        let lot = |(auction, lot): (&auction::Id, &AuctionRef)| pb::PersonLot {
             auction: auction.into(),
-            ties: u32::from(lot.ties.0),
+            ties: u32::from(lot.relations.0),
             since_ms: lot.since_ms,
         };
-        let link = |(identity, linked): (&auction::Id, &Linked)| pb::PersonLink {
+        let link = |(identity, linked): (&auction::Id, &LinkedIdentity)| pb::PersonLink {
             identity: identity.into(),
             issuer: linked.issuer.clone(),
             subject: linked.subject.clone(),
@@ -244,61 +250,61 @@ impl Wire for Person {
             issuer: self.issuer.clone(),
             subject: self.subject.clone(),
             name: self.name.clone(),
-            since_ms: self.since_ms,
+            since_ms: self.created_ms,
             rights: u32::from(self.rights.0),
-            blocked: self.blocked.clone(),
+            blocked: self.ban_reason.clone(),
             sessions: self.sessions.iter().map(session).collect(),
-            lots: self.lots.iter().map(lot).collect(),
-            leads: self.leads.as_ref().map(Into::into),
+            lots: self.auctions.iter().map(lot).collect(),
+            leads: self.alias_of.as_ref().map(Into::into),
             linked: self.linked.iter().map(link).collect(),
             handle: self.handle.as_ref().map(Into::into),
         }
     }
 
-    fn from_proto(proto: pb::Person) -> Result<Person, BadWire> {
+    fn from_proto(proto: pb::Person) -> Result<Account, DecodeError> {
         let session = |session: pb::PersonSession| {
             let known = Session {
-                turn: session.turn,
-                turned_ms: session.turned_ms,
-                since_ms: session.since_ms,
-                ends_ms: session.ends_ms,
+                generation: session.turn,
+                refreshed_ms: session.turned_ms,
+                created_ms: session.since_ms,
+                expires_ms: session.ends_ms,
                 device: session.device,
-                push: session.push.map(Push::from_proto).transpose()?,
+                push: session.push.map(PushSubscription::from_proto).transpose()?,
             };
-            Ok((id(&session.id, "session")?, known))
+            Ok((parse_id(&session.id, "session")?, known))
         };
         let lot = |lot: pb::PersonLot| {
-            let known = Lot {
-                ties: ties(lot.ties)?,
+            let known = AuctionRef {
+                relations: relations(lot.ties)?,
                 since_ms: lot.since_ms,
             };
-            Ok((id(&lot.auction, "auction")?, known))
+            Ok((parse_id(&lot.auction, "auction")?, known))
         };
         let link = |link: pb::PersonLink| {
-            let known = Linked {
+            let known = LinkedIdentity {
                 issuer: link.issuer,
                 subject: link.subject,
                 since_ms: link.since_ms,
             };
-            Ok((id(&link.identity, "identity")?, known))
+            Ok((parse_id(&link.identity, "identity")?, known))
         };
-        Ok(Person {
-            id: id(&proto.id, "person")?,
+        Ok(Account {
+            id: parse_id(&proto.id, "person")?,
             issuer: proto.issuer,
             subject: proto.subject,
             name: proto.name,
-            since_ms: proto.since_ms,
+            created_ms: proto.since_ms,
             rights: rights(proto.rights)?,
-            blocked: proto.blocked,
+            ban_reason: proto.blocked,
             sessions: proto
                 .sessions
                 .into_iter()
                 .map(session)
-                .collect::<Result<_, BadWire>>()?,
-            lots: proto.lots.into_iter().map(lot).collect::<Result<_, BadWire>>()?,
-            leads: super::opt_id(proto.leads, "leads")?,
-            linked: proto.linked.into_iter().map(link).collect::<Result<_, BadWire>>()?,
-            handle: super::opt_id(proto.handle, "handle")?,
+                .collect::<Result<_, DecodeError>>()?,
+            auctions: proto.lots.into_iter().map(lot).collect::<Result<_, DecodeError>>()?,
+            alias_of: super::optional_id(proto.leads, "leads")?,
+            linked: proto.linked.into_iter().map(link).collect::<Result<_, DecodeError>>()?,
+            handle: super::optional_id(proto.handle, "handle")?,
         })
     }
 }
@@ -307,89 +313,89 @@ impl Wire for Person {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use auction::{Id, people::People};
+    use auction::{Id, people::Accounts};
 
     /// One of each account command, ordered so that most succeed.
-    fn wishes() -> Vec<Wish> {
+    fn operations() -> Vec<AccountOp> {
         let id = |text: &str| Id::parse(text).unwrap();
         let text = |text: &str| text.to_owned();
         vec![
-            Wish::Look,
-            Wish::SignIn {
+            AccountOp::Read,
+            AccountOp::SignIn {
                 issuer: text("https://id.example"),
                 subject: text("ann"),
                 name: text("안나"),
                 session: id("s"),
                 device: text("a browser"),
-                lasts_ms: 9_000,
+                idle_timeout_ms: 9_000,
             },
-            Wish::Turn {
+            AccountOp::Refresh {
                 session: id("s"),
-                turn: 0,
-                lasts_ms: 8_000,
+                generation: 0,
+                idle_timeout_ms: 8_000,
             },
-            Wish::SignOut { session: Some(id("t")) },
-            Wish::Rename { name: text("Ann") },
-            Wish::Grant {
+            AccountOp::SignOut { session: Some(id("t")) },
+            AccountOp::Rename { name: text("Ann") },
+            AccountOp::SetRights {
                 rights: Rights::MODERATOR,
             },
-            Wish::Note {
+            AccountOp::Relate {
                 auction: id("lot"),
-                add: Ties::BIDS,
-                drop: Ties::WATCHES,
+                add: Relations::BIDS,
+                drop: Relations::WATCHES,
             },
-            Wish::Link(Link::Add {
+            AccountOp::Link(LinkOp::Add {
                 identity: id("m-eve"),
                 issuer: text("https://other.example"),
                 subject: text("eve"),
             }),
-            Wish::Link(Link::Enter {
+            AccountOp::Link(LinkOp::SignIn {
                 by: id("m-eve"),
                 session: id("u"),
                 device: text("a phone"),
-                lasts_ms: 7_000,
+                idle_timeout_ms: 7_000,
             }),
-            Wish::Link(Link::Drop { identity: id("m-eve") }),
-            Wish::Push {
+            AccountOp::Link(LinkOp::Remove { identity: id("m-eve") }),
+            AccountOp::SetPush {
                 session: id("u"),
-                to: Some(Push {
+                to: Some(PushSubscription {
                     endpoint: text("https://push.example/1"),
                     key: text("key"),
                     auth: text("auth"),
-                    ours: text("ours"),
+                    vapid_key: text("ours"),
                 }),
             },
-            Wish::Push {
+            AccountOp::SetPush {
                 session: id("u"),
                 to: None,
             },
-            Wish::Link(Link::Handle {
+            AccountOp::Link(LinkOp::SetHandle {
                 handle: Some(id("h-ann")),
             }),
-            Wish::Block { reason: None },
-            Wish::Block { reason: Some(text("")) },
-            Wish::SignOut { session: None },
-            Wish::Erase,
-            Wish::Link(Link::Lead {
+            AccountOp::Ban { reason: None },
+            AccountOp::Ban { reason: Some(text("")) },
+            AccountOp::SignOut { session: None },
+            AccountOp::Erase,
+            AccountOp::Link(LinkOp::SetAlias {
                 to: Some(id("m-bob")),
                 from: Some(id("m-kim")),
             }),
-            Wish::Link(Link::Lead { to: None, from: None }),
+            AccountOp::Link(LinkOp::SetAlias { to: None, from: None }),
         ]
     }
 
     #[test]
-    fn every_wish_and_what_it_makes_come_back_as_they_were() {
-        let mut people = People::default();
-        for wish in wishes() {
-            let ask = Ask {
-                person: Id::parse("m-ann").unwrap(),
+    fn commands_and_resulting_state_round_trip() {
+        let mut people = Accounts::default();
+        for op in operations() {
+            let ask = AccountCommand {
+                account: Id::parse("m-ann").unwrap(),
                 now_ms: 7,
-                wish,
+                op,
             };
-            assert_eq!(Ask::from_bytes(ask.to_bytes()).unwrap(), ask);
+            assert_eq!(AccountCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
             if let Ok(person) = people.apply(&ask) {
-                assert_eq!(Person::from_bytes(person.to_bytes()).unwrap(), *person, "{ask:?}");
+                assert_eq!(Account::from_bytes(person.to_bytes()).unwrap(), *person, "{ask:?}");
             }
         }
     }

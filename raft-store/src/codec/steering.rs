@@ -1,105 +1,106 @@
-//! Protobuf encoding of the cluster map's rebalance state (`Steering`): node states, moves, overrides and fences.
+//! Protobuf encoding of the cluster map's rebalance state (`RebalanceState`): node states, moves, overrides and fences.
 //!
 //! An unknown move step or node state stops the replica that reads it. A guess could make the replicas of shard 0
 //! disagree about what to do next.
 
-use super::{BadWire, Wire, known, need};
+use super::{DecodeError, ProtoCodec, check_version, required};
 use crate::versions;
 use placement::{
-    Ended, Move, NodeId, Origin, Override, ReplicaId, Said, Seal, ShardId, Standing, Steering, Step, Wish,
+    AuditEntry, Constraint, FinishedMove, MoveStep, NodeId, NodeState, Override, RebalanceState, RecoveryFence,
+    RecoverySource, ReplicaId, ReplicaMove, ShardId,
 };
 use proto::log::v1::{self as pb, r#override::Wish as PbWish};
 
-fn replica_to(end: (NodeId, ReplicaId)) -> pb::Replica {
+fn replica_to_proto(end: (NodeId, ReplicaId)) -> pb::Replica {
     pb::Replica {
         node: end.0.0,
         replica: end.1.0,
     }
 }
 
-fn replica_from(proto: pb::Replica) -> (NodeId, ReplicaId) {
+fn replica_from_proto(proto: pb::Replica) -> (NodeId, ReplicaId) {
     (NodeId(proto.node), ReplicaId(proto.replica))
 }
 
-fn standing_to(standing: Standing) -> pb::Standing {
+fn node_state_to_proto(standing: NodeState) -> pb::Standing {
     match standing {
-        Standing::Active => pb::Standing::Active,
-        Standing::Draining => pb::Standing::Draining,
-        Standing::Lost => pb::Standing::Lost,
-        Standing::Decommissioned => pb::Standing::Decommissioned,
+        NodeState::Active => pb::Standing::Active,
+        NodeState::Draining => pb::Standing::Draining,
+        NodeState::Lost => pb::Standing::Lost,
+        NodeState::Decommissioned => pb::Standing::Decommissioned,
     }
 }
 
-fn standing_from(number: i32) -> Result<Standing, BadWire> {
+fn node_state_from_proto(number: i32) -> Result<NodeState, DecodeError> {
     Ok(match pb::Standing::try_from(number) {
-        Ok(pb::Standing::Active) => Standing::Active,
-        Ok(pb::Standing::Draining) => Standing::Draining,
-        Ok(pb::Standing::Lost) => Standing::Lost,
-        Ok(pb::Standing::Decommissioned) => Standing::Decommissioned,
-        Err(_) => return Err(BadWire::Invalid("standing")),
+        Ok(pb::Standing::Active) => NodeState::Active,
+        Ok(pb::Standing::Draining) => NodeState::Draining,
+        Ok(pb::Standing::Lost) => NodeState::Lost,
+        Ok(pb::Standing::Decommissioned) => NodeState::Decommissioned,
+        Err(_) => return Err(DecodeError::Invalid("standing")),
     })
 }
 
-fn step_to(step: Step) -> pb::MoveStep {
+fn step_to_proto(step: MoveStep) -> pb::MoveStep {
     match step {
-        Step::Planned => pb::MoveStep::Planned,
-        Step::Learner => pb::MoveStep::Learner,
-        Step::CaughtUp => pb::MoveStep::CaughtUp,
-        Step::Joint => pb::MoveStep::Joint,
-        Step::HandedOver => pb::MoveStep::HandedOver,
-        Step::Removed => pb::MoveStep::Removed,
+        MoveStep::Planned => pb::MoveStep::Planned,
+        MoveStep::Learner => pb::MoveStep::Learner,
+        MoveStep::CaughtUp => pb::MoveStep::CaughtUp,
+        MoveStep::Promoted => pb::MoveStep::Joint,
+        MoveStep::LeadershipTransferred => pb::MoveStep::HandedOver,
+        MoveStep::Removed => pb::MoveStep::Removed,
     }
 }
 
-fn step_from(number: i32) -> Result<Step, BadWire> {
+fn step_from_proto(number: i32) -> Result<MoveStep, DecodeError> {
     Ok(match pb::MoveStep::try_from(number) {
-        Ok(pb::MoveStep::Planned) => Step::Planned,
-        Ok(pb::MoveStep::Learner) => Step::Learner,
-        Ok(pb::MoveStep::CaughtUp) => Step::CaughtUp,
-        Ok(pb::MoveStep::Joint) => Step::Joint,
-        Ok(pb::MoveStep::HandedOver) => Step::HandedOver,
-        Ok(pb::MoveStep::Removed) => Step::Removed,
-        Ok(pb::MoveStep::Unspecified) | Err(_) => return Err(BadWire::Invalid("move.step")),
+        Ok(pb::MoveStep::Planned) => MoveStep::Planned,
+        Ok(pb::MoveStep::Learner) => MoveStep::Learner,
+        Ok(pb::MoveStep::CaughtUp) => MoveStep::CaughtUp,
+        Ok(pb::MoveStep::Joint) => MoveStep::Promoted,
+        Ok(pb::MoveStep::HandedOver) => MoveStep::LeadershipTransferred,
+        Ok(pb::MoveStep::Removed) => MoveStep::Removed,
+        Ok(pb::MoveStep::Unspecified) | Err(_) => return Err(DecodeError::Invalid("move.step")),
     })
 }
 
-fn move_to(shard: ShardId, one: &Move, ended_ms: u64) -> pb::Move {
+fn move_to_proto(shard: ShardId, one: &ReplicaMove, ended_ms: u64) -> pb::Move {
     pb::Move {
         shard: shard.0,
         id: one.id,
-        from: one.from.map(replica_to),
-        to: one.to.map(replica_to),
-        step: step_to(one.step).into(),
-        back: one.back,
+        from: one.from.map(replica_to_proto),
+        to: one.to.map(replica_to_proto),
+        step: step_to_proto(one.step).into(),
+        back: one.rolling_back,
         forced: one.forced.clone(),
         reason: one.reason.clone(),
-        began_ms: one.began_ms,
+        began_ms: one.started_ms,
         ended_ms,
     }
 }
 
-fn move_from(proto: pb::Move) -> Result<(ShardId, Move), BadWire> {
-    let one = Move {
+fn move_from_proto(proto: pb::Move) -> Result<(ShardId, ReplicaMove), DecodeError> {
+    let one = ReplicaMove {
         id: proto.id,
-        from: proto.from.map(replica_from),
-        to: proto.to.map(replica_from),
-        step: step_from(proto.step)?,
-        back: proto.back,
+        from: proto.from.map(replica_from_proto),
+        to: proto.to.map(replica_from_proto),
+        step: step_from_proto(proto.step)?,
+        rolling_back: proto.back,
         forced: proto.forced,
         reason: proto.reason,
-        began_ms: proto.began_ms,
+        started_ms: proto.began_ms,
     };
     Ok((ShardId(proto.shard), one))
 }
 
-impl Wire for Override {
+impl ProtoCodec for Override {
     type Proto = pb::Override;
 
     fn to_proto(&self) -> pb::Override {
-        let wish = match self.wish {
-            Wish::Pin(node) => PbWish::Pin(node.0),
-            Wish::Exclude(node) => PbWish::Exclude(node.0),
-            Wish::PreferLeader(node) => PbWish::PreferLeader(node.0),
+        let wish = match self.constraint {
+            Constraint::Pin(node) => PbWish::Pin(node.0),
+            Constraint::Exclude(node) => PbWish::Exclude(node.0),
+            Constraint::PreferLeader(node) => PbWish::PreferLeader(node.0),
         };
         pb::Override {
             shard: self.shard.0,
@@ -109,87 +110,87 @@ impl Wire for Override {
         }
     }
 
-    fn from_proto(proto: pb::Override) -> Result<Override, BadWire> {
-        let wish = match need(proto.wish, "override.wish")? {
-            PbWish::Pin(node) => Wish::Pin(NodeId(node)),
-            PbWish::Exclude(node) => Wish::Exclude(NodeId(node)),
-            PbWish::PreferLeader(node) => Wish::PreferLeader(NodeId(node)),
+    fn from_proto(proto: pb::Override) -> Result<Override, DecodeError> {
+        let wish = match required(proto.wish, "override.wish")? {
+            PbWish::Pin(node) => Constraint::Pin(NodeId(node)),
+            PbWish::Exclude(node) => Constraint::Exclude(NodeId(node)),
+            PbWish::PreferLeader(node) => Constraint::PreferLeader(NodeId(node)),
         };
         Ok(Override {
             shard: ShardId(proto.shard),
-            wish,
+            constraint: wish,
             owner: proto.owner,
             until_ms: proto.until_ms,
         })
     }
 }
 
-fn said_to(said: &Said) -> pb::Said {
+fn audit_entry_to_proto(audit_entry: &AuditEntry) -> pb::Said {
     pb::Said {
-        at_ms: said.at_ms,
-        who: said.who.clone(),
-        what: said.what.clone(),
-        why: said.why.clone(),
-        version: said.version,
+        at_ms: audit_entry.at_ms,
+        who: audit_entry.actor.clone(),
+        what: audit_entry.description.clone(),
+        why: audit_entry.force_reason.clone(),
+        version: audit_entry.version,
     }
 }
 
-fn said_from(proto: pb::Said) -> Said {
-    Said {
+fn audit_entry_from_proto(proto: pb::Said) -> AuditEntry {
+    AuditEntry {
         at_ms: proto.at_ms,
-        who: proto.who,
-        what: proto.what,
-        why: proto.why,
+        actor: proto.who,
+        description: proto.what,
+        force_reason: proto.why,
         version: proto.version,
     }
 }
 
-pub(super) fn origin_to(origin: Origin) -> pb::Origin {
+pub(super) fn source_to_proto(origin: RecoverySource) -> pb::Origin {
     match origin {
-        Origin::Backup => pb::Origin::Backup,
-        Origin::Survivor => pb::Origin::Survivor,
+        RecoverySource::Backup => pb::Origin::Backup,
+        RecoverySource::Survivor => pb::Origin::Survivor,
     }
 }
 
-pub(super) fn origin_from(number: i32) -> Result<Origin, BadWire> {
+pub(super) fn source_from_proto(number: i32) -> Result<RecoverySource, DecodeError> {
     match pb::Origin::try_from(number) {
-        Ok(pb::Origin::Backup) => Ok(Origin::Backup),
-        Ok(pb::Origin::Survivor) => Ok(Origin::Survivor),
-        Ok(pb::Origin::Unspecified) | Err(_) => Err(BadWire::Invalid("origin")),
+        Ok(pb::Origin::Backup) => Ok(RecoverySource::Backup),
+        Ok(pb::Origin::Survivor) => Ok(RecoverySource::Survivor),
+        Ok(pb::Origin::Unspecified) | Err(_) => Err(DecodeError::Invalid("origin")),
     }
 }
 
-fn seal_to(shard: ShardId, seal: &Seal) -> pb::Seal {
+fn fence_to_proto(shard: ShardId, fence: &RecoveryFence) -> pb::Seal {
     pb::Seal {
         shard: shard.0,
-        replica: Some(replica_to((seal.node, seal.replica))),
-        from: origin_to(seal.from).into(),
-        why: seal.why.clone(),
-        since_ms: seal.since_ms,
+        replica: Some(replica_to_proto((fence.node, fence.replica))),
+        from: source_to_proto(fence.source).into(),
+        why: fence.reason.clone(),
+        since_ms: fence.since_ms,
     }
 }
 
-fn seal_from(proto: pb::Seal) -> Result<(ShardId, Seal), BadWire> {
-    let (node, replica) = replica_from(need(proto.replica, "seal.replica")?);
-    let seal = Seal {
+fn fence_from_proto(proto: pb::Seal) -> Result<(ShardId, RecoveryFence), DecodeError> {
+    let (node, replica) = replica_from_proto(required(proto.replica, "seal.replica")?);
+    let fence = RecoveryFence {
         node,
         replica,
-        from: origin_from(proto.from)?,
-        why: proto.why,
+        source: source_from_proto(proto.from)?,
+        reason: proto.why,
         since_ms: proto.since_ms,
     };
-    Ok((ShardId(proto.shard), seal))
+    Ok((ShardId(proto.shard), fence))
 }
 
-impl Wire for Steering {
+impl ProtoCodec for RebalanceState {
     type Proto = pb::Steering;
 
     fn to_proto(&self) -> pb::Steering {
-        let standings = self.standings.iter().map(|(node, standing)| pb::NodeStanding {
+        let standings = self.node_states.iter().map(|(node, standing)| pb::NodeStanding {
             node: node.0,
-            standing: standing_to(*standing).into(),
+            standing: node_state_to_proto(*standing).into(),
         });
-        let goal = self.goal.iter().map(|(shard, nodes)| pb::Goal {
+        let goal = self.target.iter().map(|(shard, nodes)| pb::Goal {
             shard: shard.0,
             nodes: nodes.iter().map(|node| node.0).collect(),
         });
@@ -197,62 +198,78 @@ impl Wire for Steering {
             version: self.version,
             standings: standings.collect(),
             watchers: self
-                .watchers
+                .meta_learners
                 .iter()
-                .map(|(node, replica)| replica_to((*node, *replica)))
+                .map(|(node, replica)| replica_to_proto((*node, *replica)))
                 .collect(),
             goal: goal.collect(),
             reason: self.reason.clone(),
             forced: self.forced.clone(),
-            moves: self.moves.iter().map(|(shard, one)| move_to(*shard, one, 0)).collect(),
-            move_ids: self.move_ids,
-            ended: self
-                .ended
+            moves: self
+                .moves
                 .iter()
-                .map(|ended| move_to(ended.shard, &ended.what, ended.ended_ms))
+                .map(|(shard, one)| move_to_proto(*shard, one, 0))
                 .collect(),
-            overrides: self.overrides.iter().map(Wire::to_proto).collect(),
+            move_ids: self.last_move_id,
+            ended: self
+                .finished
+                .iter()
+                .map(|ended| move_to_proto(ended.shard, &ended.state, ended.finished_ms))
+                .collect(),
+            overrides: self.overrides.iter().map(ProtoCodec::to_proto).collect(),
             paused: self.paused,
-            said: self.said.iter().map(said_to).collect(),
+            said: self.audit_log.iter().map(audit_entry_to_proto).collect(),
             cluster_version: self.cluster_version,
-            sealed: self.sealed.iter().map(|(shard, seal)| seal_to(*shard, seal)).collect(),
+            sealed: self
+                .fenced
+                .iter()
+                .map(|(shard, fence)| fence_to_proto(*shard, fence))
+                .collect(),
         }
     }
 
-    fn from_proto(proto: pb::Steering) -> Result<Steering, BadWire> {
+    fn from_proto(proto: pb::Steering) -> Result<RebalanceState, DecodeError> {
         let standings = proto
             .standings
             .iter()
-            .map(|s| Ok((NodeId(s.node), standing_from(s.standing)?)));
+            .map(|s| Ok((NodeId(s.node), node_state_from_proto(s.standing)?)));
         let goal = proto.goal.iter().map(|goal| {
             let nodes = goal.nodes.iter().map(|node| NodeId(*node)).collect();
             (ShardId(goal.shard), nodes)
         });
         let ended = proto.ended.into_iter().map(|one| {
             let ended_ms = one.ended_ms;
-            let (shard, what) = move_from(one)?;
-            Ok(Ended { shard, what, ended_ms })
+            let (shard, what) = move_from_proto(one)?;
+            Ok(FinishedMove {
+                shard,
+                state: what,
+                finished_ms: ended_ms,
+            })
         });
-        known("the cluster", proto.cluster_version, versions::NEWEST)?;
-        Ok(Steering {
+        check_version("the cluster", proto.cluster_version, versions::MAX_CLUSTER_VERSION)?;
+        Ok(RebalanceState {
             version: proto.version,
-            standings: standings.collect::<Result<_, BadWire>>()?,
-            watchers: proto.watchers.into_iter().map(replica_from).collect(),
-            goal: goal.collect(),
+            node_states: standings.collect::<Result<_, DecodeError>>()?,
+            meta_learners: proto.watchers.into_iter().map(replica_from_proto).collect(),
+            target: goal.collect(),
             reason: proto.reason,
             forced: proto.forced,
-            moves: proto.moves.into_iter().map(move_from).collect::<Result<_, _>>()?,
-            move_ids: proto.move_ids,
-            ended: ended.collect::<Result<_, BadWire>>()?,
+            moves: proto.moves.into_iter().map(move_from_proto).collect::<Result<_, _>>()?,
+            last_move_id: proto.move_ids,
+            finished: ended.collect::<Result<_, DecodeError>>()?,
             overrides: proto
                 .overrides
                 .into_iter()
                 .map(Override::from_proto)
                 .collect::<Result<_, _>>()?,
             paused: proto.paused,
-            said: proto.said.into_iter().map(said_from).collect(),
+            audit_log: proto.said.into_iter().map(audit_entry_from_proto).collect(),
             cluster_version: proto.cluster_version,
-            sealed: proto.sealed.into_iter().map(seal_from).collect::<Result<_, _>>()?,
+            fenced: proto
+                .sealed
+                .into_iter()
+                .map(fence_from_proto)
+                .collect::<Result<_, _>>()?,
         })
     }
 }

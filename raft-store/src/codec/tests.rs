@@ -1,25 +1,26 @@
 //! Property tests of the protobuf encodings: random values round-trip, and malformed input is rejected.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::{BadWire, Wire};
-use crate::types::{Logged, MetaCommand, Payload, TraceContext};
+use super::{DecodeError, ProtoCodec};
+use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};
 use crate::versions;
 use auction::{
-    Action, Actor, AuctionView, Command, Currency, Definition, Entry, Event, EventKind, Hold, Id, Maximum, Office,
-    Opening, Outcome, Phase, Reason, Reserve, Rights, Stamp, Stamped, Terms, TimeRule, Verdict,
+    Action, Actor, AuctionView, ClockStall, Command, Currency, Definition, Event, EventKind, Id, LeaderEpoch,
+    OpenPayload, Outcome, Phase, ProxyBid, Reason, Reserve, Rights, ShardEntry, ShardTime, Terms, TimeRule,
+    TimedCommand, Verdict,
     terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
 use placement::{
-    ClusterMap, Ended, Move, Node, NodeId, Override, Placement, ReplicaId, Said, ShardId, Standing, Steering, Step,
-    Wish,
+    AuditEntry, ClusterMap, Constraint, FinishedMove, MoveStep, Node, NodeId, NodeState, Override, Placement,
+    RebalanceState, ReplicaId, ReplicaMove, ShardId,
 };
 use proptest::{option, prelude::*, sample::select};
 use prost::Message;
 use proto::log::v1 as pb;
 use std::{fmt::Debug, sync::Arc};
 
-fn round_trip<T: Wire + PartialEq + Debug>(value: &T) {
+fn round_trip<T: ProtoCodec + PartialEq + Debug>(value: &T) {
     assert_eq!(&T::from_bytes(value.to_bytes()).unwrap(), value);
 }
 
@@ -27,8 +28,8 @@ fn ids() -> impl Strategy<Value = Id> {
     "[A-Za-z0-9_-]{1,64}".prop_map(|text| Id::parse(&text).unwrap())
 }
 
-fn stamps() -> impl Strategy<Value = Stamp> {
-    any::<u64>().prop_map(Stamp)
+fn stamps() -> impl Strategy<Value = ShardTime> {
+    any::<u64>().prop_map(ShardTime)
 }
 
 fn time_rules() -> impl Strategy<Value = TimeRule> {
@@ -65,20 +66,20 @@ prop_compose! {
         let terms = Terms {
             currency, start_price, increments, reserve, duration_ms, time, guests, pause_without_stream, buy_now, approval,
         };
-        Definition { seller, title, description, terms, again_of }
+        Definition { seller, title, description, terms, relist_of: again_of }
     }
 }
 
-fn standings() -> impl Strategy<Value = auction::Standing> {
-    use auction::Standing;
+fn approval_statuses() -> impl Strategy<Value = auction::ApprovalStatus> {
+    use auction::ApprovalStatus;
     prop_oneof![
-        Just(Standing::Asked),
-        any::<u64>().prop_map(|up_to| Standing::Admitted { up_to }),
-        any::<bool>().prop_map(|staff| Standing::Barred { staff }),
+        Just(ApprovalStatus::Requested),
+        any::<u64>().prop_map(|up_to| ApprovalStatus::Approved { up_to }),
+        any::<bool>().prop_map(|staff| ApprovalStatus::Banned { staff }),
     ]
 }
 
-fn seals() -> impl Strategy<Value = Option<Box<[u8; 32]>>> {
+fn commitments() -> impl Strategy<Value = Option<Box<[u8; 32]>>> {
     any::<Option<[u8; 32]>>().prop_map(|seal| seal.map(Box::new))
 }
 
@@ -99,8 +100,11 @@ fn actions() -> impl Strategy<Value = Action> {
         ".{0,40}".prop_map(|reason| Action::Cancel { reason }),
         (any::<u64>(), ids()).prop_map(|(node, stream)| Action::StreamUp { node, stream }),
         ids().prop_map(|stream| Action::StreamDown { stream }),
-        Just(Action::AskIn),
-        (ids(), option::of(standings())).prop_map(|(who, standing)| Action::Stand { who, standing }),
+        Just(Action::RequestApproval),
+        (ids(), option::of(approval_statuses())).prop_map(|(who, standing)| Action::SetApproval {
+            bidder: who,
+            status: standing
+        }),
         any::<Option<u32>>().prop_map(|version| Action::Delete { version }),
     ]
 }
@@ -109,7 +113,7 @@ prop_compose! {
     fn commands()(auction in ids(), who in ids(), rights in any::<u16>(), id in option::of(ids()),
         first_sent in any::<Option<u64>>(), action in actions())
     -> Command {
-        let first_sent = first_sent.map(Stamp);
+        let first_sent = first_sent.map(ShardTime);
         Command { auction, actor: Actor { id: who, rights: Rights(rights) }, id, first_sent, action }
     }
 }
@@ -127,10 +131,10 @@ prop_compose! {
     ) -> Payload {
         let traced = commands.iter().enumerate().filter_map(|(i, (_, _, trace))| Some((i as u32, (*trace)?)));
         let traces = traced.collect();
-        let commands = commands.into_iter().map(|(arrived, command, _)| Stamped { arrived, command }).collect();
-        let holds = holds.into_iter().map(|(stamp, lost_ms)| Hold { stamp, lost_ms }).collect();
-        let wall = wall.map(|(ms, error_ms)| auction::Wall { ms, error_ms });
-        let entry = Entry { office: Office { term, turn }, n, at: Stamp(at), behind, holds, commands, wall };
+        let commands = commands.into_iter().map(|(arrived, command, _)| TimedCommand { arrived, command }).collect();
+        let holds = holds.into_iter().map(|(stamp, lost_ms)| ClockStall { at: stamp, lost_ms }).collect();
+        let wall = wall.map(|(ms, error_ms)| auction::WallTime { ms, error_ms });
+        let entry = ShardEntry { epoch: LeaderEpoch { term, sub_epoch: turn }, seq: n, at: ShardTime(at), backlog: behind, stalls: holds, commands, wall };
         Payload::Entry { entry: Arc::new(entry), traces }
     }
 }
@@ -144,19 +148,24 @@ fn phases() -> impl Strategy<Value = Phase> {
 
 fn kinds() -> impl Strategy<Value = EventKind> {
     prop_oneof![
-        (ids(), any::<[u8; 32]>(), any::<Option<[u8; 32]>>())
-            .prop_map(|(seller, terms, seal)| EventKind::Open(Box::new(Opening { seller, terms, seal }))),
-        (any::<(u64, u64, u64)>(), seals()).prop_map(|((amount, cut_ms, extended_ms), seal)| EventKind::Bid {
+        (ids(), any::<[u8; 32]>(), any::<Option<[u8; 32]>>()).prop_map(|(seller, terms, seal)| EventKind::Open(
+            Box::new(OpenPayload {
+                seller,
+                terms_digest: terms,
+                reserve_commitment: seal
+            })
+        )),
+        (any::<(u64, u64, u64)>(), commitments()).prop_map(|((amount, cut_ms, extended_ms), seal)| EventKind::Bid {
             amount,
             cut_ms,
             extended_ms,
-            seal
+            commitment: seal
         }),
-        seals().prop_map(|seal| EventKind::Raise { seal }),
+        commitments().prop_map(|seal| EventKind::Raise { commitment: seal }),
         (any::<u64>(), option::of(stamps())).prop_map(|(left_ms, until)| EventKind::Pause { left_ms, until }),
-        any::<u64>().prop_map(|dms| EventKind::Resume { dms }),
-        any::<u64>().prop_map(|dms| EventKind::Extend { dms }),
-        any::<u64>().prop_map(|dms| EventKind::Held { dms }),
+        any::<u64>().prop_map(|dms| EventKind::Resume { duration_ms: dms }),
+        any::<u64>().prop_map(|dms| EventKind::Extend { duration_ms: dms }),
+        any::<u64>().prop_map(|dms| EventKind::ClockStall { duration_ms: dms }),
         select(vec![Outcome::Sold, Outcome::Unsold, Outcome::Cancelled])
             .prop_map(|outcome| EventKind::Close { outcome }),
         (any::<Option<u64>>(), ids()).prop_map(|(node, stream)| EventKind::Stream { node, stream }),
@@ -171,7 +180,7 @@ prop_compose! {
         (actor, id, leader) in (option::of(ids()), option::of(ids()), option::of(ids())),
         kind in kinds(),
     ) -> Event {
-        Event { auction, seq, ct, ends_at, actor, id, price, leader, kind, at_ms, hash }
+        Event { auction, seq, shard_time: ct, ends_at, actor, id, price, leader, kind, at_ms, hash }
     }
 }
 
@@ -182,7 +191,7 @@ prop_compose! {
         (leader, phase) in (option::of(ids()), phases()),
         (ct, ends_at) in (stamps(), option::of(stamps())),
     ) -> Verdict {
-        Verdict { outcome: refused.map_or(Ok(()), Err), seq, price, least, leader, phase, ct, ends_at, hash, dup }
+        Verdict { outcome: refused.map_or(Ok(()), Err), seq, price, min_next_bid: least, leader, phase, shard_time: ct, ends_at, hash, duplicate: dup }
     }
 }
 
@@ -195,14 +204,14 @@ prop_compose! {
         stream in option::of((any::<u64>(), ids())),
         cuts in prop::collection::vec(any::<(u64, u64)>(), 0..3),
         (rules, frozen, cancel_reason) in (1..5u32, any::<bool>(), option::of(".{0,8}")),
-        bidders in prop::collection::vec((ids(), standings()), 0..3),
+        bidders in prop::collection::vec((ids(), approval_statuses()), 0..3),
         maxima in prop::collection::vec(any::<(u64, u64, [u8; 32])>(), 0..3),
     ) -> AuctionView {
-        let maxima = maxima.into_iter().map(|(seq, amount, salt)| Maximum { seq, amount, salt }).collect();
+        let maxima = maxima.into_iter().map(|(seq, amount, salt)| ProxyBid { seq, amount, salt }).collect();
         let cancel_reason = cancel_reason.map(String::into_boxed_str);
         AuctionView {
-            id, version, definition, phase, seq, price, least, leader, bids, reserve_met, ends_at, left_ms,
-            start_wall_ms, ct, hash, stream, cuts, rules, frozen, cancel_reason, bidders, maxima,
+            id, version, definition, phase, seq, price, min_next_bid: least, leader, bids, reserve_met, ends_at, left_ms,
+            start_wall_ms, shard_time: ct, hash, stream, truncations: cuts, rules, frozen, cancel_reason, bidders, proxy_bids: maxima,
         }
     }
 }
@@ -222,7 +231,7 @@ prop_compose! {
             (ShardId(shard), Placement { replicas })
         };
         let (nodes, placement) = (nodes.into_iter().map(node).collect(), placement.into_iter().map(place).collect());
-        ClusterMap { epoch, shards, nodes, placement, replica_ids, ..ClusterMap::default() }
+        ClusterMap { epoch, shards, nodes, placement, last_replica_id: replica_ids, ..ClusterMap::default() }
     }
 }
 
@@ -232,17 +241,17 @@ prop_compose! {
         from in any::<Option<(u64, u64)>>(),
         to in any::<Option<(u64, u64)>>(),
         (forced, reason) in (prop::option::of(".{0,8}"), ".{0,8}"),
-    ) -> Move {
+    ) -> ReplicaMove {
         let end = |(node, replica)| (NodeId(node), ReplicaId(replica));
-        let step = Step::ALL[step as usize % Step::ALL.len()];
-        Move { id, from: from.map(end), to: to.map(end), step, back, forced, reason, began_ms }
+        let step = MoveStep::ALL[step as usize % MoveStep::ALL.len()];
+        ReplicaMove { id, from: from.map(end), to: to.map(end), step, rolling_back: back, forced, reason, started_ms: began_ms }
     }
 }
 
 prop_compose! {
-    fn steerings()(
+    fn rebalance_states()(
         (version, move_ids, paused) in any::<(u64, u64, bool)>(),
-        standings in prop::collection::btree_map(any::<u64>(), 0usize..4, 0..4),
+        approval_statuses in prop::collection::btree_map(any::<u64>(), 0usize..4, 0..4),
         watchers in prop::collection::btree_map(any::<u64>(), any::<u64>(), 0..4),
         goal in prop::collection::btree_map(any::<u32>(), prop::collection::vec(any::<u64>(), 0..4), 0..4),
         moves in prop::collection::btree_map(any::<u32>(), moves(), 0..4),
@@ -250,24 +259,24 @@ prop_compose! {
         overrides in prop::collection::vec((any::<u32>(), 0usize..3, any::<u64>(), ".{0,8}", any::<u64>()), 0..4),
         said in prop::collection::vec((any::<u64>(), ".{0,8}", ".{0,8}", prop::option::of(".{0,8}")), 0..4),
         (reason, forced) in (".{0,8}", prop::option::of(".{0,8}")),
-    ) -> Steering {
-        let all = [Standing::Active, Standing::Draining, Standing::Lost, Standing::Decommissioned];
-        let wish = |kind: usize, node| [Wish::Pin(node), Wish::Exclude(node), Wish::PreferLeader(node)][kind];
+    ) -> RebalanceState {
+        let all = [NodeState::Active, NodeState::Draining, NodeState::Lost, NodeState::Decommissioned];
+        let wish = |kind: usize, node| [Constraint::Pin(node), Constraint::Exclude(node), Constraint::PreferLeader(node)][kind];
         let over = |(shard, kind, node, owner, until_ms)| {
-            Override { shard: ShardId(shard), wish: wish(kind, NodeId(node)), owner, until_ms }
+            Override { shard: ShardId(shard), constraint: wish(kind, NodeId(node)), owner, until_ms }
         };
         let nodes = |(shard, nodes): (u32, Vec<u64>)| (ShardId(shard), nodes.into_iter().map(NodeId).collect());
-        Steering {
-            version, move_ids, paused, reason, forced,
-            standings: standings.into_iter().map(|(node, i)| (NodeId(node), all[i])).collect(),
-            watchers: watchers.into_iter().map(|(node, replica)| (NodeId(node), ReplicaId(replica))).collect(),
-            goal: goal.into_iter().map(nodes).collect(),
+        RebalanceState {
+            version, last_move_id: move_ids, paused, reason, forced,
+            node_states: approval_statuses.into_iter().map(|(node, i)| (NodeId(node), all[i])).collect(),
+            meta_learners: watchers.into_iter().map(|(node, replica)| (NodeId(node), ReplicaId(replica))).collect(),
+            target: goal.into_iter().map(nodes).collect(),
             moves: moves.into_iter().map(|(shard, one)| (ShardId(shard), one)).collect(),
-            ended: ended.into_iter().map(|(s, what, ended_ms)| Ended { shard: ShardId(s), what, ended_ms }).collect(),
+            finished: ended.into_iter().map(|(s, what, ended_ms)| FinishedMove { shard: ShardId(s), state: what, finished_ms: ended_ms }).collect(),
             overrides: overrides.into_iter().map(over).collect(),
             cluster_version: u32::from(paused),
-            sealed: std::collections::BTreeMap::new(),
-            said: said.into_iter().map(|(at_ms, who, what, why)| Said { at_ms, who, what, why, version }).collect(),
+            fenced: std::collections::BTreeMap::new(),
+            audit_log: said.into_iter().map(|(at_ms, who, what, why)| AuditEntry { at_ms, actor: who, description: what, force_reason: why, version }).collect(),
         }
     }
 }
@@ -278,33 +287,33 @@ proptest! {
     #[test]
     fn payloads_round_trip(payload in payloads()) {
         round_trip(&payload);
-        let logged = Logged::of(payload.clone());
-        let read = Logged::read(logged.bytes().clone()).unwrap();
+        let logged = EncodedPayload::encode(payload.clone());
+        let read = EncodedPayload::decode(logged.bytes().clone()).unwrap();
         prop_assert_eq!(read.payload(), &payload);
     }
 
     #[test]
-    fn every_known_form_reads_back_and_a_newer_one_is_refused(payload in payloads()) {
-        for format in 1..=versions::FORMAT {
-            let logged = Logged::in_format(payload.clone(), format);
-            let read = Logged::read(logged.bytes().clone()).unwrap();
+    fn known_formats_round_trip_and_newer_ones_are_refused(payload in payloads()) {
+        for format in 1..=versions::MAX_ENTRY_FORMAT {
+            let logged = EncodedPayload::encode_in_format(payload.clone(), format);
+            let read = EncodedPayload::decode(logged.bytes().clone()).unwrap();
             prop_assert_eq!(read.payload(), &payload, "form {}", format);
         }
-        let newer = Logged::in_format(payload, versions::FORMAT + 1);
-        let refused = Logged::read(newer.bytes().clone()).unwrap_err();
-        let (found, known) = (versions::FORMAT + 1, versions::FORMAT);
-        prop_assert_eq!(&refused, &BadWire::Newer { what: "the form of an entry", found, known });
+        let newer = EncodedPayload::encode_in_format(payload, versions::MAX_ENTRY_FORMAT + 1);
+        let refused = EncodedPayload::decode(newer.bytes().clone()).unwrap_err();
+        let (found, known) = (versions::MAX_ENTRY_FORMAT + 1, versions::MAX_ENTRY_FORMAT);
+        prop_assert_eq!(&refused, &DecodeError::Newer { what: "the form of an entry", found, known });
         prop_assert!(refused.to_string().starts_with("[version_newer]"));
     }
 
     #[test]
-    fn maps_on_their_way_round_trip(map in maps(), steering in steerings(), expected in any::<u64>()) {
-        let map = Box::new(ClusterMap { steering, ..map });
+    fn maps_with_rebalance_state_round_trip(map in maps(), steering in rebalance_states(), expected in any::<u64>()) {
+        let map = Box::new(ClusterMap { rebalance: steering, ..map });
         round_trip(&*map);
-        let newer = Steering { cluster_version: versions::NEWEST + 1, ..map.steering.clone() };
-        let refused = matches!(Steering::from_proto(newer.to_proto()), Err(BadWire::Newer { .. }));
+        let newer = RebalanceState { cluster_version: versions::MAX_CLUSTER_VERSION + 1, ..map.rebalance.clone() };
+        let refused = matches!(RebalanceState::from_proto(newer.to_proto()), Err(DecodeError::Newer { .. }));
         prop_assert!(refused);
-        round_trip(&MetaCommand::Steer { expected, map });
+        round_trip(&MetaCommand::UpdateMap { expected, map });
     }
 
     #[test]
@@ -335,13 +344,13 @@ proptest! {
 
     /// Arbitrary bytes from a peer must never cause a panic.
     #[test]
-    fn any_bytes_are_a_value_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = Payload::from_bytes(Bytes::from(bytes));
     }
 }
 
 #[test]
-fn what_is_no_value_is_named() {
+fn decode_errors_name_the_invalid_field() {
     let good = || {
         let bid = Action::Bid { amount: 5 };
         let id = |text| Id::parse(text).unwrap();
@@ -357,21 +366,27 @@ fn what_is_no_value_is_named() {
         }
         .to_proto()
     };
-    let check = |spoil: fn(&mut pb::Command), expected: BadWire| {
+    let check = |spoil: fn(&mut pb::Command), expected: DecodeError| {
         let mut proto = good();
         spoil(&mut proto);
         let bytes = Bytes::from(proto.encode_to_vec());
         assert_eq!(Command::from_bytes(bytes), Err(expected));
     };
-    check(|c| c.auction.clear(), BadWire::Invalid("command.auction"));
-    check(|c| c.auction = "no spaces".into(), BadWire::Invalid("command.auction"));
-    check(|c| c.actor = None, BadWire::Missing("command.actor"));
+    check(|c| c.auction.clear(), DecodeError::Invalid("command.auction"));
+    check(
+        |c| c.auction = "no spaces".into(),
+        DecodeError::Invalid("command.auction"),
+    );
+    check(|c| c.actor = None, DecodeError::Missing("command.actor"));
     check(
         |c| c.actor.as_mut().unwrap().rights = 1 << 16,
-        BadWire::Invalid("actor.rights"),
+        DecodeError::Invalid("actor.rights"),
     );
-    check(|c| c.id = Some(String::new()), BadWire::Invalid("command.id"));
-    check(|c| c.action = None, BadWire::Missing("command.action"));
+    check(|c| c.id = Some(String::new()), DecodeError::Invalid("command.id"));
+    check(|c| c.action = None, DecodeError::Missing("command.action"));
     // A payload kind from a newer build is an unknown field, so it decodes as a missing kind.
-    assert_eq!(Payload::from_bytes(Bytes::new()), Err(BadWire::Missing("payload.kind")));
+    assert_eq!(
+        Payload::from_bytes(Bytes::new()),
+        Err(DecodeError::Missing("payload.kind"))
+    );
 }

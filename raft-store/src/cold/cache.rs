@@ -1,6 +1,6 @@
 //! The cold auctions that a replica loaded most recently, so that repeated requests decode each one once.
 
-use auction::Settled;
+use auction::FinalizedAuction;
 use std::{collections::VecDeque, sync::Arc};
 
 /// Auctions per replica.
@@ -9,7 +9,7 @@ const ENTRIES_MAX: usize = 8;
 const DECODED_FACTOR: u64 = 4;
 
 struct CachedAuction {
-    auction: Arc<Settled>,
+    auction: Arc<FinalizedAuction>,
     bytes: u64,
     /// Requested since the last `trim`.
     in_use: bool,
@@ -20,13 +20,13 @@ struct CachedAuction {
 pub(super) struct AuctionCache(VecDeque<CachedAuction>);
 
 impl AuctionCache {
-    pub(super) fn get(&mut self, number: u64) -> Option<Arc<Settled>> {
+    pub(super) fn get(&mut self, number: u64) -> Option<Arc<FinalizedAuction>> {
         let cached = self.0.iter_mut().find(|cached| cached.auction.number() == number)?;
         cached.in_use = true;
         Some(cached.auction.clone())
     }
 
-    pub(super) fn insert(&mut self, auction: Arc<Settled>, record_bytes: usize) {
+    pub(super) fn insert(&mut self, auction: Arc<FinalizedAuction>, record_bytes: usize) {
         if self.0.len() >= ENTRIES_MAX {
             self.0.pop_front();
         }
@@ -39,7 +39,7 @@ impl AuctionCache {
 
     /// Evicts the oldest auctions until the rest fit in `max_bytes`, and returns them to be dropped outside the lock.
     /// An auction in use stays, or one larger than the limit would be decoded again after every call.
-    pub(super) fn trim(&mut self, max_bytes: u64) -> Vec<Arc<Settled>> {
+    pub(super) fn trim(&mut self, max_bytes: u64) -> Vec<Arc<FinalizedAuction>> {
         let mut total: u64 = self.0.iter().map(|cached| cached.bytes).sum();
         let mut evicted = Vec::new();
         self.0.retain_mut(|cached| {

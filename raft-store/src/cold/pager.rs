@@ -10,8 +10,8 @@
 //!
 //! It sends no messages, so it does not wake a quiesced shard.
 
-use crate::{group::Group, metrics, state_machine::blocking, wal::disk::Disk};
-use auction::Settled;
+use crate::{group::Group, metrics, state_machine::run_blocking, wal::disk::Disk};
+use auction::FinalizedAuction;
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
@@ -25,33 +25,33 @@ const BATCH: usize = 256;
 /// Maximum events per batch, unless a single auction has more.
 const BATCH_EVENTS: usize = 100_000;
 /// Bounds of the poll interval.
-const LOOK_MAX: Duration = Duration::from_secs(5);
-const LOOK_MIN: Duration = Duration::from_millis(50);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Retry delay for a shard after a failed write.
-const AGAIN: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Samples of a shard's settled count over time, which give the age of its settled auctions.
 #[derive(Default)]
-struct Ages {
-    seen: VecDeque<(u64, Instant)>,
+struct AgeTracker {
+    samples: VecDeque<(u64, Instant)>,
     /// Auctions numbered below this are old enough to page out.
-    ripe: u64,
+    eligible: u64,
     not_before: Option<Instant>,
 }
 
-impl Ages {
+impl AgeTracker {
     /// Records the current settled `count`, and returns how many auctions settled at least `after` ago.
-    fn look(&mut self, count: u64, now: Instant, after: Duration) -> u64 {
-        if self.seen.back().is_none_or(|(known, _)| *known < count) && count > self.ripe {
-            self.seen.push_back((count, now));
+    fn observe(&mut self, count: u64, now: Instant, after: Duration) -> u64 {
+        if self.samples.back().is_none_or(|(known, _)| *known < count) && count > self.eligible {
+            self.samples.push_back((count, now));
         }
-        while let Some((upto, since)) = self.seen.front()
+        while let Some((upto, since)) = self.samples.front()
             && now.duration_since(*since) >= after
         {
-            self.ripe = self.ripe.max(*upto);
-            self.seen.pop_front();
+            self.eligible = self.eligible.max(*upto);
+            self.samples.pop_front();
         }
-        self.ripe
+        self.eligible
     }
 }
 
@@ -60,47 +60,47 @@ pub(crate) async fn run(after: Duration, groups: impl Fn() -> Vec<Arc<Group>> + 
     if after.is_zero() {
         return;
     }
-    let mut ages: BTreeMap<(u32, u64), Ages> = BTreeMap::new();
-    let mut looks = tokio::time::interval((after / 4).clamp(LOOK_MIN, LOOK_MAX));
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ages: BTreeMap<(u32, u64), AgeTracker> = BTreeMap::new();
+    let mut ticker = tokio::time::interval((after / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
+        ticker.tick().await;
         let groups = groups();
         ages.retain(|(shard, id), _| groups.iter().any(|group| (group.shard.0, group.id) == (*shard, *id)));
         let (mut auctions, mut bytes) = (0, 0);
         for group in groups {
             let ages = ages.entry((group.shard.0, group.id)).or_default();
-            look_after(&group, ages, after).await;
+            page_out_group(&group, ages, after).await;
             auctions += group.replica.state.read().shard.cold().count;
             bytes += group.replica.cold.bytes();
         }
-        metrics::cold(auctions, bytes);
+        metrics::cold_size(auctions, bytes);
     }
 }
 
 /// Pages out all of one group's auctions that are old enough.
-async fn look_after(group: &Arc<Group>, ages: &mut Ages, after: Duration) {
+async fn page_out_group(group: &Arc<Group>, ages: &mut AgeTracker, after: Duration) {
     let (count, cold) = {
         let state = group.replica.state.read();
-        (state.shard.settled_count(), state.shard.cold().count)
+        (state.shard.finalized_count(), state.shard.cold().count)
     };
     let now = Instant::now();
-    let ripe = ages.look(count, now, after).min(count);
-    if ripe <= cold || ages.not_before.is_some_and(|at| now < at) {
+    let eligible = ages.observe(count, now, after).min(count);
+    if eligible <= cold || ages.not_before.is_some_and(|at| now < at) {
         return;
     }
     // Drain the whole backlog. One batch per poll could fall behind the rate at which auctions close.
-    let mut left = ripe - cold;
+    let mut left = eligible - cold;
     while left > 0 {
-        match page_out(group, ripe).await {
+        match page_out(group, eligible).await {
             Ok(0) => return,
-            Ok(gone) => left = left.saturating_sub(gone),
+            Ok(paged_out) => left = left.saturating_sub(paged_out),
             Err(error) => {
                 metrics::cold_failed();
                 if ages.not_before.is_none() {
                     tracing::warn!(shard = group.shard.0, %error, "settled auctions stay in memory");
                 }
-                ages.not_before = Some(now + AGAIN);
+                ages.not_before = Some(now + RETRY_DELAY);
                 return;
             }
         }
@@ -110,40 +110,44 @@ async fn look_after(group: &Arc<Group>, ages: &mut Ages, after: Duration) {
 }
 
 /// Pages out one batch of auctions numbered below `ripe`, and returns its size.
-async fn page_out(group: &Arc<Group>, ripe: u64) -> io::Result<u64> {
-    let batch = batch(group, ripe);
-    let (store, place, low_water) = (group.replica.cold.clone(), group.snapshots.clone(), group.low_water);
-    let (durable, batch) = blocking(move || {
-        let free = place.disk.free(&place.dir).unwrap_or(u64::MAX);
+async fn page_out(group: &Arc<Group>, eligible: u64) -> io::Result<u64> {
+    let batch = batch(group, eligible);
+    let (store, dir, low_water) = (
+        group.replica.cold.clone(),
+        group.snapshots.clone(),
+        group.low_water_bytes,
+    );
+    let (durable, batch) = run_blocking(move || {
+        let free = dir.disk.free_space(&dir.dir).unwrap_or(u64::MAX);
         if free < low_water.saturating_mul(2) {
             let what = "too little room for settled auctions";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
-        for settled in &batch {
-            store.append(settled)?;
+        for finalized in &batch {
+            store.append(finalized)?;
         }
         Ok((store.sync()?, batch))
     })
     .await?;
-    let mut gone = Vec::with_capacity(batch.len());
+    let mut paged_out = Vec::with_capacity(batch.len());
     {
         let mut state = group.replica.state.write();
-        for settled in batch.iter().filter(|settled| settled.number() < durable) {
+        for finalized in batch.iter().filter(|finalized| finalized.number() < durable) {
             // A no-op if a snapshot was installed meanwhile and this auction is no longer the next to page out.
-            gone.extend(state.shard.page_out(settled.number()));
+            paged_out.extend(state.shard.page_out(finalized.number()));
         }
     }
-    metrics::cold_paged_out(gone.len());
-    Ok(gone.len() as u64)
+    metrics::cold_paged_out(paged_out.len());
+    Ok(paged_out.len() as u64)
 }
 
-fn batch(group: &Group, ripe: u64) -> Vec<Arc<Settled>> {
+fn batch(group: &Group, eligible: u64) -> Vec<Arc<FinalizedAuction>> {
     let state = group.replica.state.read();
-    let warm = state.shard.warm().take(BATCH).take_while(|s| s.number() < ripe);
+    let warm = state.shard.warm().take(BATCH).take_while(|s| s.number() < eligible);
     let mut events = 0;
-    let fits = warm.take_while(|settled| {
+    let fits = warm.take_while(|finalized| {
         let first = events == 0;
-        events += settled.events().len();
+        events += finalized.events().len();
         first || events <= BATCH_EVENTS
     });
     fits.cloned().collect()
@@ -154,12 +158,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_settled_long_enough_ago_is_ripe() {
+    fn auctions_become_eligible_after_the_delay() {
         let began = Instant::now();
         let after = Duration::from_secs(60);
-        let mut ages = Ages::default();
+        let mut ages = AgeTracker::default();
         // (second, settled count, count old enough)
-        for (at, count, ripe) in [
+        for (at, count, eligible) in [
             (0, 0, 0),
             (1, 3, 0),
             (30, 5, 0),
@@ -171,8 +175,8 @@ mod tests {
             (301, 9, 9),
         ] {
             let now = began + Duration::from_secs(at);
-            assert_eq!(ages.look(count, now, after), ripe, "second {at}");
+            assert_eq!(ages.observe(count, now, after), eligible, "second {at}");
         }
-        assert!(ages.seen.len() <= 1, "what is ripe isn't remembered");
+        assert!(ages.samples.len() <= 1, "what is ripe isn't remembered");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   head    a log.v1.ColdHead: the view, all fields but events and ids, and the other parts' lengths and checksums
-//!   events  log.v1.ColdEvents, `PIECE` events each, so that a page of history reads only its own chunks
+//!   events  log.v1.ColdEvents, `EVENTS_PER_CHUNK` events each, so that a page of history reads only its own chunks
 //!   ids     a log.v1.ColdIds: the idempotency table
 //! ```
 //!
@@ -11,20 +11,20 @@
 //!
 //! Records are not compressed.
 
-use super::damaged;
-use crate::codec::Wire;
-use auction::{AuctionParts, AuctionView, Event, Settled};
+use super::corruption_error;
+use crate::codec::ProtoCodec;
+use auction::{AuctionSnapshot, AuctionView, Event, FinalizedAuction};
 use bytes::Bytes;
 use prost::Message;
 use proto::log::v1 as pb;
 use std::{fmt::Display, io, sync::Arc};
 
 /// Events per chunk.
-const PIECE: usize = 256;
+const EVENTS_PER_CHUNK: usize = 256;
 
 /// Encodes an auction. Returns the record and the length of its header.
-pub(super) fn encode(settled: &Settled) -> (Vec<u8>, u32) {
-    let mut auction = settled.parts().to_proto();
+pub(super) fn encode(finalized: &FinalizedAuction) -> (Vec<u8>, u32) {
+    let mut auction = finalized.snapshot().to_proto();
     let (events, ids) = (std::mem::take(&mut auction.events), std::mem::take(&mut auction.once));
     let mut rest = Vec::new();
     let mut span = |first: u64, bytes: Vec<u8>| {
@@ -36,33 +36,33 @@ pub(super) fn encode(settled: &Settled) -> (Vec<u8>, u32) {
         }
     };
     let mut spans = Vec::new();
-    for some in events.chunks(PIECE) {
-        let first = some.first().map_or(0, |event| event.seq);
-        let events = some.to_vec();
+    for chunk in events.chunks(EVENTS_PER_CHUNK) {
+        let first = chunk.first().map_or(0, |event| event.seq);
+        let events = chunk.to_vec();
         spans.push(span(first, pb::ColdEvents { events }.encode_to_vec()));
     }
     let ids = span(0, pb::ColdIds { ids }.encode_to_vec());
-    let head = pb::ColdHead {
-        view: Some(settled.view().to_proto()),
+    let header = pb::ColdHead {
+        view: Some(finalized.view().to_proto()),
         auction: Some(auction),
         events: spans,
         ids: Some(ids),
     };
-    let mut record = head.encode_to_vec();
-    let head = record.len() as u32;
+    let mut record = header.encode_to_vec();
+    let header = record.len() as u32;
     record.extend_from_slice(&rest);
     // The header length is also a trailer, so that a replica can decode a received record without the index.
-    record.extend_from_slice(&head.to_le_bytes());
-    (record, head)
+    record.extend_from_slice(&header.to_le_bytes());
+    (record, header)
 }
 
-fn bad(error: impl Display) -> io::Error {
-    damaged(error)
+fn corrupt(error: impl Display) -> io::Error {
+    corruption_error(error)
 }
 
 /// The location and checksum of one part of a record.
 #[derive(Clone, Copy)]
-pub(super) struct Span {
+pub(super) struct RecordPart {
     /// The offset from the start of the record.
     pub(super) at: u64,
     pub(super) len: usize,
@@ -70,55 +70,55 @@ pub(super) struct Span {
     crc32c: u32,
 }
 
-impl Span {
-    fn checked(self, bytes: &[u8]) -> io::Result<()> {
+impl RecordPart {
+    fn verify(self, bytes: &[u8]) -> io::Result<()> {
         if bytes.len() == self.len && crc32c::crc32c(bytes) == self.crc32c {
             Ok(())
         } else {
-            Err(bad(format!("the part at {} fails its checksum", self.at)))
+            Err(corrupt(format!("the part at {} fails its checksum", self.at)))
         }
     }
 
     /// Verifies and decodes a chunk of events.
     pub(super) fn events(self, bytes: &Bytes) -> io::Result<Vec<Arc<Event>>> {
-        self.checked(bytes)?;
-        let all = pb::ColdEvents::decode(bytes.clone()).map_err(bad)?.events;
+        self.verify(bytes)?;
+        let all = pb::ColdEvents::decode(bytes.clone()).map_err(corrupt)?.events;
         let all = all.into_iter().map(|event| Event::from_proto(event).map(Arc::new));
-        all.collect::<Result<_, _>>().map_err(bad)
+        all.collect::<Result<_, _>>().map_err(corrupt)
     }
 }
 
 /// A decoded record header.
-pub(super) struct Head {
+pub(super) struct RecordHeader {
     pub(super) view: AuctionView,
     auction: pb::AuctionParts,
-    events: Vec<Span>,
-    ids: Span,
+    events: Vec<RecordPart>,
+    ids: RecordPart,
 }
 
-impl Head {
-    pub(super) fn read(bytes: Bytes) -> io::Result<Head> {
+impl RecordHeader {
+    pub(super) fn parse(bytes: Bytes) -> io::Result<RecordHeader> {
         let mut at = bytes.len() as u64;
-        let head = pb::ColdHead::decode(bytes).map_err(bad)?;
-        let mut place = |span: pb::ColdSpan| {
-            let len = usize::try_from(span.len).map_err(bad)?;
+        let header = pb::ColdHead::decode(bytes).map_err(corrupt)?;
+        let mut locate = |span: pb::ColdSpan| {
+            let len = usize::try_from(span.len).map_err(corrupt)?;
             let (crc32c, first) = (span.crc32c, span.first);
-            let placed = Span { at, len, first, crc32c };
-            at = at.checked_add(span.len).ok_or_else(|| bad("a part without end"))?;
+            let placed = RecordPart { at, len, first, crc32c };
+            at = at.checked_add(span.len).ok_or_else(|| corrupt("a part without end"))?;
             Ok::<_, io::Error>(placed)
         };
-        let events = head.events.into_iter().map(&mut place).collect::<Result<_, _>>()?;
-        let ids = place(head.ids.ok_or_else(|| bad("no ids"))?)?;
-        Ok(Head {
-            view: AuctionView::from_proto(head.view.ok_or_else(|| bad("no view"))?).map_err(bad)?,
-            auction: head.auction.ok_or_else(|| bad("no auction"))?,
+        let events = header.events.into_iter().map(&mut locate).collect::<Result<_, _>>()?;
+        let ids = locate(header.ids.ok_or_else(|| corrupt("no ids"))?)?;
+        Ok(RecordHeader {
+            view: AuctionView::from_proto(header.view.ok_or_else(|| corrupt("no view"))?).map_err(corrupt)?,
+            auction: header.auction.ok_or_else(|| corrupt("no auction"))?,
             events,
             ids,
         })
     }
 
     /// The chunks that contain the events after version `after`.
-    pub(super) fn events_after(&self, after: u64) -> impl Iterator<Item = Span> + '_ {
+    pub(super) fn events_after(&self, after: u64) -> impl Iterator<Item = RecordPart> + '_ {
         // Start at the last chunk whose first event is at or before `next`.
         let next = after.saturating_add(1);
         let from = self.events.partition_point(|span| span.first <= next).saturating_sub(1);
@@ -127,32 +127,32 @@ impl Head {
 }
 
 /// Decodes and verifies a whole record. Returns the auction and the length of the header.
-pub(super) fn decode(record: &[u8]) -> io::Result<(Settled, u32)> {
-    let head = record.last_chunk::<4>().map(|bytes| u32::from_le_bytes(*bytes));
-    let head = head.ok_or_else(|| bad("a record without end"))?;
+pub(super) fn decode(record: &[u8]) -> io::Result<(FinalizedAuction, u32)> {
+    let header = record.last_chunk::<4>().map(|bytes| u32::from_le_bytes(*bytes));
+    let header = header.ok_or_else(|| corrupt("a record without end"))?;
     let part = |at: u64, len: usize| {
         let from = usize::try_from(at).ok()?;
         record.get(from..from.checked_add(len)?)
     };
-    let bytes = part(0, head as usize).ok_or_else(|| bad("a head that is longer than its record"))?;
-    let Head {
+    let bytes = part(0, header as usize).ok_or_else(|| corrupt("a head that is longer than its record"))?;
+    let RecordHeader {
         mut auction,
         events,
         ids,
         ..
-    } = Head::read(Bytes::copy_from_slice(bytes))?;
-    let read = |span: Span| part(span.at, span.len).ok_or_else(|| bad("a part that isn't there"));
+    } = RecordHeader::parse(Bytes::copy_from_slice(bytes))?;
+    let read = |span: RecordPart| part(span.at, span.len).ok_or_else(|| corrupt("a part that isn't there"));
     for span in events {
         let bytes = read(span)?;
-        span.checked(bytes)?;
+        span.verify(bytes)?;
         auction
             .events
-            .extend(pb::ColdEvents::decode(bytes).map_err(bad)?.events);
+            .extend(pb::ColdEvents::decode(bytes).map_err(corrupt)?.events);
     }
     let bytes = read(ids)?;
-    ids.checked(bytes)?;
-    auction.once = pb::ColdIds::decode(bytes).map_err(bad)?.ids;
-    let parts = AuctionParts::from_proto(auction).map_err(bad)?;
-    let settled = Settled::from_parts(parts).map_err(|error| bad(error.0))?;
-    Ok((settled, head))
+    ids.verify(bytes)?;
+    auction.once = pb::ColdIds::decode(bytes).map_err(corrupt)?.ids;
+    let parts = AuctionSnapshot::from_proto(auction).map_err(corrupt)?;
+    let finalized = FinalizedAuction::from_snapshot(parts).map_err(|error| corrupt(error.0))?;
+    Ok((finalized, header))
 }

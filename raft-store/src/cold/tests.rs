@@ -1,22 +1,22 @@
 //! Cold store tests: synced records survive crashes, the uncommitted tail is invisible, and corruption is detected.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::{ColdDir, ColdStore, ENTRY, HEAD, salvage};
+use super::{ColdDir, ColdStore, FILE_HEADER_LEN, INDEX_ENTRY_LEN, salvage};
 use crate::{
     log_store::LogStore,
     options::RaftOptions,
     snapshot::{SnapshotDir, SnapshotFile},
     state_machine::StateMachine,
-    types::{LeaderId, LogEntry, LogId, LogPayload, Logged, Payload},
+    types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Payload},
     wal::{
         self, Wal,
         disk::{AnyDisk, Disk, DiskFile},
-        sim_disk::{Faults, SimDisk},
+        sim_disk::{DiskFaults, FaultyDisk},
     },
 };
 use auction::{
-    Action, Actor, AuctionId, Cold, Command, Currency, Definition, Entry, Id, Limits, Office, RULES_VERSION, Rights,
-    Settled, Shard, Stamp, Stamped, Terms, TimeRule,
+    Action, Actor, AuctionId, ColdSummary, Command, Currency, Definition, FinalizedAuction, Id, LeaderEpoch,
+    RULES_VERSION, RejectionLimits, Rights, Shard, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand,
 };
 use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine, vote::RaftLeaderId};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -39,7 +39,7 @@ fn definition() -> Definition {
         seller: id("seller"),
         title: "a lamp".into(),
         description: "of brass".into(),
-        again_of: None,
+        relist_of: None,
         terms: Terms {
             currency: Currency::parse("KRW").unwrap(),
             start_price: 100,
@@ -75,12 +75,12 @@ fn command(auction: &str, who: &str, key: &str, action: Action) -> Command {
 
 /// A shard with `auctions` settled auctions of `bids` bids each. Ids sort in the reverse order of record numbers.
 fn shard(auctions: usize, bids: usize) -> Shard {
-    let mut shard = Shard::new(Limits::default());
+    let mut shard = Shard::new(RejectionLimits::default());
     shard.raise_rules(RULES_VERSION);
-    let office = Office { term: 1, turn: 0 };
-    shard.apply(&Entry {
-        office,
-        ..Entry::default()
+    let epoch = LeaderEpoch { term: 1, sub_epoch: 0 };
+    shard.apply(&ShardEntry {
+        epoch,
+        ..ShardEntry::default()
     });
     for number in 0..auctions {
         let name = format!("a{:04}", auctions - number);
@@ -96,63 +96,65 @@ fn shard(auctions: usize, bids: usize) -> Shard {
         }
         let reason = "over".into();
         commands.push(command(&name, "seller", "end", Action::Cancel { reason }));
-        let at = Stamp(number as u64 + 1);
-        let commands = commands.into_iter().map(|command| Stamped { arrived: at, command });
-        shard.apply(&Entry {
-            office,
-            n: shard.next_n(),
+        let at = ShardTime(number as u64 + 1);
+        let commands = commands
+            .into_iter()
+            .map(|command| TimedCommand { arrived: at, command });
+        shard.apply(&ShardEntry {
+            epoch,
+            seq: shard.next_entry_seq(),
             at,
             commands: commands.collect(),
-            ..Entry::default()
+            ..ShardEntry::default()
         });
     }
-    assert_eq!(shard.settled_count(), auctions as u64);
+    assert_eq!(shard.finalized_count(), auctions as u64);
     shard
 }
 
-fn all(shard: &Shard) -> Vec<Arc<Settled>> {
+fn all(shard: &Shard) -> Vec<Arc<FinalizedAuction>> {
     shard.warm().cloned().collect()
 }
 
 /// The cold summary in a snapshot taken after `count` auctions were paged out.
-fn cold(all: &[Arc<Settled>], count: usize) -> Cold {
+fn cold(all: &[Arc<FinalizedAuction>], count: usize) -> ColdSummary {
     all[..count]
         .iter()
-        .fold(Cold::default(), |cold, settled| cold.plus(settled.digest()))
+        .fold(ColdSummary::default(), |cold, finalized| cold.plus(finalized.digest()))
 }
 
-fn open(disk: &SimDisk, cold: &Cold) -> io::Result<ColdStore<SimDisk>> {
+fn open(disk: &FaultyDisk, cold: &ColdSummary) -> io::Result<ColdStore<FaultyDisk>> {
     ColdStore::open(disk.clone(), Path::new(DIR), GROUP, REPLICA, cold)
 }
 
-fn same(store: &ColdStore<SimDisk>, settled: &Settled) -> bool {
-    let number = settled.number();
+fn same(store: &ColdStore<FaultyDisk>, finalized: &FinalizedAuction) -> bool {
+    let number = finalized.number();
     let events = store.events(number, 0, usize::MAX).unwrap();
-    store.find(settled.id(), number + 1) == Some(number)
-        && store.load(number).unwrap().parts() == settled.parts()
-        && store.view(number).unwrap() == settled.view()
-        && events == settled.events()
+    store.find(finalized.id(), number + 1) == Some(number)
+        && store.load(number).unwrap().snapshot() == finalized.snapshot()
+        && store.view(number).unwrap() == finalized.view()
+        && events == finalized.events()
 }
 
-fn file(ending: &str) -> PathBuf {
-    Path::new(DIR).join(format!("shard-0007-1f.{ending}"))
+fn file(extension: &str) -> PathBuf {
+    Path::new(DIR).join(format!("shard-0007-1f.{extension}"))
 }
 
 /// The files of a state machine on a real disk.
-struct Place {
+struct Fixture {
     _dir: tempfile::TempDir,
     log: LogStore,
     file: SnapshotFile,
     cold: PathBuf,
 }
 
-impl Place {
-    async fn new() -> Place {
+impl Fixture {
+    async fn new() -> Fixture {
         let dir = tempfile::tempdir().unwrap();
-        let options = wal::Options {
+        let options = wal::WalOptions {
             segment_bytes: 64 * 1024,
             preallocate: false,
-            ..wal::Options::default()
+            ..wal::WalOptions::default()
         };
         let log = Wal::open(dir.path(), options, &mut |_, _, _| Ok(())).unwrap();
         let log = LogStore::open(GROUP, REPLICA, log, None, &RaftOptions::default()).await;
@@ -160,7 +162,7 @@ impl Place {
             disk: AnyDisk::Os,
             dir: dir.path().to_owned(),
         };
-        Place {
+        Fixture {
             log: log.unwrap(),
             file: SnapshotFile::new(&place, GROUP),
             cold: dir.path().join("cold"),
@@ -168,42 +170,42 @@ impl Place {
         }
     }
 
-    fn open(&self, cold: &Cold) -> StateMachine {
+    fn open(&self, cold: &ColdSummary) -> StateMachine {
         let cold = ColdStore::open(AnyDisk::Os, &self.cold, GROUP, REPLICA, cold).unwrap();
-        StateMachine::open(self.log.clone(), self.file.clone(), Limits::default(), cold).unwrap()
+        StateMachine::open(self.log.clone(), self.file.clone(), RejectionLimits::default(), cold).unwrap()
     }
 }
 
 /// Wraps one command in the shard's next entry.
-fn entry(shard: &Shard, at: u64, command: Command) -> Entry {
-    Entry {
-        office: shard.office(),
-        n: shard.next_n(),
-        at: Stamp(at),
-        commands: vec![Stamped {
-            arrived: Stamp(at),
+fn entry(shard: &Shard, at: u64, command: Command) -> ShardEntry {
+    ShardEntry {
+        epoch: shard.epoch(),
+        seq: shard.next_entry_seq(),
+        at: ShardTime(at),
+        commands: vec![TimedCommand {
+            arrived: ShardTime(at),
             command,
         }],
-        ..Entry::default()
+        ..ShardEntry::default()
     }
 }
 
 /// A replica restarted from a snapshot and a cold store reaches the same state as one that never paged out.
 #[tokio::test]
-async fn what_an_entry_names_is_brought_back_for_it() {
-    let place = Place::new().await;
-    let mut machine = place.open(&Cold::default());
-    let mut straight = shard(3, 4);
+async fn apply_pages_in_the_auctions_that_an_entry_names() {
+    let place = Fixture::new().await;
+    let mut machine = place.open(&ColdSummary::default());
+    let mut reference = shard(3, 4);
     let replica = machine.replica();
-    replica.state.write().shard = straight.clone();
-    for settled in all(&straight).iter().take(2) {
-        replica.cold.append(settled).unwrap();
+    replica.state.write().shard = reference.clone();
+    for finalized in all(&reference).iter().take(2) {
+        replica.cold.append(finalized).unwrap();
         replica.cold.sync().unwrap();
-        assert!(replica.state.write().shard.page_out(settled.number()).is_some());
+        assert!(replica.state.write().shard.page_out(finalized.number()).is_some());
     }
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let named = replica.state.read().shard.cold();
-    assert_eq!(named, cold(&all(&straight), 2));
+    assert_eq!(named, cold(&all(&reference), 2));
     // Reopen, as after a restart.
     let mut machine = place.open(&named);
     let create = Action::Create(Box::new(definition()));
@@ -214,19 +216,19 @@ async fn what_an_entry_names_is_brought_back_for_it() {
         command("a0001", "bob", "again", create),
     ];
     for (index, command) in commands.into_iter().enumerate() {
-        let entry = entry(&straight, 100 + index as u64, command);
-        let want = straight.apply(&entry);
+        let entry = entry(&reference, 100 + index as u64, command);
+        let want = reference.apply(&entry);
         let log_id = LogId {
             leader_id: LeaderId::new(1, 1),
             index: 10 + index as u64,
         };
-        let payload = LogPayload::Normal(Logged::new(Payload::entry(entry), bytes::Bytes::new()));
+        let payload = LogPayload::Normal(EncodedPayload::new(Payload::entry(entry), bytes::Bytes::new()));
         let entries = futures_util::stream::iter([Ok((LogEntry { log_id, payload }, None))]);
         machine.apply(entries).await.unwrap();
         let replica = machine.replica();
         let state = replica.state.read();
-        assert_eq!(state.shard.digest(), straight.digest(), "{want:?}");
-        let here = ["a0003", "a0002", "a0001"].map(|name| state.shard.is_here(&id(name)));
+        assert_eq!(state.shard.digest(), reference.digest(), "{want:?}");
+        let here = ["a0003", "a0002", "a0001"].map(|name| state.shard.is_in_memory(&id(name)));
         assert_eq!(
             (state.shard.cold().count, here),
             (2, [false, false, true]),
@@ -236,17 +238,17 @@ async fn what_an_entry_names_is_brought_back_for_it() {
 }
 
 #[test]
-fn what_was_taken_in_is_read_whole_and_in_pages() {
-    let disk = SimDisk::default();
+fn appended_auctions_are_read_whole_and_in_pages() {
+    let disk = FaultyDisk::default();
     // More than two chunks of events.
     let all = all(&shard(3, 600));
-    let store = open(&disk, &Cold::default()).unwrap();
-    for settled in &all {
-        store.append(settled).unwrap();
-        store.append(settled).unwrap();
+    let store = open(&disk, &ColdSummary::default()).unwrap();
+    for finalized in &all {
+        store.append(finalized).unwrap();
+        store.append(finalized).unwrap();
     }
     assert_eq!((store.count(), store.sync().unwrap()), (3, 3));
-    assert!(all.iter().all(|settled| same(&store, settled)));
+    assert!(all.iter().all(|finalized| same(&store, finalized)));
     let whole = all[1].events();
     assert_eq!(whole.len(), 602);
     for (after, limit) in [
@@ -281,41 +283,46 @@ fn what_was_taken_in_is_read_whole_and_in_pages() {
 /// Random crashes, full disks and failed fsyncs. Every record that `sync` reported survives, because a snapshot may
 /// refer to it. The tail after it is adopted as far as it is valid, or written again.
 #[test]
-fn what_was_durable_is_there_after_any_crash() {
+fn synced_records_survive_any_crash() {
     let all = all(&shard(12, 20));
     let seed = std::env::var("COLD_SEED").ok().and_then(|seed| seed.parse().ok());
     let seeds = seed.map_or(0..400, |seed: u64| seed..seed + 1);
-    let (mut crashed, mut taken_up) = (0, 0);
+    let (mut crashed, mut adopted) = (0, 0);
     for seed in seeds {
         let rng = &mut StdRng::seed_from_u64(seed);
-        let mut disk = SimDisk::default();
+        let mut disk = FaultyDisk::default();
         let mut durable = 0;
-        for life in 0..4 {
-            let what = format!("life {life}; replay: COLD_SEED={seed} cargo test -p raft-store what_was_durable");
+        for run in 0..4 {
+            let what = format!("life {run}; replay: COLD_SEED={seed} cargo test -p raft-store what_was_durable");
             // The latest snapshot may predate the latest page-out.
             let named = rng.random_range(0..=durable);
             let store = open(&disk, &cold(&all, named)).unwrap_or_else(|error| panic!("{error}; {what}"));
             assert_eq!(store.count(), named as u64, "what is above isn't looked at; {what}");
-            assert!(all[..named].iter().all(|settled| same(&store, settled)), "{what}");
+            assert!(all[..named].iter().all(|finalized| same(&store, finalized)), "{what}");
             if rng.random_bool(0.5) {
                 // A resumed transfer keeps every durable record and adopts no partial one.
-                store.take_up().unwrap_or_else(|error| panic!("{error}; {what}"));
+                store
+                    .adopt_uncommitted_tail()
+                    .unwrap_or_else(|error| panic!("{error}; {what}"));
                 let here = store.count() as usize;
                 assert!(here >= durable, "{here} of {durable} are taken up; {what}");
-                assert!(all[named..here].iter().all(|settled| same(&store, settled)), "{what}");
-                taken_up += here - named;
+                assert!(
+                    all[named..here].iter().all(|finalized| same(&store, finalized)),
+                    "{what}"
+                );
+                adopted += here - named;
             }
             durable = named;
-            disk.set(Faults {
-                dies_after: rng.random_bool(0.7).then(|| rng.random_range(0..30_000)),
+            disk.set_faults(DiskFaults {
+                power_loss_after: rng.random_bool(0.7).then(|| rng.random_range(0..30_000)),
                 capacity: rng
                     .random_bool(0.2)
-                    .then(|| disk.bytes() as u64 + rng.random_range(0..20_000)),
+                    .then(|| disk.total_bytes() as u64 + rng.random_range(0..20_000)),
                 sync_fails_at: rng.random_bool(0.2).then(|| rng.random_range(1..6)),
-                ..Faults::default()
+                ..DiskFaults::default()
             });
-            for settled in &all[named..] {
-                if store.append(settled).is_err() {
+            for finalized in &all[named..] {
+                if store.append(finalized).is_err() {
                     break;
                 }
                 if rng.random_bool(0.4) {
@@ -327,100 +334,100 @@ fn what_was_durable_is_there_after_any_crash() {
             }
             drop(store);
             crashed += usize::from(durable < all.len());
-            disk = disk.crash(rng);
+            disk = disk.after_power_loss(rng);
         }
     }
     assert!(crashed > 400 || seed.is_some(), "{crashed} lives ended early: too tame");
     assert!(
-        taken_up > 400 || seed.is_some(),
-        "{taken_up} records were taken up: too few"
+        adopted > 400 || seed.is_some(),
+        "{adopted} records were taken up: too few"
     );
 }
 
 /// Shows that the previous test can catch the bug it targets: a snapshot that refers to unsynced records.
 #[test]
-fn a_snapshot_that_names_what_is_not_durable_is_noticed_at_the_next_start() {
+fn snapshot_of_unsynced_records_is_detected_at_startup() {
     let all = all(&shard(6, 20));
-    let noticed = (0..40).filter(|seed| {
-        let disk = SimDisk::default();
-        let store = open(&disk, &Cold::default()).unwrap();
-        all.iter().for_each(|settled| store.append(settled).unwrap());
-        let crashed = disk.crash(&mut StdRng::seed_from_u64(*seed));
+    let detected = (0..40).filter(|seed| {
+        let disk = FaultyDisk::default();
+        let store = open(&disk, &ColdSummary::default()).unwrap();
+        all.iter().for_each(|finalized| store.append(finalized).unwrap());
+        let crashed = disk.after_power_loss(&mut StdRng::seed_from_u64(*seed));
         let opened = open(&crashed, &cold(&all, 6));
         let error = opened.map(|store| all.iter().all(|s| store.load(s.number()).is_ok()));
         !matches!(error, Ok(true))
     });
-    assert!(noticed.count() > 20);
+    assert!(detected.count() > 20);
 }
 
 #[test]
-fn a_full_disk_is_tried_again_and_a_failed_fsync_is_not() {
+fn full_disk_is_retried_and_failed_fsync_is_not() {
     let all = all(&shard(4, 20));
-    let disk = SimDisk::default();
-    let store = open(&disk, &Cold::default()).unwrap();
+    let disk = FaultyDisk::default();
+    let store = open(&disk, &ColdSummary::default()).unwrap();
     store.append(&all[0]).unwrap();
-    let used = disk.bytes() as u64;
-    disk.set(Faults {
+    let used = disk.total_bytes() as u64;
+    disk.set_faults(DiskFaults {
         capacity: Some(used + 700),
-        ..Faults::default()
+        ..DiskFaults::default()
     });
     assert_eq!(store.append(&all[1]).unwrap_err().kind(), io::ErrorKind::StorageFull);
-    assert_eq!(disk.bytes() as u64, used, "the room was given back");
-    disk.set(Faults::default());
+    assert_eq!(disk.total_bytes() as u64, used, "the room was given back");
+    disk.set_faults(DiskFaults::default());
     store.append(&all[1]).unwrap();
     assert_eq!(store.sync().unwrap(), 2);
     store.append(&all[2]).unwrap();
-    disk.set(Faults {
+    disk.set_faults(DiskFaults {
         sync_fails_at: Some(1),
-        ..Faults::default()
+        ..DiskFaults::default()
     });
     assert!(store.sync().is_err());
-    disk.set(Faults::default());
+    disk.set_faults(DiskFaults::default());
     assert!(
         store.sync().is_err() && store.append(&all[3]).is_err(),
         "nobody knows what the disk holds"
     );
     assert!(same(&store, &all[0]), "what is durable is read on");
-    assert_eq!(disk.retried(), 0);
+    assert_eq!(disk.retried_syncs(), 0);
 }
 
 #[test]
-fn every_cut_and_every_flip_is_noticed() {
+fn every_truncation_and_bit_flip_is_detected() {
     let all = all(&shard(2, 5));
-    let disk = SimDisk::default();
-    let store = open(&disk, &Cold::default()).unwrap();
-    all.iter().for_each(|settled| store.append(settled).unwrap());
+    let disk = FaultyDisk::default();
+    let store = open(&disk, &ColdSummary::default()).unwrap();
+    all.iter().for_each(|finalized| store.append(finalized).unwrap());
     store.sync().unwrap();
     drop(store);
     let named = cold(&all, 2);
     // Corruption may be detected at open or at read.
-    let noticed = |disk: &SimDisk| match open(disk, &named) {
+    let detected = |disk: &FaultyDisk| match open(disk, &named) {
         Err(error) => error.kind() == io::ErrorKind::InvalidData,
         Ok(store) => (0..2).any(|number| {
             let loaded = store.load(number);
             loaded.is_err_and(|error| error.to_string().starts_with("[cold_damaged]"))
         }),
     };
-    assert!(!noticed(&disk), "nothing is wrong yet");
-    for ending in ["cold", "cidx"] {
-        let path = file(ending);
+    assert!(!detected(&disk), "nothing is wrong yet");
+    for extension in ["cold", "cidx"] {
+        let path = file(extension);
         let whole = disk.read(&path).unwrap();
         for at in 0..whole.len() {
             // Skip the padding of the index header.
-            if ending == "cidx" && (HEAD as usize..ENTRY).contains(&at) {
+            if extension == "cidx" && (FILE_HEADER_LEN as usize..INDEX_ENTRY_LEN).contains(&at) {
                 continue;
             }
-            let spoilt = disk.kill();
+            let corrupted = disk.after_process_crash();
             let mut flipped = whole.clone();
             flipped[at] ^= 1 << (at % 8);
-            spoilt.spoil(&path, flipped);
-            assert!(noticed(&spoilt), "{ending}: flip at {at}");
-            spoilt.spoil(&path, whole[..at].to_vec());
-            assert!(noticed(&spoilt), "{ending}: cut at {at}");
+            corrupted.overwrite(&path, flipped);
+            assert!(detected(&corrupted), "{extension}: flip at {at}");
+            corrupted.overwrite(&path, whole[..at].to_vec());
+            assert!(detected(&corrupted), "{extension}: cut at {at}");
         }
-        let without = disk.kill();
-        without.lose(&path);
-        assert!(noticed(&without), "{ending} is gone");
+        let without = disk.after_process_crash();
+        without.delete_file(&path);
+        assert!(detected(&without), "{extension} is gone");
     }
     let mut other = named;
     other.sum = other.sum.plus(&[1; 32]);
@@ -428,89 +435,96 @@ fn every_cut_and_every_flip_is_noticed() {
 }
 
 #[test]
-fn another_replica_s_records_are_taken_as_they_are_and_what_is_damaged_is_not() {
+fn transferred_records_are_verified_by_sender_and_receiver() {
     let all = all(&shard(3, 300));
-    let (there, here) = (SimDisk::default(), SimDisk::default());
+    let (there, here) = (FaultyDisk::default(), FaultyDisk::default());
     let (from, to) = (
-        open(&there, &Cold::default()).unwrap(),
-        ColdStore::open(here, Path::new(DIR), GROUP, 5, &Cold::default()).unwrap(),
+        open(&there, &ColdSummary::default()).unwrap(),
+        ColdStore::open(here, Path::new(DIR), GROUP, 5, &ColdSummary::default()).unwrap(),
     );
-    all.iter().for_each(|settled| from.append(settled).unwrap());
-    let record = |number| from.record(number).unwrap().to_vec();
-    assert!(to.take(1, &record(1)).is_err(), "not the next one");
-    assert!(to.take(0, &record(1)).is_err(), "not what it says");
+    all.iter().for_each(|finalized| from.append(finalized).unwrap());
+    let record = |number| from.read_encoded(number).unwrap().to_vec();
+    assert!(to.append_received(1, &record(1)).is_err(), "not the next one");
+    assert!(to.append_received(0, &record(1)).is_err(), "not what it says");
     let mut damaged = record(0);
     damaged[4_000] ^= 1;
-    assert!(to.take(0, &damaged).is_err());
+    assert!(to.append_received(0, &damaged).is_err());
     for number in 0..3 {
-        to.take(number, &record(number)).unwrap();
-        to.take(number, &record(number)).unwrap();
+        to.append_received(number, &record(number)).unwrap();
+        to.append_received(number, &record(number)).unwrap();
     }
     assert_eq!(to.count(), 3);
-    assert!(to.holds(&cold(&all, 2)).is_ok() && to.holds(&cold(&all, 3)).is_ok());
+    assert!(to.verify_contains(&cold(&all, 2)).is_ok() && to.verify_contains(&cold(&all, 3)).is_ok());
     let mut other = cold(&all, 3);
     other.sum = other.sum.plus(&[1; 32]);
-    assert!(to.holds(&other).is_err(), "another sum");
+    assert!(to.verify_contains(&other).is_err(), "another sum");
     other.count = 4;
-    assert!(to.holds(&other).is_err(), "more than is here");
+    assert!(to.verify_contains(&other).is_err(), "more than is here");
     // The sender verifies first. Otherwise a corrupt record would be sent and rejected forever.
-    let rotten = from.place(1).unwrap();
+    let victim = from.index_entry(1).unwrap();
     let file = there.open(&from.records).unwrap();
-    file.write_at(&[0; 8], rotten.at + rotten.len / 2).unwrap();
-    assert_eq!(from.record(1).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    file.write_at(&[0; 8], victim.offset + victim.len / 2).unwrap();
+    assert_eq!(from.read_encoded(1).unwrap_err().kind(), io::ErrorKind::InvalidData);
     assert!(there.open(&from.index).is_err(), "condemned: its next start knows");
-    assert!(from.record(0).is_ok() && from.record(2).is_ok());
+    assert!(from.read_encoded(0).is_ok() && from.read_encoded(2).is_ok());
 }
 
 #[test]
-fn a_replica_that_is_gone_leaves_nothing() {
+fn files_of_replaced_replicas_are_deleted() {
     let all = all(&shard(2, 2));
-    let disk = SimDisk::default();
-    let store = open(&disk, &Cold::default()).unwrap();
-    all.iter().for_each(|settled| store.append(settled).unwrap());
+    let disk = FaultyDisk::default();
+    let store = open(&disk, &ColdSummary::default()).unwrap();
+    all.iter().for_each(|finalized| store.append(finalized).unwrap());
     store.sync().unwrap();
-    assert_eq!(disk.files(), 2);
-    let next = ColdStore::open(disk.clone(), Path::new(DIR), GROUP, REPLICA + 1, &Cold::default()).unwrap();
+    assert_eq!(disk.file_count(), 2);
+    let next = ColdStore::open(
+        disk.clone(),
+        Path::new(DIR),
+        GROUP,
+        REPLICA + 1,
+        &ColdSummary::default(),
+    )
+    .unwrap();
     assert_eq!(
-        (disk.files(), next.count()),
+        (disk.file_count(), next.count()),
         (2, 0),
         "under another id nothing is found, and the old one's stay while this one has nothing"
     );
     next.append(&all[0]).unwrap();
     next.sync().unwrap();
-    assert_eq!(disk.files(), 4);
-    next.succeed();
-    assert_eq!(disk.files(), 2, "a snapshot came with all that it names");
+    assert_eq!(disk.file_count(), 4);
+    next.remove_predecessors();
+    assert_eq!(disk.file_count(), 2, "a snapshot came with all that it names");
     drop(next);
     store.append(&all[0]).unwrap();
     let next = ColdStore::open(disk.clone(), Path::new(DIR), GROUP, REPLICA + 1, &cold(&all, 1)).unwrap();
-    assert_eq!((disk.files(), next.count()), (2, 1), "or was there at the start");
-    let other = ColdStore::open(disk.clone(), Path::new(DIR), GROUP + 1, 9, &Cold::default()).unwrap();
+    assert_eq!((disk.file_count(), next.count()), (2, 1), "or was there at the start");
+    let other = ColdStore::open(disk.clone(), Path::new(DIR), GROUP + 1, 9, &ColdSummary::default()).unwrap();
     other.append(&all[0]).unwrap();
     super::clear(&disk, Path::new(DIR), GROUP).unwrap();
-    assert_eq!(disk.files(), 2, "another group's stay");
+    assert_eq!(disk.file_count(), 2, "another group's stay");
 }
 
 /// Stores three auctions, lets `spoil` corrupt the files and salvages them. Returns the numbers that were read and the
 /// ids of the gaps.
-fn salvaged(spoil: impl FnOnce(&Path, &str)) -> (Vec<u64>, Vec<Option<String>>) {
+fn salvaged(corrupt: impl FnOnce(&Path, &str)) -> (Vec<u64>, Vec<Option<String>>) {
     let all = all(&shard(3, 300));
     let dir = tempfile::tempdir().unwrap();
     for replica in [REPLICA, REPLICA + 1] {
-        let store = ColdStore::open(AnyDisk::Os, dir.path(), GROUP, replica, &Cold::default()).unwrap();
-        all.iter().for_each(|settled| store.append(settled).unwrap());
+        let store = ColdStore::open(AnyDisk::Os, dir.path(), GROUP, replica, &ColdSummary::default()).unwrap();
+        all.iter().for_each(|finalized| store.append(finalized).unwrap());
         store.sync().unwrap();
     }
-    spoil(dir.path(), "shard-0007-1f");
+    corrupt(dir.path(), "shard-0007-1f");
     let before = names(dir.path());
     let place = ColdDir {
         disk: AnyDisk::Os,
         dir: dir.path().to_owned(),
     };
     let mut read = Vec::new();
-    let each = |settled: Settled| {
-        let number = settled.number();
-        assert_eq!(settled.parts(), all[number as usize].parts());
+    let each = |finalized: FinalizedAuction| {
+        let number = finalized.number();
+        assert_eq!(finalized.snapshot(), all[number as usize].snapshot());
         read.push(number);
         Ok(())
     };
@@ -528,7 +542,7 @@ fn names(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn what_can_be_read_of_a_damaged_replica_is_salvaged_and_the_rest_is_named() {
+fn salvage_returns_readable_records_and_lists_the_rest() {
     let flip = |dir: &Path, name: String, at: usize| {
         let path = dir.join(name);
         let mut bytes = std::fs::read(&path).unwrap();
@@ -541,8 +555,8 @@ fn what_can_be_read_of_a_damaged_replica_is_salvaged_and_the_rest_is_named() {
         gone(dir, "shard-0007-20.cold".into());
         gone(dir, "shard-0007-20.cidx".into());
     };
-    let check = |what: &str, read: &[u64], lost: &[Option<&str>], spoil: &dyn Fn(&Path, &str)| {
-        let (found, gaps) = salvaged(|dir, stem| spoil(dir, stem));
+    let check = |what: &str, read: &[u64], lost: &[Option<&str>], corrupt: &dyn Fn(&Path, &str)| {
+        let (found, gaps) = salvaged(|dir, stem| corrupt(dir, stem));
         assert_eq!(found, read, "{what}");
         assert_eq!(gaps.iter().map(Option::as_deref).collect::<Vec<_>>(), lost, "{what}");
     };
@@ -572,7 +586,7 @@ fn what_can_be_read_of_a_damaged_replica_is_salvaged_and_the_rest_is_named() {
             &[],
             &|dir, stem| {
                 alone(dir);
-                flip(dir, format!("{stem}.cidx"), ENTRY * (1 + number) + 30);
+                flip(dir, format!("{stem}.cidx"), INDEX_ENTRY_LEN * (1 + number) + 30);
             },
         );
     }
@@ -599,8 +613,8 @@ fn what_can_be_read_of_a_damaged_replica_is_salvaged_and_the_rest_is_named() {
 #[test]
 fn loaded_auctions_are_cached_up_to_a_size() {
     let all = all(&shard(3, 20));
-    let store = open(&SimDisk::default(), &Cold::default()).unwrap();
-    all.iter().for_each(|settled| store.append(settled).unwrap());
+    let store = open(&FaultyDisk::default(), &ColdSummary::default()).unwrap();
+    all.iter().for_each(|finalized| store.append(finalized).unwrap());
     let loaded = [0, 1, 2].map(|number| Arc::downgrade(&store.load(number).unwrap()));
     let cached = || loaded.each_ref().map(|auction| auction.strong_count() > 0);
     store.trim_cache(0);

@@ -10,10 +10,10 @@
 use super::Proposal;
 use crate::{
     metrics,
-    rest::Rest,
-    server::Handle,
-    types::{LeaderId, Logged},
-    versions::Agreed,
+    rest::Quiescence,
+    server::RaftHandle,
+    types::{EncodedPayload, LeaderId},
+    versions::ClusterVersion,
 };
 use openraft::{
     Instant as _, ServerState, async_runtime::watch::WatchReceiver, impls::ProgressResponder, vote::RaftLeaderId,
@@ -23,28 +23,28 @@ use tokio::sync::mpsc;
 
 /// Wakes a quiesced leader and renews its lease, so that openraft accepts its proposals.
 #[derive(Clone)]
-pub(super) struct Wake {
-    pub(super) raft: Handle,
-    pub(super) rest: Arc<Rest>,
+pub(super) struct LeaseKeeper {
+    pub(super) raft: RaftHandle,
+    pub(super) quiescence: Arc<Quiescence>,
     pub(super) lease: Duration,
-    pub(super) agreed: Arc<Agreed>,
+    pub(super) cluster_version: Arc<ClusterVersion>,
 }
 
 /// The state of this replica's leader lease.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum LeaseState {
     /// Not the leader. openraft rejects the proposal itself.
-    Follows,
+    NotLeader,
     /// The leader is the only voter.
-    Alone,
+    SoleVoter,
     /// A quorum acknowledged the leader recently.
     Fresh,
     /// The leader has no recent quorum acknowledgement.
     Stale,
 }
 
-impl Wake {
-    fn standing(&self) -> Standing {
+impl LeaseKeeper {
+    fn lease_state(&self) -> LeaseState {
         let (leads, voters) = {
             let server = self.raft.server_metrics();
             let server = server.borrow_watched();
@@ -57,34 +57,34 @@ impl Wake {
             acked.is_some_and(|at| at.elapsed() < self.lease * 2 / 3)
         };
         match leads {
-            false => Standing::Follows,
-            true if voters == 1 => Standing::Alone,
-            true if fresh() => Standing::Fresh,
-            true => Standing::Stale,
+            false => LeaseState::NotLeader,
+            true if voters == 1 => LeaseState::SoleVoter,
+            true if fresh() => LeaseState::Fresh,
+            true => LeaseState::Stale,
         }
     }
 
     /// If the lease is stale, sends a heartbeat and waits up to one lease period for a quorum.
-    pub(super) async fn up(&self) {
-        match self.standing() {
-            Standing::Follows | Standing::Fresh => return,
+    pub(super) async fn renew(&self) {
+        match self.lease_state() {
+            LeaseState::NotLeader | LeaseState::Fresh => return,
             // A sole voter sends no message that would wake it, and its clock would appear stalled.
-            Standing::Alone => {
-                if self.rest.is_resting() && self.rest.stir() {
-                    metrics::woken("proposal");
+            LeaseState::SoleVoter => {
+                if self.quiescence.is_quiesced() && self.quiescence.wake() {
+                    metrics::wakeup("proposal");
                 }
                 return;
             }
-            Standing::Stale => {}
+            LeaseState::Stale => {}
         }
-        if self.rest.stir() {
-            metrics::woken("proposal");
+        if self.quiescence.wake() {
+            metrics::wakeup("proposal");
         }
         // An error means that the group has stopped, which the proposal then reports.
         let _ = self.raft.trigger().heartbeat().await;
         let mut data = self.raft.data_metrics();
         let acked = async {
-            while self.standing() == Standing::Stale {
+            while self.lease_state() == LeaseState::Stale {
                 if data.changed().await.is_err() {
                     return;
                 }
@@ -95,20 +95,28 @@ impl Wake {
 }
 
 /// Submits proposals to openraft in order, until the group is dropped.
-pub(super) async fn forward(wake: Wake, id: u64, mut waiting: mpsc::Receiver<Proposal>) {
-    let raft = wake.raft.clone();
-    while let Some(Proposal { term, payload, passed }) = waiting.recv().await {
-        wake.up().await;
+pub(super) async fn forward_proposals(lease_keeper: LeaseKeeper, id: u64, mut waiting: mpsc::Receiver<Proposal>) {
+    let raft = lease_keeper.raft.clone();
+    while let Some(Proposal {
+        term,
+        payload,
+        accepted,
+    }) = waiting.recv().await
+    {
+        lease_keeper.renew().await;
         let (responder, outcome) = ProgressResponder::complete_only();
         let leader = LeaderId::new(term, id);
-        let taken = raft
-            .write(Logged::in_format(payload, wake.agreed.format()))
+        let submitted = raft
+            .write(EncodedPayload::encode_in_format(
+                payload,
+                lease_keeper.cluster_version.entry_format(),
+            ))
             .with_leader(leader)
             .responder(responder)
             .await;
-        if taken.is_ok() {
+        if submitted.is_ok() {
             // The proposal stands even if its proposer is gone.
-            let _ = passed.send(outcome);
+            let _ = accepted.send(outcome);
         }
     }
 }

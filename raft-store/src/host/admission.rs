@@ -2,15 +2,15 @@
 //!
 //! Until it is admitted, the node runs no replica, so it neither votes nor acknowledges. `bootstrap` makes the decisions.
 
-use super::{Ask, Host, Inner, SteerError, seats::Own};
+use super::{ChangeError, ChangeRequest, Host, HostInner, seats::HostHandle};
 use crate::{
     bootstrap::{self, Action, Bootstrap, DiskState},
-    moves::{Admission, request_rejoin},
-    peers::Class,
-    state_machine::blocking,
+    moves::{AdmissionHandler, request_rejoin},
+    peers::TrafficClass,
+    state_machine::run_blocking,
 };
 use futures_util::future::{BoxFuture, join_all};
-use placement::{Change, Node, NodeId, Refusal, ReplicaId};
+use placement::{ChangeRejection, MapChange, Node, NodeId, ReplicaId};
 use proto::cluster::v1 as pb;
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 use tonic::Status;
@@ -49,42 +49,47 @@ impl Host {
     #[must_use]
     pub fn admission_problem(&self) -> Option<String> {
         let waiting_for = self.inner.admission.lock().waiting_for.clone();
-        waiting_for.or_else(|| self.inner.service.foreign_cluster())
+        waiting_for.or_else(|| self.inner.registry.foreign_cluster())
     }
 
-    async fn readmit(&self, node: Node, replaces: ReplicaId, newest: u32) -> Result<ReplicaId, SteerError> {
+    async fn readmit(
+        &self,
+        node: Node,
+        replaces: ReplicaId,
+        max_cluster_version: u32,
+    ) -> Result<ReplicaId, ChangeError> {
         let id = node.id;
         // A second machine with the same id must not displace a running member.
-        if self.crew().look(id).await.is_some() {
-            return Err(SteerError::Refused(Refusal::Taken(id)));
+        if self.move_client().poll(id).await.is_some() {
+            return Err(ChangeError::Refused(ChangeRejection::NodeIdInUse(id)));
         }
-        let ask = Ask {
-            change: Change::Rejoin { node, replaces },
-            who: format!("node {}", id.0),
+        let change_request = ChangeRequest {
+            change: MapChange::Rejoin { node, replaces },
+            requester: format!("node {}", id.0),
             force: None,
             version: None,
             dry_run: false,
-            newest,
+            max_cluster_version,
         };
-        let replica = self.steer(ask).await?.map.newest_meta_replica(id);
-        replica.ok_or(SteerError::Refused(Refusal::UnknownNode(id)))
+        let replica = self.apply_change(change_request).await?.map.newest_meta_replica(id);
+        replica.ok_or(ChangeError::Refused(ChangeRejection::UnknownNode(id)))
     }
 }
 
 /// Waits until the empty initial member `me` may start. Returns its fresh meta replica, or `None` to bootstrap.
-pub(super) async fn admit(inner: &Arc<Inner>, me: &Node, disk_id: u64) -> io::Result<Option<ReplicaId>> {
-    let initial_members: Vec<NodeId> = inner.options.founders.iter().map(|node| node.id).collect();
+pub(super) async fn admit(inner: &Arc<HostInner>, me: &Node, disk_id: u64) -> io::Result<Option<ReplicaId>> {
+    let initial_members: Vec<NodeId> = inner.options.initial_members.iter().map(|node| node.id).collect();
     let mut protocol = Bootstrap::new(me.id, disk_id, initial_members.clone());
-    let crew = &Host { inner: inner.clone() }.crew();
+    let client = &Host { inner: inner.clone() }.move_client();
     let (roster, replica) = loop {
         #[cfg(feature = "sim")]
-        if crate::sim::planted(crate::sim::Plant::LostReplicaReused) {
+        if crate::sim::is_enabled(crate::sim::Mutant::LostReplicaReused) {
             break ([].into(), None);
         }
         let mut peers: BTreeSet<NodeId> = initial_members.iter().copied().collect();
         peers.extend(inner.admission.lock().last_caller);
         peers.remove(&me.id);
-        let poll = |peer| async move { Some((peer, crew.identify(peer).await?)) };
+        let poll = |peer| async move { Some((peer, client.identify(peer).await?)) };
         let replies = join_all(peers.into_iter().map(poll)).await;
         match protocol.decide(&replies.into_iter().flatten().collect()) {
             Action::Bootstrap(roster) => break (roster, None),
@@ -105,17 +110,17 @@ pub(super) async fn admit(inner: &Arc<Inner>, me: &Node, disk_id: u64) -> io::Re
         }
     };
     let (disk, dir, stored) = (
-        inner.ground.snapshots.disk.clone(),
+        inner.context.snapshots.disk.clone(),
         inner.options.dir.clone(),
         roster.clone(),
     );
-    blocking(move || bootstrap::store_roster(&disk, &dir, &stored)).await?;
+    run_blocking(move || bootstrap::store_roster(&disk, &dir, &stored)).await?;
     *inner.admission.lock() = AdmissionState::new(DiskState::Member(roster));
     Ok(replica)
 }
 
 /// Tries each member in turn.
-async fn rejoin(inner: &Inner, me: &Node, members: &[NodeId]) -> Option<ReplicaId> {
+async fn rejoin(inner: &HostInner, me: &Node, members: &[NodeId]) -> Option<ReplicaId> {
     const WAITING: &str =
         "the data directory is empty but the cluster exists: waiting for a quorum to readmit this node";
     let first_attempt = |reason: &String| !reason.starts_with(WAITING);
@@ -124,7 +129,7 @@ async fn rejoin(inner: &Inner, me: &Node, members: &[NodeId]) -> Option<ReplicaI
     }
     let mut errors = Vec::new();
     for peer in members {
-        let result = match inner.ground.peers.channel(*peer, Class::Control) {
+        let result = match inner.context.peers.channel(*peer, TrafficClass::Control) {
             Ok(channel) => request_rejoin(channel, me).await,
             Err(error) => Err(error.to_string()),
         };
@@ -144,7 +149,7 @@ async fn rejoin(inner: &Inner, me: &Node, members: &[NodeId]) -> Option<ReplicaI
 }
 
 /// Publishes the reason for `/readyz`, and logs it if it is new.
-fn report_waiting(inner: &Inner, reason: String) {
+fn report_waiting(inner: &HostInner, reason: String) {
     let waiting_for = &mut inner.admission.lock().waiting_for;
     if waiting_for.as_ref() != Some(&reason) {
         tracing::info!("{reason}");
@@ -152,7 +157,7 @@ fn report_waiting(inner: &Inner, reason: String) {
     }
 }
 
-impl Own {
+impl HostHandle {
     fn host(&self) -> Result<Host, Status> {
         let inner = self
             .0
@@ -162,7 +167,7 @@ impl Own {
     }
 }
 
-impl Admission for Own {
+impl AdmissionHandler for HostHandle {
     fn identify(&self, caller: NodeId) -> Result<(DiskState, Option<ReplicaId>), Status> {
         let inner = self.host()?.inner;
         let disk = inner.admission.lock().disk.clone();
@@ -170,14 +175,19 @@ impl Admission for Own {
         Ok((disk, meta_replica))
     }
 
-    fn rejoin(&self, node: Node, replaces: ReplicaId, newest: u32) -> BoxFuture<'static, Result<ReplicaId, Status>> {
+    fn rejoin(
+        &self,
+        node: Node,
+        replaces: ReplicaId,
+        max_cluster_version: u32,
+    ) -> BoxFuture<'static, Result<ReplicaId, Status>> {
         let host = self.host();
         Box::pin(async move {
             host?
-                .readmit(node, replaces, newest)
+                .readmit(node, replaces, max_cluster_version)
                 .await
                 .map_err(|error| match error {
-                    SteerError::Refused(refusal) => {
+                    ChangeError::Refused(refusal) => {
                         Status::failed_precondition(format!("refused [{}]: {refusal}", refusal.code()))
                     }
                     other => Status::unavailable(other.to_string()),
@@ -193,7 +203,7 @@ impl Admission for Own {
         }
         if NodeId(request.target) == inner.options.node && !request.caller_grpc.is_empty() {
             let caller = NodeId(request.caller);
-            inner.ground.peers.set_addresses([(caller, request.caller_grpc)]);
+            inner.context.peers.set_addresses([(caller, request.caller_grpc)]);
             admission.last_caller = Some(caller);
         }
         Err(Status::unavailable(

@@ -14,9 +14,9 @@
 //! `fitness` decides whether the node is healthy. `pulse::balance` brings the leaderships back once it has been healthy
 //! for long enough.
 
-use super::{Inner, Seat};
+use super::{HostInner, LocalReplica};
 use crate::{
-    fitness::{Checkup, Intake, Unfit},
+    fitness::{AdmissionLevel, DiskProbe, HealthProblem},
     metrics,
 };
 use futures_util::future::join_all;
@@ -29,82 +29,89 @@ use std::{
 use tokio::time::Instant;
 
 /// Poll interval.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Poll interval while all shards are quiesced.
-const CALM_LOOK: Duration = Duration::from_secs(1);
+const QUIESCED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Backoff before a failed transfer is retried.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// Maximum concurrent transfers in the normal case.
-const GENTLE: usize = 4;
+const MAX_TRANSFERS: usize = 4;
 /// Maximum concurrent transfers while the disk is stalled.
-const HASTY: usize = 64;
+const MAX_TRANSFERS_WHEN_STALLED: usize = 64;
 
 /// Monitors node health until the task is aborted or the host is dropped.
-pub(super) async fn run(host: Weak<Inner>) {
-    let mut checkup = None;
-    let mut tried: BTreeMap<ShardId, Instant> = BTreeMap::new();
-    let Some(mut woken) = host.upgrade().map(|inner| inner.ground.woken.subscribe()) else {
+pub(super) async fn run(host: Weak<HostInner>) {
+    let mut probe = None;
+    let mut last_attempts: BTreeMap<ShardId, Instant> = BTreeMap::new();
+    let Some(mut wakeups) = host.upgrade().map(|inner| inner.context.wakeups.subscribe()) else {
         return;
     };
-    let mut calm = false;
+    let mut is_idle = false;
     loop {
-        if calm {
-            let _ = tokio::time::timeout(CALM_LOOK, woken.changed()).await;
+        if is_idle {
+            let _ = tokio::time::timeout(QUIESCED_POLL_INTERVAL, wakeups.changed()).await;
         } else {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         // Mark before polling, so that a concurrent wake-up triggers another poll.
-        woken.mark_unchanged();
+        wakeups.mark_unchanged();
         let Some(inner) = host.upgrade() else { return };
-        let checkup = checkup.get_or_insert_with(|| Checkup::new(inner.options.stall));
-        let found = examine(&inner, checkup);
-        for reason in Unfit::DISK {
-            inner.fitness.set(reason, found.contains(&reason));
+        let probe = probe.get_or_insert_with(|| DiskProbe::new(inner.options.disk_stall));
+        let disk_problems = probe_disk(&inner, probe);
+        for problem in HealthProblem::DISK {
+            inner.health.set(problem, disk_problems.contains(&problem));
         }
-        let reasons = inner.fitness.reasons();
-        let seats = inner.seats();
-        let intake = Intake::of(&reasons);
-        for proposer in seats.iter().filter_map(|seat| seat.proposer.as_ref()) {
-            proposer.narrow(intake);
+        let problems = inner.health.problems();
+        let locals = inner.replicas();
+        let level = AdmissionLevel::for_problems(&problems);
+        for proposer in locals.iter().filter_map(|local| local.proposer.as_ref()) {
+            proposer.set_admission_level(level);
         }
-        calm = reasons.is_empty() && seats.iter().all(|seat| seat.group.rest.is_resting());
-        if reasons.is_empty() {
-            tried.clear();
+        is_idle = problems.is_empty() && locals.iter().all(|local| local.group.quiescence.is_quiesced());
+        if problems.is_empty() {
+            last_attempts.clear();
         } else {
-            let many = if reasons.contains(&Unfit::DiskStalled) {
-                HASTY
+            let limit = if problems.contains(&HealthProblem::DiskStalled) {
+                MAX_TRANSFERS_WHEN_STALLED
             } else {
-                GENTLE
+                MAX_TRANSFERS
             };
-            give_away(&inner, &seats, &mut tried, many).await;
+            shed_leaderships(&inner, &locals, &mut last_attempts, limit).await;
         }
     }
 }
 
-fn examine(inner: &Inner, checkup: &mut Checkup) -> BTreeSet<Unfit> {
-    let wal = &inner.ground.wal;
+fn probe_disk(inner: &HostInner, probe: &mut DiskProbe) -> BTreeSet<HealthProblem> {
+    let wal = &inner.context.wal;
     let pressure = *wal.pressure().borrow();
-    checkup.look(Instant::now(), pressure, wal.stalled(), wal.is_ailing())
+    probe.check(Instant::now(), pressure, wal.stall_duration(), wal.is_degraded())
 }
 
-async fn give_away(inner: &Arc<Inner>, seats: &[Arc<Seat>], tried: &mut BTreeMap<ShardId, Instant>, many: usize) {
-    let pulse = &inner.pulse;
-    let fit = |node| pulse.can_lead(node);
-    let led = seats.iter().filter(|seat| {
-        let group = &seat.group;
-        let lately = tried.get(&group.shard).is_some_and(|at| at.elapsed() < AGAIN);
-        !lately && group.led().leading && group.has_voter(fit)
+async fn shed_leaderships(
+    inner: &Arc<HostInner>,
+    locals: &[Arc<LocalReplica>],
+    last_attempts: &mut BTreeMap<ShardId, Instant>,
+    limit: usize,
+) {
+    let liveness = &inner.liveness;
+    let is_eligible = |node| liveness.can_lead(node);
+    let led = locals.iter().filter(|local| {
+        let group = &local.group;
+        let in_backoff = last_attempts
+            .get(&group.shard)
+            .is_some_and(|at| at.elapsed() < RETRY_BACKOFF);
+        !in_backoff && group.current_leadership().leading && group.has_eligible_voter(is_eligible)
     });
-    let led: Vec<Arc<Seat>> = led.take(many).cloned().collect();
-    for seat in &led {
-        tried.insert(seat.group.shard, Instant::now());
+    let led: Vec<Arc<LocalReplica>> = led.take(limit).cloned().collect();
+    for local in &led {
+        last_attempts.insert(local.group.shard, Instant::now());
     }
-    let given = led.iter().map(|seat| async move {
-        let done = seat.hand_over(None, fit).await;
-        metrics::given_away(done.is_ok());
+    let transfers = led.iter().map(|local| async move {
+        let done = local.transfer_leadership(None, is_eligible).await;
+        metrics::degraded_transfer(done.is_ok());
         if let Err(why) = done {
-            tracing::debug!(shard = seat.group.shard.0, why, "a leadership stays here");
+            tracing::debug!(shard = local.group.shard.0, why, "a leadership stays here");
         }
     });
-    join_all(given).await;
+    join_all(transfers).await;
 }

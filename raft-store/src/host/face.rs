@@ -1,6 +1,6 @@
 //! Result, status and error types of the `Host` API.
 
-use auction::{Office, Stamp};
+use auction::{LeaderEpoch, ShardTime};
 use placement::{NodeId, ShardId};
 
 /// Substring of the reason from `Host::failed` when a replica stopped because its state diverged from its peers'.
@@ -25,10 +25,10 @@ pub enum OpenError {
     },
     /// The data directory belongs to a newer cluster version than this build supports.
     #[error("{0}")]
-    Newer(String),
+    NewerVersion(String),
     /// The stored data is corrupt, and the node must not run with it.
     #[error("damaged: {0}")]
-    Damaged(String),
+    Corrupt(String),
     /// openraft failed to start.
     #[error("raft: {0}")]
     Raft(String),
@@ -39,7 +39,7 @@ pub enum OpenError {
 pub enum ReadError {
     /// This node holds no replica of that shard.
     #[error("no replica of this shard here")]
-    NotHere,
+    NoLocalReplica,
     /// A linearizable read must go to the leader.
     #[error("not the leader")]
     NotLeader {
@@ -57,7 +57,7 @@ pub enum ReadError {
     Lost,
     /// The local copy of the auction's record is corrupt. Another replica may have an intact one.
     #[error("[cold_damaged] its record can't be read here")]
-    Damaged,
+    Corrupt,
     /// No quorum confirmed the leader in time, the group is stopping, or the disk is not responding.
     #[error("unavailable")]
     Unavailable,
@@ -65,28 +65,28 @@ pub enum ReadError {
 
 /// Read consistency level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fresh {
+pub enum ReadConsistency {
     /// Linearizable (`ReadIndex`): the leader first checks with a quorum and applies all committed entries.
-    Linear,
+    Linearizable,
     /// At least this version of the auction. Waits up to a second for it.
     AtLeast(u64),
 }
 
 /// A clock reading of a shard that this node leads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Reading {
+pub struct ClockReading {
     /// The shard.
     pub shard: ShardId,
     /// The leader epoch that took the reading.
-    pub office: Office,
+    pub epoch: LeaderEpoch,
     /// The current shard time.
-    pub now: Stamp,
+    pub now: ShardTime,
     /// The latest applied timestamp.
-    pub top: Stamp,
+    pub top: ShardTime,
     /// Whether any timer is pending.
-    pub timers: bool,
+    pub has_timers: bool,
     /// Flow-control credit: how many commands the shard commits in `lanes.lane_ms`. Edges queue any excess.
-    pub drains: u32,
+    pub credit: u32,
 }
 
 /// A replica's Raft role.
@@ -107,7 +107,7 @@ pub enum Role {
 impl Role {
     /// The role's name in APIs and logs.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Role::Leader => "leader",
             Role::Candidate => "candidate",
@@ -138,9 +138,9 @@ pub struct GroupStatus {
     /// Last index purged from the log.
     pub purged: u64,
     /// The shard's latest applied timestamp.
-    pub top: Stamp,
+    pub top: ShardTime,
     /// Total clock stall time while this replica led.
-    pub held_total_ms: u64,
+    pub stalled_total_ms: u64,
     /// Timestamps that the state machine had to clamp. Any value but 0 means that an ordering invariant was violated.
     pub clamped: u64,
     /// Number of auctions, in memory or on disk.
@@ -150,7 +150,7 @@ pub struct GroupStatus {
     /// Number of final auctions that were paged out to disk.
     pub cold: u64,
     /// Whether the replica is quiesced: idle, with no heartbeats.
-    pub resting: bool,
+    pub quiesced: bool,
     /// The nodes that hold its replicas.
     pub replicas: Vec<NodeId>,
 }

@@ -11,37 +11,37 @@
 //! ```
 
 use super::{
-    Host, Inner, OpenError, Seat,
+    Host, HostInner, LocalReplica, OpenError,
     admission::{self, AdmissionState},
     care,
-    seats::{Own, shut_hurt, take_seats},
+    seats::{HostHandle, close_corrupt_replicas, reconcile_replicas},
 };
 use crate::{
     bootstrap::{self, DiskState},
     clock::{
         compare,
-        fleet::Fleet,
+        fleet::ClusterTime,
         office,
-        proposer::{Proposer, Wall},
+        proposer::{Proposer, WallClock},
     },
     cold::{self, ColdDir, pager},
-    fitness::Fitness,
-    group::{Ground, Group, NotOpened},
+    fitness::NodeHealth,
+    group::{Group, GroupContext, GroupOpenError},
     janitor,
-    log_store::Found,
+    log_store::RecoveredLog,
     meta, mover,
-    moves::Crew,
+    moves::MoveClient,
     options::Options,
-    peers::Peers,
-    port::Log,
-    pulse::{self, Pulse},
-    server::Groups,
+    peers::PeerConnections,
+    port::ReplicatedLog,
+    pulse::{self, NodeLiveness},
+    server::GroupRegistry,
     snapshot::SnapshotDir,
-    state_machine::blocking,
-    types::Home,
-    versions::{self, Agreed},
-    wal::{self, Visit, Wal, WalError, disk::AnyDisk},
-    world::World,
+    state_machine::run_blocking,
+    types::ReplicaNode,
+    versions::{self, ClusterVersion},
+    wal::{self, RecordVisitor, Wal, WalError, disk::AnyDisk},
+    world::IoEnv,
 };
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
@@ -64,70 +64,71 @@ use tokio::{
 /// Delay per rank before a replica other than the preferred leader initializes a new group itself.
 const INITIALIZE_AFTER: Duration = Duration::from_secs(2);
 
-pub(super) async fn open(options: Options, world: World) -> Result<Host, OpenError> {
-    check(&options)?;
-    let (lock, wal, found) = match &world.disk {
+pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError> {
+    validate_options(&options)?;
+    let (lock, wal, recovered) = match &env.disk {
         AnyDisk::Os => {
             let options = options.clone();
             let opened = spawn_blocking(move || open_disk(&options)).await;
-            let (lock, wal, found) = opened.map_err(|error| OpenError::Raft(error.to_string()))??;
-            (Some(lock), wal, found)
+            let (lock, wal, recovered) = opened.map_err(|error| OpenError::Raft(error.to_string()))??;
+            (Some(lock), wal, recovered)
         }
         #[cfg(feature = "sim")]
         AnyDisk::Sim(disk) => {
-            let open = |visit: &mut Visit<'_>| Wal::open_as_task(disk.clone(), &options.dir, options.wal, visit);
-            let (wal, found) = recover(open)?;
-            (None, wal, found)
+            let open =
+                |visit: &mut RecordVisitor<'_>| Wal::open_as_task(disk.clone(), &options.dir, options.wal, visit);
+            let (wal, recovered) = recover_wal(open)?;
+            (None, wal, recovered)
         }
     };
-    let (snapshots, cold) = places(&options, &world);
-    let admission = disk_state(&options, &snapshots.disk, &found).await?;
-    let peers = Arc::new(Peers::new(options.raft.clone(), options.dial.clone()));
-    peers.set_addresses(options.founders.iter().map(|node| (node.id, node.grpc.clone())));
+    let (snapshots, cold) = data_dirs(&options, &env);
+    let admission = disk_state(&options, &snapshots.disk, &recovered).await?;
+    let peers = Arc::new(PeerConnections::new(options.raft.clone(), options.connector.clone()));
+    peers.set_addresses(options.initial_members.iter().map(|node| (node.id, node.grpc.clone())));
     let failed = watch::channel(None).0;
-    let ground = Ground {
+    let context = GroupContext {
         wal,
         peers,
         snapshots,
         cold,
-        low_water: options.wal.low_water_bytes,
+        low_water_bytes: options.wal.low_water_bytes,
         raft: options.raft.clone(),
         limits: options.limits,
-        agreed: Arc::new(Agreed::new(failed.clone())),
+        cluster_version: Arc::new(ClusterVersion::new(failed.clone())),
         failed,
-        began: tokio::time::Instant::now(),
-        led: watch::channel(0).0,
-        woken: watch::channel(0).0,
-        hurt: watch::channel(0).0,
+        started_at: tokio::time::Instant::now(),
+        leadership_changes: watch::channel(0).0,
+        wakeups: watch::channel(0).0,
+        corruptions: watch::channel(0).0,
     };
-    let service = Groups::default();
-    let fitness = Arc::new(Fitness::default());
+    let registry = GroupRegistry::default();
+    let health = Arc::new(NodeHealth::default());
     // Quiescing nodes send heartbeats at half rate. A peer's clock is ignored only after six of those are missed.
-    let six = u64::try_from(options.raft.heartbeat.as_millis())
+    let min_sample_expiry_ms = u64::try_from(options.raft.heartbeat.as_millis())
         .unwrap_or(u64::MAX)
         .saturating_mul(12);
-    let compare = compare::Options {
-        silent_ms: options.compare.silent_ms.max(six),
-        ..options.compare
+    let skew_options = compare::Options {
+        sample_expiry_ms: options.skew.sample_expiry_ms.max(min_sample_expiry_ms),
+        ..options.skew
     };
-    let fleet = Fleet::new(options.time.clone(), compare, fitness.clone());
-    let pulse = Pulse::new(options.node, &ground, service.clone(), fleet);
-    let inner = Arc::new(Inner {
+    let cluster_time = ClusterTime::new(options.time.clone(), skew_options, health.clone());
+    let liveness = NodeLiveness::new(options.node, &context, registry.clone(), cluster_time);
+    let inner = Arc::new(HostInner {
         options,
-        ground,
+        context,
         admission: Mutex::new(AdmissionState::new(admission)),
-        found: Mutex::new(found),
-        seats: RwLock::default(),
-        seats_version: AtomicU64::new(0),
-        service,
-        pulse: Arc::new(pulse),
-        fitness,
+        closed_logs: Mutex::new(recovered),
+        replicas: RwLock::default(),
+        replicas_version: AtomicU64::new(0),
+        registry,
+        liveness: Arc::new(liveness),
+        health,
         map: watch::channel(Arc::new(ClusterMap::default())).0,
-        seated: AtomicU64::new(u64::MAX),
-        waits: watch::channel(BTreeMap::new()).0,
+        reconciled_version: AtomicU64::new(u64::MAX),
+        move_blockers: watch::channel(BTreeMap::new()).0,
         tasks: Mutex::new(JoinSet::new()),
         meta_tasks: Mutex::new(JoinSet::new()),
-        refounding: tokio::sync::Mutex::new(()),
+        recovery_lock: tokio::sync::Mutex::new(()),
         _lock: lock,
     });
     start(&inner).await?;
@@ -135,8 +136,8 @@ pub(super) async fn open(options: Options, world: World) -> Result<Host, OpenErr
 }
 
 /// The directories for snapshots and cold auctions.
-fn places(options: &Options, world: &World) -> (SnapshotDir, ColdDir) {
-    let disk = world.disk.prompt();
+fn data_dirs(options: &Options, env: &IoEnv) -> (SnapshotDir, ColdDir) {
+    let disk = env.disk.with_immediate_sync();
     let snapshots = SnapshotDir {
         disk: disk.clone(),
         dir: options.dir.join("snapshots"),
@@ -149,21 +150,28 @@ fn places(options: &Options, world: &World) -> (SnapshotDir, ColdDir) {
 }
 
 /// Reports whether the directory belongs to a cluster member.
-async fn disk_state(options: &Options, disk: &AnyDisk, found: &HashMap<u32, Found>) -> Result<DiskState, OpenError> {
-    let meta = found.get(&ShardId::META.0);
-    let born = meta.and_then(Found::born);
-    if born.zip(options.joined).is_some_and(|(born, joined)| born < joined.0) {
-        return Err(OpenError::Damaged(
+async fn disk_state(
+    options: &Options,
+    disk: &AnyDisk,
+    recovered: &HashMap<u32, RecoveredLog>,
+) -> Result<DiskState, OpenError> {
+    let meta = recovered.get(&ShardId::META.0);
+    let meta_replica = meta.and_then(RecoveredLog::owner);
+    if meta_replica
+        .zip(options.joined_replica)
+        .is_some_and(|(meta_replica, joined)| meta_replica < joined.0)
+    {
+        return Err(OpenError::Corrupt(
             "the WAL is older than this node's membership".into(),
         ));
     }
-    let is_member = born.is_some();
-    if !is_member && found.values().any(|group| !group.is_nobodys()) {
-        return Err(OpenError::Damaged("the WAL has no replica of the meta shard".into()));
+    let is_member = meta_replica.is_some();
+    if !is_member && recovered.values().any(|group| !group.is_unowned()) {
+        return Err(OpenError::Corrupt("the WAL has no replica of the meta shard".into()));
     }
-    let is_member = is_member || options.joined.is_some();
+    let is_member = is_member || options.joined_replica.is_some();
     let (disk, dir) = (disk.clone(), options.dir.clone());
-    let state = blocking(move || match is_member {
+    let state = run_blocking(move || match is_member {
         true => bootstrap::load_roster(&disk, &dir).map(DiskState::Member),
         false => bootstrap::load_or_create_disk_id(&disk, &dir).map(DiskState::Empty),
     });
@@ -173,22 +181,23 @@ async fn disk_state(options: &Options, disk: &AnyDisk, found: &HashMap<u32, Foun
     })
 }
 
-fn check(options: &Options) -> Result<(), OpenError> {
+fn validate_options(options: &Options) -> Result<(), OpenError> {
     let bad = |what: &str| Err(OpenError::Options(what.to_owned()));
-    let founders: std::collections::BTreeSet<NodeId> = options.founders.iter().map(|node| node.id).collect();
+    let initial_members: std::collections::BTreeSet<NodeId> =
+        options.initial_members.iter().map(|node| node.id).collect();
     if options.shards == 0 {
         return bad("shards must be at least 1");
     }
-    if founders.len() != options.founders.len() {
+    if initial_members.len() != options.initial_members.len() {
         return bad("a founder is named twice");
     }
-    if founders.len() > meta::VOTERS_MAX {
+    if initial_members.len() > meta::VOTERS_MAX {
         return bad("more founders than keep the cluster map");
     }
     Ok(())
 }
 
-fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, Found>), OpenError> {
+fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>), OpenError> {
     let dir = &options.dir;
     let io = |what: &str| {
         let what = format!("{what} {}", dir.display());
@@ -201,38 +210,38 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, Found>), Open
         Err(TryLockError::WouldBlock) => return Err(OpenError::InUse(dir.display().to_string())),
         Err(TryLockError::Error(source)) => return Err(io("locking")(source)),
     }
-    own(&dir.join("node"), options.node)?;
-    versions::check_folder(&AnyDisk::Os, dir)
+    claim_directory(&dir.join("node"), options.node)?;
+    versions::check_data_dir(&AnyDisk::Os, dir)
         .map_err(io("reading"))?
-        .map_err(OpenError::Newer)?;
-    let begun = dir.join("log-begun");
-    if begun.exists() && !wal::exists(&dir.join("wal")) {
+        .map_err(OpenError::NewerVersion)?;
+    let wal_marker = dir.join("log-begun");
+    if wal_marker.exists() && !wal::exists(&dir.join("wal")) {
         // With an empty log the replicas would open as if they had never voted.
-        return Err(OpenError::Damaged(format!("the WAL of {} is gone", dir.display())));
+        return Err(OpenError::Corrupt(format!("the WAL of {} is gone", dir.display())));
     }
-    let (wal, found) = recover(|visit| Wal::open(&dir.join("wal"), options.wal, visit))?;
-    if !begun.exists() {
-        let made = File::create(&begun).and_then(|file| file.sync_all());
+    let (wal, recovered) = recover_wal(|visit| Wal::open(&dir.join("wal"), options.wal, visit))?;
+    if !wal_marker.exists() {
+        let made = File::create(&wal_marker).and_then(|file| file.sync_all());
         made.and_then(|()| File::open(dir)?.sync_all()).map_err(io("marking"))?;
     }
-    Ok((lock, wal, found))
+    Ok((lock, wal, recovered))
 }
 
 /// Opens the WAL and collects the recovered state of each group.
-fn recover(
-    open: impl FnOnce(&mut Visit<'_>) -> Result<Wal, WalError>,
-) -> Result<(Wal, HashMap<u32, Found>), OpenError> {
-    let mut found: HashMap<u32, Found> = HashMap::new();
-    let mut visit = |group, kind, payload| found.entry(group).or_default().take(kind, payload);
+fn recover_wal(
+    open: impl FnOnce(&mut RecordVisitor<'_>) -> Result<Wal, WalError>,
+) -> Result<(Wal, HashMap<u32, RecoveredLog>), OpenError> {
+    let mut recovered: HashMap<u32, RecoveredLog> = HashMap::new();
+    let mut visit = |group, kind, payload| recovered.entry(group).or_default().adopt(kind, payload);
     let wal = open(&mut visit).map_err(|error| match error {
         WalError::Io { what, source } => OpenError::Io { what, source },
-        damaged @ (WalError::Damaged { .. } | WalError::Missing { .. }) => OpenError::Damaged(damaged.to_string()),
+        corrupt @ (WalError::Corrupt { .. } | WalError::Missing { .. }) => OpenError::Corrupt(corrupt.to_string()),
     })?;
-    Ok((wal, found))
+    Ok((wal, recovered))
 }
 
 /// Records this node's id in the data directory, or checks the id that is already there.
-fn own(path: &Path, node: NodeId) -> Result<(), OpenError> {
+fn claim_directory(path: &Path, node: NodeId) -> Result<(), OpenError> {
     let io = |source| OpenError::Io {
         what: path.display().to_string(),
         source,
@@ -252,13 +261,20 @@ fn own(path: &Path, node: NodeId) -> Result<(), OpenError> {
 }
 
 /// Deletes the cold files of replicas that no longer exist in the WAL.
-async fn sweep(inner: &Inner) -> Result<(), OpenError> {
-    let here = |found: &(&u32, &Found)| !found.1.is_nobodys();
-    let here: BTreeSet<u32> = inner.found.lock().iter().filter(here).map(|found| *found.0).collect();
-    let place = inner.ground.cold.clone();
-    let swept = blocking(move || cold::sweep(&place.disk, &place.dir, |group| here.contains(&group)));
+async fn remove_orphaned_cold_files(inner: &HostInner) -> Result<(), OpenError> {
+    let here = |recovered: &(&u32, &RecoveredLog)| !recovered.1.is_unowned();
+    let here: BTreeSet<u32> = inner
+        .closed_logs
+        .lock()
+        .iter()
+        .filter(here)
+        .map(|recovered| *recovered.0)
+        .collect();
+    let cold_dir = inner.context.cold.clone();
+    let swept =
+        run_blocking(move || cold::remove_orphans(&cold_dir.disk, &cold_dir.dir, |group| here.contains(&group)));
     let files = swept.await.map_err(|source| OpenError::Io {
-        what: format!("sweeping {}", inner.ground.cold.dir.display()),
+        what: format!("sweeping {}", inner.context.cold.dir.display()),
         source,
     })?;
     if files > 0 {
@@ -267,21 +283,21 @@ async fn sweep(inner: &Inner) -> Result<(), OpenError> {
     Ok(())
 }
 
-async fn start(inner: &Arc<Inner>) -> Result<(), OpenError> {
-    sweep(inner).await?;
+async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
+    remove_orphaned_cold_files(inner).await?;
     let options = &inner.options;
     // The WAL takes precedence over the config: the node may have rejoined since.
-    let known = inner.born(ShardId::META).or(options.joined);
+    let known = inner.closed_replica_id(ShardId::META).or(options.joined_replica);
     match known {
         Some(replica) => start_meta(inner, Some(replica)).await?,
         // A single initial member has no peer to wait for.
-        None if options.founders.len() <= 1 => admit_and_start_meta(inner).await?,
+        None if options.initial_members.len() <= 1 => admit_and_start_meta(inner).await?,
         // Peers can only reply once the caller serves gRPC, so this must not block `open`.
         None => {
             let host = inner.clone();
             inner.tasks.lock().spawn(async move {
                 if let Err(error) = admit_and_start_meta(&host).await {
-                    host.ground.failed.send_replace(Some(error.to_string()));
+                    host.context.failed.send_replace(Some(error.to_string()));
                 }
             });
         }
@@ -289,31 +305,31 @@ async fn start(inner: &Arc<Inner>) -> Result<(), OpenError> {
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| groups(&inner));
     let mut tasks = inner.tasks.lock();
-    tasks.spawn(janitor::run(inner.ground.wal.clone(), options.raft.clone(), groups));
+    tasks.spawn(janitor::run(inner.context.wal.clone(), options.raft.clone(), groups));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
     tasks.spawn(pager::run(options.raft.cold_after, groups));
     let weak = Arc::downgrade(inner);
-    tasks.spawn(pulse::run(inner.pulse.clone(), move |seen| {
+    tasks.spawn(pulse::run(inner.liveness.clone(), move |seen| {
         let inner = weak.upgrade()?;
-        let version = inner.seats_version.load(Ordering::Acquire);
-        Some(pulse::Now {
+        let version = inner.replicas_version.load(Ordering::Acquire);
+        Some(pulse::HostView {
             version,
-            seats: (version != seen).then(|| inner.seats()),
+            replicas: (version != seen).then(|| inner.replicas()),
             map: inner.map.borrow().clone(),
         })
     }));
     tasks.spawn(care::run(Arc::downgrade(inner)));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
-    let (maps, led) = (inner.map.subscribe(), inner.ground.led.subscribe());
-    tasks.spawn(versions::raise_rules(groups, maps, led));
+    let (maps, leadership_changes) = (inner.map.subscribe(), inner.context.leadership_changes.subscribe());
+    tasks.spawn(versions::raise_rules(groups, maps, leadership_changes));
     Ok(())
 }
 
-async fn admit_and_start_meta(inner: &Arc<Inner>) -> Result<(), OpenError> {
+async fn admit_and_start_meta(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     let options = &inner.options;
-    let me = options.founders.iter().find(|node| node.id == options.node);
+    let me = options.initial_members.iter().find(|node| node.id == options.node);
     let disk = inner.admission.lock().disk().clone();
     let (Some(me), DiskState::Empty(disk_id)) = (me, disk) else {
         return Err(OpenError::Options("this node is no founder, and has not joined".into()));
@@ -323,109 +339,125 @@ async fn admit_and_start_meta(inner: &Arc<Inner>) -> Result<(), OpenError> {
 }
 
 /// Opens the meta replica: `replica`, or the one that this node has as an initial member.
-async fn start_meta(inner: &Arc<Inner>, replica: Option<ReplicaId>) -> Result<(), OpenError> {
+async fn start_meta(inner: &Arc<HostInner>, replica: Option<ReplicaId>) -> Result<(), OpenError> {
     let options = &inner.options;
-    let mut members = meta::members(&options.founders);
-    let initial = members.iter().find(|(_, home)| home.node() == options.node);
+    let mut members = meta::members(&options.initial_members);
+    let initial = members.iter().find(|(_, member)| member.node() == options.node);
     let initial = initial.map(|(id, _)| *id);
     let me = replica.map(|replica| replica.0).or(initial);
     let me = me.ok_or_else(|| OpenError::Options("this node is no founder, and has not joined".into()))?;
     if Some(me) != initial {
         members.clear();
     } else if members.len() == 1 {
-        inner.service.refuse_peers_while_alone();
+        inner.registry.refuse_peers_while_alone();
     }
     open_meta(inner, me, members).await?;
-    let (disk, dir) = (inner.ground.snapshots.disk.clone(), options.dir.clone());
-    let removed = blocking(move || bootstrap::remove_disk_id(&disk, &dir)).await;
+    let (disk, dir) = (inner.context.snapshots.disk.clone(), options.dir.clone());
+    let removed = run_blocking(move || bootstrap::remove_disk_id(&disk, &dir)).await;
     removed.map_err(|source| bootstrap_error(inner, source))
 }
 
-fn bootstrap_error(inner: &Inner, source: io::Error) -> OpenError {
+fn bootstrap_error(inner: &HostInner, source: io::Error) -> OpenError {
     let what = format!("writing the bootstrap state in {}", inner.options.dir.display());
     OpenError::Io { what, source }
 }
 
 /// Opens the replica of shard 0 and starts the tasks that depend on it.
-pub(super) async fn open_meta(inner: &Arc<Inner>, me: u64, members: BTreeMap<u64, Home>) -> Result<(), OpenError> {
+pub(super) async fn open_meta(
+    inner: &Arc<HostInner>,
+    me: u64,
+    members: BTreeMap<u64, ReplicaNode>,
+) -> Result<(), OpenError> {
     let options = &inner.options;
-    if let Some(why) = inner.hurt(ShardId::META, ReplicaId(me)) {
-        return Err(OpenError::Damaged(format!(
+    if let Some(why) = inner.wal_corruption(ShardId::META, ReplicaId(me)) {
+        return Err(OpenError::Corrupt(format!(
             "the WAL has lost records of the meta shard: {why}"
         )));
     }
-    let founder = !members.is_empty();
-    let meta = seat(inner, ShardId::META, me, members).await.map_err(|why| match why {
-        NotOpened::Failed(why) => OpenError::Raft(why),
-        NotOpened::Hurt(why, _) => OpenError::Damaged(why),
-    })?;
-    let crew = Crew {
+    let is_initial_member = !members.is_empty();
+    let meta = open_replica(inner, ShardId::META, me, members)
+        .await
+        .map_err(|why| match why {
+            GroupOpenError::Fatal(why) => OpenError::Raft(why),
+            GroupOpenError::Corrupt(why, _) => OpenError::Corrupt(why),
+        })?;
+    let client = MoveClient {
         me: options.node,
-        here: Arc::new(Own(Arc::downgrade(inner))),
-        peers: inner.ground.peers.clone(),
+        handler: Arc::new(HostHandle(Arc::downgrade(inner))),
+        peers: inner.context.peers.clone(),
     };
     let mut tasks = inner.meta_tasks.lock();
-    if founder {
-        tasks.spawn(meta::bear(meta.clone(), options.founders.clone(), options.shards));
+    if is_initial_member {
+        tasks.spawn(meta::store_initial_map(
+            meta.clone(),
+            options.initial_members.clone(),
+            options.shards,
+        ));
     }
-    let waits = inner.waits.clone();
-    tasks.spawn(mover::run(meta.clone(), crew, options.moves, options.pace, waits));
+    let blockers = inner.move_blockers.clone();
+    tasks.spawn(mover::run(
+        meta.clone(),
+        client,
+        options.moves,
+        options.reconcile_intervals,
+        blockers,
+    ));
     tasks.spawn(follow_map(Arc::downgrade(inner), meta.replica.map.subscribe()));
     Ok(())
 }
 
-fn groups(inner: &Inner) -> Vec<Arc<Group>> {
-    inner.seats().iter().map(|seat| seat.group.clone()).collect()
+fn groups(inner: &HostInner) -> Vec<Arc<Group>> {
+    inner.replicas().iter().map(|seat| seat.group.clone()).collect()
 }
 
 /// Applies each new cluster map: first the peer addresses, then the replica assignments. Also closes corrupt replicas.
 /// Both jobs change the set of open replicas, so they share one task.
-async fn follow_map(inner: Weak<Inner>, mut maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
-    let Some(mut hurt) = inner.upgrade().map(|inner| inner.ground.hurt.subscribe()) else {
+async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
+    let Some(mut corruptions) = inner.upgrade().map(|inner| inner.context.corruptions.subscribe()) else {
         return;
     };
     loop {
-        hurt.mark_unchanged();
+        corruptions.mark_unchanged();
         if let Some(inner) = inner.upgrade() {
-            shut_hurt(&inner).await;
+            close_corrupt_replicas(&inner).await;
         }
         let map = maps.borrow_and_update().clone();
         if let Some(map) = map {
             let Some(inner) = inner.upgrade() else { return };
             let version = map.cluster_version();
-            let rises = version > inner.ground.agreed.version();
-            let (disk, dir) = (inner.ground.snapshots.disk.clone(), inner.options.dir.clone());
-            let mark = || blocking(move || versions::mark_folder(&disk, &dir, version));
-            if rises && let Err(error) = mark().await {
+            let is_upgrade = version > inner.context.cluster_version.current();
+            let (disk, dir) = (inner.context.snapshots.disk.clone(), inner.options.dir.clone());
+            let mark = || run_blocking(move || versions::mark_data_dir(&disk, &dir, version));
+            if is_upgrade && let Err(error) = mark().await {
                 let why = format!("marking the folder's version: {error}");
                 inner
-                    .ground
+                    .context
                     .failed
                     .send_if_modified(|present| present.replace(why).is_none());
                 return;
             }
-            inner.ground.agreed.take(version);
+            inner.context.cluster_version.adopt(version);
             inner
-                .ground
+                .context
                 .peers
                 .set_addresses(map.nodes.values().map(|node| (node.id, node.grpc.clone())));
             // Publish the map first: opening a replica can be slow, and bids for other shards already use the new map.
             if inner.map.borrow().epoch > 0 {
                 inner.map.send_replace(map.clone());
             }
-            if let Err(why) = take_seats(&inner, &map).await {
+            if let Err(why) = reconcile_replicas(&inner, &map).await {
                 tracing::error!(%why, "a shard of this node can't open");
                 inner
-                    .ground
+                    .context
                     .failed
                     .send_if_modified(|present| present.replace(why).is_none());
             }
-            inner.seated.store(map.steering.version, Ordering::Release);
+            inner.reconciled_version.store(map.rebalance.version, Ordering::Release);
             inner.map.send_replace(map);
         }
         let changed = tokio::select! {
             changed = maps.changed() => changed,
-            changed = hurt.changed() => changed,
+            changed = corruptions.changed() => changed,
         };
         if changed.is_err() {
             return;
@@ -434,44 +466,44 @@ async fn follow_map(inner: Weak<Inner>, mut maps: watch::Receiver<Option<Arc<Clu
 }
 
 /// Opens a group, starts its proposer, and registers it with the host and the Raft service.
-pub(super) async fn seat(
-    inner: &Arc<Inner>,
+pub(super) async fn open_replica(
+    inner: &Arc<HostInner>,
     shard: ShardId,
     id: u64,
-    members: BTreeMap<u64, Home>,
-) -> Result<Arc<Group>, NotOpened> {
-    let found = inner.found.lock().remove(&shard.0);
-    let group = Group::open(&inner.ground, shard, id, found).await?;
+    members: BTreeMap<u64, ReplicaNode>,
+) -> Result<Arc<Group>, GroupOpenError> {
+    let recovered = inner.closed_logs.lock().remove(&shard.0);
+    let group = Group::open(&inner.context, shard, id, recovered).await?;
     let options = office::Options {
         clock: inner.options.clock,
-        lanes: inner.options.lanes,
+        queue: inner.options.queue,
     };
-    let log: Arc<dyn Log> = group.clone();
-    let pulse = inner.pulse.clone();
-    let wall: Wall = Arc::new(move || pulse.fleet().wall());
+    let log: Arc<dyn ReplicatedLog> = group.clone();
+    let liveness = inner.liveness.clone();
+    let wall: WallClock = Arc::new(move || liveness.cluster_time().wall());
     let time = inner.options.time.clone();
     let proposer = (shard != ShardId::META).then(|| Proposer::spawn(shard, log, options, time, wall));
-    inner.seats.write().insert(
+    inner.replicas.write().insert(
         shard,
-        Arc::new(Seat {
+        Arc::new(LocalReplica {
             group: group.clone(),
             proposer,
         }),
     );
-    inner.seats_version.fetch_add(1, Ordering::Release);
-    inner.service.insert(group.clone());
+    inner.replicas_version.fetch_add(1, Ordering::Release);
+    inner.registry.insert(group.clone());
     // Rendezvous order for an auction shard, node order for shard 0.
     let order: Vec<u64> = match inner.options.node {
         _ if shard == ShardId::META => members.keys().copied().collect(),
-        _ => order(inner, shard, &members),
+        _ => initialization_order(inner, shard, &members),
     };
     let rank = order.iter().position(|member| *member == id).unwrap_or(order.len());
-    inner.tasks.lock().spawn(give_members(group.clone(), members, rank));
+    inner.tasks.lock().spawn(initialize_group(group.clone(), members, rank));
     Ok(group)
 }
 
-fn order(inner: &Inner, shard: ShardId, members: &BTreeMap<u64, Home>) -> Vec<u64> {
-    let meta = inner.seat(ShardId::META);
+fn initialization_order(inner: &HostInner, shard: ShardId, members: &BTreeMap<u64, ReplicaNode>) -> Vec<u64> {
+    let meta = inner.replica(ShardId::META);
     let map = meta.and_then(|seat| seat.group.replica.map.borrow().clone());
     map.map_or_else(
         || members.keys().copied().collect(),
@@ -481,7 +513,7 @@ fn order(inner: &Inner, shard: ShardId, members: &BTreeMap<u64, Home>) -> Vec<u6
 
 /// Initializes a new group's membership. The preferred replica does so at once and becomes leader; the others are a
 /// fallback. A replica that joins an existing group has empty `members`, and is added by the leader.
-async fn give_members(group: Arc<Group>, members: BTreeMap<u64, Home>, rank: usize) {
+async fn initialize_group(group: Arc<Group>, members: BTreeMap<u64, ReplicaNode>, rank: usize) {
     if members.is_empty() {
         return;
     }

@@ -1,18 +1,18 @@
 //! Accounts, chat moderation, orders and item media. Their commands use the Raft log but bypass the shard's clock.
 
-use super::{Host, ReadError, confirmed};
+use super::{Host, ReadError, read_barrier};
 use crate::{
-    cold::Lies,
+    cold::AuctionLocation,
     port::ProposeError,
-    types::{Answer, Payload},
+    types::{ApplyResponse, Payload},
     versions,
 };
 use auction::{
     AuctionId, Id, Reason,
-    goods::{self, Job, Sought},
-    house::{self, House, Ruled},
-    order::{self, Ordered},
-    people::{Ask, Person, Refusal, Told, Wish},
+    goods::{self, JobFilter, MediaJob},
+    house::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+    people::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
 };
 use placement::ShardId;
 use std::sync::Arc;
@@ -22,37 +22,45 @@ impl Host {
     ///
     /// # Errors
     /// If this node is not the leader, there is no quorum, or the cluster version is below 3 (no accounts).
-    pub async fn person(&self, shard: ShardId, person: Id, wish: Wish) -> Result<Told, ReadError> {
-        if wish == Wish::Look {
-            let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
-            let group = &seat.group;
-            confirmed(group).await?;
+    pub async fn execute_account_op(
+        &self,
+        shard: ShardId,
+        account: Id,
+        op: AccountOp,
+    ) -> Result<AccountResult, ReadError> {
+        if op == AccountOp::Read {
+            let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+            let group = &local.group;
+            read_barrier(group).await?;
             let state = group.replica.state.read();
-            return Ok(state.people.get(&person).cloned().ok_or(Refusal::NoSuch));
+            return Ok(state.accounts.get(&account).cloned().ok_or(AccountError::NotFound));
         }
-        let ask = Ask {
-            person,
+        let command = AccountCommand {
+            account,
             now_ms: self.wall_ms(),
-            wish,
+            op,
         };
-        let since = if ask.wish.is_first() {
-            versions::PEOPLE
+        let min_version = if command.op.is_in_first_version() {
+            versions::ACCOUNTS_VERSION
         } else {
-            versions::ORDERS
+            versions::ORDERS_VERSION
         };
-        match self.have_logged(shard, since, Payload::Person(ask)).await? {
-            Answer::Person(told) => Ok(told),
+        match self
+            .commit_payload(shard, min_version, Payload::Account(command))
+            .await?
+        {
+            ApplyResponse::Account(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
     }
 
     /// Accounts with push notifications enabled, in the shards that this node leads.
     #[must_use]
-    pub fn listening(&self) -> Vec<Arc<Person>> {
-        let seats = self.inner.seats();
+    pub fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        let locals = self.inner.replicas();
         let mut all = Vec::new();
-        for seat in seats.iter().filter(|seat| seat.group.led().leading) {
-            all.extend(seat.group.replica.state.read().people.listening().cloned());
+        for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
+            all.extend(local.group.replica.state.read().accounts.push_subscribers().cloned());
         }
         all
     }
@@ -61,40 +69,47 @@ impl Host {
     ///
     /// # Errors
     /// `NotFound` if the replica has no such auction. `Closed` if the auction is cold, which also ends its chat.
-    pub fn house(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<House>, Reason> {
-        let seat = self.inner.seat(shard).ok_or(Reason::NotFound)?;
-        let found = seat.group.replica.look(auction, |state| {
-            let seller = state.shard.seller_here(auction)?;
-            Some(state.houses.get(auction, seller))
+    pub fn chat_moderation(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
+        let local = self.inner.replica(shard).ok_or(Reason::NotFound)?;
+        let found = local.group.replica.locate(auction, |state| {
+            let seller = state.shard.seller_in_memory(auction)?;
+            Some(state.moderation.get(auction, seller))
         });
         match found {
-            Lies::Here(house) => Ok(house),
-            Lies::Cold(_) | Lies::Lost => Err(Reason::Closed),
-            Lies::Nowhere => Err(Reason::NotFound),
+            AuctionLocation::Memory(moderation) => Ok(moderation),
+            AuctionLocation::Cold(_) | AuctionLocation::Lost => Err(Reason::Closed),
+            AuctionLocation::Absent => Err(Reason::NotFound),
         }
     }
 
     /// Local read of whether `who` is banned from an auction.
     #[must_use]
-    pub fn bars(&self, shard: ShardId, auction: &AuctionId, who: &Id) -> bool {
-        let seat = self.inner.seat(shard);
-        seat.is_some_and(|seat| seat.group.replica.state.read().shard.bars(auction, who))
+    pub fn is_banned(&self, shard: ShardId, auction: &AuctionId, who: &Id) -> bool {
+        let local = self.inner.replica(shard);
+        local.is_some_and(|local| local.group.replica.state.read().shard.is_banned(auction, who))
     }
 
     /// Executes a chat moderation action.
     ///
     /// # Errors
     /// As `person`.
-    pub async fn order(&self, shard: ShardId, ask: house::Ask) -> Result<Ruled, ReadError> {
+    pub async fn moderate_chat(
+        &self,
+        shard: ShardId,
+        command: house::ModerationCommand,
+    ) -> Result<ModerationResult, ReadError> {
         let now_ms = self.wall_ms();
-        let ask = house::Ask { now_ms, ..ask };
-        let since = if ask.order.is_first() {
-            versions::PEOPLE
+        let command = house::ModerationCommand { now_ms, ..command };
+        let min_version = if command.action.is_in_first_version() {
+            versions::ACCOUNTS_VERSION
         } else {
-            versions::ORDERS
+            versions::ORDERS_VERSION
         };
-        match self.have_logged(shard, since, Payload::House(ask)).await? {
-            Answer::House(ruled) => Ok(ruled),
+        match self
+            .commit_payload(shard, min_version, Payload::Moderation(command))
+            .await?
+        {
+            ApplyResponse::Moderation(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
     }
@@ -103,32 +118,40 @@ impl Host {
     ///
     /// # Errors
     /// As for `person`. An inner `NotFound` means that the auction did not sell.
-    pub async fn deal(
+    pub async fn execute_order_command(
         &self,
         shard: ShardId,
         auction: &AuctionId,
-        ask: Option<order::Ask>,
-    ) -> Result<Ordered, ReadError> {
-        let Some(ask) = ask else {
-            let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
-            confirmed(&seat.group).await?;
-            let order = seat.group.replica.order(auction).await?;
+        command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, ReadError> {
+        let Some(command) = command else {
+            let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+            read_barrier(&local.group).await?;
+            let order = local.group.replica.order(auction).await?;
             return Ok(order.ok_or(Reason::NotFound));
         };
         let now_ms = self.wall_ms();
-        let ask = order::Ask { now_ms, ..ask };
-        match self.have_logged(shard, versions::ORDERS, Payload::Order(ask)).await? {
-            Answer::Order(ordered) => Ok(ordered),
+        let command = order::OrderCommand { now_ms, ..command };
+        match self
+            .commit_payload(shard, versions::ORDERS_VERSION, Payload::Order(command))
+            .await?
+        {
+            ApplyResponse::Order(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
     }
 
     /// Orders with an outstanding payment operation, in the shards that this node leads.
     #[must_use]
-    pub fn uncleared(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+    pub fn orders_awaiting_payment_op(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
         let mut all = Vec::new();
-        for seat in self.inner.seats().iter().filter(|seat| seat.group.led().leading) {
-            all.extend(seat.group.replica.state.read().orders.uncleared());
+        for local in self
+            .inner
+            .replicas()
+            .iter()
+            .filter(|local| local.group.current_leadership().leading)
+        {
+            all.extend(local.group.replica.state.read().orders.uncleared());
         }
         all
     }
@@ -137,63 +160,81 @@ impl Host {
     ///
     /// # Errors
     /// As for `person`. An inner `NotFound` means that the item has no media.
-    pub async fn goods(
+    pub async fn execute_media_command(
         &self,
         shard: ShardId,
         auction: &AuctionId,
-        ask: Option<goods::Ask>,
-    ) -> Result<goods::Shown, ReadError> {
-        let Some(ask) = ask else {
-            let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
-            let state = seat.group.replica.state.read();
-            let gallery = state.galleries.get(auction);
-            return Ok(gallery.map(|gallery| gallery.goods.clone()).ok_or(Reason::NotFound));
+        command: Option<goods::MediaCommand>,
+    ) -> Result<goods::MediaResult, ReadError> {
+        let Some(command) = command else {
+            let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+            let state = local.group.replica.state.read();
+            let gallery = state.item_media.get(auction);
+            return Ok(gallery.map(|gallery| gallery.items.clone()).ok_or(Reason::NotFound));
         };
         let now_ms = self.wall_ms();
-        let ask = goods::Ask { now_ms, ..ask };
-        match self.have_logged(shard, versions::ORDERS, Payload::Goods(ask)).await? {
-            Answer::Goods(shown) => Ok(shown),
+        let command = goods::MediaCommand { now_ms, ..command };
+        match self
+            .commit_payload(shard, versions::ORDERS_VERSION, Payload::ItemMedia(command))
+            .await?
+        {
+            ApplyResponse::ItemMedia(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
     }
 
     /// Local read of the media processing jobs that a worker can claim.
     #[must_use]
-    pub fn undone(&self) -> Vec<Job> {
+    pub fn claimable_media_jobs(&self) -> Vec<MediaJob> {
         let now_ms = self.wall_ms();
-        let mut undone = Vec::new();
-        for seat in self.inner.seats() {
-            undone.extend(seat.group.replica.state.read().galleries.jobs(&Sought::Free, now_ms));
+        let mut claimable = Vec::new();
+        for local in self.inner.replicas() {
+            claimable.extend(
+                local
+                    .group
+                    .replica
+                    .state
+                    .read()
+                    .item_media
+                    .jobs(&JobFilter::Claimable, now_ms),
+            );
         }
-        undone
+        claimable
     }
 
     /// The first `limit` media processing jobs that match the filter, in the shards that this node leads.
     #[must_use]
-    pub fn jobs(&self, sought: &Sought, limit: usize) -> Vec<Job> {
-        let (now_ms, seats) = (self.wall_ms(), self.inner.seats());
+    pub fn media_jobs(&self, filter: &JobFilter, limit: usize) -> Vec<MediaJob> {
+        let (now_ms, locals) = (self.wall_ms(), self.inner.replicas());
         let mut jobs = Vec::new();
-        for seat in seats.iter().filter(|seat| seat.group.led().leading) {
-            jobs.extend(seat.group.replica.state.read().galleries.jobs(sought, now_ms));
+        for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
+            jobs.extend(local.group.replica.state.read().item_media.jobs(filter, now_ms));
         }
-        goods::first(jobs, limit)
+        goods::first_page(jobs, limit)
     }
 
     /// Cluster wall time: the median of the nodes' clocks.
     #[must_use]
     pub fn wall_ms(&self) -> u64 {
-        self.inner.pulse.fleet().wall().ms
+        self.inner.liveness.cluster_time().wall().ms
     }
 
     /// Commits a payload that bypasses the shard's clock. This node must be the leader.
-    async fn have_logged(&self, shard: ShardId, since: u32, payload: Payload) -> Result<Answer, ReadError> {
-        self.knows(since, &payload)?;
-        let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
-        let known = seat.group.led();
-        if !known.leading {
-            return Err(ReadError::NotLeader { hint: known.leader });
+    async fn commit_payload(
+        &self,
+        shard: ShardId,
+        min_version: u32,
+        payload: Payload,
+    ) -> Result<ApplyResponse, ReadError> {
+        self.check_cluster_version(min_version, &payload)?;
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let leadership = local.group.current_leadership();
+        if !leadership.leading {
+            return Err(ReadError::NotLeader {
+                hint: leadership.leader,
+            });
         }
-        let logged = seat.group.decree(known.term, payload).await;
+        let logged = local.group.write_with_timeout(leadership.term, payload).await;
         logged.map_err(|error| match error {
             ProposeError::NotLeader { .. } => ReadError::NotLeader { hint: None },
             ProposeError::Unknown => ReadError::Unavailable,
@@ -201,18 +242,18 @@ impl Host {
     }
 
     /// Rejects a payload below cluster version `since`, because older builds cannot decode it and would stop.
-    fn knows(&self, since: u32, payload: &Payload) -> Result<(), ReadError> {
+    fn check_cluster_version(&self, min_version: u32, payload: &Payload) -> Result<(), ReadError> {
         let version = self.inner.map.borrow().cluster_version();
-        if version >= since {
+        if version >= min_version {
             return Ok(());
         }
         let what = match payload {
             Payload::Order(_) => "orders",
-            Payload::Goods(_) => "pictures and films",
-            Payload::House(_) => "rules of rooms",
+            Payload::ItemMedia(_) => "pictures and films",
+            Payload::Moderation(_) => "rules of rooms",
             _ => "accounts",
         };
-        tracing::warn!(version, needs = since, what, "this waits for `cluster upgrade`");
+        tracing::warn!(version, needs = min_version, what, "this waits for `cluster upgrade`");
         Err(ReadError::Unavailable)
     }
 }

@@ -8,75 +8,78 @@
 //! Removal writes a tombstone to the WAL (a creation record with replica id 0), so it survives a crash. Replica ids are
 //! never reused: a later replica of the shard on this node has a new one.
 
-use super::{Inner, Seat, open::seat};
+use super::{HostInner, LocalReplica, open::open_replica};
 use crate::{
     cold,
-    group::NotOpened,
-    log_store::{Found, LogStore},
-    moves::{Here, Looked, NotStored},
-    port::Log,
+    group::GroupOpenError,
+    log_store::{LogStore, RecoveredLog},
+    moves::{MoveHandler, NodeReport, StoreMapError},
+    port::ReplicatedLog,
     snapshot::SnapshotFile,
-    state_machine::blocking,
-    types::{Answer, LogId, MetaCommand, Payload},
+    state_machine::run_blocking,
+    types::{ApplyResponse, LogId, MetaCommand, Payload},
     versions,
 };
 use futures_util::future::BoxFuture;
-use placement::{ClusterMap, NodeId, ReplicaId, ShardId, Work};
+use placement::{ClusterMap, GroupOp, NodeId, ReplicaId, ShardId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak, atomic::Ordering},
 };
 
 /// Reconciles the open replicas with the map.
-pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(), String> {
+pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap) -> Result<(), String> {
     let me = inner.options.node;
-    let open: Vec<Arc<Seat>> = inner.seats();
-    for seat in open {
-        let shard = seat.group.shard;
-        if map.is_sealed(shard) {
+    let open: Vec<Arc<LocalReplica>> = inner.replicas();
+    for local in open {
+        let shard = local.group.shard;
+        if map.is_fenced(shard) {
             tracing::warn!(shard = shard.0, "[shard_sealed] closed until it is founded anew");
-            shut_seat(inner, &seat).await;
+            close_replica(inner, &local).await;
             continue;
         }
-        match map.seat_on(shard, me) {
+        match map.assigned_replica(shard, me) {
             _ if shard == ShardId::META => {}
-            Some(given) if given == ReplicaId(seat.group.id) => {}
+            Some(assigned) if assigned == ReplicaId(local.group.id) => {}
             // The move that replaced a corrupt replica was rolled back. The old replica's data is gone, and it must not
             // restart empty. Keeping the newer replica on disk prevents that.
-            Some(older) if older < ReplicaId(seat.group.id) => shut_seat(inner, &seat).await,
-            _ => leave_seat(inner, &seat).await?,
+            Some(older) if older < ReplicaId(local.group.id) => close_replica(inner, &local).await,
+            _ => remove_replica(inner, &local).await?,
         }
     }
-    for (shard, replica) in map.seats_on(me) {
-        if shard == ShardId::META || inner.seat(shard).is_some() || map.is_sealed(shard) {
+    for (shard, replica) in map.assigned_replicas(me) {
+        if shard == ShardId::META || inner.replica(shard).is_some() || map.is_fenced(shard) {
             continue;
         }
-        if inner.born(shard) > Some(replica) {
+        if inner.closed_replica_id(shard) > Some(replica) {
             // The map is stale (replayed after a restart), or a move was rolled back. A newer map will follow.
             continue;
         }
-        if inner.was_lost(shard, replica) {
+        if inner.predates_data_dir(shard, replica) {
             // The mover sees that it stays closed, and replaces it.
             continue;
         }
-        let hurt = inner.hurt(shard, replica);
-        if let Some(why) = hurt {
+        let corruption = inner.wal_corruption(shard, replica);
+        if let Some(why) = corruption {
             // Other local replicas are unaffected. This one is rebuilt when the map assigns it a new id.
             tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica is hurt and stays shut");
             continue;
         }
-        match seat(inner, shard, replica.0, inner.first_members(map, shard)).await {
+        match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
             Ok(_) => {}
-            Err(NotOpened::Failed(why)) => return Err(why),
-            Err(NotOpened::Hurt(why, found)) => {
+            Err(GroupOpenError::Fatal(why)) => return Err(why),
+            Err(GroupOpenError::Corrupt(why, closed_log)) => {
                 tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica's stored data is missing or corrupt; it stays closed until it is rebuilt from its peers");
-                inner.found.lock().extend(found.map(|found| (shard.0, found)));
+                inner
+                    .closed_logs
+                    .lock()
+                    .extend(closed_log.map(|closed_log| (shard.0, closed_log)));
             }
         }
     }
-    for (shard, replica) in inner.gone(map) {
-        throw_away(inner, shard).await?;
-        inner.found.lock().remove(&shard.0);
+    for (shard, replica) in inner.unassigned_closed_replicas(map) {
+        delete_replica_data(inner, shard).await?;
+        inner.closed_logs.lock().remove(&shard.0);
         tracing::info!(
             shard = shard.0,
             replica = replica.0,
@@ -86,14 +89,14 @@ pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(
     Ok(())
 }
 
-async fn stop_seat(inner: &Arc<Inner>, seat: &Seat) {
-    let group = &seat.group;
-    inner.seats.write().remove(&group.shard);
-    inner.seats_version.fetch_add(1, Ordering::Release);
+async fn stop_replica(inner: &Arc<HostInner>, local: &LocalReplica) {
+    let group = &local.group;
+    inner.replicas.write().remove(&group.shard);
+    inner.replicas_version.fetch_add(1, Ordering::Release);
     // Watchers of the leaderships must forget this replica, or they would keep reporting the last leader that it saw.
-    inner.ground.led.send_modify(|changes| *changes += 1);
-    inner.service.remove(group.shard.0);
-    if let Some(proposer) = &seat.proposer {
+    inner.context.leadership_changes.send_modify(|changes| *changes += 1);
+    inner.registry.remove(group.shard.0);
+    if let Some(proposer) = &local.proposer {
         proposer.shutdown().await;
     }
     group.shutdown().await;
@@ -101,83 +104,101 @@ async fn stop_seat(inner: &Arc<Inner>, seat: &Seat) {
 }
 
 /// Closes a replica but keeps its data, so that it can be reopened.
-pub(super) async fn shut_seat(inner: &Arc<Inner>, seat: &Seat) {
-    stop_seat(inner, seat).await;
-    let group = &seat.group;
-    inner.found.lock().insert(group.shard.0, group.log.leave(group.id));
+pub(super) async fn close_replica(inner: &Arc<HostInner>, local: &LocalReplica) {
+    stop_replica(inner, local).await;
+    let group = &local.group;
+    inner
+        .closed_logs
+        .lock()
+        .insert(group.shard.0, group.log.to_recovered(group.id));
 }
 
 /// Closes replicas that hit a corrupt cold record while applying their log. Like replicas found corrupt at startup,
 /// they stay closed until the map assigns new ones to this node.
-pub(super) async fn shut_hurt(inner: &Arc<Inner>) {
-    for seat in inner.seats() {
-        let group = &seat.group;
-        let Some(why) = group.replica.hurt.get() else { continue };
+pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
+    for local in inner.replicas() {
+        let group = &local.group;
+        let Some(why) = group.replica.corruption.get() else {
+            continue;
+        };
         tracing::error!(shard = group.shard.0, replica = group.id, %why, "a replica's stored data is corrupt; it is closed until it is rebuilt from its peers");
-        stop_seat(inner, &seat).await;
-        let left = group.log.leave(group.id).hurt_by(why);
-        inner.found.lock().insert(group.shard.0, left);
+        stop_replica(inner, &local).await;
+        let closed_log = group.log.to_recovered(group.id).mark_corrupt(why);
+        inner.closed_logs.lock().insert(group.shard.0, closed_log);
     }
 }
 
-async fn throw_away(inner: &Arc<Inner>, shard: ShardId) -> Result<(), String> {
-    LogStore::disown(shard.0, &inner.ground.wal)
+async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(), String> {
+    LogStore::discard(shard.0, &inner.context.wal)
         .await
         .map_err(|error| format!("throwing a replica away: {error}"))?;
-    let file = SnapshotFile::new(&inner.ground.snapshots, shard.0);
-    let place = inner.ground.cold.clone();
-    blocking(move || {
+    let file = SnapshotFile::new(&inner.context.snapshots, shard.0);
+    let cold_dir = inner.context.cold.clone();
+    run_blocking(move || {
         file.remove()?;
-        cold::clear(&place.disk, &place.dir, shard.0)
+        cold::clear(&cold_dir.disk, &cold_dir.dir, shard.0)
     })
     .await
     .map_err(|error| format!("throwing a snapshot away: {error}"))
 }
 
-async fn leave_seat(inner: &Arc<Inner>, seat: &Seat) -> Result<(), String> {
-    let group = &seat.group;
-    stop_seat(inner, seat).await;
-    throw_away(inner, group.shard).await?;
+async fn remove_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<(), String> {
+    let group = &local.group;
+    stop_replica(inner, local).await;
+    delete_replica_data(inner, group.shard).await?;
     tracing::info!(shard = group.shard.0, replica = group.id, "a replica has moved away");
     Ok(())
 }
 
 /// The local handler for the mover's requests.
-pub(super) struct Own(pub(super) Weak<Inner>);
+pub(super) struct HostHandle(pub(super) Weak<HostInner>);
 
-impl Here for Own {
-    fn look(&self) -> Looked {
-        self.0.upgrade().map_or_else(Looked::default, |inner| inner.looked())
+impl MoveHandler for HostHandle {
+    fn report(&self) -> NodeReport {
+        self.0
+            .upgrade()
+            .map_or_else(NodeReport::default, |inner| inner.node_report())
     }
 
-    fn work(&self, shard: ShardId, work: Work, seen: Option<LogId>) -> BoxFuture<'static, Result<(), String>> {
+    fn execute(
+        &self,
+        shard: ShardId,
+        work: GroupOp,
+        expected_membership: Option<LogId>,
+    ) -> BoxFuture<'static, Result<(), String>> {
         let inner = self.0.clone();
         Box::pin(async move {
             let inner = inner.upgrade().ok_or("this node is stopping")?;
-            let seat = inner.seat(shard).ok_or("no replica of that shard here")?;
+            let local = inner.replica(shard).ok_or("no replica of that shard here")?;
             match work {
-                Work::HandOver(to) => seat.hand_over(to, |node| inner.pulse.can_lead(node)).await,
-                work => seat.group.change(work, seen).await,
+                GroupOp::TransferLeadership(to) => {
+                    local
+                        .transfer_leadership(to, |node| inner.liveness.can_lead(node))
+                        .await
+                }
+                work => local.group.change_membership(work, expected_membership).await,
             }
         })
     }
 
-    fn store(&self, expected: u64, map: ClusterMap) -> BoxFuture<'static, Result<(), NotStored>> {
+    fn store_map(&self, expected: u64, map: ClusterMap) -> BoxFuture<'static, Result<(), StoreMapError>> {
         let inner = self.0.clone();
         Box::pin(async move {
-            let seat = inner.upgrade().and_then(|inner| inner.seat(ShardId::META));
-            let group = seat.map(|seat| seat.group.clone()).ok_or(NotStored::NotLeader(None))?;
+            let local = inner.upgrade().and_then(|inner| inner.replica(ShardId::META));
+            let group = local
+                .map(|local| local.group.clone())
+                .ok_or(StoreMapError::NotLeader(None))?;
             let known = *group.leadership().borrow();
             if !known.leading {
-                return Err(NotStored::NotLeader(known.leader));
+                return Err(StoreMapError::NotLeader(known.leader));
             }
             let map = Box::new(map);
-            let command = Payload::Meta(MetaCommand::Steer { expected, map });
-            match group.decree(known.term, command).await {
-                Ok(Answer::Meta { stored: true, .. }) => Ok(()),
-                Ok(_) => Err(NotStored::Stale),
-                Err(crate::ProposeError::NotLeader { hint, .. }) => Err(NotStored::NotLeader(hint)),
-                Err(crate::ProposeError::Unknown) => Err(NotStored::Unknown(
+            let command = Payload::Meta(MetaCommand::UpdateMap { expected, map });
+            match group.write_with_timeout(known.term, command).await {
+                Ok(ApplyResponse::Meta { stored: true, .. }) => Ok(()),
+                Ok(_) => Err(StoreMapError::Stale),
+                Err(crate::ProposeError::NotLeader { hint, .. }) => Err(StoreMapError::NotLeader(hint)),
+                Err(crate::ProposeError::Unknown) => Err(StoreMapError::Unknown(
                     "no majority of shard 0 has answered: it may be stored, or may not".into(),
                 )),
             }
@@ -185,95 +206,99 @@ impl Here for Own {
     }
 }
 
-impl Inner {
+impl HostInner {
     /// The corruption in the WAL that prevents this replica from opening, if any.
-    pub(super) fn hurt(&self, shard: ShardId, replica: ReplicaId) -> Option<String> {
-        let found = self.found.lock();
-        found.get(&shard.0)?.hurt(replica.0).map(str::to_owned)
+    pub(super) fn wal_corruption(&self, shard: ShardId, replica: ReplicaId) -> Option<String> {
+        let closed_log = self.closed_logs.lock();
+        closed_log.get(&shard.0)?.corruption(replica.0).map(str::to_owned)
     }
 
     /// Whether a replica belongs to a previous data directory of this node, and so may have voted or acknowledged there.
     ///
     /// Replica ids only increase, and a directory gets its meta replica first. So any lower id without a log here is older
     /// than the directory.
-    fn was_lost(&self, shard: ShardId, replica: ReplicaId) -> bool {
-        let older = |meta: Arc<Seat>| replica.0 < meta.group.id;
-        self.born(shard) != Some(replica) && self.seat(ShardId::META).is_none_or(older)
+    fn predates_data_dir(&self, shard: ShardId, replica: ReplicaId) -> bool {
+        let older = |meta: Arc<LocalReplica>| replica.0 < meta.group.id;
+        self.closed_replica_id(shard) != Some(replica) && self.replica(ShardId::META).is_none_or(older)
     }
 
     /// The id of the shard's closed replica in the WAL, if any.
-    pub(super) fn born(&self, shard: ShardId) -> Option<ReplicaId> {
-        self.found.lock().get(&shard.0).and_then(Found::born).map(ReplicaId)
+    pub(super) fn closed_replica_id(&self, shard: ShardId) -> Option<ReplicaId> {
+        self.closed_logs
+            .lock()
+            .get(&shard.0)
+            .and_then(RecoveredLog::owner)
+            .map(ReplicaId)
     }
 
     /// Closed replicas that the map no longer assigns to this node. The map must have issued their ids, which rules out
     /// a stale map.
-    fn gone(&self, map: &ClusterMap) -> Vec<(ShardId, ReplicaId)> {
-        let found = self.found.lock();
-        let born = found
+    fn unassigned_closed_replicas(&self, map: &ClusterMap) -> Vec<(ShardId, ReplicaId)> {
+        let closed_log = self.closed_logs.lock();
+        let created = closed_log
             .iter()
-            .filter_map(|(shard, found)| Some((ShardId(*shard), ReplicaId(found.born()?))));
+            .filter_map(|(shard, closed_log)| Some((ShardId(*shard), ReplicaId(closed_log.owner()?))));
         let me = self.options.node;
-        let gone = |(shard, replica): &(ShardId, ReplicaId)| {
+        let is_unassigned = |(shard, replica): &(ShardId, ReplicaId)| {
             *shard != ShardId::META
-                && !map.is_sealed(*shard)
-                && map.seat_on(*shard, me).is_none()
-                && replica.0 <= map.replica_ids
+                && !map.is_fenced(*shard)
+                && map.assigned_replica(*shard, me).is_none()
+                && replica.0 <= map.last_replica_id
         };
-        born.filter(gone).collect()
+        created.filter(is_unassigned).collect()
     }
 
-    fn looked(&self) -> Looked {
+    fn node_report(&self) -> NodeReport {
         let me = self.options.node;
         // Read before the seats: the mover takes a replica that is missing at the current version for lost.
-        let version = self.seated.load(Ordering::Acquire);
-        let seats = self.seats();
-        let led = seats.iter().filter_map(|seat| {
-            let led = seat.group.as_led(me, closes_in(seat))?;
-            Some((seat.group.shard, led))
+        let version = self.reconciled_version.load(Ordering::Acquire);
+        let locals = self.replicas();
+        let led = locals.iter().filter_map(|local| {
+            let led = local.group.leader_report(me, next_timer_in_ms(local))?;
+            Some((local.group.shard, led))
         });
-        let found = self.found.lock();
-        let closed = found.iter().filter_map(|(shard, found)| {
-            let replica = ReplicaId(found.born()?);
-            Some((ShardId(*shard), (replica, found.tail())))
+        let closed_log = self.closed_logs.lock();
+        let closed = closed_log.iter().filter_map(|(shard, closed_log)| {
+            let replica = ReplicaId(closed_log.owner()?);
+            Some((ShardId(*shard), (replica, closed_log.last_term_and_index())))
         });
         let closed = closed.collect();
-        drop(found);
-        Looked {
+        drop(closed_log);
+        NodeReport {
             closed,
-            version,
+            map_version: version,
             led: led.collect(),
-            newest: versions::NEWEST,
-            build: versions::BUILD.into(),
-            seats: seats
+            max_cluster_version: versions::MAX_CLUSTER_VERSION,
+            build: versions::BUILD_VERSION.into(),
+            replicas: locals
                 .iter()
-                .map(|seat| (seat.group.shard, ReplicaId(seat.group.id)))
+                .map(|local| (local.group.shard, ReplicaId(local.group.id)))
                 .collect(),
-            tails: seats
+            tails: locals
                 .iter()
-                .map(|seat| (seat.group.shard, seat.group.log.tail()))
+                .map(|local| (local.group.shard, local.group.log.last_term_and_index()))
                 .collect(),
         }
     }
 
     /// The initial membership of a group. Empty unless the shard still has its bootstrap placement.
-    fn first_members(&self, map: &ClusterMap, shard: ShardId) -> BTreeMap<u64, crate::types::Home> {
-        let first = crate::meta::first_map(&self.options.founders, map.shards);
-        let mut born: Vec<(NodeId, ReplicaId)> = first.replicas_of(shard).to_vec();
+    fn initial_membership(&self, map: &ClusterMap, shard: ShardId) -> BTreeMap<u64, crate::types::ReplicaNode> {
+        let first = crate::meta::initial_map(&self.options.initial_members, map.shards);
+        let mut created: Vec<(NodeId, ReplicaId)> = first.replicas_of(shard).to_vec();
         let mut present: Vec<(NodeId, ReplicaId)> = map.replicas_of(shard).to_vec();
-        born.sort_unstable();
+        created.sort_unstable();
         present.sort_unstable();
-        let same = born == present && !map.steering.moves.contains_key(&shard);
+        let same = created == present && !map.rebalance.moves.contains_key(&shard);
         let members = present
             .iter()
-            .map(|(node, replica)| (replica.0, crate::types::Home(node.0)));
+            .map(|(node, replica)| (replica.0, crate::types::ReplicaNode(node.0)));
         if same { members.collect() } else { BTreeMap::new() }
     }
 }
 
 /// Milliseconds of shard time until the next timer of a shard that this node leads.
-fn closes_in(seat: &Seat) -> Option<u64> {
-    let reading = seat.proposer.as_ref()?.reading()?;
-    let due = seat.group.replica.state.read().shard.next_deadline()?;
+fn next_timer_in_ms(local: &LocalReplica) -> Option<u64> {
+    let reading = local.proposer.as_ref()?.reading()?;
+    let due = local.group.replica.state.read().shard.next_deadline()?;
     Some(due.0.saturating_sub(reading.now.0))
 }

@@ -10,15 +10,15 @@
 //!
 //! The admin API authorizes the caller.
 
-use super::{Host, seats::Own};
+use super::{Host, seats::HostHandle};
 use crate::{
     mover::wall_ms,
-    moves::{Crew, Looked, MovesService, NotStored},
-    port::Log,
+    moves::{MoveClient, MovesService, NodeReport, StoreMapError},
+    port::ReplicatedLog,
 };
 use placement::{
-    Change, ClusterMap, Facts, NodeId, Plan, Refusal, Said, ShardId, Standing, TEXT_MAX, Work, may_hand_over, may_stop,
-    plan,
+    AuditEntry, ChangeRejection, ClusterMap, GroupOp, MapChange, NodeId, NodeState, ObservedCluster, Plan, ShardId,
+    TEXT_MAX, check_safe_to_stop, check_safe_to_transfer, plan,
 };
 use proto::cluster::v1::moves_server::MovesServer;
 use std::{
@@ -28,17 +28,17 @@ use std::{
 };
 
 /// Timeout for storing a change.
-const STEER_PATIENCE: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before a retry.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// An operator's request to change the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ask {
+pub struct ChangeRequest {
     /// The change.
-    pub change: Change,
+    pub change: MapChange,
     /// The requester, for the audit log.
-    pub who: String,
+    pub requester: String,
     /// A reason for overriding the safety checks that allow it.
     pub force: Option<String>,
     /// Apply the change only if the map has this version.
@@ -46,7 +46,7 @@ pub struct Ask {
     /// Plan the change without storing it.
     pub dry_run: bool,
     /// For a joining node, the highest cluster version that its build supports.
-    pub newest: u32,
+    pub max_cluster_version: u32,
 }
 
 /// A node's build.
@@ -55,15 +55,15 @@ pub struct NodeVersion {
     /// The node.
     pub node: NodeId,
     /// Its build name and the highest cluster version that it supports, or `None` if it is unreachable.
-    pub known: Option<(String, u32)>,
+    pub build: Option<(String, u32)>,
 }
 
 /// Why a change failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum SteerError {
+pub enum ChangeError {
     /// The planner or a safety check refused it.
     #[error("{0}")]
-    Refused(Refusal),
+    Refused(ChangeRejection),
     /// There is no map yet, or shard 0 has no reachable leader.
     #[error("{0}")]
     Unavailable(String),
@@ -76,100 +76,110 @@ impl Host {
     /// The gRPC service for other nodes' movers. Mount it next to `raft_service`.
     #[must_use]
     pub fn moves_service(&self) -> MovesServer<MovesService> {
-        let here = Arc::new(Own(Arc::downgrade(&self.inner)));
+        let here = Arc::new(HostHandle(Arc::downgrade(&self.inner)));
         MovesServer::new(MovesService {
-            here: here.clone(),
+            handler: here.clone(),
             admission: here,
         })
     }
 
-    pub(super) fn crew(&self) -> Crew {
-        Crew {
+    pub(super) fn move_client(&self) -> MoveClient {
+        MoveClient {
             me: self.node(),
-            here: Arc::new(Own(Arc::downgrade(&self.inner))),
-            peers: self.inner.ground.peers.clone(),
+            handler: Arc::new(HostHandle(Arc::downgrade(&self.inner))),
+            peers: self.inner.context.peers.clone(),
         }
     }
 
     /// What blocks each shard move. Empty unless this node leads shard 0.
     #[must_use]
-    pub fn waits(&self) -> BTreeMap<ShardId, String> {
-        self.inner.waits.borrow().clone()
+    pub fn move_blockers(&self) -> BTreeMap<ShardId, String> {
+        self.inner.move_blockers.borrow().clone()
     }
 
     /// Plans a change and, unless it is a dry run, stores it. Returns what was planned.
     ///
     /// # Errors
-    /// See `SteerError`.
-    pub async fn steer(&self, ask: Ask) -> Result<Plan, SteerError> {
-        let deadline = Instant::now() + STEER_PATIENCE;
+    /// See `ChangeError`.
+    pub async fn apply_change(&self, request: ChangeRequest) -> Result<Plan, ChangeError> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         let mut maps = self.map();
         let mut hint = None;
         loop {
             let map = maps.borrow_and_update().clone();
             if map.epoch == 0 {
-                return Err(SteerError::Unavailable("this node has no map yet".into()));
+                return Err(ChangeError::Unavailable("this node has no map yet".into()));
             }
-            if let Some(of) = ask.version
-                && of != map.steering.version
+            if let Some(of) = request.version
+                && of != map.rebalance.version
             {
-                let now = map.steering.version;
-                return Err(SteerError::Refused(Refusal::Stale { of, now }));
+                let now = map.rebalance.version;
+                return Err(ChangeError::Refused(ChangeRejection::StalePlan {
+                    base: of,
+                    current: now,
+                }));
             }
             let rules = self.inner.options.moves.rules;
             let now_ms = wall_ms();
-            self.check_builds(&map, &ask).await.map_err(SteerError::Refused)?;
-            let planned = plan(&map, &ask.change, rules, now_ms, ask.force.as_deref()).map_err(SteerError::Refused)?;
-            self.check_stop(&map, &ask).await.map_err(SteerError::Refused)?;
-            if ask.dry_run {
+            self.check_builds(&map, &request).await.map_err(ChangeError::Refused)?;
+            let planned =
+                plan(&map, &request.change, rules, now_ms, request.force.as_deref()).map_err(ChangeError::Refused)?;
+            self.check_stop(&map, &request).await.map_err(ChangeError::Refused)?;
+            if request.dry_run {
                 return Ok(planned);
             }
             let mut next = planned.map.clone();
-            let said = said(&ask, now_ms, next.steering.version);
-            next.steering.say(said.clone());
-            match self.store(hint.take(), planned.base, next).await {
+            let audit_entry = audit_entry(&request, now_ms, next.rebalance.version);
+            next.rebalance.append_audit(audit_entry.clone());
+            match self.store_map(hint.take(), planned.base, next).await {
                 Ok(()) => {
-                    told(&said);
-                    let stored = maps.wait_for(|map| map.steering.version > planned.base);
+                    log_audit_entry(&audit_entry);
+                    let stored = maps.wait_for(|map| map.rebalance.version > planned.base);
                     let _ = tokio::time::timeout(deadline.saturating_duration_since(Instant::now()), stored).await;
                     return Ok(planned);
                 }
-                Err(NotStored::Unknown(why)) => return Err(SteerError::Unknown(why)),
-                Err(NotStored::NotLeader(other)) => hint = other,
-                Err(NotStored::Stale) => {}
+                Err(StoreMapError::Unknown(why)) => return Err(ChangeError::Unknown(why)),
+                Err(StoreMapError::NotLeader(other)) => hint = other,
+                Err(StoreMapError::Stale) => {}
             }
             if Instant::now() >= deadline {
-                return Err(SteerError::Unavailable("shard 0 has no leader that answers".into()));
+                return Err(ChangeError::Unavailable("shard 0 has no leader that answers".into()));
             }
             // Wait for a newer map or a new leader.
-            let _ = tokio::time::timeout(AGAIN, maps.changed()).await;
+            let _ = tokio::time::timeout(RETRY_DELAY, maps.changed()).await;
         }
     }
 
     /// Queries the build of every node that is neither lost nor decommissioned.
-    pub async fn versions(&self) -> Vec<NodeVersion> {
+    pub async fn node_versions(&self) -> Vec<NodeVersion> {
         let map = self.map().borrow().clone();
-        let gone = |node: &NodeId| matches!(map.standing(*node), Standing::Lost | Standing::Decommissioned);
+        let gone = |node: &NodeId| matches!(map.node_state(*node), NodeState::Lost | NodeState::Decommissioned);
         let here = map.nodes.keys().copied().filter(|node| !gone(node));
-        let looks = self.crew().looks(here).await.into_iter();
-        let version = |(node, looked): (NodeId, Option<Looked>)| NodeVersion {
+        let reports = self.move_client().poll_all(here).await.into_iter();
+        let version = |(node, report): (NodeId, Option<NodeReport>)| NodeVersion {
             node,
-            known: looked.map(|looked| (looked.build, looked.newest)),
+            build: report.map(|report| (report.build, report.max_cluster_version)),
         };
-        looks.map(version).collect()
+        reports.map(version).collect()
     }
 
     /// Checks that every build involved supports the required cluster version. A node may be downgraded after this
     /// check; it then stops itself when it learns of the new version.
-    async fn check_builds(&self, map: &placement::ClusterMap, ask: &Ask) -> Result<(), Refusal> {
-        let too_old = |node, newest, wanted| Refusal::TooOld { node, newest, wanted };
-        match &ask.change {
-            Change::Join(node) | Change::Rejoin { node, .. } if ask.newest.max(1) < map.cluster_version() => {
-                Err(too_old(node.id, ask.newest.max(1), map.cluster_version()))
+    async fn check_builds(&self, map: &placement::ClusterMap, request: &ChangeRequest) -> Result<(), ChangeRejection> {
+        let too_old = |node, newest, wanted| ChangeRejection::BuildTooOld { node, newest, wanted };
+        match &request.change {
+            MapChange::Join(node) | MapChange::Rejoin { node, .. }
+                if request.max_cluster_version.max(1) < map.cluster_version() =>
+            {
+                Err(too_old(
+                    node.id,
+                    request.max_cluster_version.max(1),
+                    map.cluster_version(),
+                ))
             }
-            Change::Upgrade(to) => {
-                for NodeVersion { node, known } in self.versions().await {
-                    let (_, newest) = known.ok_or(Refusal::Unheard(node))?;
+            MapChange::Upgrade(to) => {
+                for NodeVersion { node, build: known } in self.node_versions().await {
+                    let (_, newest) = known.ok_or(ChangeRejection::Unreachable(node))?;
                     if newest < *to {
                         return Err(too_old(node, newest, *to));
                     }
@@ -181,43 +191,57 @@ impl Host {
     }
 
     /// Checks that a node can be stopped safely. `force` overrides the check.
-    async fn check_stop(&self, map: &ClusterMap, ask: &Ask) -> Result<(), Refusal> {
-        match (&ask.change, &ask.force) {
-            (Change::Restart(node), None) => may_stop(map, &self.facts(map).await, &self.inner.options.moves, *node),
+    async fn check_stop(&self, map: &ClusterMap, request: &ChangeRequest) -> Result<(), ChangeRejection> {
+        match (&request.change, &request.force) {
+            (MapChange::Restart(node), None) => {
+                check_safe_to_stop(map, &self.collect_facts(map).await, &self.inner.options.moves, *node)
+            }
             _ => Ok(()),
         }
     }
 
     /// Collects the current status of every reachable node.
-    async fn facts(&self, map: &ClusterMap) -> Facts {
-        let looks = self.crew().looks(map.nodes.keys().copied()).await;
-        let mut facts = Facts::default();
-        for (node, looked) in looks.into_iter().filter_map(|(node, looked)| Some((node, looked?))) {
-            facts.seats.insert(node, looked.seats);
-            let led = looked.led.into_iter().map(|(shard, led)| (shard, led.facts));
+    async fn collect_facts(&self, map: &ClusterMap) -> ObservedCluster {
+        let reports = self.move_client().poll_all(map.nodes.keys().copied()).await;
+        let mut facts = ObservedCluster::default();
+        for (node, report) in reports.into_iter().filter_map(|(node, report)| Some((node, report?))) {
+            facts.open_replicas.insert(node, report.replicas);
+            let led = report.led.into_iter().map(|(shard, led)| (shard, led.facts));
             facts.groups.extend(led);
         }
         facts
     }
 
-    async fn store(&self, hint: Option<NodeId>, expected: u64, map: placement::ClusterMap) -> Result<(), NotStored> {
-        let seat = self.inner.seat(ShardId::META);
-        let leader = seat.and_then(|seat| seat.group.leadership().borrow().leader);
+    async fn store_map(
+        &self,
+        hint: Option<NodeId>,
+        expected: u64,
+        map: placement::ClusterMap,
+    ) -> Result<(), StoreMapError> {
+        let local = self.inner.replica(ShardId::META);
+        let leader = local.and_then(|local| local.group.leadership().borrow().leader);
         let Some(node) = hint.or(leader) else {
-            return Err(NotStored::NotLeader(None));
+            return Err(StoreMapError::NotLeader(None));
         };
-        self.crew().store(node, expected, map).await
+        self.move_client().store_map(node, expected, map).await
     }
 
     /// Checks with the leader that a leadership transfer would not be disruptive.
     ///
     /// # Errors
     /// If it would be, or the leader is unreachable.
-    pub async fn may_hand_over(&self, shard: ShardId, leader: NodeId) -> Result<(), Refusal> {
-        let looked = self.crew().look(leader).await.ok_or(Refusal::Unheard(leader))?;
-        match looked.led.get(&shard) {
-            Some(led) => may_hand_over(shard, &led.facts, &self.inner.options.moves),
-            None => Err(Refusal::NotWhole(shard, "it has no leader that answers".into())),
+    pub async fn check_leader_transfer(&self, shard: ShardId, leader: NodeId) -> Result<(), ChangeRejection> {
+        let report = self
+            .move_client()
+            .poll(leader)
+            .await
+            .ok_or(ChangeRejection::Unreachable(leader))?;
+        match report.led.get(&shard) {
+            Some(led) => check_safe_to_transfer(shard, &led.facts, &self.inner.options.moves),
+            None => Err(ChangeRejection::WouldLoseQuorum(
+                shard,
+                "it has no leader that answers".into(),
+            )),
         }
     }
 
@@ -225,31 +249,33 @@ impl Host {
     ///
     /// # Errors
     /// The reason why the transfer failed.
-    pub async fn hand_over(&self, shard: ShardId, leader: NodeId, to: Option<NodeId>) -> Result<(), String> {
-        self.crew().work(leader, shard, Work::HandOver(to), None).await
+    pub async fn transfer_leadership(&self, shard: ShardId, leader: NodeId, to: Option<NodeId>) -> Result<(), String> {
+        self.move_client()
+            .execute(leader, shard, GroupOp::TransferLeadership(to), None)
+            .await
     }
 }
 
 /// Writes to the audit log. The map keeps only the latest entries, so the nodes' logs are the full record.
-fn told(said: &Said) {
-    let Said {
-        who,
-        what,
-        why,
+fn log_audit_entry(audit_entry: &AuditEntry) {
+    let AuditEntry {
+        actor: who,
+        description: what,
+        force_reason: why,
         version,
         ..
-    } = said;
+    } = audit_entry;
     let forced = why.as_deref().unwrap_or_default();
     tracing::info!(target: "rushroom::audit", who, what, forced, version, "done");
 }
 
-fn said(ask: &Ask, at_ms: u64, version: u64) -> Said {
-    let short = |text: &str| text.chars().take(TEXT_MAX).collect::<String>();
-    Said {
+fn audit_entry(request: &ChangeRequest, at_ms: u64, version: u64) -> AuditEntry {
+    let truncate = |text: &str| text.chars().take(TEXT_MAX).collect::<String>();
+    AuditEntry {
         at_ms,
-        who: short(&ask.who),
-        what: short(&ask.change.to_string()),
-        why: ask.force.as_deref().map(short),
+        actor: truncate(&request.requester),
+        description: truncate(&request.change.to_string()),
+        force_reason: request.force.as_deref().map(truncate),
         version,
     }
 }

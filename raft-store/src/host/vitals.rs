@@ -13,10 +13,10 @@
 //!
 //! Counters and latencies are recorded where the events happen.
 
-use super::{Host, Inner, Seat};
-use crate::{metrics, port::Log, versions};
-use auction::goods::Stage;
-use placement::{ClusterMap, NodeId, ShardId, Standing};
+use super::{Host, HostInner, LocalReplica};
+use crate::{metrics, port::ReplicatedLog, versions};
+use auction::goods::JobStatus;
+use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -24,58 +24,67 @@ use std::{
 
 impl Host {
     /// Updates this node's shard gauges. Call it just before rendering the metrics.
-    pub fn measure(&self) {
+    pub fn update_gauges(&self) {
         let map = self.inner.map.borrow().clone();
         if map.epoch == 0 {
             return;
         }
-        let seats = self.inner.seats();
-        let leading = |seat: &&Arc<Seat>| seat.group.leadership().borrow().leading && self.inner.has_majority(seat);
-        let led: BTreeSet<ShardId> = seats.iter().filter(leading).map(|seat| seat.group.shard).collect();
+        let locals = self.inner.replicas();
+        let leading =
+            |local: &&Arc<LocalReplica>| local.group.leadership().borrow().leading && self.inner.has_majority(local);
+        let led: BTreeSet<ShardId> = locals.iter().filter(leading).map(|local| local.group.shard).collect();
         for shard in map.placement.keys() {
             metrics::leads(*shard, led.contains(shard));
         }
-        for stage in Stage::UNDONE {
-            let ours = seats.iter().filter(|seat| led.contains(&seat.group.shard));
-            let counts = ours.map(|seat| seat.group.replica.state.read().galleries.count(stage));
-            metrics::undone(stage, counts.sum());
+        for stage in JobStatus::UNFINISHED {
+            let ours = locals.iter().filter(|local| led.contains(&local.group.shard));
+            let counts = ours.map(|local| local.group.replica.state.read().item_media.count_by_status(stage));
+            metrics::pending_media_jobs(stage, counts.sum());
         }
         // Start from 0, so that a node without lag does not keep its previous value.
         let mut lag: BTreeMap<NodeId, u64> = map.nodes.keys().map(|node| (*node, 0)).collect();
-        for (node, entries) in seats.iter().flat_map(|seat| seat.group.followers()) {
+        for (node, entries) in locals.iter().flat_map(|local| local.group.follower_lags()) {
             let most = lag.entry(node).or_default();
             *most = entries.max(*most);
         }
         for (node, entries) in lag.into_iter().filter(|(node, _)| *node != self.node()) {
-            metrics::lag(node, entries);
+            metrics::replication_lag(node, entries);
         }
-        metrics::shut(self.inner.shut(&map));
-        metrics::versions(map.cluster_version(), versions::NEWEST);
-        metrics::map(map.steering.version, peers(&map, self.node()), map.steering.paused);
+        metrics::offline_replicas(self.inner.offline_replicas(&map));
+        metrics::versions(map.cluster_version(), versions::MAX_CLUSTER_VERSION);
+        metrics::cluster_map(
+            map.rebalance.version,
+            expected_peers(&map, self.node()),
+            map.rebalance.paused,
+        );
     }
 }
 
-impl Inner {
+impl HostInner {
     /// Whether a quorum of the group's voters is on live nodes. A quiesced leader never contacts its followers, so it
     /// keeps its role after losing them, although it cannot commit.
-    fn has_majority(&self, seat: &Seat) -> bool {
-        let lives = |(id, node): &&(u64, NodeId)| *id == seat.group.id || self.pulse.lives(*node);
-        let sets = seat.group.voters();
-        sets.iter().all(|set| set.iter().filter(lives).count() * 2 > set.len())
+    fn has_majority(&self, local: &LocalReplica) -> bool {
+        let is_alive = |(id, node): &&(u64, NodeId)| *id == local.group.id || self.liveness.is_alive(*node);
+        let sets = local.group.voters();
+        sets.iter()
+            .all(|set| set.iter().filter(is_alive).count() * 2 > set.len())
     }
 
     /// Number of replicas that are assigned to this node but not open.
-    fn shut(&self, map: &ClusterMap) -> usize {
+    fn offline_replicas(&self, map: &ClusterMap) -> usize {
         let open = |(shard, replica): &(ShardId, placement::ReplicaId)| {
-            self.seat(*shard).is_some_and(|seat| seat.group.id == replica.0)
+            self.replica(*shard).is_some_and(|local| local.group.id == replica.0)
         };
-        map.seats_on(self.options.node).filter(|seat| !open(seat)).count()
+        map.assigned_replicas(self.options.node)
+            .filter(|local| !open(local))
+            .count()
     }
 }
 
 /// Number of peers that should be reachable.
-fn peers(map: &ClusterMap, me: NodeId) -> usize {
-    let standing = |node: &NodeId| map.steering.standings.get(node).copied().unwrap_or_default();
-    let stays = |node: &&NodeId| **node != me && !matches!(standing(node), Standing::Lost | Standing::Decommissioned);
-    map.nodes.keys().filter(stays).count()
+fn expected_peers(map: &ClusterMap, me: NodeId) -> usize {
+    let state = |node: &NodeId| map.rebalance.node_states.get(node).copied().unwrap_or_default();
+    let is_expected =
+        |node: &&NodeId| **node != me && !matches!(state(node), NodeState::Lost | NodeState::Decommissioned);
+    map.nodes.keys().filter(is_expected).count()
 }

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::{
-    Found, LogStore,
+    LogStore, RecoveredLog,
     tests::{append, log_id},
 };
 use crate::{
@@ -10,7 +10,7 @@ use crate::{
     types::Vote,
     wal::{
         self, Wal,
-        sim_disk::{Faults, SimDisk},
+        sim_disk::{DiskFaults, FaultyDisk},
     },
 };
 use futures_util::FutureExt;
@@ -18,13 +18,13 @@ use openraft::{RaftLogReader, storage::RaftLogStorage};
 use rand::{SeedableRng, rngs::StdRng};
 use std::{path::Path, pin::pin};
 
-async fn open(disk: &SimDisk) -> LogStore {
-    let options = wal::Options {
+async fn open(disk: &FaultyDisk) -> LogStore {
+    let options = wal::WalOptions {
         segment_bytes: 64 * 1024,
         preallocate: false,
-        ..wal::Options::default()
+        ..wal::WalOptions::default()
     };
-    let mut found = Found::default();
+    let mut found = RecoveredLog::default();
     let mut visit = |_, kind, payload| found.take(kind, payload);
     let wal = Wal::open_on(disk.clone(), Path::new("wal"), options, &mut visit).unwrap();
     let raft = RaftOptions::default();
@@ -35,25 +35,25 @@ async fn open(disk: &SimDisk) -> LogStore {
 #[tokio::test]
 async fn a_truncation_survives_a_power_loss_once_it_returns() {
     for seed in 0..16 {
-        let disk = SimDisk::default();
+        let disk = FaultyDisk::default();
         let mut log = open(&disk).await;
         append(&mut log, 1, 0..10).await;
         let wal = log.wal.clone();
-        disk.set(Faults {
-            hangs: true,
-            ..Faults::default()
+        disk.set_faults(DiskFaults {
+            sync_hangs: true,
+            ..DiskFaults::default()
         });
         let mut truncation = pin!(log.truncate_after(Some(log_id(1, 3))));
         if truncation.as_mut().now_or_never().is_none() {
-            disk.set(Faults::default());
+            disk.set_faults(DiskFaults::default());
             truncation.await.unwrap();
         }
-        let crashed = disk.crash(&mut StdRng::seed_from_u64(seed));
-        disk.set(Faults::default());
+        let crashed = disk.after_power_loss(&mut StdRng::seed_from_u64(seed));
+        disk.set_faults(DiskFaults::default());
         wal.close();
         let recovered = open(&crashed).await;
         recovered.wal.close();
-        assert_eq!(recovered.tail(), (1, 3), "seed {seed}");
+        assert_eq!(recovered.last_term_and_index(), (1, 3), "seed {seed}");
     }
 }
 
@@ -69,17 +69,21 @@ async fn recovery_keeps_only_a_log_that_continues_from_the_snapshot() {
         ("a stale tail has a later term", Some((2, 20)), 0, (2, 20), 4),
         ("the vote is behind the snapshot", Some((6, 20)), 0, (6, 20), 6),
     ] {
-        let disk = SimDisk::default();
+        let disk = FaultyDisk::default();
         let mut log = open(&disk).await;
         log.save_vote(&Vote::new(4, 1)).await.unwrap();
         append(&mut log, 3, 0..10).await;
         let snapshot = snapshot.map(|(term, index)| log_id(term, index));
         log.reconcile(snapshot).await.unwrap();
-        let recovered = open(&disk.crash(&mut StdRng::seed_from_u64(0))).await;
+        let recovered = open(&disk.after_power_loss(&mut StdRng::seed_from_u64(0))).await;
         for mut log in [log, recovered] {
             let kept = log.try_get_log_entries(..).await.unwrap().len();
             let vote = log.read_vote().await.unwrap().unwrap();
-            assert_eq!((kept, log.tail(), vote.leader_id.term), (entries, tail, term), "{case}");
+            assert_eq!(
+                (kept, log.last_term_and_index(), vote.leader_id.term),
+                (entries, tail, term),
+                "{case}"
+            );
             append(&mut log, term, tail.1 + 1..tail.1 + 2).await;
             log.wal.close();
         }

@@ -12,8 +12,8 @@
 //! ```
 
 use crate::{
-    types::{LeaderId, LogEntry, LogId, LogPayload, Logged, Vote},
-    wal::{Kind, Record},
+    types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Vote},
+    wal::{RecordKind, WalRecord},
     wire,
 };
 use bytes::{Buf, Bytes};
@@ -25,7 +25,7 @@ const NORMAL: u8 = 2;
 const MEMBERSHIP: u8 = 3;
 
 /// The approximate size of an entry, in memory and on disk.
-pub(super) fn size(entry: &LogEntry) -> usize {
+pub(super) fn entry_size(entry: &LogEntry) -> usize {
     let body = match &entry.payload {
         LogPayload::Normal(logged) => logged.bytes().len(),
         LogPayload::Blank | LogPayload::Membership(_) => 64,
@@ -33,9 +33,9 @@ pub(super) fn size(entry: &LogEntry) -> usize {
     body + 64
 }
 
-pub(super) fn entry(group: u32, entry: &LogEntry) -> Record {
-    let mut prefix = write_log_id(&entry.log_id);
-    let body = match &entry.payload {
+pub(super) fn entry_record(group: u32, entry_record: &LogEntry) -> WalRecord {
+    let mut prefix = write_log_id(&entry_record.log_id);
+    let body = match &entry_record.payload {
         LogPayload::Blank => {
             prefix.push(BLANK);
             Bytes::new()
@@ -49,15 +49,17 @@ pub(super) fn entry(group: u32, entry: &LogEntry) -> Record {
             Bytes::from(wire::membership_to(membership).encode_to_vec())
         }
     };
-    Record::new(group, Kind::Entry, prefix, body)
+    WalRecord::new(group, RecordKind::Entry, prefix, body)
 }
 
 pub(super) fn read_entry(mut bytes: Bytes) -> Result<LogEntry, String> {
     let log_id = take_log_id(&mut bytes)?;
-    let form = bytes.try_get_u8().map_err(|_| short("entry"))?;
-    let payload = match form {
+    let payload_type = bytes.try_get_u8().map_err(|_| malformed("entry"))?;
+    let payload = match payload_type {
         BLANK => LogPayload::Blank,
-        NORMAL => LogPayload::Normal(Logged::read(bytes).map_err(|bad| format!("entry {}: {bad}", log_id.index))?),
+        NORMAL => {
+            LogPayload::Normal(EncodedPayload::decode(bytes).map_err(|bad| format!("entry {}: {bad}", log_id.index))?)
+        }
         MEMBERSHIP => {
             let membership = proto::raft::v1::Membership::decode(bytes).map_err(|bad| bad.to_string())?;
             LogPayload::Membership(wire::membership_from(membership).map_err(|bad| bad.to_string())?)
@@ -77,7 +79,7 @@ pub(super) fn read_log_id(bytes: &Bytes) -> Result<LogId, String> {
 }
 
 fn take_log_id(bytes: &mut Bytes) -> Result<LogId, String> {
-    let mut word = || bytes.try_get_u64_le().map_err(|_| short("log id"));
+    let mut word = || bytes.try_get_u64_le().map_err(|_| malformed("log id"));
     let (index, term, replica) = (word()?, word()?, word()?);
     Ok(LogId {
         leader_id: LeaderId::new(term, replica),
@@ -95,12 +97,12 @@ pub(super) fn write_vote(vote: &Vote) -> Vec<u8> {
 
 pub(super) fn read_vote(bytes: &Bytes) -> Result<Vote, String> {
     let mut bytes = bytes.clone();
-    let mut word = || bytes.try_get_u64_le().map_err(|_| short("vote"));
+    let mut word = || bytes.try_get_u64_le().map_err(|_| malformed("vote"));
     let leader_id = LeaderId::new(word()?, word()?);
     let committed = match bytes.try_get_u8() {
         Ok(0) => false,
         Ok(1) => true,
-        _ => return Err(short("vote")),
+        _ => return Err(malformed("vote")),
     };
     Ok(Vote { leader_id, committed })
 }
@@ -110,50 +112,50 @@ pub(super) fn write_truncate(from: u64) -> Vec<u8> {
 }
 
 pub(super) fn read_truncate(bytes: &Bytes) -> Result<u64, String> {
-    bytes.clone().try_get_u64_le().map_err(|_| short("truncate"))
+    bytes.clone().try_get_u64_le().map_err(|_| malformed("truncate"))
 }
 
-pub(super) fn write_born(replica: u64) -> Vec<u8> {
+pub(super) fn write_replica_id(replica: u64) -> Vec<u8> {
     replica.to_le_bytes().to_vec()
 }
 
-pub(super) fn read_born(bytes: &Bytes) -> Result<u64, String> {
-    bytes.clone().try_get_u64_le().map_err(|_| short("born"))
+pub(super) fn read_replica_id(bytes: &Bytes) -> Result<u64, String> {
+    bytes.clone().try_get_u64_le().map_err(|_| malformed("born"))
 }
 
 /// Describes a record for operators. An entry shows only its log id, type and size, never user data.
-pub(crate) fn describe(kind: Kind, payload: &Bytes) -> String {
+pub(crate) fn describe(kind: RecordKind, payload: &Bytes) -> String {
     let id = |id: LogId| format!("{} of term {} by {}", id.index, id.leader_id.term, id.leader_id.node_id);
-    let said = match kind {
-        Kind::Entry => take_log_id(&mut payload.clone()).map(|entry| {
-            let (form, bytes) = (payload.get(24).copied(), payload.len().saturating_sub(25));
-            let form = match form {
+    let description = match kind {
+        RecordKind::Entry => take_log_id(&mut payload.clone()).map(|entry| {
+            let (payload_type, bytes) = (payload.get(24).copied(), payload.len().saturating_sub(25));
+            let payload_type = match payload_type {
                 Some(BLANK) => "blank",
                 Some(NORMAL) => "normal",
                 Some(MEMBERSHIP) => "membership",
                 _ => "of no known form",
             };
-            format!("{}, {form}, {bytes} bytes", id(entry))
+            format!("{}, {payload_type}, {bytes} bytes", id(entry))
         }),
-        Kind::Vote => read_vote(payload).map(|vote| {
+        RecordKind::Vote => read_vote(payload).map(|vote| {
             let committed = if vote.committed { ", a majority's" } else { "" };
             format!("term {} for {}{committed}", vote.leader_id.term, vote.leader_id.node_id)
         }),
-        Kind::Truncate => read_truncate(payload).map(|from| format!("from {from}")),
-        Kind::Purge => read_log_id(payload).map(|upto| format!("to {}", id(upto))),
-        Kind::Commit => read_log_id(payload).map(|upto| format!("to {}", id(upto))),
-        Kind::Born => read_born(payload).map(|replica| match replica {
+        RecordKind::Truncate => read_truncate(payload).map(|from| format!("from {from}")),
+        RecordKind::Purge => read_log_id(payload).map(|upto| format!("to {}", id(upto))),
+        RecordKind::Commit => read_log_id(payload).map(|upto| format!("to {}", id(upto))),
+        RecordKind::ReplicaCreated => read_replica_id(payload).map(|replica| match replica {
             0 => "no replica any more".to_owned(),
             replica => format!("replica {replica}"),
         }),
-        Kind::Seal => read_born(payload).map(|next| format!("next is {next}")),
-        Kind::Tally => read_born(payload).map(|shards| format!("{shards} shards")),
-        Kind::Cut => Ok("a torn end".to_owned()),
-        Kind::Hurt => Ok(String::from_utf8_lossy(payload).escape_debug().to_string()),
+        RecordKind::Footer => read_replica_id(payload).map(|next| format!("next is {next}")),
+        RecordKind::Tally => read_replica_id(payload).map(|shards| format!("{shards} shards")),
+        RecordKind::TornTail => Ok("a torn end".to_owned()),
+        RecordKind::Corrupt => Ok(String::from_utf8_lossy(payload).escape_debug().to_string()),
     };
-    said.unwrap_or_else(|bad| bad)
+    description.unwrap_or_else(|bad| bad)
 }
 
-fn short(what: &str) -> String {
+fn malformed(what: &str) -> String {
     format!("a {what} record is malformed")
 }

@@ -1,7 +1,7 @@
 //! Runs openraft's storage test suite on our log and state machine, and checks what survives a reopen.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::{Found, LogStore, Unwritten};
+use super::{LogStore, RecoveredLog, SkippedWrite};
 use crate::{
     cold::ColdStore,
     options::RaftOptions,
@@ -10,7 +10,7 @@ use crate::{
     types::{LeaderId, LogEntry, LogId, LogPayload, TypeConfig, Vote},
     wal::{self, Wal},
 };
-use auction::Limits;
+use auction::RejectionLimits;
 use openraft::{
     RaftLogReader, StorageError,
     storage::{IOFlushed, RaftLogStorage},
@@ -24,24 +24,24 @@ const GROUP: u32 = 4;
 const REPLICA: u64 = 7;
 
 /// Closes and deletes the test's WAL on drop.
-struct Ground {
+struct WalGuard {
     wal: Wal,
     _dir: tempfile::TempDir,
 }
 
-impl Drop for Ground {
+impl Drop for WalGuard {
     fn drop(&mut self) {
         self.wal.close();
     }
 }
 
-fn recover(dir: &Path) -> (Wal, HashMap<u32, Found>) {
-    let mut found: HashMap<u32, Found> = HashMap::new();
+fn recover(dir: &Path) -> (Wal, HashMap<u32, RecoveredLog>) {
+    let mut found: HashMap<u32, RecoveredLog> = HashMap::new();
     let mut visit = |group, kind, payload| found.entry(group).or_default().take(kind, payload);
-    let options = wal::Options {
+    let options = wal::WalOptions {
         segment_bytes: 64 * 1024,
         preallocate: false,
-        ..wal::Options::default()
+        ..wal::WalOptions::default()
     };
     let wal = Wal::open(dir, options, &mut visit).unwrap();
     (wal, found)
@@ -56,8 +56,8 @@ async fn reopen(dir: &Path, replica: u64) -> LogStore {
 
 struct Builder;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, Ground> for Builder {
-    async fn build(&self) -> Result<(Ground, LogStore, StateMachine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, WalGuard> for Builder {
+    async fn build(&self) -> Result<(WalGuard, LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let (wal, _) = recover(dir.path());
         let log = LogStore::open(GROUP, 0, wal.clone(), None, &RaftOptions::default())
@@ -68,13 +68,13 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Ground> for Builder {
             dir: dir.path().to_owned(),
         };
         let file = SnapshotFile::new(&place, GROUP);
-        let machine = StateMachine::open(log.clone(), file, Limits::default(), ColdStore::none()).unwrap();
-        Ok((Ground { wal, _dir: dir }, log, machine))
+        let machine = StateMachine::open(log.clone(), file, RejectionLimits::default(), ColdStore::empty()).unwrap();
+        Ok((WalGuard { wal, _dir: dir }, log, machine))
     }
 }
 
 #[test]
-fn openrafts_suite_for_storage_passes() {
+fn openraft_storage_suite_passes() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -104,12 +104,12 @@ pub(super) async fn append(log: &mut LogStore, term: u64, indexes: std::ops::Ran
 
 thread_local! {
     /// The write that logs on this thread skip, as an injected bug.
-    pub(super) static SKIPPED: std::cell::Cell<Option<Unwritten>> = const { std::cell::Cell::new(None) };
+    pub(super) static SKIPPED: std::cell::Cell<Option<SkippedWrite>> = const { std::cell::Cell::new(None) };
 }
 
 /// The state of a log after reopening.
 #[derive(PartialEq, Debug)]
-struct Left {
+struct ReopenedLog {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
@@ -117,11 +117,11 @@ struct Left {
     entries: Vec<LogId>,
 }
 
-async fn left(dir: &Path) -> Left {
+async fn reopened(dir: &Path) -> ReopenedLog {
     let mut log = reopen(dir, REPLICA).await;
     let state = log.get_log_state().await.unwrap();
     let entries = log.try_get_log_entries(0..100).await.unwrap();
-    let left = Left {
+    let reopened = ReopenedLog {
         vote: log.read_vote().await.unwrap(),
         committed: log.read_committed().await.unwrap(),
         purged: state.last_purged_log_id,
@@ -129,11 +129,11 @@ async fn left(dir: &Path) -> Left {
         entries: entries.iter().map(|entry| entry.log_id).collect(),
     };
     log.wal.close();
-    left
+    reopened
 }
 
 /// Writes a vote and ten entries, then replaces the last four with three from a new leader.
-async fn voted_and_cut(dir: &Path) {
+async fn vote_append_and_truncate(dir: &Path) {
     let mut log = reopen(dir, REPLICA).await;
     log.save_vote(&Vote::new(2, 9)).await.unwrap();
     log.save_vote(&Vote::new_committed(3, 1)).await.unwrap();
@@ -145,8 +145,8 @@ async fn voted_and_cut(dir: &Path) {
     log.wal.close();
 }
 
-fn as_it_was_left() -> Left {
-    Left {
+fn expected_log() -> ReopenedLog {
+    ReopenedLog {
         vote: Some(Vote::new_committed(3, 1)),
         committed: Some(log_id(3, 7)),
         purged: Some(log_id(1, 2)),
@@ -158,46 +158,46 @@ fn as_it_was_left() -> Left {
 }
 
 #[tokio::test]
-async fn a_vote_and_a_log_survive_as_they_were_left() {
+async fn vote_and_entries_survive_a_reopen() {
     let dir = tempfile::tempdir().unwrap();
-    voted_and_cut(dir.path()).await;
-    assert_eq!(left(dir.path()).await, as_it_was_left());
+    vote_append_and_truncate(dir.path()).await;
+    assert_eq!(reopened(dir.path()).await, expected_log());
 }
 
 /// Shows that the previous test detects a skipped write. Simulations rarely expose a skipped truncation: the new
 /// entries must end before the old ones did, and the process must crash before more arrive.
 #[tokio::test]
-async fn what_is_not_written_is_missed() {
+async fn skipped_writes_are_detected() {
     for (skipped, without) in [
         (
-            Unwritten::Vote,
-            Left {
+            SkippedWrite::Vote,
+            ReopenedLog {
                 vote: None,
-                ..as_it_was_left()
+                ..expected_log()
             },
         ),
         (
-            Unwritten::Cut,
-            Left {
+            SkippedWrite::Truncate,
+            ReopenedLog {
                 // The old leader's last entry reappears and is even treated as committed.
                 last: Some(log_id(1, 9)),
                 committed: Some(log_id(1, 9)),
-                entries: [as_it_was_left().entries, vec![log_id(1, 9)]].concat(),
-                ..as_it_was_left()
+                entries: [expected_log().entries, vec![log_id(1, 9)]].concat(),
+                ..expected_log()
             },
         ),
     ] {
         let dir = tempfile::tempdir().unwrap();
         SKIPPED.set(Some(skipped));
-        voted_and_cut(dir.path()).await;
+        vote_append_and_truncate(dir.path()).await;
         SKIPPED.set(None);
-        assert_eq!(left(dir.path()).await, without, "{skipped:?}");
+        assert_eq!(reopened(dir.path()).await, without, "{skipped:?}");
     }
 }
 
 /// A granted vote is written at once, and a committed vote only with the leader's first entries.
 #[tokio::test]
-async fn an_election_costs_no_write_of_its_own() {
+async fn committed_vote_is_deferred_to_the_next_append() {
     let dir = tempfile::tempdir().unwrap();
     let (given, elected) = (Vote::new(4, 2), Vote::new_committed(4, 2));
     for (entries, found) in [(false, given), (true, elected)] {
@@ -216,7 +216,7 @@ async fn an_election_costs_no_write_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_rewritten_log_is_the_same_log() {
+async fn rewrite_preserves_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = reopen(dir.path(), REPLICA).await;
     append(&mut log, 1, 0..20).await;
@@ -237,7 +237,7 @@ async fn a_rewritten_log_is_the_same_log() {
 
 /// Once its segment is deleted, a vote survives as a copy in the later segments' checkpoints.
 #[tokio::test]
-async fn a_vote_outlives_the_segment_that_it_was_written_in() {
+async fn vote_survives_deletion_of_its_segment() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = reopen(dir.path(), REPLICA).await;
     let vote = Vote::new(9, 2);
@@ -265,7 +265,7 @@ async fn a_vote_outlives_the_segment_that_it_was_written_in() {
 
 /// A replica with a corrupt record cannot open, whatever else its log holds. A replica with a new id can.
 #[tokio::test]
-async fn a_hurt_replica_stays_shut_and_a_fresh_one_opens() {
+async fn corrupt_replica_stays_offline_and_a_new_id_opens() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = reopen(dir.path(), REPLICA).await;
     append(&mut log, 1, 0..10).await;
@@ -278,17 +278,17 @@ async fn a_hurt_replica_stays_shut_and_a_fresh_one_opens() {
     std::fs::write(&path, file).unwrap();
     let (wal, mut found) = recover(dir.path());
     let found = found.remove(&GROUP).unwrap();
-    assert!(found.hurt(REPLICA).is_some() && found.hurt(REPLICA + 1).is_none());
+    assert!(found.corruption(REPLICA).is_some() && found.corruption(REPLICA + 1).is_none());
     let there: Vec<u64> = found.entries().map(|entry| entry.log_id.index).collect();
     let gap = (0..10).find(|index| !there.contains(index)).unwrap();
     assert!(gap > 0 && there.last() == Some(&9), "{there:?}");
     assert_eq!(
-        found.tail(),
+        found.last_term_and_index(),
         (1, gap - 1),
         "what comes after a gap is of no use to anybody"
     );
-    let shut = LogStore::open(GROUP, REPLICA, wal.clone(), Some(found), &RaftOptions::default()).await;
-    assert!(shut.is_err_and(|why| why.contains("fresh id")));
+    let refused = LogStore::open(GROUP, REPLICA, wal.clone(), Some(found), &RaftOptions::default()).await;
+    assert!(refused.is_err_and(|why| why.contains("fresh id")));
     wal.close();
     let mut log = reopen(dir.path(), REPLICA + 1).await;
     assert_eq!(log.get_log_state().await.unwrap().last_log_id, None);
@@ -297,7 +297,7 @@ async fn a_hurt_replica_stays_shut_and_a_fresh_one_opens() {
 
 /// A new replica in an old directory must not inherit the old log or, above all, the old vote.
 #[tokio::test]
-async fn another_replicas_log_is_disowned() {
+async fn log_of_another_replica_is_discarded() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = reopen(dir.path(), REPLICA).await;
     log.save_vote(&Vote::new(5, 5)).await.unwrap();
@@ -329,11 +329,11 @@ async fn reads_for_followers_are_bounded_in_bytes_and_never_empty() {
 }
 
 #[tokio::test]
-async fn purging_keeps_the_bytes_it_is_told_to() {
+async fn purge_retains_the_requested_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = reopen(dir.path(), REPLICA).await;
     append(&mut log, 1, 0..10).await;
-    let check = |upto, keep, expected| assert_eq!(log.purgeable(upto, keep), expected, "upto {upto} keep {keep}");
+    let check = |upto, keep, expected| assert_eq!(log.purgeable_index(upto, keep), expected, "upto {upto} keep {keep}");
     check(9, 0, Some(9));
     check(5, 0, Some(5));
     check(9, 128 * 4, Some(5));
@@ -344,13 +344,13 @@ async fn purging_keeps_the_bytes_it_is_told_to() {
 
 /// A snapshot file that is truncated or has any corrupt byte is rejected.
 #[tokio::test]
-async fn a_damaged_snapshot_is_refused_at_every_byte() {
+async fn corrupt_snapshot_is_refused_at_every_byte() {
     use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine};
-    let (ground, _, mut machine) = Builder.build().await.unwrap();
+    let (guard, _, mut machine) = Builder.build().await.unwrap();
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     assert!(machine.get_current_snapshot().await.unwrap().is_some());
-    let path = ground._dir.path().join("shard-0004.snap");
+    let path = guard._dir.path().join("shard-0004.snap");
     let whole = std::fs::read(&path).unwrap();
     for at in (0..whole.len()).filter(|at| !(28..32).contains(at)) {
         let mut damaged = whole.clone();

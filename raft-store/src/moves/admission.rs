@@ -2,8 +2,8 @@
 //!
 //! `bootstrap` explains the protocol.
 
-use super::{Crew, LOOK_PATIENCE};
-use crate::{bootstrap::DiskState, codec::Wire, dial::Speaker, versions};
+use super::{MoveClient, STATUS_TIMEOUT};
+use crate::{bootstrap::DiskState, codec::ProtoCodec, dial::PeerIdentity, versions};
 use futures_util::future::BoxFuture;
 use placement::{Node, NodeId, ReplicaId};
 use proto::cluster::v1::{self as pb, moves_client::MovesClient};
@@ -14,21 +14,26 @@ use tonic::{Code, Request, Status, transport::Channel};
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The host's side of the admission RPCs.
-pub(crate) trait Admission: Send + Sync + 'static {
+pub(crate) trait AdmissionHandler: Send + Sync + 'static {
     /// Returns this node's state, and the newest meta replica of `caller` in this node's cluster map.
     fn identify(&self, caller: NodeId) -> Result<(DiskState, Option<ReplicaId>), Status>;
     /// Commits `Change::Rejoin`, and returns the fresh meta replica.
-    fn rejoin(&self, node: Node, replaces: ReplicaId, newest: u32) -> BoxFuture<'static, Result<ReplicaId, Status>>;
+    fn rejoin(
+        &self,
+        node: Node,
+        replaces: ReplicaId,
+        max_cluster_version: u32,
+    ) -> BoxFuture<'static, Result<ReplicaId, Status>>;
     /// Fails while this node is empty, so that it counts as down. It then remembers the caller as a peer to poll.
     fn check_member(&self, request: pb::LookRequest) -> Result<(), Status>;
 }
 
-impl Crew {
+impl MoveClient {
     /// Returns the state of a peer's data directory, or `None` if the peer does not reply.
     pub(crate) async fn identify(&self, peer: NodeId) -> Option<DiskState> {
         let mut client = self.client(peer).ok()?;
         let reply = client.identify(pb::IdentifyRequest { node: self.me.0 });
-        match tokio::time::timeout(LOOK_PATIENCE, reply).await.ok()? {
+        match tokio::time::timeout(STATUS_TIMEOUT, reply).await.ok()? {
             Ok(reply) => {
                 let reply = reply.into_inner();
                 let roster = reply.roster.into_iter().map(|(node, disk_id)| (NodeId(node), disk_id));
@@ -53,7 +58,7 @@ pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, 
         let request = pb::RejoinRequest {
             node: Some(node.to_proto()),
             replaces: identity.into_inner().meta_replica,
-            newest: versions::NEWEST,
+            newest: versions::MAX_CLUSTER_VERSION,
         };
         client.rejoin(request).await
     };
@@ -67,7 +72,10 @@ pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, 
     }
 }
 
-pub(super) fn serve_identify(host: &dyn Admission, request: &pb::IdentifyRequest) -> Result<pb::IdentifyReply, Status> {
+pub(super) fn serve_identify(
+    host: &dyn AdmissionHandler,
+    request: &pb::IdentifyRequest,
+) -> Result<pb::IdentifyReply, Status> {
     let (state, meta_replica) = host.identify(NodeId(request.node))?;
     let mut reply = pb::IdentifyReply {
         meta_replica: meta_replica.map_or(0, |replica| replica.0),
@@ -81,16 +89,16 @@ pub(super) fn serve_identify(host: &dyn Admission, request: &pb::IdentifyRequest
 }
 
 pub(super) async fn serve_rejoin(
-    host: &dyn Admission,
+    host: &dyn AdmissionHandler,
     request: Request<pb::RejoinRequest>,
 ) -> Result<pb::RejoinReply, Status> {
-    let caller = request.extensions().get::<Speaker>().copied();
+    let caller = request.extensions().get::<PeerIdentity>().copied();
     let request = request.into_inner();
     let node = request
         .node
         .ok_or_else(|| Status::invalid_argument("node is missing"))?;
     let node = Node::from_proto(node).map_err(|error| Status::invalid_argument(error.to_string()))?;
-    if caller.is_some_and(|Speaker(caller)| caller != node.id) {
+    if caller.is_some_and(|PeerIdentity(caller)| caller != node.id) {
         return Err(Status::permission_denied(
             "[not_yours] a node can only rejoin as itself",
         ));

@@ -6,7 +6,7 @@
 //! Node heartbeats and snapshots are not implemented.
 #![allow(clippy::unwrap_used)]
 
-use super::Peers;
+use super::PeerConnections;
 use crate::options::RaftOptions;
 use futures_util::{StreamExt, stream::BoxStream};
 use placement::NodeId;
@@ -20,9 +20,9 @@ use tokio_stream::wrappers::{TcpListenerStream, UnboundedReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 
 /// A timeout that only catches hangs.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const HANG_TIMEOUT: Duration = Duration::from_secs(30);
 
-type Answers = BoxStream<'static, Result<pb::Responses, Status>>;
+type ResponseStream = BoxStream<'static, Result<pb::Responses, Status>>;
 
 /// One incoming message, and the sender for its responses.
 pub(crate) struct Frame {
@@ -32,9 +32,9 @@ pub(crate) struct Frame {
 
 impl Frame {
     /// Sends `responses` as one message on the frame's stream.
-    pub(crate) fn answer(&self, responses: Vec<pb::Response>) {
-        let said = self.back.send(Ok(pb::Responses { responses }));
-        assert!(said.is_ok(), "the stream has ended");
+    pub(crate) fn respond(&self, responses: Vec<pb::Response>) {
+        let sent = self.back.send(Ok(pb::Responses { responses }));
+        assert!(sent.is_ok(), "the stream has ended");
     }
 }
 
@@ -44,35 +44,38 @@ pub(crate) struct Frames(mpsc::UnboundedReceiver<Frame>);
 impl Frames {
     /// Waits for the next frame.
     pub(crate) async fn next(&mut self) -> Frame {
-        tokio::time::timeout(PATIENCE, self.0.recv()).await.unwrap().unwrap()
+        tokio::time::timeout(HANG_TIMEOUT, self.0.recv())
+            .await
+            .unwrap()
+            .unwrap()
     }
 }
 
 /// Options with timeouts so long that no call expires.
-pub(crate) fn patient() -> RaftOptions {
+pub(crate) fn options_without_timeouts() -> RaftOptions {
     RaftOptions {
-        rpc: PATIENCE,
-        append_rpc: PATIENCE,
+        rpc_timeout: HANG_TIMEOUT,
+        append_timeout: HANG_TIMEOUT,
         ..RaftOptions::default()
     }
 }
 
 /// Starts a fake peer on loopback, and registers it in `peers` as `node`.
-pub(crate) async fn listen(peers: &Peers, node: NodeId) -> Frames {
+pub(crate) async fn listen(peers: &PeerConnections, node: NodeId) -> Frames {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     peers.set_addresses([(node, listener.local_addr().unwrap().to_string())]);
     let (tx, rx) = mpsc::unbounded_channel();
-    let server = tonic::transport::Server::builder().add_service(RaftServer::new(Fake(tx)));
+    let server = tonic::transport::Server::builder().add_service(RaftServer::new(FakePeer(tx)));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
     Frames(rx)
 }
 
-struct Fake(mpsc::UnboundedSender<Frame>);
+struct FakePeer(mpsc::UnboundedSender<Frame>);
 
-impl Fake {
-    fn take(&self, requests: Request<Streaming<pb::Requests>>) -> Response<Answers> {
+impl FakePeer {
+    fn serve(&self, requests: Request<Streaming<pb::Requests>>) -> Response<ResponseStream> {
         let (frames, mut requests) = (self.0.clone(), requests.into_inner());
-        let (back, answers) = mpsc::unbounded_channel();
+        let (back, responses) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             while let Ok(Some(message)) = requests.message().await {
                 let (requests, back) = (message.requests, back.clone());
@@ -82,21 +85,21 @@ impl Fake {
                 }
             }
         });
-        Response::new(UnboundedReceiverStream::new(answers).boxed())
+        Response::new(UnboundedReceiverStream::new(responses).boxed())
     }
 }
 
 #[tonic::async_trait]
-impl Raft for Fake {
-    type ControlStream = Answers;
-    type AppendStream = Answers;
+impl Raft for FakePeer {
+    type ControlStream = ResponseStream;
+    type AppendStream = ResponseStream;
 
-    async fn control(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<Answers>, Status> {
-        Ok(self.take(requests))
+    async fn control(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<ResponseStream>, Status> {
+        Ok(self.serve(requests))
     }
 
-    async fn append(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<Answers>, Status> {
-        Ok(self.take(requests))
+    async fn append(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<ResponseStream>, Status> {
+        Ok(self.serve(requests))
     }
 
     async fn snapshot(&self, _: Request<Streaming<pb::SnapshotChunk>>) -> Result<Response<pb::SnapshotReply>, Status> {

@@ -7,10 +7,10 @@ use std::{ops::Range, sync::Arc};
 const PEER: NodeId = NodeId(2);
 
 /// Queues one heartbeat per group, before the link task can run.
-fn say(peers: &Arc<Peers>, groups: Range<u32>) -> Vec<Calling> {
+fn send_heartbeats(peers: &Arc<PeerConnections>, groups: Range<u32>) -> Vec<PendingCall> {
     let call = |group| {
         let heartbeat = request::Body::Append(AppendRequest::default());
-        let sent = peers.call(PEER, Class::Control, group, 1, heartbeat, fake::PATIENCE);
+        let sent = peers.call(PEER, TrafficClass::Control, group, 1, heartbeat, fake::HANG_TIMEOUT);
         sent.unwrap_or_else(|error| panic!("group {group}: {error}"))
     };
     groups.map(call).collect()
@@ -22,21 +22,24 @@ fn answer(frame: &Frame) {
         call: request.call,
         body: Some(response::Body::Refused(format!("group {}", request.group))),
     };
-    frame.answer(frame.requests.iter().rev().map(of).collect());
+    frame.respond(frame.requests.iter().rev().map(of).collect());
 }
 
 /// Sends one call from each of `groups` groups at once, and checks the number of calls per frame.
 async fn check(groups: u32, sizes: &[usize]) {
-    let peers = Arc::new(Peers::new(fake::patient(), Dial::default()));
+    let peers = Arc::new(PeerConnections::new(
+        fake::options_without_timeouts(),
+        Connector::default(),
+    ));
     let mut frames = fake::listen(&peers, PEER).await;
     // The call that opens the link is sent alone.
-    let mut first = say(&peers, 0..1);
+    let mut first = send_heartbeats(&peers, 0..1);
     let frame = frames.next().await;
     assert_eq!(frame.requests.len(), 1);
     answer(&frame);
-    assert!(matches!(first[0].answer().await, Err(CallError::Refused(_))));
+    assert!(matches!(first[0].response().await, Err(CallError::Refused(_))));
 
-    let mut calls = say(&peers, 1..groups + 1);
+    let mut calls = send_heartbeats(&peers, 1..groups + 1);
     let mut seen: Vec<usize> = Vec::new();
     while seen.iter().sum::<usize>() < calls.len() {
         let frame = frames.next().await;
@@ -45,7 +48,7 @@ async fn check(groups: u32, sizes: &[usize]) {
     }
     assert_eq!(seen, sizes, "{groups} groups");
     for (call, group) in calls.iter_mut().zip(1_u32..) {
-        let answer = call.answer().await;
+        let answer = call.response().await;
         let own = matches!(&answer, Err(CallError::Refused(why)) if *why == format!("group {group}"));
         assert!(own, "group {group} of {groups}: {answer:?}");
     }
@@ -53,7 +56,7 @@ async fn check(groups: u32, sizes: &[usize]) {
 
 /// Heartbeats to one node take one frame per 64 groups, and each call gets its own response.
 #[tokio::test]
-async fn what_all_groups_say_to_a_node_in_one_turn_goes_together() {
+async fn concurrent_calls_of_all_groups_are_batched_into_frames() {
     check(1, &[1]).await;
     check(3, &[3]).await;
     check(64, &[64]).await;

@@ -27,55 +27,55 @@ use placement::NodeId;
 use std::{collections::BTreeMap, time::Duration};
 
 /// A gap between ticks of more than this many heartbeat intervals means that this process was frozen.
-const LATE_PACES: u64 = 4;
+const FREEZE_INTERVALS: u64 = 4;
 /// A quiesced peer is lost after this many of its announced intervals.
-const PAUSES: u64 = 3;
+const QUIESCED_MISSED_INTERVALS: u64 = 3;
 /// Cap on an announced interval, in lease durations.
-const PAUSE_SILENCES: u64 = 10;
+const MAX_INTERVAL_LEASES: u64 = 10;
 /// A peer that has never sent a heartbeat is lost this many lease durations after startup.
-const UNKNOWN_SILENCES: u64 = 3;
+const STARTUP_LEASES: u64 = 3;
 
 /// The timeout for a quiesced peer that uses the same heartbeat interval as this node.
-pub(crate) fn patience_at_rest(raft: &RaftOptions) -> Duration {
-    let pause = super::calm_pause(raft).min(raft.election_max * PAUSE_SILENCES as u32);
-    raft.election_max.max(pause * PAUSES as u32)
+pub(crate) fn quiesced_timeout(raft: &RaftOptions) -> Duration {
+    let interval = super::quiesced_heartbeat_interval(raft).min(raft.election_max * MAX_INTERVAL_LEASES as u32);
+    raft.election_max.max(interval * QUIESCED_MISSED_INTERVALS as u32)
 }
 
 #[derive(Debug)]
-struct Peer {
-    life: u64,
-    heard: u64,
+struct PeerLease {
+    incarnation: u64,
+    last_heartbeat: u64,
     /// When the peer appeared, returned or restarted.
-    since: u64,
+    alive_since: u64,
     lost_at: Option<u64>,
     leaving: bool,
-    unfit: bool,
+    unhealthy: bool,
     /// The announced interval until its next heartbeat, or 0 for the normal one.
-    next: u64,
+    next_interval_ms: u64,
     /// Number of open heartbeat streams from the peer.
-    ways: u32,
+    open_streams: u32,
     /// A connection to it was refused, and no heartbeat has arrived since.
     refused: bool,
     /// Its process is known to have exited.
-    surely: bool,
+    exited: bool,
 }
 
 /// The sender's status in a node heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Said {
+pub(crate) struct HeartbeatStatus {
     /// The process's incarnation.
-    pub(crate) life: u64,
+    pub(crate) incarnation: u64,
     /// The node is shutting down.
     pub(crate) leaving: bool,
     /// The node is too unhealthy to lead.
-    pub(crate) unfit: bool,
+    pub(crate) unhealthy: bool,
     /// For a quiesced node, the maximum milliseconds until its next heartbeat. 0 means the normal interval.
-    pub(crate) next: u64,
+    pub(crate) next_interval_ms: u64,
 }
 
 /// A peer's liveness.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Known {
+pub(crate) enum PeerLiveness {
     /// No heartbeat yet. The peer may still be starting.
     Unknown,
     /// Its heartbeats are arriving.
@@ -88,120 +88,128 @@ pub(crate) enum Known {
         /// When the failure was detected.
         at: u64,
         /// The process is known to have exited, so it cannot still be a leader.
-        surely: bool,
+        exited: bool,
     },
 }
 
 /// The failure detector: the leases of all peers.
 #[derive(Debug)]
-pub(crate) struct Lives {
-    pace: u64,
-    silence: u64,
-    began: u64,
-    looked: u64,
-    peers: BTreeMap<NodeId, Peer>,
+pub(crate) struct FailureDetector {
+    interval_ms: u64,
+    lease_ms: u64,
+    started_at: u64,
+    last_tick: u64,
+    peers: BTreeMap<NodeId, PeerLease>,
     changes: u64,
     /// Since when a local replica has been active, as seen by ticks.
-    awake: Option<u64>,
+    active_since: Option<u64>,
     /// Since when this node or any live peer has been active.
-    brisk: Option<u64>,
+    cluster_active_since: Option<u64>,
 }
 
 /// What a heartbeat changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Heard {
+pub(crate) struct HeartbeatEffect {
     /// The peer appeared, returned or restarted.
-    pub(crate) anew: bool,
+    pub(crate) newly_alive: bool,
     /// The cluster just left full quiescence, so the peer expects a prompt heartbeat from this node.
-    pub(crate) stirs: bool,
+    pub(crate) cluster_woke: bool,
 }
 
-impl Lives {
+impl FailureDetector {
     /// Starts with no known peers. `pace` is the heartbeat interval and `silence` the lease duration, in milliseconds.
-    pub(crate) fn new(pace: u64, silence: u64, now: u64) -> Lives {
-        Lives {
-            pace,
-            silence,
-            began: now,
-            looked: now,
+    pub(crate) fn new(interval_ms: u64, lease_ms: u64, now: u64) -> FailureDetector {
+        FailureDetector {
+            interval_ms,
+            lease_ms,
+            started_at: now,
+            last_tick: now,
             peers: BTreeMap::new(),
             changes: 0,
-            awake: Some(now),
-            brisk: Some(now),
+            active_since: Some(now),
+            cluster_active_since: Some(now),
         }
     }
 
     /// Records a heartbeat.
-    pub(crate) fn hear(&mut self, now: u64, node: NodeId, said: Said) -> Heard {
-        let Said {
-            life,
+    pub(crate) fn record_heartbeat(&mut self, now: u64, node: NodeId, status: HeartbeatStatus) -> HeartbeatEffect {
+        let HeartbeatStatus {
+            incarnation,
             leaving,
-            unfit,
-            next,
-        } = said;
-        let next = next.min(self.silence * PAUSE_SILENCES);
-        let known = self.peers.entry(node).or_insert(Peer {
-            life,
-            heard: now,
-            since: now,
+            unhealthy,
+            next_interval_ms,
+        } = status;
+        let next_interval_ms = next_interval_ms.min(self.lease_ms * MAX_INTERVAL_LEASES);
+        let lease = self.peers.entry(node).or_insert(PeerLease {
+            incarnation,
+            last_heartbeat: now,
+            alive_since: now,
             lost_at: Some(now),
             leaving,
-            unfit,
-            next,
-            ways: 0,
+            unhealthy,
+            next_interval_ms,
+            open_streams: 0,
             refused: false,
-            surely: false,
+            exited: false,
         });
-        (known.refused, known.surely) = (false, false);
-        let anew = known.lost_at.is_some() || known.life != life;
-        if anew {
-            (known.life, known.since, known.lost_at) = (life, now, None);
+        (lease.refused, lease.exited) = (false, false);
+        let newly_alive = lease.lost_at.is_some() || lease.incarnation != incarnation;
+        if newly_alive {
+            (lease.incarnation, lease.alive_since, lease.lost_at) = (incarnation, now, None);
         }
-        self.changes += u64::from(anew || (known.leaving, known.unfit) != (leaving, unfit));
-        (known.heard, known.leaving, known.unfit, known.next) = (now, leaving, unfit, next);
-        let brisk = self.brisk;
-        self.stir(now);
-        let stirs = brisk.is_none() && self.brisk.is_some();
-        Heard { anew, stirs }
+        self.changes += u64::from(newly_alive || (lease.leaving, lease.unhealthy) != (leaving, unhealthy));
+        (
+            lease.last_heartbeat,
+            lease.leaving,
+            lease.unhealthy,
+            lease.next_interval_ms,
+        ) = (now, leaving, unhealthy, next_interval_ms);
+        let cluster_active_since = self.cluster_active_since;
+        self.update_cluster_activity(now);
+        let cluster_woke = cluster_active_since.is_none() && self.cluster_active_since.is_some();
+        HeartbeatEffect {
+            newly_alive,
+            cluster_woke,
+        }
     }
 
     /// Updates whether any node is active.
-    fn stir(&mut self, now: u64) {
-        let awake = |peer: &Peer| peer.lost_at.is_none() && peer.next == 0;
-        let brisk = self.awake.is_some() || self.peers.values().any(awake);
-        self.brisk = brisk.then(|| self.brisk.unwrap_or(now));
+    fn update_cluster_activity(&mut self, now: u64) {
+        let active = |peer: &PeerLease| peer.lost_at.is_none() && peer.next_interval_ms == 0;
+        let cluster_active_since = self.active_since.is_some() || self.peers.values().any(active);
+        self.cluster_active_since = cluster_active_since.then(|| self.cluster_active_since.unwrap_or(now));
     }
 
     /// Records that a known peer opened a heartbeat stream.
-    pub(crate) fn way(&mut self, node: NodeId) {
+    pub(crate) fn stream_opened(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
-            peer.ways += 1;
+            peer.open_streams += 1;
         }
     }
 
     /// Records that a heartbeat stream closed. Returns `true` if that proves the peer's exit.
-    pub(crate) fn way_ended(&mut self, now: u64, node: NodeId) -> bool {
+    pub(crate) fn stream_closed(&mut self, now: u64, node: NodeId) -> bool {
         if let Some(peer) = self.peers.get_mut(&node) {
-            peer.ways = peer.ways.saturating_sub(1);
+            peer.open_streams = peer.open_streams.saturating_sub(1);
         }
-        self.judge(now, node)
+        self.detect_exit(now, node)
     }
 
     /// Records a refused connection. Returns `true` if that proves the peer's exit.
-    pub(crate) fn refused(&mut self, now: u64, node: NodeId) -> bool {
+    pub(crate) fn connection_refused(&mut self, now: u64, node: NodeId) -> bool {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.refused = true;
         }
-        self.judge(now, node)
+        self.detect_exit(now, node)
     }
 
-    fn judge(&mut self, now: u64, node: NodeId) -> bool {
+    fn detect_exit(&mut self, now: u64, node: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;
         };
-        let lost = peer.ways == 0 && peer.refused && !peer.surely;
+        let lost = peer.open_streams == 0 && peer.refused && !peer.exited;
         if lost {
-            peer.surely = true;
+            peer.exited = true;
             peer.lost_at = Some(now);
             self.changes += 1;
         }
@@ -210,51 +218,58 @@ impl Lives {
 
     /// Expires leases and returns the newly lost peers. `paused` is how long this node deliberately slept since the
     /// last tick. `awake` is whether any local replica is active.
-    pub(crate) fn look(&mut self, now: u64, paused: u64, awake: bool) -> Vec<NodeId> {
-        let gap = now.saturating_sub(self.looked);
-        self.looked = now;
-        let away = if gap > self.pace * LATE_PACES + paused { gap } else { 0 };
-        self.awake = awake.then(|| self.awake.map_or(now, |since| (since + away).min(now)));
+    pub(crate) fn tick(&mut self, now: u64, paused: u64, active: bool) -> Vec<NodeId> {
+        let gap = now.saturating_sub(self.last_tick);
+        self.last_tick = now;
+        let frozen_ms = if gap > self.interval_ms * FREEZE_INTERVALS + paused {
+            gap
+        } else {
+            0
+        };
+        self.active_since = active.then(|| self.active_since.map_or(now, |since| (since + frozen_ms).min(now)));
         let mut lost = Vec::new();
         for (node, peer) in &mut self.peers {
-            peer.heard = (peer.heard + away).min(now);
-            let (since, patience) = match self.awake {
+            peer.last_heartbeat = (peer.last_heartbeat + frozen_ms).min(now);
+            let (since, timeout) = match self.active_since {
                 // A quiesced peer that is alive learns of the wake-up and responds within one lease.
-                Some(awake) if peer.next > 0 => (peer.heard.max(awake), self.silence),
-                Some(_) => (peer.heard, self.silence),
-                None => (peer.heard, self.silence.max(peer.next * PAUSES)),
+                Some(active) if peer.next_interval_ms > 0 => (peer.last_heartbeat.max(active), self.lease_ms),
+                Some(_) => (peer.last_heartbeat, self.lease_ms),
+                None => (
+                    peer.last_heartbeat,
+                    self.lease_ms.max(peer.next_interval_ms * QUIESCED_MISSED_INTERVALS),
+                ),
             };
             #[cfg(feature = "sim")]
-            let patience = match crate::sim::planted(crate::sim::Plant::SilenceUnseen) {
+            let timeout = match crate::sim::is_enabled(crate::sim::Mutant::DeadNodeUndetected) {
                 true => u64::MAX,
-                false => patience,
+                false => timeout,
             };
-            if peer.lost_at.is_none() && now - since >= patience {
+            if peer.lost_at.is_none() && now - since >= timeout {
                 peer.lost_at = Some(now);
                 lost.push(*node);
             }
         }
         self.changes += lost.len() as u64;
-        self.stir(now);
+        self.update_cluster_activity(now);
         lost
     }
 
     /// A peer's liveness at `now`.
-    pub(crate) fn known(&self, now: u64, node: NodeId) -> Known {
+    pub(crate) fn liveness(&self, now: u64, node: NodeId) -> PeerLiveness {
         match self.peers.get(&node) {
-            Some(Peer {
+            Some(PeerLease {
                 lost_at: Some(at),
-                surely,
+                exited,
                 ..
-            }) => Known::Lost {
+            }) => PeerLiveness::Lost {
                 at: *at,
-                surely: *surely,
+                exited: *exited,
             },
-            Some(Peer { since, .. }) => Known::Alive { since: *since },
-            None if now < self.began + self.silence * UNKNOWN_SILENCES => Known::Unknown,
-            None => Known::Lost {
-                at: self.began,
-                surely: false,
+            Some(PeerLease { alive_since: since, .. }) => PeerLiveness::Alive { since: *since },
+            None if now < self.started_at + self.lease_ms * STARTUP_LEASES => PeerLiveness::Unknown,
+            None => PeerLiveness::Lost {
+                at: self.started_at,
+                exited: false,
             },
         }
     }
@@ -262,27 +277,29 @@ impl Lives {
     /// Whether a peer sent a heartbeat in the last `fresh` ms. During and just after full quiescence, its announced
     /// interval applies if that is longer.
     pub(crate) fn is_fresh(&self, now: u64, node: NodeId, fresh: u64) -> bool {
-        let rested = self.brisk.is_none_or(|since| now.saturating_sub(since) < self.silence);
-        let fresh = |peer: &Peer| {
-            let pause = if rested { peer.next * 3 / 2 } else { 0 };
-            now.saturating_sub(peer.heard) < fresh.max(pause)
+        let was_quiesced = self
+            .cluster_active_since
+            .is_none_or(|since| now.saturating_sub(since) < self.lease_ms);
+        let fresh = |peer: &PeerLease| {
+            let interval = if was_quiesced { peer.next_interval_ms * 3 / 2 } else { 0 };
+            now.saturating_sub(peer.last_heartbeat) < fresh.max(interval)
         };
         self.peers.get(&node).is_some_and(fresh)
     }
 
     /// Whether all nodes are quiesced, which allows the slow heartbeat rate.
-    pub(crate) fn all_rest(&self) -> bool {
-        self.brisk.is_none()
+    pub(crate) fn all_quiesced(&self) -> bool {
+        self.cluster_active_since.is_none()
     }
 
     /// Whether a peer announced its shutdown.
-    pub(crate) fn leaves(&self, node: NodeId) -> bool {
+    pub(crate) fn is_leaving(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.leaving)
     }
 
     /// Whether a peer reported itself too unhealthy to lead.
-    pub(crate) fn is_unfit(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.unfit)
+    pub(crate) fn is_unhealthy(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.unhealthy)
     }
 
     /// A counter that increments whenever a peer's state changes.
@@ -291,7 +308,7 @@ impl Lives {
     }
 
     /// Number of live peers.
-    pub(crate) fn alive(&self) -> usize {
+    pub(crate) fn alive_count(&self) -> usize {
         self.peers.values().filter(|peer| peer.lost_at.is_none()).count()
     }
 }

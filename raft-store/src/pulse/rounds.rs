@@ -15,17 +15,17 @@
 //! `pulse` handles incoming heartbeats. The decisions are made in `lives`, `watch` and `balance`.
 
 use super::{
-    Out, Pulse,
-    balance::{Balance, Stray},
+    NodeLiveness, Outbox,
+    balance::{LeaderBalancer, MisplacedLeader},
     lives, view,
-    view::Part,
-    watch::{Do, Watch},
+    view::ReplicaRole,
+    watch::{ElectionTimer, TimerAction},
 };
 use crate::{
-    clock::proposer::ProposerHandle, group::Group, host::Seat, metrics, options::RaftOptions, types::Vote, wire,
+    clock::proposer::ProposerHandle, group::Group, host::LocalReplica, metrics, options::RaftOptions, types::Vote, wire,
 };
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
-use placement::{ClusterMap, NodeId, ShardId, Standing};
+use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use proto::raft::v1 as pb;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -34,216 +34,217 @@ use std::{
 };
 
 /// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
-const FULL_LOOK: u64 = 1_000;
+const FULL_SCAN_MS: u64 = 1_000;
 /// Heartbeat interval multiplier of a node that just became calm, while it announces the slower rate.
-const CALM_FIRST: u32 = 2;
+const ANNOUNCING_MULTIPLIER: u32 = 2;
 /// Number of heartbeats that make that announcement.
-const CALM_LOOKS: u32 = 3;
+const ANNOUNCING_TICKS: u32 = 3;
 /// Heartbeat interval multiplier after the announcement.
-const CALM_PACES: u32 = 10;
+const QUIESCED_MULTIPLIER: u32 = 10;
 /// Milliseconds between attempts to transfer a shard whose clock stalls too often. Long, as the next leader's may too.
-const STRAINED_AGAIN: u64 = 60_000;
+const STALL_TRANSFER_BACKOFF_MS: u64 = 60_000;
 
 /// The heartbeat interval of a node that has been calm for a while.
-pub(crate) fn calm_pause(raft: &RaftOptions) -> Duration {
-    raft.heartbeat * CALM_PACES
+pub(crate) fn quiesced_heartbeat_interval(raft: &RaftOptions) -> Duration {
+    raft.heartbeat * QUIESCED_MULTIPLIER
 }
 
 /// The ticker's state for one replica.
-struct Charge {
-    seat: Arc<Seat>,
-    watch: Watch,
+struct TrackedReplica {
+    local: Arc<LocalReplica>,
+    timer: ElectionTimer,
     /// The time of the outstanding quiesce request, and the replica's `stirs` count then.
-    asked: Option<(u64, u64)>,
+    quiesce_requested: Option<(u64, u64)>,
     /// Index of the latest state digest sent to the followers.
-    marked: u64,
+    digest_index: u64,
     /// When this node last tried to transfer the shard because of clock stalls.
-    gave: Option<u64>,
+    last_stall_transfer: Option<u64>,
     /// The replica's vote when it was last seen as a follower.
-    follows: Option<Vote>,
+    follower_vote: Option<Vote>,
 }
 
 /// The ticker's state.
-struct Rounds {
-    pulse: Arc<Pulse>,
-    charges: BTreeMap<ShardId, Charge>,
+struct Ticker {
+    liveness: Arc<NodeLiveness>,
+    replicas: BTreeMap<ShardId, TrackedReplica>,
     /// Time of the last full check, in milliseconds. `spoke` is that of the last heartbeat.
-    looked: u64,
-    spoke: u64,
+    last_full_scan: u64,
+    last_heartbeat: u64,
     /// Whether this tick also checks quiesced groups.
-    full: bool,
+    full_scan: bool,
     /// All replicas are quiesced, and no Raft heartbeat is queued.
-    calm: bool,
+    quiesced: bool,
     /// Ticks since the node became calm.
-    calm_looks: u32,
+    quiesced_ticks: u32,
     /// The failure detector's change count at the last full check.
-    seen: u64,
+    seen_changes: u64,
     /// Shards led here that must send a heartbeat, because a follower's node returned.
-    to_speak: VecDeque<ShardId>,
-    out: Out,
-    balance: Balance,
+    heartbeat_queue: VecDeque<ShardId>,
+    out: Outbox,
+    balancer: LeaderBalancer,
     /// Node states in the cluster map at the last full check.
-    standings: BTreeMap<NodeId, Standing>,
+    node_states: BTreeMap<NodeId, NodeState>,
 }
 
 /// The host's state, as read on each tick.
-pub(crate) struct Now {
+pub(crate) struct HostView {
     /// Incremented whenever a replica opens or closes.
     pub(crate) version: u64,
     /// All local replicas, if `version` differs from the one that the ticker passed.
-    pub(crate) seats: Option<Vec<Arc<Seat>>>,
+    pub(crate) replicas: Option<Vec<Arc<LocalReplica>>>,
     pub(crate) map: Arc<ClusterMap>,
 }
 
 /// Runs the ticker until it is aborted or `host` returns `None`. `host` takes the last version that the ticker saw.
-pub(crate) async fn run(pulse: Arc<Pulse>, host: impl Fn(u64) -> Option<Now> + Send) {
-    let mut rounds = Rounds {
-        pulse: pulse.clone(),
-        charges: BTreeMap::new(),
-        looked: 0,
-        spoke: 0,
-        full: true,
-        calm: false,
-        calm_looks: 0,
-        seen: u64::MAX,
-        to_speak: VecDeque::new(),
+pub(crate) async fn run(liveness: Arc<NodeLiveness>, host: impl Fn(u64) -> Option<HostView> + Send) {
+    let mut ticker = Ticker {
+        liveness: liveness.clone(),
+        replicas: BTreeMap::new(),
+        last_full_scan: 0,
+        last_heartbeat: 0,
+        full_scan: true,
+        quiesced: false,
+        quiesced_ticks: 0,
+        seen_changes: u64::MAX,
+        heartbeat_queue: VecDeque::new(),
         out: BTreeMap::new(),
-        balance: Balance::default(),
-        standings: BTreeMap::new(),
+        balancer: LeaderBalancer::default(),
+        node_states: BTreeMap::new(),
     };
     let mut version = 0;
-    let mut woken = pulse.woken.subscribe();
-    let mut stirred = *woken.borrow();
-    let heartbeat = pulse.raft.heartbeat;
+    let mut wakeups = liveness.wakeups.subscribe();
+    let mut seen_wakeups = *wakeups.borrow();
+    let heartbeat = liveness.raft.heartbeat;
     loop {
-        let slow = rounds.calm && rounds.calm_looks >= CALM_LOOKS && pulse.lives.lock().all_rest();
-        let pace = match (slow, rounds.calm) {
-            (true, _) => calm_pause(&pulse.raft),
-            (false, true) => heartbeat * CALM_FIRST,
+        let slow =
+            ticker.quiesced && ticker.quiesced_ticks >= ANNOUNCING_TICKS && liveness.detector.lock().all_quiesced();
+        let interval = match (slow, ticker.quiesced) {
+            (true, _) => quiesced_heartbeat_interval(&liveness.raft),
+            (false, true) => heartbeat * ANNOUNCING_MULTIPLIER,
             (false, false) => heartbeat / 2,
         };
         tokio::select! {
-            () = tokio::time::sleep(pace) => {}
-            () = pulse.peers.news().notified() => {}
-            _ = woken.changed(), if rounds.calm => {}
+            () = tokio::time::sleep(interval) => {}
+            () = liveness.peers.ticker_wakeup().notified() => {}
+            _ = wakeups.changed(), if ticker.quiesced => {}
         }
-        for node in pulse.peers.take_refused() {
-            pulse.refused(node);
+        for node in liveness.peers.take_refused() {
+            liveness.connection_refused(node);
         }
         let Some(now) = host(version) else { return };
-        if let Some(seats) = now.seats {
-            rounds.take_on(seats);
+        if let Some(locals) = now.replicas {
+            ticker.sync_replicas(locals);
             version = now.version;
         }
         // Read before the tick, so that a concurrent wake-up triggers another.
-        let stirs = *pulse.woken.borrow();
-        rounds.calm &= stirs == stirred;
-        stirred = stirs;
-        let paused = if slow { rounds.pause() } else { 0 };
-        rounds.look(&now.map, paused).await;
-        rounds.speak();
+        let wakeup_count = *liveness.wakeups.borrow();
+        ticker.quiesced &= wakeup_count == seen_wakeups;
+        seen_wakeups = wakeup_count;
+        let paused = if slow { ticker.quiesced_interval_ms() } else { 0 };
+        ticker.tick(&now.map, paused).await;
+        ticker.send_node_heartbeats();
     }
 }
 
-impl Rounds {
-    fn take_on(&mut self, seats: Vec<Arc<Seat>>) {
-        let here: BTreeSet<ShardId> = seats.iter().map(|seat| seat.group.shard).collect();
-        self.charges.retain(|shard, _| here.contains(shard));
-        self.calm = false;
-        for seat in seats {
-            let now = self.pulse.now();
-            let known = self.charges.get(&seat.group.shard);
-            if known.is_none_or(|charge| !Arc::ptr_eq(&charge.seat, &seat)) {
-                let charge = Charge {
-                    seat: seat.clone(),
-                    watch: Watch::new(now),
-                    asked: None,
-                    marked: 0,
-                    gave: None,
-                    follows: None,
+impl Ticker {
+    fn sync_replicas(&mut self, locals: Vec<Arc<LocalReplica>>) {
+        let here: BTreeSet<ShardId> = locals.iter().map(|local| local.group.shard).collect();
+        self.replicas.retain(|shard, _| here.contains(shard));
+        self.quiesced = false;
+        for local in locals {
+            let now = self.liveness.now();
+            let known = self.replicas.get(&local.group.shard);
+            if known.is_none_or(|tracked| !Arc::ptr_eq(&tracked.local, &local)) {
+                let tracked = TrackedReplica {
+                    local: local.clone(),
+                    timer: ElectionTimer::new(now),
+                    quiesce_requested: None,
+                    digest_index: 0,
+                    last_stall_transfer: None,
+                    follower_vote: None,
                 };
-                self.charges.insert(seat.group.shard, charge);
+                self.replicas.insert(local.group.shard, tracked);
             }
         }
     }
 
-    /// `calm_pause` in milliseconds.
-    fn pause(&self) -> u64 {
-        self.pulse.options.pace * u64::from(CALM_PACES)
+    /// `quiesced_heartbeat_interval` in milliseconds.
+    fn quiesced_interval_ms(&self) -> u64 {
+        self.liveness.options.heartbeat_ms * u64::from(QUIESCED_MULTIPLIER)
     }
 
     /// Runs the failure detector and returns its change count.
-    fn count(&self, now: u64, paused: u64) -> u64 {
-        let pulse = &self.pulse;
-        let mut lives = pulse.lives.lock();
-        for node in lives.look(now, paused, !self.calm) {
+    fn detect_failures(&self, now: u64, paused: u64) -> u64 {
+        let liveness = &self.liveness;
+        let mut detector = liveness.detector.lock();
+        for node in detector.tick(now, paused, !self.quiesced) {
             tracing::info!(node = node.0, "a node is lost");
         }
         // This includes peers that never sent a heartbeat.
-        let gone = |node: &NodeId| matches!(lives.known(now, *node), lives::Known::Lost { .. });
-        let others = pulse.peers.nodes().into_iter().filter(|node| *node != pulse.me);
-        pulse.peers.lose(others.filter(gone).collect());
-        metrics::peers_alive(lives.alive());
-        lives.changes()
+        let gone = |node: &NodeId| matches!(detector.liveness(now, *node), lives::PeerLiveness::Lost { .. });
+        let others = liveness.peers.nodes().into_iter().filter(|node| *node != liveness.me);
+        liveness.peers.set_lost(others.filter(gone).collect());
+        metrics::peers_alive(detector.alive_count());
+        detector.changes()
     }
 
-    async fn look(&mut self, map: &ClusterMap, paused: u64) {
-        let pulse = self.pulse.clone();
-        let now = pulse.now();
-        let changes = self.count(now, paused);
-        self.take_answers();
-        self.welcome();
-        self.speak_up();
+    async fn tick(&mut self, map: &ClusterMap, paused: u64) {
+        let liveness = self.liveness.clone();
+        let now = liveness.now();
+        let changes = self.detect_failures(now, paused);
+        self.take_quiesce_responses();
+        self.queue_heartbeats_for_new_peers();
+        self.send_queued_heartbeats();
         // Check quiesced groups only when a peer's state changed, and periodically for scheduled starts.
-        self.full = changes != self.seen || now >= self.looked + FULL_LOOK;
-        self.seen = changes;
-        if self.full {
-            self.looked = now;
-            if self.standings != map.steering.standings {
-                self.standings.clone_from(&map.steering.standings);
-                self.balance.forget();
+        self.full_scan = changes != self.seen_changes || now >= self.last_full_scan + FULL_SCAN_MS;
+        self.seen_changes = changes;
+        if self.full_scan {
+            self.last_full_scan = now;
+            if self.node_states != map.rebalance.node_states {
+                self.node_states.clone_from(&map.rebalance.node_states);
+                self.balancer.clear_cooldowns();
             }
-        } else if self.calm {
+        } else if self.quiesced {
             return;
         }
-        pulse.fleet.look(now);
-        let wall = pulse.fleet.wall().ms;
-        if self.full {
-            self.give_up(now);
+        liveness.cluster_time.update(now);
+        let wall = liveness.cluster_time.wall().ms;
+        if self.full_scan {
+            self.transfer_stalling_shards(now);
         }
-        let (mut resting, mut stood, mut calm) = (0_u64, 0, true);
-        let shards: Vec<ShardId> = self.charges.keys().copied().collect();
+        let (mut quiesced_count, mut campaigns, mut quiesced) = (0_u64, 0, true);
+        let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
         for shard in shards {
-            let Some(charge) = self.charges.get_mut(&shard) else {
+            let Some(tracked) = self.replicas.get_mut(&shard) else {
                 continue;
             };
-            let group = charge.seat.group.clone();
-            if group.rest.is_resting() {
-                if self.full && self.may_rest_on(&group, now, wall) {
-                    resting += 1;
-                    self.send_home(shard, true, now, wall, map);
+            let group = tracked.local.group.clone();
+            if group.quiescence.is_quiesced() {
+                if self.full_scan && self.may_stay_quiesced(&group, now, wall) {
+                    quiesced_count += 1;
+                    self.return_to_preferred_leader(shard, true, now, wall, map);
                 }
                 continue;
             }
-            calm = false;
-            if group.falls_mute() {
-                self.hand_on(shard);
+            quiesced = false;
+            if group.transfer_timed_out() {
+                self.retry_transfer(shard);
             }
             match self.step(&group, shard, now, wall, map) {
-                Some(Do::Stand) if stood < at_once(&pulse) => {
-                    stood += 1;
+                Some(TimerAction::Campaign) if campaigns < max_elections(&liveness) => {
+                    campaigns += 1;
                     #[cfg(feature = "sim")]
-                    crate::sim::stands(pulse.me.0, shard.0);
-                    stand(&group, pulse.raft.pre_vote).await;
+                    crate::sim::record_campaign(liveness.me.0, shard.0);
+                    campaign(&group, liveness.raft.pre_vote).await;
                 }
-                Some(Do::Inherit) if stood < at_once(&pulse) => {
-                    stood += 1;
-                    if let Some(vote) = self.charges.get(&shard).and_then(|charge| charge.follows) {
+                Some(TimerAction::ForceCampaign) if campaigns < max_elections(&liveness) => {
+                    campaigns += 1;
+                    if let Some(vote) = self.replicas.get(&shard).and_then(|tracked| tracked.follower_vote) {
                         // This can wait a lease for the log, and must not block the node's heartbeats.
-                        tokio::spawn(async move { inherit(&group, vote).await });
+                        tokio::spawn(async move { force_campaign(&group, vote).await });
                     }
                 }
-                Some(Do::Speak) => {
+                Some(TimerAction::Heartbeat) => {
                     metrics::heartbeat();
                     // An error means that the group has stopped, which `group` reports to the host.
                     let _ = group.raft.trigger().heartbeat().await;
@@ -251,76 +252,87 @@ impl Rounds {
                 _ => {}
             }
         }
-        if self.full {
-            metrics::resting(resting);
+        if self.full_scan {
+            metrics::quiesced_groups(quiesced_count);
         }
-        self.calm = calm && self.to_speak.is_empty();
+        self.quiesced = quiesced && self.heartbeat_queue.is_empty();
     }
 
     /// Sends a heartbeat to every peer if one is due, or if there is something to deliver.
-    fn speak(&mut self) {
-        let (now, pace) = (self.pulse.now(), self.pulse.options.pace);
+    fn send_node_heartbeats(&mut self) {
+        let (now, interval) = (self.liveness.now(), self.liveness.options.heartbeat_ms);
         let out = std::mem::take(&mut self.out);
-        self.calm_looks = if self.calm {
-            self.calm_looks.saturating_add(1)
+        self.quiesced_ticks = if self.quiesced {
+            self.quiesced_ticks.saturating_add(1)
         } else {
             0
         };
-        self.pulse.rests(self.calm.then_some(self.pause()));
+        self.liveness
+            .set_announced_interval(self.quiesced.then_some(self.quiesced_interval_ms()));
         // Allow for a tick that fires slightly early.
-        if self.calm || !out.is_empty() || now + pace / 4 >= self.spoke + pace {
-            self.spoke = now;
-            self.pulse.say(out);
+        if self.quiesced || !out.is_empty() || now + interval / 4 >= self.last_heartbeat + interval {
+            self.last_heartbeat = now;
+            self.liveness.broadcast(out);
         }
     }
 
     /// Returns an active replica's next action. Quiescence actions are performed here.
-    fn step(&mut self, group: &Arc<Group>, shard: ShardId, now: u64, wall: u64, map: &ClusterMap) -> Option<Do> {
-        let pulse = self.pulse.clone();
-        let charge = self.charges.get_mut(&shard)?;
-        let me = view::Me {
-            node: pulse.me,
-            fit: pulse.is_fit(),
-            leaves: pulse.is_leaving(),
+    fn step(
+        &mut self,
+        group: &Arc<Group>,
+        shard: ShardId,
+        now: u64,
+        wall: u64,
+        map: &ClusterMap,
+    ) -> Option<TimerAction> {
+        let liveness = self.liveness.clone();
+        let tracked = self.replicas.get_mut(&shard)?;
+        let me = view::LocalNode {
+            node: liveness.me,
+            healthy: liveness.is_healthy(),
+            leaving: liveness.is_leaving(),
         };
-        let part = view::part(group, &pulse.lives.lock(), me, now, map);
-        let o = &pulse.options;
-        match part {
-            Part::None => None,
-            Part::Follows(follower, vote) => {
-                charge.follows = Some(vote);
-                charge.watch.follow(now, o, follower)
+        let role = view::role(group, &liveness.detector.lock(), me, now, map);
+        let o = &liveness.options;
+        match role {
+            ReplicaRole::None => None,
+            ReplicaRole::Follower(follower, vote) => {
+                tracked.follower_vote = Some(vote);
+                tracked.timer.tick_follower(now, o, follower)
             }
-            Part::Leads(leader) => {
+            ReplicaRole::Leader(leader) => {
                 let newest = group
                     .replica
-                    .marks
+                    .consistency
                     .lock()
                     .newest()
-                    .filter(|(index, _)| *index > charge.marked);
+                    .filter(|(index, _)| *index > tracked.digest_index);
                 if let Some((index, digest)) = newest {
-                    charge.marked = index;
-                    view::marks(group, index, &digest, &mut self.out);
+                    tracked.digest_index = index;
+                    view::queue_digests(group, index, &digest, &mut self.out);
                 }
-                if let Some((_, seen)) = charge.asked
-                    && group.rest.stirs() != seen
+                if let Some((_, seen)) = tracked.quiesce_requested
+                    && group.quiescence.activity_count() != seen
                 {
-                    charge.asked = None;
-                    charge.watch.stirred(now);
+                    tracked.quiesce_requested = None;
+                    tracked.timer.record_activity(now);
                 }
-                let seat = charge.seat.clone();
-                match charge.watch.lead(now, o, leader, || pulse.is_still(&seat, wall)) {
-                    Some(Do::Ask) => {
-                        self.ask(group, shard, now);
+                let local = tracked.local.clone();
+                match tracked
+                    .timer
+                    .tick_leader(now, o, leader, || liveness.is_idle(&local, wall))
+                {
+                    Some(TimerAction::RequestQuiesce) => {
+                        self.request_quiescence(group, shard, now);
                         None
                     }
-                    None if self.full => {
-                        self.send_home(shard, leader.matched, now, wall, map);
+                    None if self.full_scan => {
+                        self.return_to_preferred_leader(shard, leader.matched, now, wall, map);
                         None
                     }
-                    Some(Do::Rest) => {
-                        let (_, seen) = charge.asked.take()?;
-                        if group.rest.rest(seen, pulse.wake_at(group)) {
+                    Some(TimerAction::Quiesce) => {
+                        let (_, seen) = tracked.quiesce_requested.take()?;
+                        if group.quiescence.try_quiesce(seen, liveness.wake_at(group)) {
                             tracing::debug!(shard = shard.0, "at rest");
                         }
                         None
@@ -331,26 +343,26 @@ impl Rounds {
         }
     }
 
-    fn ask(&mut self, group: &Arc<Group>, shard: ShardId, now: u64) {
-        let pulse = self.pulse.clone();
-        let Some(charge) = self.charges.get_mut(&shard) else {
+    fn request_quiescence(&mut self, group: &Arc<Group>, shard: ShardId, now: u64) {
+        let liveness = self.liveness.clone();
+        let Some(tracked) = self.replicas.get_mut(&shard) else {
             return;
         };
-        let seen = group.rest.stirs();
+        let seen = group.quiescence.activity_count();
         let (applied, digest) = {
             let state = group.replica.state.read();
             (state.applied, state.digest())
         };
-        let question = view::question(group, &pulse.lives.lock(), pulse.me, now, applied);
-        let Some((vote, last, followers)) = question else {
+        let prepared = view::quiesce_request_for(group, &liveness.detector.lock(), liveness.me, now, applied);
+        let Some((vote, last, followers)) = prepared else {
             return;
         };
-        charge.asked = Some((now, seen));
-        charge
-            .watch
-            .asked(now, u32::try_from(followers.len()).unwrap_or(u32::MAX));
+        tracked.quiesce_requested = Some((now, seen));
+        tracked
+            .timer
+            .quiesce_requested(now, u32::try_from(followers.len()).unwrap_or(u32::MAX));
         for (replica, node) in followers {
-            let ask = pb::RestAsk {
+            let quiesce_request = pb::RestAsk {
                 group: shard.0,
                 to: replica,
                 vote: Some(wire::vote_to(&vote)),
@@ -358,127 +370,153 @@ impl Rounds {
                 ask: now,
                 digest: digest.to_vec().into(),
             };
-            self.out.entry(node).or_default().0.push(ask);
+            self.out.entry(node).or_default().0.push(quiesce_request);
         }
     }
 
     /// Transfers the leadership of shards whose clock stalls too often (see `clock::Options`). `host::care` handles
     /// problems of the whole node.
-    fn give_up(&mut self, now: u64) {
-        for charge in self.charges.values_mut() {
-            let strained = charge.seat.proposer.as_ref().is_some_and(ProposerHandle::is_strained);
-            let waits = charge.gave.is_some_and(|at| now < at + STRAINED_AGAIN);
-            if !strained || waits || !charge.seat.group.led().leading {
+    fn transfer_stalling_shards(&mut self, now: u64) {
+        for tracked in self.replicas.values_mut() {
+            let stalling = tracked
+                .local
+                .proposer
+                .as_ref()
+                .is_some_and(ProposerHandle::stalls_too_often);
+            let in_backoff = tracked
+                .last_stall_transfer
+                .is_some_and(|at| now < at + STALL_TRANSFER_BACKOFF_MS);
+            if !stalling || in_backoff || !tracked.local.group.current_leadership().leading {
                 continue;
             }
-            charge.gave = Some(now);
+            tracked.last_stall_transfer = Some(now);
             tracing::info!(
-                shard = charge.seat.group.shard.0,
+                shard = tracked.local.group.shard.0,
                 "its clock stands too much here: it goes elsewhere"
             );
-            let (seat, pulse) = (charge.seat.clone(), self.pulse.clone());
+            let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
             tokio::spawn(async move {
-                if seat.hand_over(None, |node| pulse.can_lead(node)).await.is_ok() {
-                    metrics::given_up();
+                if local
+                    .transfer_leadership(None, |node| liveness.can_lead(node))
+                    .await
+                    .is_ok()
+                {
+                    metrics::stall_transfer();
                 }
             });
         }
     }
 
     /// Retries a leadership transfer whose target never took over. Prefers a healthy node, then any live one.
-    fn hand_on(&self, shard: ShardId) {
-        let Some(charge) = self.charges.get(&shard) else { return };
+    fn retry_transfer(&self, shard: ShardId) {
+        let Some(tracked) = self.replicas.get(&shard) else {
+            return;
+        };
         tracing::info!(shard = shard.0, "whoever was to lead it didn't come: another is asked");
-        let (seat, pulse) = (charge.seat.clone(), self.pulse.clone());
+        let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
         tokio::spawn(async move {
-            let any_fit = seat.group.has_voter(|node| pulse.can_lead(node));
-            let fit = |node| {
-                if any_fit {
-                    pulse.can_lead(node)
+            let any_healthy = local.group.has_eligible_voter(|node| liveness.can_lead(node));
+            let is_eligible = |node| {
+                if any_healthy {
+                    liveness.can_lead(node)
                 } else {
-                    pulse.lives(node)
+                    liveness.is_alive(node)
                 }
             };
-            seat.hand_over(None, fit).await
+            local.transfer_leadership(None, is_eligible).await
         });
     }
 
-    /// Transfers a shard that this node leads to its preferred leader, if `Balance` allows it now.
-    fn send_home(&mut self, shard: ShardId, matched: bool, now: u64, wall: u64, map: &ClusterMap) {
-        let pulse = &self.pulse;
-        let Some(charge) = self.charges.get(&shard) else { return };
-        let Some(home) = map.preferred_leader(shard).filter(|node| *node != pulse.me) else {
+    /// Transfers a shard that this node leads to its preferred leader, if `LeaderBalancer` allows it now.
+    fn return_to_preferred_leader(&mut self, shard: ShardId, matched: bool, now: u64, wall: u64, map: &ClusterMap) {
+        let liveness = &self.liveness;
+        let Some(tracked) = self.replicas.get(&shard) else {
             return;
         };
-        let lives::Known::Alive { since } = pulse.lives.lock().known(now, home) else {
+        let Some(preferred) = map.preferred_leader(shard).filter(|node| *node != liveness.me) else {
             return;
         };
-        if !charge.seat.group.led().leading || !pulse.can_lead(home) {
+        let lives::PeerLiveness::Alive { since } = liveness.detector.lock().liveness(now, preferred) else {
+            return;
+        };
+        if !tracked.local.group.current_leadership().leading || !liveness.can_lead(preferred) {
             return;
         }
-        let still = pulse.is_still(&charge.seat, wall);
+        let idle = liveness.is_idle(&tracked.local, wall);
         // A busy shard always has an entry in flight, so waiting for an exact match could take hours.
-        let stray = Stray {
-            since,
-            matched: matched || charge.seat.group.is_near(home),
-            term: charge.seat.group.led().term,
-            live: (!still).then(|| view::until_timer(&charge.seat.group)),
+        let misplaced = MisplacedLeader {
+            preferred_up_since: since,
+            matched: matched || tracked.local.group.is_nearly_caught_up(preferred),
+            term: tracked.local.group.current_leadership().term,
+            next_timer_in: (!idle).then(|| view::until_timer(&tracked.local.group)),
         };
-        if self.balance.may_go(now, &pulse.home, shard, stray) {
-            metrics::sent_home();
-            let seat = charge.seat.clone();
-            tokio::spawn(async move { seat.hand_over(None, |node| node == home).await });
+        if self
+            .balancer
+            .should_transfer(now, &liveness.balancer_options, shard, misplaced)
+        {
+            metrics::preferred_leader_transfer();
+            let local = tracked.local.clone();
+            tokio::spawn(async move { local.transfer_leadership(None, |node| node == preferred).await });
         }
     }
 
-    fn take_answers(&mut self) {
-        let answers = std::mem::take(&mut *self.pulse.answers.lock());
-        for answer in answers {
-            if let Some(charge) = self.charges.get_mut(&ShardId(answer.group)) {
-                charge.watch.answered(answer.ask, answer.rests);
+    fn take_quiesce_responses(&mut self) {
+        let responses = std::mem::take(&mut *self.liveness.quiesce_responses.lock());
+        for response in responses {
+            if let Some(tracked) = self.replicas.get_mut(&ShardId(response.group)) {
+                tracked.timer.record_quiesce_response(response.ask, response.rests);
             }
         }
     }
 
     /// Queues a Raft heartbeat for each group led here that has a replica on a node that just came up.
-    fn welcome(&mut self) {
-        let anew = std::mem::take(&mut *self.pulse.anew.lock());
-        if anew.is_empty() {
+    fn queue_heartbeats_for_new_peers(&mut self) {
+        let newly_alive = std::mem::take(&mut *self.liveness.newly_alive.lock());
+        if newly_alive.is_empty() {
             return;
         }
-        for (shard, charge) in &self.charges {
-            let group = &charge.seat.group;
-            if group.led().leading && anew.iter().any(|node| view::has_replica_on(group, *node)) {
-                self.to_speak.push_back(*shard);
+        for (shard, tracked) in &self.replicas {
+            let group = &tracked.local.group;
+            if group.current_leadership().leading && newly_alive.iter().any(|node| view::has_replica_on(group, *node)) {
+                self.heartbeat_queue.push_back(*shard);
             }
         }
     }
 
-    fn speak_up(&mut self) {
-        let some = self.to_speak.len().min(self.pulse.raft.at_once);
-        for shard in self.to_speak.drain(..some) {
-            if let Some(charge) = self.charges.get(&shard) {
-                self.pulse.speak(&charge.seat.group, "came");
+    fn send_queued_heartbeats(&mut self) {
+        let some = self
+            .heartbeat_queue
+            .len()
+            .min(self.liveness.raft.max_elections_per_tick);
+        for shard in self.heartbeat_queue.drain(..some) {
+            if let Some(tracked) = self.replicas.get(&shard) {
+                self.liveness.wake_group(&tracked.local.group, "came");
             }
         }
     }
 
     /// Returns whether a group may stay quiesced, and otherwise wakes it.
-    fn may_rest_on(&self, group: &Arc<Group>, now: u64, wall: u64) -> bool {
-        let pulse = &self.pulse;
-        if group.rest.overslept(wall) {
-            let leader = group.led();
-            pulse.speak(group, "start");
+    fn may_stay_quiesced(&self, group: &Arc<Group>, now: u64, wall: u64) -> bool {
+        let liveness = &self.liveness;
+        if group.quiescence.is_wake_due(wall) {
+            let leader = group.current_leadership();
+            liveness.wake_group(group, "start");
             if let Some(node) = leader.leader.filter(|_| !leader.leading) {
                 let wake = vec![group.shard.0];
-                pulse.send(node, pb::NodePulse { wake, ..pulse.pulse() });
+                liveness.send(
+                    node,
+                    pb::NodePulse {
+                        wake,
+                        ..liveness.heartbeat()
+                    },
+                );
             }
             return false;
         }
-        if view::is_orphan(group, &pulse.lives.lock(), pulse.me, now) {
-            group.rest.stir();
-            group.rest.unshield();
-            metrics::woken("orphan");
+        if view::has_lost_leader(group, &liveness.detector.lock(), liveness.me, now) {
+            group.quiescence.wake();
+            group.quiescence.allow_votes();
+            metrics::wakeup("orphan");
             return false;
         }
         true
@@ -486,16 +524,16 @@ impl Rounds {
 }
 
 /// Maximum elections per tick.
-fn at_once(pulse: &Pulse) -> usize {
+fn max_elections(liveness: &NodeLiveness) -> usize {
     #[cfg(feature = "sim")]
-    if crate::sim::planted(crate::sim::Plant::StandTogether) {
+    if crate::sim::is_enabled(crate::sim::Mutant::CampaignsUnstaggered) {
         return usize::MAX;
     }
-    pulse.raft.at_once
+    liveness.raft.max_elections_per_tick
 }
 
-async fn stand(group: &Group, pre_vote: bool) {
-    metrics::stood();
+async fn campaign(group: &Group, pre_vote: bool) {
+    metrics::campaign();
     tracing::info!(shard = group.shard.0, "stands for election");
     // An error means that the group has stopped, which `group` reports to the host.
     let _ = group.raft.trigger().elect(pre_vote).await;
@@ -504,8 +542,8 @@ async fn stand(group: &Group, pre_vote: bool) {
 /// Campaigns as if the leader had transferred leadership: its process has exited, so voters need not wait out its
 /// lease. `vote` must come from the tick that detected the exit. A vote read now could be a newer leader's, and depose
 /// it.
-async fn inherit(group: &Group, vote: Vote) {
-    metrics::stood();
+async fn force_campaign(group: &Group, vote: Vote) {
+    metrics::campaign();
     let last = group.raft.data_metrics().borrow_watched().last_log;
     tracing::info!(shard = group.shard.0, "inherits from a leader that has ended");
     // An error means that the group has stopped, or that there is a newer leader.
@@ -522,14 +560,14 @@ mod tests {
     use super::*;
     use crate::{
         Host, Options,
-        types::{Home, LogEntry, LogId, LogPayload, Membership, TypeConfig},
+        types::{LogEntry, LogId, LogPayload, Membership, ReplicaNode, TypeConfig},
     };
     use openraft::{RaftState, raft::AppendEntriesRequest};
     use placement::Node;
 
     /// A node without reachable peers or ticks, so that it campaigns only when the test triggers it.
-    async fn alone(dir: &std::path::Path) -> Host {
-        let founder = |id| Node {
+    async fn isolated_host(dir: &std::path::Path) -> Host {
+        let member = |id| Node {
             id: NodeId(id),
             zone: format!("zone-{id}"),
             region: "here".into(),
@@ -542,9 +580,9 @@ mod tests {
             node: NodeId(1),
             dir: dir.to_path_buf(),
             shards: 1,
-            founders: (1..=3).map(founder).collect(),
+            initial_members: (1..=3).map(member).collect(),
             // Already admitted, since a bootstrap would wait for the peers.
-            joined: Some(placement::ReplicaId(1)),
+            joined_replica: Some(placement::ReplicaId(1)),
             raft: RaftOptions {
                 heartbeat: Duration::from_secs(3_600),
                 ..RaftOptions::default()
@@ -556,16 +594,16 @@ mod tests {
 
     /// Appends an entry from another replica that leads in `term`.
     async fn follow(group: &Group, term: u64) -> Vote {
-        hear(group, term, true).await
+        send_append(group, term, true).await
     }
 
     /// Sends an append from the leader of `term`. Unless it `fits`, it leaves a gap and is rejected.
-    async fn hear(group: &Group, term: u64, fits: bool) -> Vote {
-        say(group, term, fits, LogPayload::Blank).await
+    async fn send_append(group: &Group, term: u64, fits: bool) -> Vote {
+        send_payload(group, term, fits, LogPayload::Blank).await
     }
 
     /// Like `hear`, with this payload.
-    async fn say(group: &Group, term: u64, fits: bool, payload: LogPayload) -> Vote {
+    async fn send_payload(group: &Group, term: u64, fits: bool, payload: LogPayload) -> Vote {
         let vote = Vote::new_committed(term, group.id + 1);
         let last = |state: &RaftState<_>| state.log_ids.last().copied();
         let prev_log_id = group.raft.with_raft_state(last).await.unwrap();
@@ -601,46 +639,46 @@ mod tests {
 
     /// A forced campaign against a leader that was already replaced must not depose the new one.
     #[tokio::test]
-    async fn an_heir_of_an_older_leader_unseats_nobody() {
+    async fn forced_campaign_does_not_depose_a_newer_leader() {
         let dir = tempfile::tempdir().unwrap();
-        let host = alone(dir.path()).await;
+        let host = isolated_host(dir.path()).await;
         let group = host.group(ShardId(0)).unwrap();
         let older = follow(&group, 5).await;
         let newer = follow(&group, 6).await;
-        inherit(&group, older).await;
+        force_campaign(&group, older).await;
         assert_eq!(term(&group).await, 6, "a newer leader was unseated");
-        inherit(&group, newer).await;
+        force_campaign(&group, newer).await;
         assert_eq!(term(&group).await, 7, "an heir stands");
         host.halt().await;
     }
 
     /// A quiesce request whose digest is of another index would make the followers report divergence and stop.
     #[tokio::test]
-    async fn nobody_is_asked_while_an_entry_is_on_its_way() {
+    async fn no_quiesce_request_while_an_entry_is_unapplied() {
         let dir = tempfile::tempdir().unwrap();
-        let host = alone(dir.path()).await;
+        let host = isolated_host(dir.path()).await;
         let group = host.group(ShardId(0)).unwrap();
         follow(&group, 5).await;
         follow(&group, 6).await;
         let last = group.raft.data_metrics().borrow_watched().last_log.unwrap().index;
-        let lives = lives::Lives::new(100, 300, 0);
-        let asks = |applied| view::question(&group, &lives, NodeId(1), 0, applied).is_some();
-        assert_eq!((asks(last - 1), asks(last)), (false, true));
+        let detector = lives::FailureDetector::new(100, 300, 0);
+        let can_request = |applied| view::quiesce_request_for(&group, &detector, NodeId(1), 0, applied).is_some();
+        assert_eq!((can_request(last - 1), can_request(last)), (false, true));
         host.halt().await;
     }
 
-    /// The predicate of `has_voter` may block, so no metrics borrow may be held then: it would block openraft's writes.
+    /// The predicate of `has_eligible_voter` may block, so no metrics borrow may be held then: it would block openraft's writes.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn who_looks_for_a_voter_holds_up_nobody() {
+    async fn voter_search_does_not_block_the_group() {
         let dir = tempfile::tempdir().unwrap();
-        let host = alone(dir.path()).await;
+        let host = isolated_host(dir.path()).await;
         let group = host.group(ShardId(0)).unwrap();
         let members = [group.id, group.id + 1];
-        let homes = members.iter().zip(1..).map(|(id, node)| (*id, Home(node)));
-        let members = Membership::new(vec![members.into()], homes.collect::<BTreeMap<_, _>>()).unwrap();
-        say(&group, 4, true, LogPayload::Membership(members)).await;
+        let nodes = members.iter().zip(1..).map(|(id, node)| (*id, ReplicaNode(node)));
+        let members = Membership::new(vec![members.into()], nodes.collect::<BTreeMap<_, _>>()).unwrap();
+        send_payload(&group, 4, true, LogPayload::Membership(members)).await;
         let runtime = tokio::runtime::Handle::current();
-        let goes_on = |_| {
+        let makes_progress = |_| {
             let (done, is_done) = std::sync::mpsc::channel();
             let group = group.clone();
             runtime.spawn(async move {
@@ -651,19 +689,22 @@ mod tests {
             let limit = testkit::timing::limit(Duration::from_secs(10));
             is_done.recv_timeout(limit).is_ok()
         };
-        assert!(group.has_voter(goes_on), "the group stood while a node was judged");
+        assert!(
+            group.has_eligible_voter(makes_progress),
+            "the group stood while a node was judged"
+        );
         host.halt().await;
     }
 
     /// openraft accepts a transfer only if the log matches that leader's. So `watch` forces a campaign only once.
     #[tokio::test]
-    async fn a_leader_that_ended_before_its_log_was_here_has_no_heir() {
+    async fn forced_campaign_is_ignored_if_the_log_never_matched() {
         let dir = tempfile::tempdir().unwrap();
-        let host = alone(dir.path()).await;
+        let host = isolated_host(dir.path()).await;
         let group = host.group(ShardId(0)).unwrap();
         follow(&group, 5).await;
-        let silent = hear(&group, 6, false).await;
-        inherit(&group, silent).await;
+        let silent = send_append(&group, 6, false).await;
+        force_campaign(&group, silent).await;
         assert_eq!(term(&group).await, 6, "nobody stands");
         host.halt().await;
     }

@@ -12,12 +12,12 @@
 //!
 //! `snapshot::incoming` manages the file. The sender does the rate limiting.
 
-use super::Groups;
+use super::GroupRegistry;
 use crate::{
-    dial::Speaker,
+    dial::PeerIdentity,
     group::Group,
-    snapshot::incoming::{Id, Incoming, PIECE_MAX, PieceError},
-    state_machine::blocking,
+    snapshot::incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId},
+    state_machine::run_blocking,
     types::SnapshotData,
     wal::disk::{AnyDisk, Disk},
     wire,
@@ -32,19 +32,19 @@ const SNAPSHOT_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
 /// The generation number of each group's current inbound transfer.
 #[derive(Default)]
-pub(super) struct Arrivals(Mutex<HashMap<u32, u64>>);
+pub(super) struct InboundTransfers(Mutex<HashMap<u32, u64>>);
 
-impl Arrivals {
+impl InboundTransfers {
     /// Starts a new generation, which supersedes any earlier transfer.
     fn begin(&self, group: u32) -> u64 {
-        let mut turns = self.0.lock();
-        let turn = turns.entry(group).or_default();
-        *turn += 1;
-        *turn
+        let mut generations = self.0.lock();
+        let generation = generations.entry(group).or_default();
+        *generation += 1;
+        *generation
     }
 
-    fn is_on(&self, group: u32, turn: u64) -> bool {
-        self.0.lock().get(&group) == Some(&turn)
+    fn is_current(&self, group: u32, generation: u64) -> bool {
+        self.0.lock().get(&group) == Some(&generation)
     }
 }
 
@@ -52,15 +52,15 @@ fn invalid(what: impl Into<String>) -> Status {
     Status::invalid_argument(what)
 }
 
-fn refused(error: PieceError) -> Status {
+fn chunk_error(error: ChunkError) -> Status {
     match error {
-        PieceError::Elsewhere { .. } | PieceError::TooLong => Status::out_of_range(error.to_string()),
-        PieceError::Damaged | PieceError::WholeDamaged(_) => Status::data_loss(error.to_string()),
-        PieceError::Io(error) => disk(&error),
+        ChunkError::WrongOffset { .. } | ChunkError::TooLong => Status::out_of_range(error.to_string()),
+        ChunkError::ChunkCorrupt | ChunkError::FileCorrupt(_) => Status::data_loss(error.to_string()),
+        ChunkError::Io(error) => disk_error(&error),
     }
 }
 
-fn disk(error: &io::Error) -> Status {
+fn disk_error(error: &io::Error) -> Status {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Status::resource_exhausted(error.to_string()),
         _ => Status::unavailable(format!("the disk: {error}")),
@@ -69,16 +69,16 @@ fn disk(error: &io::Error) -> Status {
 
 /// Checks the sender and the free space, and opens the partial file for the snapshot in `head`.
 async fn open(
-    groups: &Groups,
-    speaker: Option<Speaker>,
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
     head: &pb::SnapshotHead,
-) -> Result<(Arc<Group>, Incoming<AnyDisk>), Status> {
+) -> Result<(Arc<Group>, IncomingSnapshot<AnyDisk>), Status> {
     let group = groups.find(head.group, head.to).map_err(Status::failed_precondition)?;
-    let allowed = groups.allow(speaker, &group, head.vote.as_ref());
+    let allowed = groups.authorize(peer, &group, head.vote.as_ref());
     allowed.map_err(Status::permission_denied)?;
-    group.rest.stir();
+    group.quiescence.wake();
     let last = head.meta.as_ref().and_then(|meta| meta.last_log_id.as_ref());
-    let id = Id {
+    let id = SnapshotId {
         group: head.group,
         index: last.ok_or_else(|| invalid("a snapshot of nothing"))?.index,
         size: head.size,
@@ -87,120 +87,121 @@ async fn open(
     if id.size > SNAPSHOT_MAX {
         return Err(invalid("the snapshot is too long"));
     }
-    let (place, low_water) = (group.snapshots.clone(), group.low_water);
+    let (snapshot_dir, low_water_bytes) = (group.snapshots.clone(), group.low_water_bytes);
     let (cold, cold_bytes) = (group.replica.cold.clone(), head.cold_bytes);
-    let opened = blocking(move || {
-        cold.take_up()?;
+    let opened = run_blocking(move || {
+        cold.adopt_uncommitted_tail()?;
         let cold_missing = cold_bytes.saturating_sub(cold.bytes());
-        let incoming = Incoming::open(place.disk.clone(), &place.dir, id)?;
-        let missing = (id.size - incoming.have()).saturating_add(cold_missing);
+        let incoming = IncomingSnapshot::open(snapshot_dir.disk.clone(), &snapshot_dir.dir, id)?;
+        let missing = (id.size - incoming.received()).saturating_add(cold_missing);
         // If the free space is unknown, proceed: a full disk fails the write.
-        let free = place.disk.free(&place.dir).unwrap_or(u64::MAX);
-        if missing > 0 && free < missing.saturating_add(low_water) {
+        let free = snapshot_dir.disk.free_space(&snapshot_dir.dir).unwrap_or(u64::MAX);
+        if missing > 0 && free < missing.saturating_add(low_water_bytes) {
             let what = format!("a snapshot of {missing} bytes more would leave too little free");
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
         Ok(incoming)
     });
-    let incoming = opened.await.map_err(|error| disk(&error))?;
+    let incoming = opened.await.map_err(|error| disk_error(&error))?;
     Ok((group, incoming))
 }
 
 /// Reports how much of the snapshot and its cold records is already here.
-pub(super) async fn have(
-    groups: &Groups,
-    speaker: Option<Speaker>,
+pub(super) async fn received(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
     head: &pb::SnapshotHead,
 ) -> Result<pb::SnapshotHere, Status> {
-    let (group, incoming) = open(groups, speaker, head).await?;
-    groups.arrivals.begin(head.group);
+    let (group, incoming) = open(groups, peer, head).await?;
+    groups.snapshot_transfers.begin(head.group);
     Ok(pb::SnapshotHere {
-        have: incoming.have(),
+        have: incoming.received(),
         cold: group.replica.cold.count(),
     })
 }
 
 /// A partly received cold record.
 #[derive(Default)]
-struct Growing {
+struct PartialRecord {
     number: u64,
     bytes: Vec<u8>,
 }
 
 /// Receives one chunk of a cold record, and stores the record once it is complete.
-async fn take_cold(group: &Group, growing: &mut Growing, piece: pb::ColdPiece) -> Result<(), Status> {
+async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, piece: pb::ColdPiece) -> Result<(), Status> {
     if piece.at == 0 {
-        *growing = Growing {
+        *partial = PartialRecord {
             number: piece.number,
             bytes: Vec::new(),
         };
     }
-    let have = growing.bytes.len() as u64;
-    let fits = piece.data.len() <= PIECE_MAX && have + piece.data.len() as u64 <= piece.size;
-    if piece.number != growing.number || piece.at != have || !fits || piece.size > SNAPSHOT_MAX {
+    let received = partial.bytes.len() as u64;
+    let fits = piece.data.len() <= MAX_CHUNK_LEN && received + piece.data.len() as u64 <= piece.size;
+    if piece.number != partial.number || piece.at != received || !fits || piece.size > SNAPSHOT_MAX {
         return Err(Status::out_of_range("a record's piece out of place"));
     }
     if crc32c::crc32c(&piece.data) != piece.crc32c {
         return Err(Status::data_loss("a record's piece fails its checksum"));
     }
-    growing.bytes.extend_from_slice(&piece.data);
-    if (growing.bytes.len() as u64) < piece.size {
+    partial.bytes.extend_from_slice(&piece.data);
+    if (partial.bytes.len() as u64) < piece.size {
         return Ok(());
     }
     let (store, record, number) = (
         group.replica.cold.clone(),
-        std::mem::take(&mut growing.bytes),
+        std::mem::take(&mut partial.bytes),
         piece.number,
     );
-    let taken = blocking(move || store.take(number, &record)).await;
-    taken.map_err(|error| match error.kind() {
+    let written = run_blocking(move || store.append_received(number, &record)).await;
+    written.map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => Status::data_loss(error.to_string()),
-        _ => disk(&error),
+        _ => disk_error(&error),
     })
 }
 
 /// Receives the missing chunks and installs the snapshot.
 pub(super) async fn install(
-    groups: &Groups,
-    speaker: Option<Speaker>,
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
     mut chunks: Streaming<pb::SnapshotChunk>,
 ) -> Result<pb::SnapshotReply, Status> {
     let Some(Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
         return Err(invalid("no head"));
     };
-    let (group, mut incoming) = open(groups, speaker, &head).await?;
-    let turn = groups.arrivals.begin(head.group);
+    let (group, mut incoming) = open(groups, peer, &head).await?;
+    let generation = groups.snapshot_transfers.begin(head.group);
     let vote = wire::vote_from(head.vote).map_err(|bad| invalid(bad.to_string()))?;
-    let mut growing = Growing::default();
+    let mut partial = PartialRecord::default();
     while let Some(chunk) = chunks.message().await? {
-        if !groups.arrivals.is_on(head.group, turn) {
+        if !groups.snapshot_transfers.is_current(head.group, generation) {
             return Err(Status::aborted("another sender has taken over"));
         }
-        group.rest.stir();
+        group.quiescence.wake();
         let piece = match chunk.part {
             Some(Part::Piece(piece)) => piece,
             Some(Part::Cold(piece)) => {
                 crate::metrics::snapshot_received(piece.data.len());
-                take_cold(&group, &mut growing, piece).await?;
+                receive_cold_chunk(&group, &mut partial, piece).await?;
                 continue;
             }
             Some(Part::Head(_)) | None => return Err(invalid("no piece")),
         };
         crate::metrics::snapshot_received(piece.data.len());
         #[cfg(feature = "sim")]
-        crate::sim::piece_came();
-        let taken = blocking(move || Ok((incoming.take(piece.at, piece.crc32c, &piece.data), incoming))).await;
-        let (taken, back) = taken.map_err(|error| disk(&error))?;
-        taken.map_err(refused)?;
+        crate::sim::count_snapshot_chunk();
+        let written =
+            run_blocking(move || Ok((incoming.append_chunk(piece.at, piece.crc32c, &piece.data), incoming))).await;
+        let (written, back) = written.map_err(|error| disk_error(&error))?;
+        written.map_err(chunk_error)?;
         incoming = back;
     }
-    let whole = blocking(move || Ok(incoming.finish()))
+    let finished = run_blocking(move || Ok(incoming.finish()))
         .await
-        .map_err(|error| disk(&error))?;
-    let (meta, stored) = whole.map_err(refused)?;
+        .map_err(|error| disk_error(&error))?;
+    let (meta, stored) = finished.map_err(chunk_error)?;
     let (store, cold) = (group.replica.cold.clone(), stored.cold);
-    let held = blocking(move || store.holds(&cold)).await;
-    held.map_err(|error| disk(&error))?;
+    let verified = run_blocking(move || store.verify_contains(&cold)).await;
+    verified.map_err(|error| disk_error(&error))?;
     tracing::info!(group = head.group, bytes = stored.size, "installing a snapshot");
     let path = stored.path().to_owned();
     let snapshot = openraft::storage::Snapshot {
@@ -208,12 +209,12 @@ pub(super) async fn install(
         snapshot: SnapshotData(Arc::new(stored)),
     };
     let response = group.raft.install_full_snapshot(vote, snapshot).await;
-    group.rest.hear();
+    group.quiescence.reset_election_timer();
     // A stopping replica installs nothing. The file is kept for after the restart.
     let response = response.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
     // An installed file has been renamed. Otherwise it is obsolete.
     let disk = group.snapshots.disk.clone();
-    let _ = blocking(move || disk.remove(&path)).await;
+    let _ = run_blocking(move || disk.remove(&path)).await;
     Ok(pb::SnapshotReply {
         vote: Some(wire::vote_to(&response.vote)),
     })

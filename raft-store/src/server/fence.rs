@@ -4,7 +4,7 @@
 //! with the same replica ids as before. If the old cluster had grown, its other nodes still address those ids. A cluster
 //! of one node has no peers, so any Raft message that arrives must come from another cluster, and is refused.
 
-use super::Groups;
+use super::GroupRegistry;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use placement::ShardId;
@@ -26,7 +26,7 @@ pub(super) struct Fence {
     last_refusal: Mutex<Option<Instant>>,
 }
 
-impl Groups {
+impl GroupRegistry {
     /// Refuses all Raft messages until a second node has joined.
     pub(crate) fn refuse_peers_while_alone(&self) {
         self.fence.armed.store(true, Ordering::Release);
@@ -61,7 +61,9 @@ impl Groups {
 
     /// The size of the cluster, or 0 while the meta replica starts.
     fn known_nodes(&self) -> usize {
-        let Some(meta) = self.of(ShardId::META.0) else { return 0 };
+        let Some(meta) = self.get(ShardId::META.0) else {
+            return 0;
+        };
         // The map is ahead of the Raft membership while a node joins, and behind it while the log is replayed.
         let metrics = meta.raft.server_metrics();
         let members = metrics.borrow_watched().membership_config.nodes().count();

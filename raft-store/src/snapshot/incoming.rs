@@ -6,7 +6,7 @@
 //!          --...-->  complete: fsynced, file checksum verified --> Stored --> installed by renaming
 //! ```
 //!
-//! A snapshot is identified by size, checksum and log index (`Id`). Senders with the same id have the same bytes, so a
+//! A snapshot is identified by size, checksum and log index (`SnapshotId`). Senders with the same id have the same bytes, so a
 //! transfer resumes after a reconnect or a leader change. The id is in the file name, so it also resumes after this
 //! node restarts.
 //!
@@ -18,7 +18,7 @@
 //!
 //! `server` implements the protocol, authorizes the sender and refuses a snapshot early if it would not fit.
 
-use super::Stored;
+use super::VerifiedSnapshot;
 use crate::{
     types::SnapshotMeta,
     wal::disk::{Disk, DiskFile},
@@ -29,11 +29,11 @@ use std::{
 };
 
 /// Maximum size of a chunk.
-pub(crate) const PIECE_MAX: usize = 1024 * 1024;
+pub(crate) const MAX_CHUNK_LEN: usize = 1024 * 1024;
 
 /// Identifies a snapshot's contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Id {
+pub(crate) struct SnapshotId {
     pub(crate) group: u32,
     /// The last log index that it covers.
     pub(crate) index: u64,
@@ -41,9 +41,9 @@ pub(crate) struct Id {
     pub(crate) crc32c: u32,
 }
 
-impl Id {
-    fn name(&self) -> String {
-        let Id {
+impl SnapshotId {
+    fn file_name(&self) -> String {
+        let SnapshotId {
             group,
             index,
             size,
@@ -55,42 +55,42 @@ impl Id {
 
 /// Why a chunk or the finished file was rejected.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum PieceError {
+pub(crate) enum ChunkError {
     /// The offset is not the next one expected.
-    #[error("the next byte is {have}")]
-    Elsewhere {
+    #[error("the next byte is {received}")]
+    WrongOffset {
         /// The number of bytes received so far.
-        have: u64,
+        received: u64,
     },
-    /// The chunk exceeds the rest of the file or `PIECE_MAX`.
+    /// The chunk exceeds the rest of the file or `MAX_CHUNK_LEN`.
     #[error("the piece is too long")]
     TooLong,
     /// The chunk was corrupted in transit.
     #[error("the piece fails its checksum")]
-    Damaged,
+    ChunkCorrupt,
     /// All chunks arrived, but the file fails verification.
     #[error("the whole is damaged: {0}")]
-    WholeDamaged(io::Error),
+    FileCorrupt(io::Error),
     /// An I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 /// A partially received snapshot file.
-pub(crate) struct Incoming<D: Disk> {
+pub(crate) struct IncomingSnapshot<D: Disk> {
     disk: D,
     path: PathBuf,
     file: D::File,
-    id: Id,
-    have: u64,
+    id: SnapshotId,
+    received: u64,
 }
 
-impl<D: Disk> Incoming<D> {
+impl<D: Disk> IncomingSnapshot<D> {
     /// Resumes or starts the transfer of `id`, and deletes the group's other partial files. Blocks.
-    pub(crate) fn open(disk: D, dir: &Path, id: Id) -> io::Result<Incoming<D>> {
-        let (name, of_group) = (id.name(), format!("shard-{:04}-", id.group));
+    pub(crate) fn open(disk: D, dir: &Path, id: SnapshotId) -> io::Result<IncomingSnapshot<D>> {
+        let (name, of_group) = (id.file_name(), format!("shard-{:04}-", id.group));
         let mut known = false;
-        for other in disk.names(dir)? {
+        for other in disk.list_dir(dir)? {
             known |= other == name;
             if other != name && other.starts_with(&of_group) && other.ends_with(".part") {
                 disk.remove(&dir.join(other))?;
@@ -98,55 +98,62 @@ impl<D: Disk> Incoming<D> {
         }
         let path = dir.join(name);
         let file = if known { disk.open(&path)? } else { disk.create(&path)? };
-        let have = file.len()?.min(id.size);
-        Ok(Incoming {
+        let received = file.len()?.min(id.size);
+        Ok(IncomingSnapshot {
             disk,
             path,
             file,
             id,
-            have,
+            received,
         })
     }
 
     /// The number of bytes received so far.
-    pub(crate) fn have(&self) -> u64 {
-        self.have
+    pub(crate) fn received(&self) -> u64 {
+        self.received
     }
 
     /// Verifies and appends the next chunk. Blocks.
-    pub(crate) fn take(&mut self, at: u64, crc32c: u32, bytes: &[u8]) -> Result<(), PieceError> {
-        if at != self.have {
-            return Err(PieceError::Elsewhere { have: self.have });
+    pub(crate) fn append_chunk(&mut self, offset: u64, crc32c: u32, bytes: &[u8]) -> Result<(), ChunkError> {
+        if offset != self.received {
+            return Err(ChunkError::WrongOffset {
+                received: self.received,
+            });
         }
-        if bytes.len() > PIECE_MAX || bytes.len() as u64 > self.id.size - self.have {
-            return Err(PieceError::TooLong);
+        if bytes.len() > MAX_CHUNK_LEN || bytes.len() as u64 > self.id.size - self.received {
+            return Err(ChunkError::TooLong);
         }
         if crc32c::crc32c(bytes) != crc32c {
-            return Err(PieceError::Damaged);
+            return Err(ChunkError::ChunkCorrupt);
         }
-        if let Err(error) = self.file.write_at(bytes, at) {
+        if let Err(error) = self.file.write_at(bytes, offset) {
             // On a full disk, free space matters more than the partial file. The deletion is best effort.
             let _ = self.disk.remove(&self.path);
             return Err(error.into());
         }
-        self.have += bytes.len() as u64;
+        self.received += bytes.len() as u64;
         Ok(())
     }
 
     /// Syncs and verifies the complete file. An invalid file is deleted, so the transfer restarts. Blocks.
-    pub(crate) fn finish(self) -> Result<(SnapshotMeta, Stored<D::File>), PieceError> {
-        if self.have != self.id.size {
-            return Err(PieceError::Elsewhere { have: self.have });
+    pub(crate) fn finish(self) -> Result<(SnapshotMeta, VerifiedSnapshot<D::File>), ChunkError> {
+        if self.received != self.id.size {
+            return Err(ChunkError::WrongOffset {
+                received: self.received,
+            });
         }
-        let checked = self.file.sync().and_then(|()| Stored::open(&self.disk, &self.path));
+        let checked = self
+            .file
+            .sync()
+            .and_then(|()| VerifiedSnapshot::open(&self.disk, &self.path));
         let error = match checked {
-            Ok((meta, stored)) if stored.crc32c == self.id.crc32c => return Ok((meta, stored)),
+            Ok((meta, snapshot)) if snapshot.crc32c == self.id.crc32c => return Ok((meta, snapshot)),
             Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "it is another snapshot"),
             Err(error) => error,
         };
         let _ = self.disk.remove(&self.path);
         Err(match error.kind() {
-            io::ErrorKind::InvalidData => PieceError::WholeDamaged(error),
+            io::ErrorKind::InvalidData => ChunkError::FileCorrupt(error),
             _ => error.into(),
         })
     }

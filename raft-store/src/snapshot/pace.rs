@@ -11,36 +11,36 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Schedules snapshot chunks at a fixed byte rate.
-pub(crate) struct Pace {
+pub(crate) struct SnapshotRateLimiter {
     /// 0: no limit.
     bytes_per_s: u64,
     /// The earliest send time of the next chunk.
     next: Mutex<Option<Instant>>,
 }
 
-impl Pace {
-    pub(crate) fn new(bytes_per_s: u64) -> Pace {
-        Pace {
+impl SnapshotRateLimiter {
+    pub(crate) fn new(bytes_per_s: u64) -> SnapshotRateLimiter {
+        SnapshotRateLimiter {
             bytes_per_s,
             next: Mutex::new(None),
         }
     }
 
     /// Reserves a slot for a chunk of `bytes` that is ready at `now`, and returns its send time.
-    fn turn(&self, now: Instant, bytes: usize) -> Instant {
+    fn reserve_slot(&self, now: Instant, bytes: usize) -> Instant {
         if self.bytes_per_s == 0 {
             return now;
         }
-        let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_per_s as f64);
+        let duration = Duration::from_secs_f64(bytes as f64 / self.bytes_per_s as f64);
         let mut next = self.next.lock();
-        let turn = next.map_or(now, |next| next.max(now));
-        *next = Some(turn + takes);
-        turn
+        let send_at = next.map_or(now, |next| next.max(now));
+        *next = Some(send_at + duration);
+        send_at
     }
 
     /// Waits until a chunk of `bytes` may be sent.
-    pub(crate) async fn take(&self, bytes: usize) {
-        tokio::time::sleep_until(self.turn(Instant::now(), bytes)).await;
+    pub(crate) async fn acquire(&self, bytes: usize) {
+        tokio::time::sleep_until(self.reserve_slot(Instant::now(), bytes)).await;
     }
 }
 
@@ -49,12 +49,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_transfers_together_keep_the_pace() {
+    fn concurrent_transfers_share_the_rate_limit() {
         let began = Instant::now();
         let at = |ms: u64| began + Duration::from_millis(ms);
-        let pace = Pace::new(1_000_000);
+        let limiter = SnapshotRateLimiter::new(1_000_000);
         // (ready at, bytes, sent at)
-        for (comes, bytes, goes) in [
+        for (ready_at, bytes, sent_at) in [
             (0, 100_000, 0),
             (0, 100_000, 100),
             (50, 50_000, 200),
@@ -63,8 +63,16 @@ mod tests {
             (5_000, 100_000, 5_000),
             (5_000, 1, 5_100),
         ] {
-            assert_eq!(pace.turn(at(comes), bytes), at(goes), "{bytes} bytes at {comes}");
+            assert_eq!(
+                limiter.reserve_slot(at(ready_at), bytes),
+                at(sent_at),
+                "{bytes} bytes at {ready_at}"
+            );
         }
-        assert_eq!(Pace::new(0).turn(at(7), 1 << 30), at(7), "no limit");
+        assert_eq!(
+            SnapshotRateLimiter::new(0).reserve_slot(at(7), 1 << 30),
+            at(7),
+            "no limit"
+        );
     }
 }

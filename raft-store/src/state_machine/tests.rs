@@ -10,7 +10,7 @@ use crate::{
     types::{LeaderId, LogEntry, LogId, LogPayload},
     wal::{self, Wal, disk::AnyDisk},
 };
-use auction::Limits;
+use auction::RejectionLimits;
 use openraft::{
     RaftSnapshotBuilder,
     storage::{RaftStateMachine, Snapshot},
@@ -20,26 +20,26 @@ use openraft::{
 const GROUP: u32 = 4;
 
 /// A state machine and its directory.
-struct Place {
+struct Fixture {
     dir: tempfile::TempDir,
     wal: Wal,
     file: SnapshotFile,
     machine: StateMachine,
 }
 
-impl Drop for Place {
+impl Drop for Fixture {
     fn drop(&mut self) {
         self.wal.close();
     }
 }
 
-impl Place {
-    async fn new() -> Place {
+impl Fixture {
+    async fn new() -> Fixture {
         let dir = tempfile::tempdir().unwrap();
-        let options = wal::Options {
+        let options = wal::WalOptions {
             segment_bytes: 64 * 1024,
             preallocate: false,
-            ..wal::Options::default()
+            ..wal::WalOptions::default()
         };
         let wal = Wal::open(&dir.path().join("wal"), options, &mut |_, _, _| Ok(())).unwrap();
         let log = LogStore::open(GROUP, 7, wal.clone(), None, &RaftOptions::default()).await;
@@ -48,8 +48,14 @@ impl Place {
             dir: dir.path().to_owned(),
         };
         let file = SnapshotFile::new(&place, GROUP);
-        let machine = StateMachine::open(log.unwrap(), file.clone(), Limits::default(), ColdStore::none()).unwrap();
-        Place {
+        let machine = StateMachine::open(
+            log.unwrap(),
+            file.clone(),
+            RejectionLimits::default(),
+            ColdStore::empty(),
+        )
+        .unwrap();
+        Fixture {
             dir,
             wal,
             file,
@@ -77,7 +83,7 @@ impl Place {
     }
 
     /// The last index of the snapshot that would be sent to peers, and of the one that a restart would load.
-    async fn kept(&mut self) -> (Option<u64>, Option<u64>) {
+    async fn snapshot_indexes(&mut self) -> (Option<u64>, Option<u64>) {
         let sent = self.machine.get_current_snapshot().await.unwrap();
         let found = self.file.read().unwrap();
         let index = |id: Option<LogId>| id.map(|id| id.index);
@@ -90,65 +96,74 @@ impl Place {
 
 /// openraft builds a snapshot in a separate task, and installs a received one without waiting for that task.
 #[tokio::test]
-async fn an_image_that_ends_late_does_not_replace_what_was_installed_meanwhile() {
-    let (mut here, mut there) = (Place::new().await, Place::new().await);
-    here.apply(3).await;
-    let mut late = here.machine.get_snapshot_builder().await;
-    there.apply(9).await;
-    let newer = there.machine.get_snapshot_builder().await.build_snapshot().await;
+async fn late_build_does_not_replace_a_newer_installed_snapshot() {
+    let (mut local, mut remote) = (Fixture::new().await, Fixture::new().await);
+    local.apply(3).await;
+    let mut late = local.machine.get_snapshot_builder().await;
+    remote.apply(9).await;
+    let newer = remote.machine.get_snapshot_builder().await.build_snapshot().await;
     let Snapshot { meta, snapshot } = newer.unwrap();
-    here.machine.install_snapshot(&meta, snapshot).await.unwrap();
-    assert_eq!(here.kept().await, (Some(9), Some(9)));
-    let told = late.build_snapshot().await.unwrap();
-    assert_eq!(here.kept().await, (Some(9), Some(9)), "the log is gone up to there");
-    assert_eq!(told.meta.last_log_id.map(|id| id.index), Some(9), "what there is");
-    here.apply(12).await;
-    here.machine
+    local.machine.install_snapshot(&meta, snapshot).await.unwrap();
+    assert_eq!(local.snapshot_indexes().await, (Some(9), Some(9)));
+    let built = late.build_snapshot().await.unwrap();
+    assert_eq!(
+        local.snapshot_indexes().await,
+        (Some(9), Some(9)),
+        "the log is gone up to there"
+    );
+    assert_eq!(built.meta.last_log_id.map(|id| id.index), Some(9), "what there is");
+    local.apply(12).await;
+    local
+        .machine
         .get_snapshot_builder()
         .await
         .build_snapshot()
         .await
         .unwrap();
-    assert_eq!(here.kept().await, (Some(12), Some(12)), "and on from there");
+    assert_eq!(
+        local.snapshot_indexes().await,
+        (Some(12), Some(12)),
+        "and on from there"
+    );
 }
 
 /// On shutdown, openraft does not wait for an install in progress either.
 #[tokio::test]
-async fn a_snapshot_that_is_installed_after_its_replica_stopped_gets_no_name() {
-    let (mut here, mut there) = (Place::new().await, Place::new().await);
-    there.apply(9).await;
-    let sent = there.machine.get_snapshot_builder().await.build_snapshot().await;
+async fn install_fails_after_the_replica_stopped() {
+    let (mut local, mut remote) = (Fixture::new().await, Fixture::new().await);
+    remote.apply(9).await;
+    let sent = remote.machine.get_snapshot_builder().await.build_snapshot().await;
     let Snapshot { meta, snapshot } = sent.unwrap();
-    here.file.close();
-    assert!(here.machine.install_snapshot(&meta, snapshot).await.is_err());
-    assert_eq!(here.kept().await, (None, None));
+    local.file.close();
+    assert!(local.machine.install_snapshot(&meta, snapshot).await.is_err());
+    assert_eq!(local.snapshot_indexes().await, (None, None));
 }
 
 /// A stopped replica must not write its snapshot, because the file name belongs to its replacement.
 #[tokio::test]
-async fn an_image_that_ends_after_its_replica_is_not_written() {
-    let mut here = Place::new().await;
-    here.apply(3).await;
-    let mut late = here.machine.get_snapshot_builder().await;
-    here.file.close();
+async fn build_writes_nothing_after_the_replica_stopped() {
+    let mut local = Fixture::new().await;
+    local.apply(3).await;
+    let mut late = local.machine.get_snapshot_builder().await;
+    local.file.close();
     assert!(late.build_snapshot().await.is_err());
-    let names = std::fs::read_dir(here.dir.path()).unwrap().flatten();
+    let names = std::fs::read_dir(local.dir.path()).unwrap().flatten();
     let files = names.filter(|name| name.path().is_file()).count();
-    assert_eq!((here.kept().await, files), ((None, None), 0));
+    assert_eq!((local.snapshot_indexes().await, files), ((None, None), 0));
 }
 
 /// At startup a node replays the log since its last snapshot, which can take seconds.
 #[tokio::test]
-async fn a_long_log_leaves_others_their_turns() {
-    let mut here = Place::new().await;
-    let (turns, count) = tokio::sync::watch::channel(0_u32);
+async fn long_replay_yields_to_other_tasks() {
+    let mut local = Fixture::new().await;
+    let (yields, count) = tokio::sync::watch::channel(0_u32);
     let other = tokio::spawn(async move {
         loop {
-            turns.send_modify(|turns| *turns += 1);
+            yields.send_modify(|yields| *yields += 1);
             tokio::task::yield_now().await;
         }
     });
-    here.apply(10 * super::TURN as u64).await;
+    local.apply(10 * super::COMMANDS_PER_YIELD as u64).await;
     assert!(*count.borrow() >= 9, "{} turns", *count.borrow());
     other.abort();
 }

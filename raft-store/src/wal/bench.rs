@@ -10,7 +10,7 @@
 //!
 //! `chaos bench wal` alternates the two modes through `rushroom wal bench` and compares them.
 
-use super::{Kind, Op, Options, Record, Wal, WalError};
+use super::{RecordKind, Wal, WalError, WalOptions, WalRecord, WriteOp};
 use bytes::Bytes;
 use std::{
     io,
@@ -27,7 +27,7 @@ const PURGE_EVERY: u64 = 256;
 
 /// Benchmark parameters.
 #[derive(Clone, Copy, Debug)]
-pub struct Load {
+pub struct BenchParams {
     /// Groups that write.
     pub groups: u32,
     /// The total number of clients, each with one write in flight.
@@ -44,7 +44,7 @@ pub struct Load {
 
 /// Benchmark results.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen {
+pub struct BenchResult {
     /// Entries acknowledged.
     pub entries: u64,
     /// Bytes written.
@@ -63,18 +63,18 @@ pub struct Seen {
 ///
 /// # Errors
 /// If a WAL cannot be opened.
-pub async fn run(dir: &Path, load: Load) -> Result<Seen, WalError> {
-    let options = Options {
+pub async fn run(dir: &Path, load: BenchParams) -> Result<BenchResult, WalError> {
+    let options = WalOptions {
         segment_bytes: load.segment_bytes,
         reserve_segments: 0,
         low_water_bytes: 0,
-        ..Options::default()
+        ..WalOptions::default()
     };
     let count = if load.shared { 1 } else { load.groups };
     let logs = (0..count).map(|n| Wal::open(&dir.join(format!("log-{n}")), options, &mut |_, _, _| Ok(())));
     let logs: Vec<Wal> = logs.collect::<Result<_, _>>()?;
     let done = |logs: &[Wal]| {
-        let done = logs.iter().map(Wal::done);
+        let done = logs.iter().map(Wal::write_totals);
         done.fold((0, 0), |(syncs, bytes), (s, b)| (syncs + s, bytes + b))
     };
     let before = done(&logs);
@@ -92,17 +92,22 @@ pub async fn run(dir: &Path, load: Load) -> Result<Seen, WalError> {
         ))
     });
     let clients: Vec<_> = clients.collect();
-    let mut waits: Vec<Duration> = Vec::new();
+    let mut latencies: Vec<Duration> = Vec::new();
     for client in clients {
-        waits.extend(client.await.unwrap_or_default());
+        latencies.extend(client.await.unwrap_or_default());
     }
     let time = started.elapsed();
     let after = done(&logs);
     logs.iter().for_each(Wal::close);
-    waits.sort_unstable();
-    let at = |ppm: usize| waits.get(waits.len() * ppm / 1_000_000).copied().unwrap_or_default();
-    Ok(Seen {
-        entries: waits.len() as u64,
+    latencies.sort_unstable();
+    let at = |ppm: usize| {
+        latencies
+            .get(latencies.len() * ppm / 1_000_000)
+            .copied()
+            .unwrap_or_default()
+    };
+    Ok(BenchResult {
+        entries: latencies.len() as u64,
         bytes: after.1 - before.1,
         fsyncs: after.0 - before.0,
         time,
@@ -114,15 +119,15 @@ pub async fn run(dir: &Path, load: Load) -> Result<Seen, WalError> {
 /// Runs one client and returns its write latencies.
 async fn client(log: Wal, group: u32, indexes: Arc<Vec<AtomicU64>>, body: usize, until: Instant) -> Vec<Duration> {
     let body = Bytes::from(vec![b'x'; body]);
-    let mut waits = Vec::new();
+    let mut latencies = Vec::new();
     while Instant::now() < until {
-        let began = Instant::now();
+        let started_at = Instant::now();
         match append(&log, group, &indexes[group as usize], &body).await {
-            Ok(()) => waits.push(began.elapsed()),
+            Ok(()) => latencies.push(started_at.elapsed()),
             Err(_) => break,
         }
     }
-    waits
+    latencies
 }
 
 async fn append(log: &Wal, group: u32, indexes: &AtomicU64, body: &Bytes) -> io::Result<()> {
@@ -130,18 +135,18 @@ async fn append(log: &Wal, group: u32, indexes: &AtomicU64, body: &Bytes) -> io:
     // Mimics `log_store`'s entry prefix: index, term, replica, then the payload type.
     let mut prefix: Vec<u8> = [index, 1, 1].iter().flat_map(|word| word.to_le_bytes()).collect();
     if index > 0 && index.is_multiple_of(PURGE_EVERY) {
-        let room = log.room().await?;
-        let purge = Record::new(group, Kind::Purge, prefix.clone(), Bytes::new());
-        log.push(room, Op::new(vec![purge], None));
+        let room = log.reserve().await?;
+        let purge = WalRecord::new(group, RecordKind::Purge, prefix.clone(), Bytes::new());
+        log.push(room, WriteOp::new(vec![purge], None));
     }
     prefix.push(2);
-    log.write(vec![Record::new(group, Kind::Entry, prefix, body.clone())])
+    log.write(vec![WalRecord::new(group, RecordKind::Entry, prefix, body.clone())])
         .await
 }
 
 /// Results of the recovery benchmark.
 #[derive(Clone, Copy, Debug)]
-pub struct Recovered {
+pub struct RecoveryBenchResult {
     /// Bytes written to the WAL.
     pub bytes: u64,
     /// Records replayed.
@@ -154,11 +159,11 @@ pub struct Recovered {
 ///
 /// # Errors
 /// If the WAL cannot be opened or written.
-pub async fn recovery(dir: &Path, bytes: u64, groups: u32, body: usize) -> Result<Recovered, WalError> {
-    let options = Options {
+pub async fn recovery(dir: &Path, bytes: u64, groups: u32, body: usize) -> Result<RecoveryBenchResult, WalError> {
+    let options = WalOptions {
         reserve_segments: 0,
         low_water_bytes: 0,
-        ..Options::default()
+        ..WalOptions::default()
     };
     let failed = |source| WalError::Io {
         what: "writing a long log".into(),
@@ -167,25 +172,25 @@ pub async fn recovery(dir: &Path, bytes: u64, groups: u32, body: usize) -> Resul
     let log = Wal::open(dir, options, &mut |_, _, _| Ok(()))?;
     let body = Bytes::from(vec![b'x'; body]);
     let mut index = 0_u64;
-    while log.done().1 < bytes {
+    while log.write_totals().1 < bytes {
         // Mimics `log_store`'s entry prefix: index, term, replica, then the payload type.
         let mut prefix: Vec<u8> = [index, 1, 1].iter().flat_map(|word| word.to_le_bytes()).collect();
         prefix.push(2);
-        let entry = |group| Record::new(group, Kind::Entry, prefix.clone(), body.clone());
+        let entry = |group| WalRecord::new(group, RecordKind::Entry, prefix.clone(), body.clone());
         log.write((0..groups).map(entry).collect()).await.map_err(failed)?;
         index += 1;
     }
-    let written = log.done().1;
+    let written = log.write_totals().1;
     log.close();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut records = 0;
     let log = Wal::open(dir, options, &mut |_, _, _| {
         records += 1;
         Ok(())
     })?;
-    let time = began.elapsed();
+    let time = started_at.elapsed();
     log.close();
-    Ok(Recovered {
+    Ok(RecoveryBenchResult {
         bytes: written,
         records,
         time,

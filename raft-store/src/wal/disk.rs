@@ -22,9 +22,9 @@ use std::{
 pub(crate) trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
-    fn make_dir(&self, dir: &Path) -> io::Result<()>;
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
     /// Lists the file names in `dir`, unordered.
-    fn names(&self, dir: &Path) -> io::Result<Vec<String>>;
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>>;
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
     /// Creates a file, truncating any existing one.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
@@ -35,7 +35,7 @@ pub(crate) trait Disk: Clone + Send + Sync + 'static {
     /// Fsyncs the directory, which makes its entries durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
     /// Bytes available to an unprivileged process on the file system of `dir`.
-    fn free(&self, dir: &Path) -> io::Result<u64>;
+    fn free_space(&self, dir: &Path) -> io::Result<u64>;
 }
 
 /// An open file with positional I/O.
@@ -51,7 +51,7 @@ pub(crate) trait DiskFile: Send + 'static {
 }
 
 /// Fills `out` from offset `at`, like `read_exact_at`.
-pub(crate) fn exactly(file: &impl DiskFile, out: &mut [u8], at: u64) -> io::Result<()> {
+pub(crate) fn read_exact_at(file: &impl DiskFile, out: &mut [u8], at: u64) -> io::Result<()> {
     let mut done = 0;
     while done < out.len() {
         match file.read_at(&mut out[done..], at + done as u64)? {
@@ -77,29 +77,29 @@ pub(crate) fn replace_file(disk: &impl Disk, dir: &Path, name: &str, contents: &
 pub(crate) enum AnyDisk {
     Os,
     #[cfg(feature = "sim")]
-    Sim(super::lag_disk::LagDisk),
+    Sim(super::lag_disk::SlowDisk),
 }
 
 /// An open file of an `AnyDisk`.
 pub(crate) enum AnyFile {
     Os(File),
     #[cfg(feature = "sim")]
-    Sim(super::lag_disk::LagFile),
+    Sim(super::lag_disk::SlowFile),
 }
 
 impl AnyDisk {
     /// A handle to this disk whose syncs are durable on return. Only a simulated disk ever defers them.
-    pub(crate) fn prompt(&self) -> AnyDisk {
+    pub(crate) fn with_immediate_sync(&self) -> AnyDisk {
         match self {
             AnyDisk::Os => AnyDisk::Os,
             #[cfg(feature = "sim")]
-            AnyDisk::Sim(disk) => AnyDisk::Sim(disk.prompt()),
+            AnyDisk::Sim(disk) => AnyDisk::Sim(disk.with_immediate_sync()),
         }
     }
 }
 
 /// Forwards a call to the underlying disk.
-macro_rules! either {
+macro_rules! delegate {
     ($disk:expr, $call:ident($($arg:expr),*)) => {
         match $disk {
             AnyDisk::Os => Os.$call($($arg),*),
@@ -112,21 +112,21 @@ macro_rules! either {
 impl Disk for AnyDisk {
     type File = AnyFile;
 
-    fn make_dir(&self, dir: &Path) -> io::Result<()> {
-        either!(self, make_dir(dir))
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        delegate!(self, create_dir_all(dir))
     }
 
-    fn names(&self, dir: &Path) -> io::Result<Vec<String>> {
-        either!(self, names(dir))
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>> {
+        delegate!(self, list_dir(dir))
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        either!(self, read(path))
+        delegate!(self, read(path))
     }
 
     fn create(&self, path: &Path) -> io::Result<AnyFile> {
         match self {
-            AnyDisk::Os => Os.create(path).map(AnyFile::Os),
+            AnyDisk::Os => OsDisk.create(path).map(AnyFile::Os),
             #[cfg(feature = "sim")]
             AnyDisk::Sim(sim) => sim.create(path).map(AnyFile::Sim),
         }
@@ -134,26 +134,26 @@ impl Disk for AnyDisk {
 
     fn open(&self, path: &Path) -> io::Result<AnyFile> {
         match self {
-            AnyDisk::Os => Os.open(path).map(AnyFile::Os),
+            AnyDisk::Os => OsDisk.open(path).map(AnyFile::Os),
             #[cfg(feature = "sim")]
             AnyDisk::Sim(sim) => sim.open(path).map(AnyFile::Sim),
         }
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        either!(self, rename(from, to))
+        delegate!(self, rename(from, to))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        either!(self, remove(path))
+        delegate!(self, remove(path))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        either!(self, sync_dir(dir))
+        delegate!(self, sync_dir(dir))
     }
 
-    fn free(&self, dir: &Path) -> io::Result<u64> {
-        either!(self, free(dir))
+    fn free_space(&self, dir: &Path) -> io::Result<u64> {
+        delegate!(self, free_space(dir))
     }
 }
 
@@ -201,16 +201,16 @@ impl DiskFile for AnyFile {
 
 /// The operating system's file system.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct Os;
+pub(crate) struct OsDisk;
 
-impl Disk for Os {
+impl Disk for OsDisk {
     type File = File;
 
-    fn make_dir(&self, dir: &Path) -> io::Result<()> {
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         std::fs::create_dir_all(dir)
     }
 
-    fn names(&self, dir: &Path) -> io::Result<Vec<String>> {
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>> {
         let names = std::fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         names.collect()
     }
@@ -244,7 +244,7 @@ impl Disk for Os {
         File::open(dir)?.sync_all()
     }
 
-    fn free(&self, dir: &Path) -> io::Result<u64> {
+    fn free_space(&self, dir: &Path) -> io::Result<u64> {
         let space = rustix::fs::statvfs(dir)?;
         Ok(space.f_bavail.saturating_mul(space.f_frsize))
     }

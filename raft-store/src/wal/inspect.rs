@@ -12,10 +12,10 @@
 //! User data is never shown: an entry is described by its log id and size.
 
 use super::{
-    disk::{Disk, Os},
-    record::{Found, Header, Kind},
+    disk::{Disk, OsDisk},
+    record::{ParsedRecord, RecordKind, SegmentHeader},
     recover::{self, WalError},
-    scan::{Piece, Walk},
+    scan::{ScanItem, SegmentScanner},
     segment,
 };
 use bytes::Bytes;
@@ -29,24 +29,24 @@ use std::{
 };
 
 /// Maximum attempts to read a directory that is changing.
-const LOOKS: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 /// Delay before rereading a tail that may be a write in progress.
-const AGAIN: Duration = Duration::from_millis(50);
+const REREAD_DELAY: Duration = Duration::from_millis(50);
 
 /// Whether a running node holds the directory's lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Life {
+pub enum LockState {
     /// The process with this id holds the lock. The id is 0 for a process in another PID namespace.
-    Live(u32),
+    Held(u32),
     /// No process holds the lock.
-    Dead,
+    Free,
     /// There is no lock file, or `/proc/locks` is unreadable.
     Unknown,
 }
 
 /// A corrupt byte range: once durable, now unreadable.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Lost {
+pub struct CorruptRange {
     /// The file.
     pub file: PathBuf,
     /// The offset of the first corrupt byte.
@@ -57,7 +57,7 @@ pub struct Lost {
 
 /// One segment file.
 #[derive(Clone, Debug)]
-pub struct SegmentLine {
+pub struct SegmentSummary {
     /// The sequence number.
     pub seq: u64,
     /// The format version, or 0 if the header is unreadable.
@@ -73,14 +73,14 @@ pub struct SegmentLine {
     /// The number of shards with records in it.
     pub shards: usize,
     /// The shards that pin it with live entries.
-    pub kept_by: Vec<u32>,
+    pub pinned_by: Vec<u32>,
     /// One of `sealed` (has a footer), `end`, `blank`, `open` (no footer, but not the end) and `unreadable`.
     pub state: &'static str,
 }
 
 /// One shard's log.
 #[derive(Clone, Debug)]
-pub struct ShardLine {
+pub struct ShardSummary {
     /// The shard.
     pub shard: u32,
     /// The shard's record count.
@@ -88,35 +88,35 @@ pub struct ShardLine {
     /// The live entries, as a half-open range of indexes.
     pub entries: (u64, u64),
     /// Descriptions of the latest `born` (replica id), `vote`, `purge` and `commit` records.
-    pub small: BTreeMap<&'static str, String>,
+    pub metadata: BTreeMap<&'static str, String>,
     /// Why this replica is corrupt, if it is.
-    pub hurt: Option<String>,
+    pub corruption: Option<String>,
 }
 
 /// A summary of a WAL directory.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct WalReport {
     /// The directory that holds the segments.
     pub dir: PathBuf,
     /// Whether a node has it open.
-    pub life: Life,
+    pub lock_state: LockState,
     /// The segments, oldest first.
-    pub segments: Vec<SegmentLine>,
+    pub segments: Vec<SegmentSummary>,
     /// The shards in order. Empty if recovery would fail.
-    pub shards: Vec<ShardLine>,
+    pub shards: Vec<ShardSummary>,
     /// The corrupt ranges.
-    pub lost: Vec<Lost>,
+    pub corrupt_ranges: Vec<CorruptRange>,
     /// The last batch is incomplete and is not being written. Recovery will truncate it.
     pub torn: bool,
     /// The end of the WAL, as segment number and offset.
     pub end: (u64, usize),
     /// The error with which recovery would fail.
-    pub refused: Option<String>,
+    pub recovery_error: Option<String>,
 }
 
 /// The integrity of a WAL, or of one shard in it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Verdict {
+pub enum WalVerdict {
     /// All durable data is provably present.
     Sound,
     /// The last batch is incomplete, and its shards are unknown. After a crash this is an unacknowledged write; after a
@@ -126,128 +126,128 @@ pub enum Verdict {
     Damaged,
 }
 
-impl Verdict {
+impl WalVerdict {
     /// The name used in command output.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
-            Verdict::Sound => "sound",
-            Verdict::Torn => "torn",
-            Verdict::Damaged => "damaged",
+            WalVerdict::Sound => "sound",
+            WalVerdict::Torn => "torn",
+            WalVerdict::Damaged => "damaged",
         }
     }
 }
 
-impl Report {
+impl WalReport {
     /// The verdict for the whole WAL or for one shard. `None` if the WAL is sound and has no records of that shard.
     ///
     /// In a corrupt WAL, a shard is sound only if its sequence numbers run without a gap up to a tally after the
     /// corruption. Otherwise it counts as damaged.
     #[must_use]
-    pub fn verdict(&self, shard: Option<u32>) -> Option<Verdict> {
-        let end = if self.torn { Verdict::Torn } else { Verdict::Sound };
-        let hurt = |line: &ShardLine| line.hurt.is_some();
-        let damaged = !self.lost.is_empty() || self.shards.iter().any(hurt);
+    pub fn verdict(&self, shard: Option<u32>) -> Option<WalVerdict> {
+        let end = if self.torn { WalVerdict::Torn } else { WalVerdict::Sound };
+        let is_corrupt = |line: &ShardSummary| line.corruption.is_some();
+        let damaged = !self.corrupt_ranges.is_empty() || self.shards.iter().any(is_corrupt);
         let Some(shard) = shard else {
-            let damaged = damaged || self.refused.is_some();
-            return Some(if damaged { Verdict::Damaged } else { end });
+            let damaged = damaged || self.recovery_error.is_some();
+            return Some(if damaged { WalVerdict::Damaged } else { end });
         };
         match self.shards.iter().find(|line| line.shard == shard) {
-            _ if self.refused.is_some() => Some(Verdict::Damaged),
-            Some(line) if hurt(line) => Some(Verdict::Damaged),
+            _ if self.recovery_error.is_some() => Some(WalVerdict::Damaged),
+            Some(line) if is_corrupt(line) => Some(WalVerdict::Damaged),
             Some(_) => Some(end),
             // The corrupt range may have held all of this shard's records.
-            None if damaged => Some(Verdict::Damaged),
-            None => (end != Verdict::Sound).then_some(end),
+            None if damaged => Some(WalVerdict::Damaged),
+            None => (end != WalVerdict::Sound).then_some(end),
         }
     }
 }
 
 /// One record.
 #[derive(Clone, Debug)]
-pub struct Line {
+pub struct RecordSummary {
     /// Its segment.
     pub segment: u64,
     /// Its offset in the segment.
-    pub at: usize,
+    pub offset: usize,
     /// Its batch number, and whether it is the batch's last record.
     pub batch: (u64, bool),
     /// Its shard, if it belongs to one.
     pub shard: Option<u32>,
     /// Its sequence number within the shard; 0 in format 1.
-    pub nth: u64,
+    pub group_seq: u64,
     /// Whether it is a checkpoint's copy of an earlier record.
     pub copy: bool,
     /// The record type, or `lost` for a corrupt range.
     pub kind: &'static str,
     /// A description of the payload.
-    pub what: String,
+    pub description: String,
 }
 
 /// Finds the segment directory: `dir/raft/wal`, `dir/wal` or `dir` itself.
-fn home(dir: &Path) -> Result<PathBuf, WalError> {
+fn segment_dir(dir: &Path) -> Result<PathBuf, WalError> {
     let inner = ["raft/wal", "wal"].map(|inner| dir.join(inner));
-    let home = inner.into_iter().find(|inner| inner.is_dir());
-    let home = home.unwrap_or_else(|| dir.to_owned());
-    match segment::list(&Os, &home) {
-        Ok(found) if found.is_empty() => Err(WalError::Missing { dir: home }),
-        Ok(_) => Ok(home),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(WalError::Missing { dir: home }),
+    let segment_dir = inner.into_iter().find(|inner| inner.is_dir());
+    let segment_dir = segment_dir.unwrap_or_else(|| dir.to_owned());
+    match segment::list(&OsDisk, &segment_dir) {
+        Ok(found) if found.is_empty() => Err(WalError::Missing { dir: segment_dir }),
+        Ok(_) => Ok(segment_dir),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(WalError::Missing { dir: segment_dir }),
         Err(source) => Err(WalError::Io {
-            what: format!("listing {}", home.display()),
+            what: format!("listing {}", segment_dir.display()),
             source,
         }),
     }
 }
 
 /// Looks up the lock file next to `home` in `/proc/locks`, without taking the lock.
-fn life(home: &Path) -> Life {
-    let lock = home.parent().map(|parent| parent.join("lock"));
+fn lock_state(segment_dir: &Path) -> LockState {
+    let lock = segment_dir.parent().map(|parent| parent.join("lock"));
     let Some(Ok(lock)) = lock.map(std::fs::metadata) else {
-        return Life::Unknown;
+        return LockState::Unknown;
     };
     let Ok(locks) = std::fs::read_to_string("/proc/locks") else {
-        return Life::Unknown;
+        return LockState::Unknown;
     };
     let (major, minor) = (rustix::fs::major(lock.dev()), rustix::fs::minor(lock.dev()));
-    let place = format!("{major:02x}:{minor:02x}:{}", lock.ino());
+    let lock_id = format!("{major:02x}:{minor:02x}:{}", lock.ino());
     // 1: FLOCK  ADVISORY  WRITE 4711 fe:01:1234 0 EOF
     let holder = locks.lines().find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let at = words.iter().position(|word| *word == place)?;
+        let at = words.iter().position(|word| *word == lock_id)?;
         words.get(at.checked_sub(1)?)?.parse().ok()
     });
-    holder.map_or(Life::Dead, Life::Live)
+    holder.map_or(LockState::Free, LockState::Held)
 }
 
 /// Retries `look` if a file disappears, because a running node deletes old segments.
-fn patiently<T>(mut look: impl FnMut() -> Result<T, WalError>) -> Result<T, WalError> {
-    let gone =
+fn retry_if_deleted<T>(mut attempt: impl FnMut() -> Result<T, WalError>) -> Result<T, WalError> {
+    let is_deleted =
         |error: &WalError| matches!(error, WalError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound);
-    for _ in 1..LOOKS {
-        match look() {
-            Err(error) if gone(&error) => {}
+    for _ in 1..MAX_ATTEMPTS {
+        match attempt() {
+            Err(error) if is_deleted(&error) => {}
             other => return other,
         }
     }
-    look()
+    attempt()
 }
 
 /// Summarizes the WAL in `dir`, which is a data directory or the segment directory.
 ///
 /// # Errors
 /// If there is no WAL or an I/O operation fails. Corruption is part of the report, not an error.
-pub fn read(dir: &Path) -> Result<Report, WalError> {
-    let home = home(dir)?;
-    let mut report_now = patiently(|| report(&home))?;
-    for _ in 1..LOOKS {
-        if !(report_now.torn && matches!(report_now.life, Life::Live(_))) {
+pub fn read(dir: &Path) -> Result<WalReport, WalError> {
+    let segment_dir = segment_dir(dir)?;
+    let mut report_now = retry_if_deleted(|| report(&segment_dir))?;
+    for _ in 1..MAX_ATTEMPTS {
+        if !(report_now.torn && matches!(report_now.lock_state, LockState::Held(_))) {
             break;
         }
         // If the end advances, the incomplete batch was a write in progress.
-        std::thread::sleep(AGAIN);
+        std::thread::sleep(REREAD_DELAY);
         let before = report_now.end;
-        report_now = patiently(|| report(&home))?;
+        report_now = retry_if_deleted(|| report(&segment_dir))?;
         if report_now.end > before {
             report_now.torn = false;
         }
@@ -255,25 +255,25 @@ pub fn read(dir: &Path) -> Result<Report, WalError> {
     Ok(report_now)
 }
 
-fn report(home: &Path) -> Result<Report, WalError> {
-    let mut out = Report {
-        dir: home.to_owned(),
-        life: life(home),
+fn report(segment_dir: &Path) -> Result<WalReport, WalError> {
+    let mut out = WalReport {
+        dir: segment_dir.to_owned(),
+        lock_state: lock_state(segment_dir),
         segments: Vec::new(),
         shards: Vec::new(),
-        lost: Vec::new(),
+        corrupt_ranges: Vec::new(),
         torn: false,
         end: (0, 0),
-        refused: None,
+        recovery_error: None,
     };
-    each_segment(home, &mut |line, lost| {
+    for_each_segment(segment_dir, &mut |line, lost| {
         out.segments.push(line);
-        out.lost.extend(lost);
+        out.corrupt_ranges.extend(lost);
     })?;
-    let read = match recover::read(&Os, home, &mut |_, _, _| Ok(())) {
+    let read = match recover::read(&OsDisk, segment_dir, &mut |_, _, _| Ok(())) {
         Ok(read) => read,
-        Err(damaged @ WalError::Damaged { .. }) => {
-            out.refused = Some(damaged.to_string());
+        Err(damaged @ WalError::Corrupt { .. }) => {
+            out.recovery_error = Some(damaged.to_string());
             return Ok(out);
         }
         Err(other) => return Err(other),
@@ -282,50 +282,55 @@ fn report(home: &Path) -> Result<Report, WalError> {
     out.end = read
         .tail
         .as_ref()
-        .map_or((read.next_seq, 0), |tail| (tail.header.seq, tail.at));
+        .map_or((read.next_seq, 0), |tail| (tail.header.seq, tail.offset));
     for line in &mut out.segments {
-        let kept_by = read.ledger.pins.get(&line.seq);
-        line.kept_by = kept_by.map_or_else(Vec::new, |groups| groups.keys().copied().collect());
+        let pinned_by = read.group_index.pins.get(&line.seq);
+        line.pinned_by = pinned_by.map_or_else(Vec::new, |groups| groups.keys().copied().collect());
     }
-    for (shard, account) in &read.ledger.accounts {
-        let told = |kind: Kind| {
-            let record = account.small(kind)?;
+    for (shard, group_state) in &read.group_index.groups {
+        let describe = |kind: RecordKind| {
+            let record = group_state.metadata(kind)?;
             Some((
                 kind.name(),
                 crate::log_store::describe(kind, &Bytes::from(record.prefix.clone())),
             ))
         };
-        let kinds = [Kind::Born, Kind::Vote, Kind::Purge, Kind::Commit];
-        let before = account
-            .small(Kind::Hurt)
+        let kinds = [
+            RecordKind::ReplicaCreated,
+            RecordKind::Vote,
+            RecordKind::Purge,
+            RecordKind::Commit,
+        ];
+        let before = group_state
+            .metadata(RecordKind::Corrupt)
             .map(|why| String::from_utf8_lossy(&why.prefix).into_owned());
-        out.shards.push(ShardLine {
+        out.shards.push(ShardSummary {
             shard: *shard,
-            records: account.nth,
-            entries: (account.first, account.end),
-            small: kinds.into_iter().filter_map(told).collect(),
-            hurt: read.hurt.get(shard).cloned().or(before),
+            records: group_state.last_seq,
+            entries: (group_state.first, group_state.end),
+            metadata: kinds.into_iter().filter_map(describe).collect(),
+            corruption: read.corrupt.get(shard).cloned().or(before),
         });
     }
     Ok(out)
 }
 
 fn load(path: &Path) -> Result<Vec<u8>, WalError> {
-    Os.read(path).map_err(|source| WalError::Io {
+    OsDisk.read(path).map_err(|source| WalError::Io {
         what: format!("reading {}", path.display()),
         source,
     })
 }
 
-fn list(home: &Path) -> Result<Vec<(u64, PathBuf)>, WalError> {
-    segment::list(&Os, home).map_err(|source| WalError::Io {
-        what: format!("listing {}", home.display()),
+fn list(segment_dir: &Path) -> Result<Vec<(u64, PathBuf)>, WalError> {
+    segment::list(&OsDisk, segment_dir).map_err(|source| WalError::Io {
+        what: format!("listing {}", segment_dir.display()),
         source,
     })
 }
 
 /// The position of the tail segment: the last one, or the one before it if the last is blank.
-fn tail(segments: &[(u64, PathBuf)]) -> Result<usize, WalError> {
+fn tail_position(segments: &[(u64, PathBuf)]) -> Result<usize, WalError> {
     let blank = match segments {
         [.., _, (_, last)] => recover::is_blank(&load(last)?),
         _ => false,
@@ -333,14 +338,17 @@ fn tail(segments: &[(u64, PathBuf)]) -> Result<usize, WalError> {
     Ok(segments.len().saturating_sub(1 + usize::from(blank)))
 }
 
-fn each_segment(home: &Path, tell: &mut dyn FnMut(SegmentLine, Vec<Lost>)) -> Result<(), WalError> {
-    let segments = list(home)?;
-    let tail = tail(&segments)?;
-    let mut walk = Walk::default();
+fn for_each_segment(
+    segment_dir: &Path,
+    emit: &mut dyn FnMut(SegmentSummary, Vec<CorruptRange>),
+) -> Result<(), WalError> {
+    let segments = list(segment_dir)?;
+    let tail = tail_position(&segments)?;
+    let mut scanner = SegmentScanner::default();
     for (i, (seq, path)) in segments.iter().enumerate() {
         let file = load(path)?;
         let is_tail = i >= tail;
-        let mut line = SegmentLine {
+        let mut line = SegmentSummary {
             seq: *seq,
             format: 0,
             bytes: file.len() as u64,
@@ -348,15 +356,15 @@ fn each_segment(home: &Path, tell: &mut dyn FnMut(SegmentLine, Vec<Lost>)) -> Re
             records: 0,
             batches: None,
             shards: 0,
-            kept_by: Vec::new(),
+            pinned_by: Vec::new(),
             state: "unreadable",
         };
         let mut lost = Vec::new();
-        let Ok(header) = Header::read(&file) else {
+        let Ok(header) = SegmentHeader::parse(&file) else {
             let (from, to) = (0, file.len());
-            tell(
+            emit(
                 line,
-                vec![Lost {
+                vec![CorruptRange {
                     file: path.clone(),
                     from,
                     to,
@@ -365,15 +373,15 @@ fn each_segment(home: &Path, tell: &mut dyn FnMut(SegmentLine, Vec<Lost>)) -> Re
             continue;
         };
         let mut shards = BTreeSet::new();
-        let Ok(end) = walk.segment(&file, &header, is_tail, |piece| {
-            match piece {
-                Piece::Record(found) => {
+        let Ok(end) = scanner.scan(&file, &header, is_tail, |item| {
+            match item {
+                ScanItem::Record(found) => {
                     line.records += 1;
-                    let first = line.batches.map_or(found.mark.batch, |(first, _)| first);
-                    line.batches = Some((first, found.mark.batch));
-                    shards.extend(found.kind.is_of_group().then_some(found.group));
+                    let first = line.batches.map_or(found.meta.batch, |(first, _)| first);
+                    line.batches = Some((first, found.meta.batch));
+                    shards.extend(found.kind.belongs_to_group().then_some(found.group));
                 }
-                Piece::Lost { from, to } => lost.push(Lost {
+                ScanItem::Corrupt { from, to } => lost.push(CorruptRange {
                     file: path.clone(),
                     from,
                     to,
@@ -381,15 +389,15 @@ fn each_segment(home: &Path, tell: &mut dyn FnMut(SegmentLine, Vec<Lost>)) -> Re
             }
             Ok::<(), Infallible>(())
         });
-        line.format = header.form.version;
-        (line.used, line.shards) = (end.at as u64, shards.len());
+        line.format = header.format.version;
+        (line.used, line.shards) = (end.offset as u64, shards.len());
         line.state = match is_tail {
-            _ if end.sealed => "sealed",
+            _ if end.has_footer => "sealed",
             _ if recover::is_blank(&file) => "blank",
             true => "end",
             false => "open",
         };
-        tell(line, lost);
+        emit(line, lost);
     }
     Ok(())
 }
@@ -398,11 +406,11 @@ fn each_segment(home: &Path, tell: &mut dyn FnMut(SegmentLine, Vec<Lost>)) -> Re
 ///
 /// # Errors
 /// If there is no WAL or an I/O operation fails.
-pub fn dump(dir: &Path, shard: Option<u32>, tell: &mut dyn FnMut(Line) -> bool) -> Result<(), WalError> {
-    let home = home(dir)?;
-    let segments = patiently(|| list(&home))?;
-    let tail = patiently(|| tail(&segments))?;
-    let mut walk = Walk::default();
+pub fn dump(dir: &Path, shard: Option<u32>, emit: &mut dyn FnMut(RecordSummary) -> bool) -> Result<(), WalError> {
+    let segment_dir = segment_dir(dir)?;
+    let segments = retry_if_deleted(|| list(&segment_dir))?;
+    let tail = retry_if_deleted(|| tail_position(&segments))?;
+    let mut scanner = SegmentScanner::default();
     for (i, (seq, path)) in segments.iter().enumerate() {
         let file = match load(path) {
             Ok(file) => Bytes::from(file),
@@ -410,23 +418,23 @@ pub fn dump(dir: &Path, shard: Option<u32>, tell: &mut dyn FnMut(Line) -> bool) 
             Err(WalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => continue,
             Err(other) => return Err(other),
         };
-        let Ok(header) = Header::read(&file) else {
-            if !tell(lost(*seq, 0, file.len())) {
+        let Ok(header) = SegmentHeader::parse(&file) else {
+            if !emit(summarize_corruption(*seq, 0, file.len())) {
                 return Ok(());
             }
             continue;
         };
-        let walked = walk.segment(&file, &header, i >= tail, |piece| {
-            let line = match piece {
-                Piece::Lost { from, to } => lost(*seq, from, to),
-                Piece::Record(found)
-                    if shard.is_some_and(|shard| !found.kind.is_of_group() || shard != found.group) =>
+        let walked = scanner.scan(&file, &header, i >= tail, |item| {
+            let line = match item {
+                ScanItem::Corrupt { from, to } => summarize_corruption(*seq, from, to),
+                ScanItem::Record(found)
+                    if shard.is_some_and(|shard| !found.kind.belongs_to_group() || shard != found.group) =>
                 {
                     return Ok(());
                 }
-                Piece::Record(found) => told(*seq, &file, found),
+                ScanItem::Record(found) => summarize_record(*seq, &file, found),
             };
-            if tell(line) { Ok(()) } else { Err(()) }
+            if emit(line) { Ok(()) } else { Err(()) }
         });
         if walked.is_err() {
             return Ok(());
@@ -435,29 +443,29 @@ pub fn dump(dir: &Path, shard: Option<u32>, tell: &mut dyn FnMut(Line) -> bool) 
     Ok(())
 }
 
-fn lost(segment: u64, from: usize, to: usize) -> Line {
-    Line {
+fn summarize_corruption(segment: u64, from: usize, to: usize) -> RecordSummary {
+    RecordSummary {
         segment,
-        at: from,
+        offset: from,
         batch: (0, false),
         shard: None,
-        nth: 0,
+        group_seq: 0,
         copy: false,
         kind: "lost",
-        what: format!("{} bytes can't be read", to - from),
+        description: format!("{} bytes can't be read", to - from),
     }
 }
 
-fn told(segment: u64, file: &Bytes, found: Found) -> Line {
-    let payload = file.slice(found.from..found.to);
-    Line {
+fn summarize_record(segment: u64, file: &Bytes, found: ParsedRecord) -> RecordSummary {
+    let payload = file.slice(found.payload_start..found.payload_end);
+    RecordSummary {
         segment,
-        at: found.at,
-        batch: (found.mark.batch, found.mark.last),
-        shard: found.kind.is_of_group().then_some(found.group),
-        nth: found.mark.nth,
-        copy: found.mark.copy,
+        offset: found.offset,
+        batch: (found.meta.batch, found.meta.last),
+        shard: found.kind.belongs_to_group().then_some(found.group),
+        group_seq: found.meta.group_seq,
+        copy: found.meta.copy,
         kind: found.kind.name(),
-        what: crate::log_store::describe(found.kind, &payload),
+        description: crate::log_store::describe(found.kind, &payload),
     }
 }

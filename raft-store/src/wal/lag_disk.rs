@@ -14,7 +14,7 @@
 
 use super::{
     disk::{Disk, DiskFile},
-    sim_disk::{Faults, SimDisk, SimFile},
+    sim_disk::{DiskFaults, FaultyDisk, FaultyFile},
 };
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -27,7 +27,7 @@ use std::{
 };
 
 #[derive(Debug)]
-enum Step {
+enum JournalOp {
     Create(PathBuf, u64),
     Open(PathBuf, u64),
     Rename(PathBuf, PathBuf),
@@ -38,130 +38,134 @@ enum Step {
     SyncDir(PathBuf),
 }
 
-struct Lag {
-    cache: SimDisk,
-    behind: SimDisk,
-    journal: Vec<Step>,
+struct SlowDiskState {
+    cache: FaultyDisk,
+    backing: FaultyDisk,
+    journal: Vec<JournalOp>,
     /// Open files on `behind`, keyed by the handle that opened them on `cache`.
-    handles: BTreeMap<u64, SimFile>,
+    handles: BTreeMap<u64, FaultyFile>,
     next: u64,
-    lag_us: (u64, u64),
+    latency_us: (u64, u64),
     rng: StdRng,
 }
 
 /// A simulated disk. Clones share its state.
 #[derive(Clone)]
-pub(crate) struct LagDisk {
-    lag: Arc<Mutex<Lag>>,
-    prompt: bool,
+pub(crate) struct SlowDisk {
+    state: Arc<Mutex<SlowDiskState>>,
+    immediate_sync: bool,
 }
 
-/// An open file of a `LagDisk`.
-pub(crate) struct LagFile {
-    disk: LagDisk,
-    file: SimFile,
+/// An open file of a `SlowDisk`.
+pub(crate) struct SlowFile {
+    disk: SlowDisk,
+    file: FaultyFile,
     handle: u64,
 }
 
-impl LagDisk {
-    pub(crate) fn new(seed: u64) -> LagDisk {
-        LagDisk::of(SimDisk::default(), SimDisk::default(), seed)
+impl SlowDisk {
+    pub(crate) fn new(seed: u64) -> SlowDisk {
+        SlowDisk::from_disks(FaultyDisk::default(), FaultyDisk::default(), seed)
     }
 
-    fn of(cache: SimDisk, behind: SimDisk, seed: u64) -> LagDisk {
-        let lag = Lag {
+    fn from_disks(cache: FaultyDisk, backing: FaultyDisk, seed: u64) -> SlowDisk {
+        let state = SlowDiskState {
             cache,
-            behind,
+            backing,
             journal: Vec::new(),
             handles: BTreeMap::new(),
             next: 0,
-            lag_us: (500, 2_000),
+            latency_us: (500, 2_000),
             rng: StdRng::seed_from_u64(seed),
         };
-        LagDisk {
-            lag: Arc::new(Mutex::new(lag)),
-            prompt: false,
+        SlowDisk {
+            state: Arc::new(Mutex::new(state)),
+            immediate_sync: false,
         }
     }
 
     /// A handle to this disk whose syncs are durable on return.
-    pub(crate) fn prompt(&self) -> LagDisk {
-        LagDisk {
-            lag: self.lag.clone(),
-            prompt: true,
+    pub(crate) fn with_immediate_sync(&self) -> SlowDisk {
+        SlowDisk {
+            state: self.state.clone(),
+            immediate_sync: true,
         }
     }
 
     /// Sets the range of fsync latencies.
-    pub(crate) fn set_lag(&self, least: Duration, most: Duration) {
+    pub(crate) fn set_sync_latency(&self, min: Duration, max: Duration) {
         let us = |d: Duration| u64::try_from(d.as_micros()).unwrap_or(u64::MAX);
-        self.lag.lock().lag_us = (us(least), us(most).max(us(least)));
+        self.state.lock().latency_us = (us(min), us(max).max(us(min)));
     }
 
     /// Draws the latency of the next fsync.
-    pub(crate) fn lag(&self) -> Duration {
-        let mut lag = self.lag.lock();
-        let (least, most) = lag.lag_us;
-        Duration::from_micros(lag.rng.random_range(least..=most))
+    pub(crate) fn sample_sync_latency(&self) -> Duration {
+        let mut state = self.state.lock();
+        let (min, max) = state.latency_us;
+        Duration::from_micros(state.rng.random_range(min..=max))
     }
 
     /// Makes the next fsync fail.
     pub(crate) fn fail_next_sync(&self) {
-        self.lag.lock().cache.set(Faults {
+        self.state.lock().cache.set_faults(DiskFaults {
             sync_fails_at: Some(1),
-            ..Faults::default()
+            ..DiskFaults::default()
         });
     }
 
     /// Flips a random bit after the first `head` bytes of a file with extension `ending`. False if there is no such
     /// file.
-    pub(crate) fn rot(&self, ending: &str, head: usize) -> bool {
-        let mut lag = self.lag.lock();
+    pub(crate) fn flip_random_bit(&self, extension: &str, header_len: usize) -> bool {
+        let mut state = self.state.lock();
         // Bit rot affects the backing disk, so apply all pending operations first.
-        let all = lag.journal.len();
-        lag.replay(all);
-        let mut files = lag.behind.files_of(ending);
-        files.retain(|(_, len)| *len > head);
+        let all = state.journal.len();
+        state.replay(all);
+        let mut files = state.backing.files_with_extension(extension);
+        files.retain(|(_, len)| *len > header_len);
         if files.is_empty() {
             return false;
         }
-        let nth = lag.rng.random_range(0..files.len());
+        let nth = state.rng.random_range(0..files.len());
         let (path, len) = &files[nth];
-        let (at, bit) = (lag.rng.random_range(head..*len), lag.rng.random_range(0..8));
-        lag.cache.rot(path, at, bit);
-        lag.behind.rot(path, at, bit);
+        let (at, bit) = (state.rng.random_range(header_len..*len), state.rng.random_range(0..8));
+        state.cache.flip_bit(path, at, bit);
+        state.backing.flip_bit(path, at, bit);
         true
     }
 
     /// Completes all pending operations, which makes earlier syncs durable.
-    pub(crate) fn settle(&self) {
-        let mut lag = self.lag.lock();
-        let all = lag.journal.len();
-        lag.replay(all);
+    pub(crate) fn complete_pending(&self) {
+        let mut state = self.state.lock();
+        let all = state.journal.len();
+        state.replay(all);
     }
 
     /// Returns the disk after a power loss or, without `power`, after a process crash, which keeps unsynced writes.
-    pub(crate) fn crash(&self, power: bool) -> LagDisk {
-        let mut lag = self.lag.lock();
-        let all = lag.journal.len();
-        let upto = lag.rng.random_range(0..=all);
-        lag.replay(upto);
-        let Lag { behind, rng, .. } = &mut *lag;
-        let left = if power { behind.crash(rng) } else { behind.kill() };
-        let disk = LagDisk::of(left.kill(), left, rng.random());
-        disk.lag.lock().lag_us = lag.lag_us;
+    pub(crate) fn crash(&self, power_loss: bool) -> SlowDisk {
+        let mut state = self.state.lock();
+        let all = state.journal.len();
+        let upto = state.rng.random_range(0..=all);
+        state.replay(upto);
+        let SlowDiskState { backing, rng, .. } = &mut *state;
+        let left = if power_loss {
+            backing.after_power_loss(rng)
+        } else {
+            backing.after_process_crash()
+        };
+        let disk = SlowDisk::from_disks(left.after_process_crash(), left, rng.random());
+        disk.state.lock().latency_us = state.latency_us;
         disk
     }
 
-    fn with<T>(&self, f: impl FnOnce(&mut Lag) -> io::Result<T>) -> io::Result<T> {
-        f(&mut self.lag.lock())
+    fn with<T>(&self, f: impl FnOnce(&mut SlowDiskState) -> io::Result<T>) -> io::Result<T> {
+        f(&mut self.state.lock())
     }
 
-    fn file(&self, lag: &mut Lag, file: SimFile, step: impl FnOnce(u64) -> Step) -> LagFile {
-        lag.next += 1;
-        let handle = lag.next;
-        lag.journal.push(step(handle));
-        LagFile {
+    fn file(&self, state: &mut SlowDiskState, file: FaultyFile, step: impl FnOnce(u64) -> JournalOp) -> SlowFile {
+        state.next += 1;
+        let handle = state.next;
+        state.journal.push(step(handle));
+        SlowFile {
             disk: self.clone(),
             file,
             handle,
@@ -169,19 +173,23 @@ impl LagDisk {
     }
 }
 
-impl Lag {
+impl SlowDiskState {
     fn replay(&mut self, upto: usize) {
-        let behind = self.behind.clone();
+        let backing = self.backing.clone();
         for step in self.journal.drain(..upto) {
             let done = match step {
-                Step::Create(path, handle) => behind.create(&path).map(|file| drop(self.handles.insert(handle, file))),
-                Step::Open(path, handle) => behind.open(&path).map(|file| drop(self.handles.insert(handle, file))),
-                Step::Rename(from, to) => behind.rename(&from, &to),
-                Step::Remove(path) => behind.remove(&path),
-                Step::Write(handle, bytes, at) => self.handles[&handle].write_at(&bytes, at),
-                Step::SetLen(handle, len) => self.handles[&handle].set_len(len),
-                Step::Sync(handle) => self.handles[&handle].sync(),
-                Step::SyncDir(dir) => behind.sync_dir(&dir),
+                JournalOp::Create(path, handle) => backing
+                    .create(&path)
+                    .map(|file| drop(self.handles.insert(handle, file))),
+                JournalOp::Open(path, handle) => {
+                    backing.open(&path).map(|file| drop(self.handles.insert(handle, file)))
+                }
+                JournalOp::Rename(from, to) => backing.rename(&from, &to),
+                JournalOp::Remove(path) => backing.remove(&path),
+                JournalOp::Write(handle, bytes, at) => self.handles[&handle].write_at(&bytes, at),
+                JournalOp::SetLen(handle, len) => self.handles[&handle].set_len(len),
+                JournalOp::Sync(handle) => self.handles[&handle].sync(),
+                JournalOp::SyncDir(dir) => backing.sync_dir(&dir),
             };
             // The same operation succeeded on the cache, which started from the same state.
             debug_assert!(done.is_ok(), "{done:?}");
@@ -189,69 +197,69 @@ impl Lag {
     }
 }
 
-impl Disk for LagDisk {
-    type File = LagFile;
+impl Disk for SlowDisk {
+    type File = SlowFile;
 
-    fn make_dir(&self, dir: &Path) -> io::Result<()> {
-        self.with(|lag| lag.cache.make_dir(dir))
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.with(|state| state.cache.create_dir_all(dir))
     }
 
-    fn names(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.with(|lag| lag.cache.names(dir))
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.with(|state| state.cache.list_dir(dir))
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.with(|lag| lag.cache.read(path))
+        self.with(|state| state.cache.read(path))
     }
 
-    fn create(&self, path: &Path) -> io::Result<LagFile> {
-        self.with(|lag| {
-            let file = lag.cache.create(path)?;
-            Ok(self.file(lag, file, |handle| Step::Create(path.to_owned(), handle)))
+    fn create(&self, path: &Path) -> io::Result<SlowFile> {
+        self.with(|state| {
+            let file = state.cache.create(path)?;
+            Ok(self.file(state, file, |handle| JournalOp::Create(path.to_owned(), handle)))
         })
     }
 
-    fn open(&self, path: &Path) -> io::Result<LagFile> {
-        self.with(|lag| {
-            let file = lag.cache.open(path)?;
-            Ok(self.file(lag, file, |handle| Step::Open(path.to_owned(), handle)))
+    fn open(&self, path: &Path) -> io::Result<SlowFile> {
+        self.with(|state| {
+            let file = state.cache.open(path)?;
+            Ok(self.file(state, file, |handle| JournalOp::Open(path.to_owned(), handle)))
         })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.with(|lag| {
-            lag.cache.rename(from, to)?;
-            lag.journal.push(Step::Rename(from.to_owned(), to.to_owned()));
+        self.with(|state| {
+            state.cache.rename(from, to)?;
+            state.journal.push(JournalOp::Rename(from.to_owned(), to.to_owned()));
             Ok(())
         })
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.with(|lag| {
-            lag.cache.remove(path)?;
-            lag.journal.push(Step::Remove(path.to_owned()));
+        self.with(|state| {
+            state.cache.remove(path)?;
+            state.journal.push(JournalOp::Remove(path.to_owned()));
             Ok(())
         })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.with(|lag| {
-            lag.cache.sync_dir(dir)?;
-            lag.journal.push(Step::SyncDir(dir.to_owned()));
+        self.with(|state| {
+            state.cache.sync_dir(dir)?;
+            state.journal.push(JournalOp::SyncDir(dir.to_owned()));
             Ok(())
         })?;
-        if self.prompt {
-            self.settle();
+        if self.immediate_sync {
+            self.complete_pending();
         }
         Ok(())
     }
 
-    fn free(&self, dir: &Path) -> io::Result<u64> {
-        self.with(|lag| lag.cache.free(dir))
+    fn free_space(&self, dir: &Path) -> io::Result<u64> {
+        self.with(|state| state.cache.free_space(dir))
     }
 }
 
-impl DiskFile for LagFile {
+impl DiskFile for SlowFile {
     fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize> {
         self.disk.with(|_| self.file.read_at(out, at))
     }
@@ -261,29 +269,29 @@ impl DiskFile for LagFile {
     }
 
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        self.disk.with(|lag| {
+        self.disk.with(|state| {
             self.file.write_at(bytes, at)?;
-            lag.journal.push(Step::Write(self.handle, bytes.to_vec(), at));
+            state.journal.push(JournalOp::Write(self.handle, bytes.to_vec(), at));
             Ok(())
         })
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk.with(|lag| {
+        self.disk.with(|state| {
             self.file.set_len(len)?;
-            lag.journal.push(Step::SetLen(self.handle, len));
+            state.journal.push(JournalOp::SetLen(self.handle, len));
             Ok(())
         })
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.disk.with(|lag| {
+        self.disk.with(|state| {
             self.file.sync()?;
-            lag.journal.push(Step::Sync(self.handle));
+            state.journal.push(JournalOp::Sync(self.handle));
             Ok(())
         })?;
-        if self.disk.prompt {
-            self.disk.settle();
+        if self.disk.immediate_sync {
+            self.disk.complete_pending();
         }
         Ok(())
     }

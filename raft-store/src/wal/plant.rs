@@ -7,64 +7,64 @@
 
 /// A bug that can be injected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Plant {
+pub(super) enum WalMutant {
     /// A batch is acknowledged before its fsync.
-    AckUnsynced,
+    AckBeforeFsync,
     /// Writes are acknowledged before they are written.
-    AckUnwritten,
+    AckBeforeWrite,
     /// A failed fsync is retried and reports success.
-    RetriedSync,
+    FsyncRetried,
     /// The directory is not synced after a segment is created.
-    NameUnsynced,
+    DirectoryNotSynced,
     /// A new segment is renamed before its header is synced.
-    HeaderUnsynced,
+    HeaderNotSynced,
     /// A segment's footer is written before the next segment exists.
-    SealedFirst,
+    FooterBeforeNextSegment,
     /// Checkpoints leave the votes out.
-    VotesForgotten,
+    CheckpointOmitsVotes,
     /// The oldest segment is deleted although it holds live entries.
-    DroppedPinned,
+    PinnedSegmentDeleted,
     /// A rewrite also unpins the segment that it was written to.
-    RewroteTooFar,
+    RewriteUnpinsOwnSegment,
     /// A purge unpins one entry too many.
-    PurgedTooFar,
+    PurgeOffByOne,
     /// A truncation is not applied to the ledger.
-    TruncationUnbooked,
+    TruncationNotIndexed,
     /// Recovery does not zero a torn tail.
-    CutKeptPieces,
+    TornTailNotZeroed,
     /// Corruption before the last batch is treated as a torn tail.
-    DamageTakenForTorn,
+    CorruptionTreatedAsTorn,
     /// The checksum omits the record's file offset.
-    PlaceUncovered,
+    ChecksumOmitsOffset,
     /// The checksum omits the segment's salt.
-    SaltUncovered,
+    ChecksumOmitsSalt,
     /// A gap in a group's sequence numbers is ignored.
     GapsIgnored,
     /// Corruption that no tally follows is ignored.
-    LossUnproved,
-    /// No `Hurt` record is written for a corrupt group.
-    HurtForgotten,
+    UnattributedLossIgnored,
+    /// No `Corrupt` record is written for a corrupt group.
+    CorruptionNotRecorded,
 }
 
 #[cfg(test)]
 thread_local! {
-    static PLANTED: std::cell::Cell<Option<Plant>> = const { std::cell::Cell::new(None) };
+    static ENABLED: std::cell::Cell<Option<WalMutant>> = const { std::cell::Cell::new(None) };
 }
 
 /// Whether this bug is enabled on the current thread.
 #[inline]
-pub(super) fn is(plant: Plant) -> bool {
+pub(super) fn is_enabled(mutant: WalMutant) -> bool {
     #[cfg(test)]
-    return PLANTED.get() == Some(plant);
+    return ENABLED.get() == Some(mutant);
     #[cfg(not(test))]
     {
-        let _ = plant;
+        let _ = mutant;
         false
     }
 }
 
 /// Enables a bug on the current thread. `None` disables it.
 #[cfg(test)]
-pub(super) fn plant(plant: Option<Plant>) {
-    PLANTED.set(plant);
+pub(super) fn enable(enable: Option<WalMutant>) {
+    ENABLED.set(enable);
 }

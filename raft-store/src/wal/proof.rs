@@ -15,14 +15,14 @@
 //! group's live entries, and a group that lacks one is corrupt. This catches a deleted segment, which leaves no
 //! unreadable bytes. Nothing is inferred from the unreadable bytes themselves.
 //!
-//! A corrupt (`Hurt`) replica must stay offline, because it may have forgotten a vote or an acknowledged entry. It is
-//! rebuilt from its peers under a new replica id, whose `Born` record clears the flag.
+//! A corrupt (`Corrupt`) replica must stay offline, because it may have forgotten a vote or an acknowledged entry. It is
+//! rebuilt from its peers under a new replica id, whose `ReplicaCreated` record clears the flag.
 
 use super::{
     WalError,
-    ledger::{Ledger, Line},
-    plant::{self, Plant},
-    record::{Found, Kind, Record},
+    ledger::{GroupIndex, TallyRow},
+    plant::{self, WalMutant},
+    record::{ParsedRecord, RecordKind, WalRecord},
 };
 use std::{
     collections::BTreeMap,
@@ -31,9 +31,9 @@ use std::{
 
 /// The set of entry indexes found, as half-open ranges `from -> end`.
 #[derive(Clone, Default, Debug)]
-struct Runs(BTreeMap<u64, u64>);
+struct IndexRanges(BTreeMap<u64, u64>);
 
-impl Runs {
+impl IndexRanges {
     fn insert(&mut self, index: u64) {
         let (mut from, mut end) = (index, index + 1);
         if let Some((before, before_end)) = self.0.range(..=index).next_back().map(|(f, e)| (*f, *e)) {
@@ -59,7 +59,7 @@ impl Runs {
     }
 
     /// The first index in `first..end` that is not in the set.
-    fn missing(&self, first: u64, end: u64) -> Option<u64> {
+    fn first_missing(&self, first: u64, end: u64) -> Option<u64> {
         if first >= end {
             return None;
         }
@@ -73,93 +73,96 @@ impl Runs {
 
 /// The state of the integrity check during a replay.
 #[derive(Default)]
-pub(super) struct Proof {
+pub(super) struct IntegrityCheck {
     /// A tally has been read, so every count has a baseline.
-    pub(super) based: bool,
+    pub(super) has_baseline: bool,
     /// File and offset of the first loss since the last tally.
-    open: Option<(PathBuf, usize)>,
-    found: BTreeMap<u32, Runs>,
-    hurt: BTreeMap<u32, String>,
+    unattributed_loss: Option<(PathBuf, usize)>,
+    entries_found: BTreeMap<u32, IndexRanges>,
+    corrupt: BTreeMap<u32, String>,
 }
 
-impl Proof {
+impl IntegrityCheck {
     /// Notes an unreadable range that the next tally must account for.
-    pub(super) fn lost(&mut self, path: &Path, at: usize) {
-        self.open.get_or_insert_with(|| (path.to_owned(), at));
+    pub(super) fn note_loss(&mut self, path: &Path, at: usize) {
+        self.unattributed_loss.get_or_insert_with(|| (path.to_owned(), at));
     }
 
-    /// Checks a group record's sequence number. Must be called before `Ledger::take`.
-    pub(super) fn record(&mut self, ledger: &mut Ledger, found: Found, record: &Record) {
+    /// Checks a group record's sequence number. Must be called before `GroupIndex::take`.
+    pub(super) fn check_record(&mut self, group_index: &mut GroupIndex, found: ParsedRecord, record: &WalRecord) {
         let group = found.group;
-        let runs = self.found.entry(group).or_default();
+        let ranges = self.entries_found.entry(group).or_default();
         match found.kind {
-            Kind::Entry => runs.insert(record.index()),
-            Kind::Truncate => runs.truncate(record.index()),
-            Kind::Born => {
-                let account = ledger.accounts.get(&group);
-                let known = account.and_then(|account| account.small(Kind::Born));
+            RecordKind::Entry => ranges.insert(record.index()),
+            RecordKind::Truncate => ranges.truncate(record.index()),
+            RecordKind::ReplicaCreated => {
+                let state = group_index.groups.get(&group);
+                let known = state.and_then(|state| state.metadata(RecordKind::ReplicaCreated));
                 if known.is_some_and(|known| known.index() != record.index()) {
-                    *runs = Runs::default();
-                    self.hurt.remove(&group);
+                    *ranges = IndexRanges::default();
+                    self.corrupt.remove(&group);
                 }
             }
             _ => {}
         }
         // Format 1 has no sequence numbers. A later tally sets the baseline.
-        if found.mark.nth == 0 {
+        if found.meta.group_seq == 0 {
             return;
         }
-        let expected = ledger.nth(group) + 1;
-        if found.mark.nth != expected && self.based && !plant::is(Plant::GapsIgnored) {
-            self.hurt(group, || {
-                format!("of its records, {expected} to {} are lost", found.mark.nth)
+        let expected = group_index.last_seq(group) + 1;
+        if found.meta.group_seq != expected && self.has_baseline && !plant::is_enabled(WalMutant::GapsIgnored) {
+            self.mark_corrupt(group, || {
+                format!("of its records, {expected} to {} are lost", found.meta.group_seq)
             });
         }
-        ledger.accounts.entry(group).or_default().nth = found.mark.nth;
+        group_index.groups.entry(group).or_default().last_seq = found.meta.group_seq;
     }
 
     /// Compares a tally with `ledger` and adopts its counts. Fails if data was lost before the first tally.
-    pub(super) fn tally(&mut self, ledger: &mut Ledger, lines: &[Line]) -> Result<(), WalError> {
-        let based = std::mem::replace(&mut self.based, true);
-        if let Some((path, at)) = self.open.take()
-            && !based
+    pub(super) fn check_tally(&mut self, group_index: &mut GroupIndex, rows: &[TallyRow]) -> Result<(), WalError> {
+        let has_baseline = std::mem::replace(&mut self.has_baseline, true);
+        if let Some((path, at)) = self.unattributed_loss.take()
+            && !has_baseline
         {
             let what = "can't be read, and no tally before it tells which shards it hurts".into();
-            return Err(WalError::Damaged { path, at, what });
+            return Err(WalError::Corrupt { path, at, what });
         }
-        for line in lines {
-            let account = ledger.accounts.entry(line.group).or_default();
-            let same = (account.nth, account.first, account.end) == (line.nth, line.first, line.end);
-            (account.nth, account.first, account.end) = (line.nth, line.first, line.end);
-            if based && !same {
-                self.hurt(line.group, || format!("records up to its {}th are lost", line.nth));
+        for row in rows {
+            let state = group_index.groups.entry(row.group).or_default();
+            let same = (state.last_seq, state.first, state.end) == (row.last_seq, row.first, row.end);
+            (state.last_seq, state.first, state.end) = (row.last_seq, row.first, row.end);
+            if has_baseline && !same {
+                self.mark_corrupt(row.group, || format!("records up to its {}th are lost", row.last_seq));
             }
         }
         Ok(())
     }
 
-    fn hurt(&mut self, group: u32, why: impl FnOnce() -> String) {
-        self.hurt.entry(group).or_insert_with(why);
+    fn mark_corrupt(&mut self, group: u32, reason: impl FnOnce() -> String) {
+        self.corrupt.entry(group).or_insert_with(reason);
     }
 
-    /// Returns the corrupt groups that have no `Hurt` record yet, with reasons. Fails if no tally follows a loss.
-    pub(super) fn end(mut self, ledger: &Ledger) -> Result<BTreeMap<u32, String>, WalError> {
-        if let Some((path, at)) = self.open.filter(|_| !plant::is(Plant::LossUnproved)) {
+    /// Returns the corrupt groups that have no `Corrupt` record yet, with reasons. Fails if no tally follows a loss.
+    pub(super) fn finish(mut self, group_index: &GroupIndex) -> Result<BTreeMap<u32, String>, WalError> {
+        if let Some((path, at)) = self
+            .unattributed_loss
+            .filter(|_| !plant::is_enabled(WalMutant::UnattributedLossIgnored))
+        {
             let what = "can't be read, and no tally behind it tells which shards it hurts".into();
-            return Err(WalError::Damaged { path, at, what });
+            return Err(WalError::Corrupt { path, at, what });
         }
-        let none = Runs::default();
-        for (group, account) in ledger.accounts.iter().filter(|_| self.based) {
-            if account.is_hurt() {
-                self.hurt.remove(group);
+        let none = IndexRanges::default();
+        for (group, state) in group_index.groups.iter().filter(|_| self.has_baseline) {
+            if state.is_corrupt() {
+                self.corrupt.remove(group);
                 continue;
             }
-            let runs = self.found.get(group).unwrap_or(&none);
-            if let Some(missing) = runs.missing(account.first, account.end) {
-                let why = format!("entry {missing} is lost, of {}..{}", account.first, account.end);
-                self.hurt.entry(*group).or_insert(why);
+            let ranges = self.entries_found.get(group).unwrap_or(&none);
+            if let Some(first_missing) = ranges.first_missing(state.first, state.end) {
+                let reason = format!("entry {first_missing} is lost, of {}..{}", state.first, state.end);
+                self.corrupt.entry(*group).or_insert(reason);
             }
         }
-        Ok(self.hurt)
+        Ok(self.corrupt)
     }
 }

@@ -16,7 +16,7 @@
 //!   4  crc32c   u32  of salt, the record's file offset (u64), len, bytes 8..32, payload
 //!   8  batch    u64  rises by one with each fdatasync
 //!  16  group    u32  the shard
-//!  20  kind     u8   see `Kind`
+//!  20  kind     u8   see `RecordKind`
 //!  21  flags    u8   bit 0: last record of its batch; bit 1: checkpoint copy of an earlier record
 //!  22  zero     u16
 //!  24  nth      u64  sequence number within the group; 0 if the record belongs to no group
@@ -34,22 +34,22 @@
 //! **Format 1** lacks the header's `before` and `batch`, the offset in the checksum, and `nth`. Its segment header is
 //! 32 bytes (crc32c at 24) and its record header 24. It is still read, and its segments get a format 1 footer.
 
-use super::plant::{self, Plant};
+use super::plant::{self, WalMutant};
 use bytes::Bytes;
 
 const MAGIC: [u8; 7] = *b"RUSHWAL";
 /// The format version of new segments.
 pub(super) const VERSION: u8 = 2;
-/// Maximum payload size, far above the largest entry (`lanes::Options::entry_max` commands). More means corruption.
-pub(super) const PAYLOAD_MAX: usize = 256 * 1024 * 1024;
+/// Maximum payload size, far above the largest entry (`lanes::Options::max_batch` commands). More means corruption.
+pub(super) const MAX_PAYLOAD_LEN: usize = 256 * 1024 * 1024;
 
-const LAST: u8 = 1;
-const COPY: u8 = 2;
+const FLAG_LAST: u8 = 1;
+const FLAG_COPY: u8 = 2;
 
 /// The record type.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(u8)]
-pub(crate) enum Kind {
+pub(crate) enum RecordKind {
     /// A log entry. Payload: index u64, then `log_store`'s encoding. A later record of the same index replaces it.
     Entry = 1,
     /// The group's vote.
@@ -61,30 +61,30 @@ pub(crate) enum Kind {
     /// The newest committed log id.
     Commit = 5,
     /// The segment footer. Payload: the next segment's number.
-    Seal = 6,
+    Footer = 6,
     /// Marks where recovery truncated a torn tail. Payload: zeros.
-    Cut = 7,
+    TornTail = 7,
     /// A replica was created. Payload: its id, u64, or 0 for none. A new id invalidates the group's earlier records.
-    Born = 8,
+    ReplicaCreated = 8,
     /// Every group's record count and live entry range at this position. Payload: see `ledger`.
     Tally = 9,
     /// The group lost records to corruption, so its replica must stay offline. Payload: the reason, as text.
-    Hurt = 10,
+    Corrupt = 10,
 }
 
-impl Kind {
-    fn from_number(n: u8) -> Option<Kind> {
+impl RecordKind {
+    fn from_number(n: u8) -> Option<RecordKind> {
         Some(match n {
-            1 => Kind::Entry,
-            2 => Kind::Vote,
-            3 => Kind::Truncate,
-            4 => Kind::Purge,
-            5 => Kind::Commit,
-            6 => Kind::Seal,
-            7 => Kind::Cut,
-            8 => Kind::Born,
-            9 => Kind::Tally,
-            10 => Kind::Hurt,
+            1 => RecordKind::Entry,
+            2 => RecordKind::Vote,
+            3 => RecordKind::Truncate,
+            4 => RecordKind::Purge,
+            5 => RecordKind::Commit,
+            6 => RecordKind::Footer,
+            7 => RecordKind::TornTail,
+            8 => RecordKind::ReplicaCreated,
+            9 => RecordKind::Tally,
+            10 => RecordKind::Corrupt,
             _ => return None,
         })
     }
@@ -92,47 +92,51 @@ impl Kind {
     /// The name used in text and JSON output.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Kind::Entry => "entry",
-            Kind::Vote => "vote",
-            Kind::Truncate => "truncate",
-            Kind::Purge => "purge",
-            Kind::Commit => "commit",
-            Kind::Seal => "seal",
-            Kind::Cut => "cut",
-            Kind::Born => "born",
-            Kind::Tally => "tally",
-            Kind::Hurt => "hurt",
+            RecordKind::Entry => "entry",
+            RecordKind::Vote => "vote",
+            RecordKind::Truncate => "truncate",
+            RecordKind::Purge => "purge",
+            RecordKind::Commit => "commit",
+            RecordKind::Footer => "seal",
+            RecordKind::TornTail => "cut",
+            RecordKind::ReplicaCreated => "born",
+            RecordKind::Tally => "tally",
+            RecordKind::Corrupt => "hurt",
         }
     }
 
     /// Whether the record belongs to a group rather than to the WAL itself.
-    pub(super) fn is_of_group(self) -> bool {
-        !matches!(self, Kind::Seal | Kind::Cut | Kind::Tally)
+    pub(super) fn belongs_to_group(self) -> bool {
+        !matches!(self, RecordKind::Footer | RecordKind::TornTail | RecordKind::Tally)
     }
 }
 
 /// A segment's record format: version and checksum salt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Form {
+pub(super) struct SegmentFormat {
     pub(super) version: u8,
     pub(super) salt: u64,
 }
 
-impl Form {
+impl SegmentFormat {
     /// Size of a record header.
-    pub(super) fn head(self) -> usize {
+    pub(super) fn record_header_len(self) -> usize {
         if self.version == 1 { 24 } else { 32 }
     }
 
     /// Size of the footer, which is reserved at the end of each segment.
-    pub(super) fn seal(self) -> usize {
-        self.head() + 8
+    pub(super) fn footer_len(self) -> usize {
+        self.record_header_len() + 8
     }
 
     fn checksum(self, at: usize, record: &[u8]) -> u32 {
-        let salt = if plant::is(Plant::SaltUncovered) { 0 } else { self.salt };
+        let salt = if plant::is_enabled(WalMutant::ChecksumOmitsSalt) {
+            0
+        } else {
+            self.salt
+        };
         let mut crc = crc32c::crc32c(&salt.to_le_bytes());
-        if self.version > 1 && !plant::is(Plant::PlaceUncovered) {
+        if self.version > 1 && !plant::is_enabled(WalMutant::ChecksumOmitsOffset) {
             crc = crc32c::crc32c_append(crc, &(at as u64).to_le_bytes());
         }
         crc = crc32c::crc32c_append(crc, &record[..4]);
@@ -142,25 +146,25 @@ impl Form {
 
 /// A record to write. The payload is `prefix` followed by `body`, so that prefixing an entry does not copy it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Record {
+pub(crate) struct WalRecord {
     pub(crate) group: u32,
-    pub(crate) kind: Kind,
+    pub(crate) kind: RecordKind,
     pub(crate) prefix: Vec<u8>,
     pub(crate) body: Bytes,
 }
 
 /// The record header fields that the writer assigns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Mark {
+pub(super) struct RecordMeta {
     pub(super) batch: u64,
     pub(super) last: bool,
     pub(super) copy: bool,
-    pub(super) nth: u64,
+    pub(super) group_seq: u64,
 }
 
-impl Record {
-    pub(crate) fn new(group: u32, kind: Kind, prefix: Vec<u8>, body: Bytes) -> Record {
-        Record {
+impl WalRecord {
+    pub(crate) fn new(group: u32, kind: RecordKind, prefix: Vec<u8>, body: Bytes) -> WalRecord {
+        WalRecord {
             group,
             kind,
             prefix,
@@ -179,78 +183,78 @@ impl Record {
     }
 
     /// Bytes on disk.
-    pub(super) fn size(&self, form: Form) -> usize {
-        padded(form.head() + self.prefix.len() + self.body.len())
+    pub(super) fn size(&self, format: SegmentFormat) -> usize {
+        padded(format.record_header_len() + self.prefix.len() + self.body.len())
     }
 
     /// Appends the encoded record to `out`, which starts at file offset `base`.
-    pub(super) fn write(&self, out: &mut Vec<u8>, base: usize, form: Form, mark: Mark) {
+    pub(super) fn encode(&self, out: &mut Vec<u8>, base: usize, format: SegmentFormat, meta: RecordMeta) {
         let start = out.len();
         let len = (self.prefix.len() + self.body.len()) as u32;
         out.extend_from_slice(&len.to_le_bytes());
         out.extend_from_slice(&[0; 4]);
-        out.extend_from_slice(&mark.batch.to_le_bytes());
+        out.extend_from_slice(&meta.batch.to_le_bytes());
         out.extend_from_slice(&self.group.to_le_bytes());
-        let flags = u8::from(mark.last) * LAST + u8::from(mark.copy) * COPY;
+        let flags = u8::from(meta.last) * FLAG_LAST + u8::from(meta.copy) * FLAG_COPY;
         out.extend_from_slice(&[self.kind as u8, flags, 0, 0]);
-        if form.version > 1 {
-            out.extend_from_slice(&mark.nth.to_le_bytes());
+        if format.version > 1 {
+            out.extend_from_slice(&meta.group_seq.to_le_bytes());
         }
         out.extend_from_slice(&self.prefix);
         out.extend_from_slice(&self.body);
-        let crc = form.checksum(base + start, &out[start..]);
+        let crc = format.checksum(base + start, &out[start..]);
         out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
-        out.resize(start + self.size(form), 0);
+        out.resize(start + self.size(format), 0);
     }
 }
 
 /// A valid record found in a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Found {
+pub(super) struct ParsedRecord {
     pub(super) group: u32,
-    pub(super) kind: Kind,
-    pub(super) mark: Mark,
+    pub(super) kind: RecordKind,
+    pub(super) meta: RecordMeta,
     /// File offset of the record.
-    pub(super) at: usize,
+    pub(super) offset: usize,
     /// The payload's byte range in the file.
-    pub(super) from: usize,
-    pub(super) to: usize,
+    pub(super) payload_start: usize,
+    pub(super) payload_end: usize,
 }
 
-impl Found {
+impl ParsedRecord {
     /// File offset of the next record.
-    pub(super) fn next(&self) -> usize {
-        padded(self.to)
+    pub(super) fn next_offset(&self) -> usize {
+        padded(self.payload_end)
     }
 }
 
 /// Parses the record at offset `at`. Returns `None` unless it is complete and its checksum matches.
-pub(super) fn read(file: &[u8], at: usize, form: Form) -> Option<Found> {
-    let head = file.get(at..at.checked_add(form.head())?)?;
-    let len = u32::from_le_bytes(*head.first_chunk()?) as usize;
+pub(super) fn parse(file: &[u8], at: usize, format: SegmentFormat) -> Option<ParsedRecord> {
+    let header = file.get(at..at.checked_add(format.record_header_len())?)?;
+    let len = u32::from_le_bytes(*header.first_chunk()?) as usize;
     // Cheap checks first: the scan over a corrupt range calls this at every eighth byte.
-    if len == 0 || len > PAYLOAD_MAX || head[21] > LAST + COPY || head[22..24] != [0; 2] {
+    if len == 0 || len > MAX_PAYLOAD_LEN || header[21] > FLAG_LAST + FLAG_COPY || header[22..24] != [0; 2] {
         return None;
     }
-    let kind = Kind::from_number(head[20])?;
-    let whole = file.get(at..at + form.head() + len)?;
-    let crc = u32::from_le_bytes(*head[4..].first_chunk()?);
-    if crc != form.checksum(at, whole) {
+    let kind = RecordKind::from_number(header[20])?;
+    let record = file.get(at..at + format.record_header_len() + len)?;
+    let crc = u32::from_le_bytes(*header[4..].first_chunk()?);
+    if crc != format.checksum(at, record) {
         return None;
     }
-    let nth = head.get(24..).and_then(|nth| nth.first_chunk::<8>());
-    Some(Found {
-        group: u32::from_le_bytes(*head[16..].first_chunk()?),
+    let group_seq = header.get(24..).and_then(|group_seq| group_seq.first_chunk::<8>());
+    Some(ParsedRecord {
+        group: u32::from_le_bytes(*header[16..].first_chunk()?),
         kind,
-        mark: Mark {
-            batch: u64::from_le_bytes(*head[8..].first_chunk()?),
-            last: head[21] & LAST != 0,
-            copy: head[21] & COPY != 0,
-            nth: nth.map_or(0, |bytes| u64::from_le_bytes(*bytes)),
+        meta: RecordMeta {
+            batch: u64::from_le_bytes(*header[8..].first_chunk()?),
+            last: header[21] & FLAG_LAST != 0,
+            copy: header[21] & FLAG_COPY != 0,
+            group_seq: group_seq.map_or(0, |bytes| u64::from_le_bytes(*bytes)),
         },
-        at,
-        from: at + form.head(),
-        to: at + form.head() + len,
+        offset: at,
+        payload_start: at + format.record_header_len(),
+        payload_end: at + format.record_header_len() + len,
     })
 }
 
@@ -260,30 +264,34 @@ fn padded(len: usize) -> usize {
 
 /// A segment header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Header {
-    pub(super) form: Form,
+pub(super) struct SegmentHeader {
+    pub(super) format: SegmentFormat,
     pub(super) seq: u64,
-    pub(super) before: u64,
+    pub(super) previous_salt: u64,
     pub(super) batch: u64,
 }
 
 /// Size of a format 2 segment header.
-pub(super) const HEADER: usize = 48;
+pub(super) const SEGMENT_HEADER_LEN: usize = 48;
 
-impl Header {
+impl SegmentHeader {
     /// Size of this header, and so the offset of the first record.
     pub(super) fn len(&self) -> usize {
-        if self.form.version == 1 { 32 } else { HEADER }
+        if self.format.version == 1 {
+            32
+        } else {
+            SEGMENT_HEADER_LEN
+        }
     }
 
-    pub(super) fn write(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(HEADER);
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(SEGMENT_HEADER_LEN);
         out.extend_from_slice(&MAGIC);
-        out.push(self.form.version);
+        out.push(self.format.version);
         out.extend_from_slice(&self.seq.to_le_bytes());
-        out.extend_from_slice(&self.form.salt.to_le_bytes());
-        if self.form.version > 1 {
-            out.extend_from_slice(&self.before.to_le_bytes());
+        out.extend_from_slice(&self.format.salt.to_le_bytes());
+        if self.format.version > 1 {
+            out.extend_from_slice(&self.previous_salt.to_le_bytes());
             out.extend_from_slice(&self.batch.to_le_bytes());
         }
         let crc = crc32c::crc32c(&out);
@@ -293,7 +301,7 @@ impl Header {
     }
 
     /// Parses and verifies the header at the start of `file`.
-    pub(super) fn read(file: &[u8]) -> Result<Header, &'static str> {
+    pub(super) fn parse(file: &[u8]) -> Result<SegmentHeader, &'static str> {
         if file.get(..7) != Some(&MAGIC[..]) {
             return Err("is no segment, or its header is damaged");
         }
@@ -313,13 +321,13 @@ impl Header {
             let bytes = covered.get(at..).and_then(|bytes| bytes.first_chunk::<8>());
             bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))
         };
-        Ok(Header {
-            form: Form {
+        Ok(SegmentHeader {
+            format: SegmentFormat {
                 version,
                 salt: word(16),
             },
             seq: word(8),
-            before: word(24),
+            previous_salt: word(24),
             batch: word(32),
         })
     }

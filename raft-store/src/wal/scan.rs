@@ -18,16 +18,16 @@
 //! This module does no I/O. `proof` works out which groups the corruption affects.
 
 use super::{
-    plant::{self, Plant},
-    record::{self, Found, Header, Kind},
+    plant::{self, WalMutant},
+    record::{self, ParsedRecord, RecordKind, SegmentHeader},
 };
 
 /// One item of a scan: a record or a corrupt range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Piece {
-    Record(Found),
+pub(super) enum ScanItem {
+    Record(ParsedRecord),
     /// A range that was durable but is unreadable, followed by a valid record.
-    Lost {
+    Corrupt {
         from: usize,
         to: usize,
     },
@@ -35,10 +35,10 @@ pub(super) enum Piece {
 
 /// How a segment ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct End {
+pub(super) struct SegmentEnd {
     /// The offset just past the last record.
-    pub(super) at: usize,
-    pub(super) sealed: bool,
+    pub(super) offset: usize,
+    pub(super) has_footer: bool,
     /// The segment ends in an incomplete batch, which may be truncated.
     pub(super) torn: bool,
     /// The segment has no records.
@@ -47,69 +47,70 @@ pub(super) struct End {
 
 /// Scan state that carries over between segments.
 #[derive(Clone, Copy, Default, Debug)]
-pub(super) struct Walk {
+pub(super) struct SegmentScanner {
     /// Batch and 'last' flag of the newest readable record.
     last: Option<(u64, bool)>,
 }
 
-impl Walk {
+impl SegmentScanner {
     /// The number of the next batch to write.
     pub(super) fn next_batch(&self) -> u64 {
         self.last.map_or(1, |(batch, _)| batch + 1)
     }
 
     /// Scans one segment into `sink`. Only the last segment (`is_tail`) can have a torn end.
-    pub(super) fn segment<E>(
+    pub(super) fn scan<E>(
         &mut self,
         file: &[u8],
-        header: &Header,
+        header: &SegmentHeader,
         is_tail: bool,
-        mut sink: impl FnMut(Piece) -> Result<(), E>,
-    ) -> Result<End, E> {
-        let mut end = End {
-            at: header.len(),
-            sealed: false,
+        mut sink: impl FnMut(ScanItem) -> Result<(), E>,
+    ) -> Result<SegmentEnd, E> {
+        let mut end = SegmentEnd {
+            offset: header.len(),
+            has_footer: false,
             torn: false,
             empty: true,
         };
         loop {
-            while let Some(found) = record::read(file, end.at, header.form) {
-                self.last = Some((found.mark.batch, found.mark.last));
-                end.at = found.next();
+            while let Some(found) = record::parse(file, end.offset, header.format) {
+                self.last = Some((found.meta.batch, found.meta.last));
+                end.offset = found.next_offset();
                 end.empty = false;
-                if found.kind == Kind::Seal {
-                    end.sealed = true;
+                if found.kind == RecordKind::Footer {
+                    end.has_footer = true;
                     return Ok(end);
                 }
-                sink(Piece::Record(found))?;
+                sink(ScanItem::Record(found))?;
             }
-            match self.beyond(file, header, end.at, is_tail) {
+            match self.end_of_corruption(file, header, end.offset, is_tail) {
                 Some(to) => {
-                    sink(Piece::Lost { from: end.at, to })?;
-                    end.at = to;
+                    sink(ScanItem::Corrupt { from: end.offset, to })?;
+                    end.offset = to;
                 }
                 None => break,
             }
         }
-        let rest = file.get(end.at..).unwrap_or_default();
+        let rest = file.get(end.offset..).unwrap_or_default();
         end.torn = self.last.is_some_and(|(_, last)| !last) || rest.iter().any(|byte| *byte != 0);
         Ok(end)
     }
 
     /// If the unreadable range at `at` is corruption, returns the offset of the next valid record.
-    fn beyond(&self, file: &[u8], header: &Header, at: usize, is_tail: bool) -> Option<usize> {
+    fn end_of_corruption(&self, file: &[u8], header: &SegmentHeader, at: usize, is_tail: bool) -> Option<usize> {
         let durable = match self.last {
-            _ if is_tail && plant::is(Plant::DamageTakenForTorn) => return None,
+            _ if is_tail && plant::is_enabled(WalMutant::CorruptionTreatedAsTorn) => return None,
             _ if !is_tail => 0,
             Some((batch, true)) => batch + 2,
             Some((batch, false)) => batch + 1,
             None => header.batch.max(1) + 1,
         };
-        let whole = || {
-            let places = (at..file.len()).step_by(8);
-            places.filter_map(|at| record::read(file, at, header.form))
+        let valid_records = || {
+            let offsets = (at..file.len()).step_by(8);
+            offsets.filter_map(|at| record::parse(file, at, header.format))
         };
-        let first = whole().next()?;
-        (first.mark.batch >= durable || whole().any(|found| found.mark.batch >= durable)).then_some(first.at)
+        let first = valid_records().next()?;
+        (first.meta.batch >= durable || valid_records().any(|found| found.meta.batch >= durable))
+            .then_some(first.offset)
     }
 }

@@ -15,11 +15,11 @@
 //! error there is fatal.
 
 use super::{
-    Options,
+    WalOptions,
     disk::{Disk, DiskFile},
-    plant::{self, Plant},
-    record::{Form, HEADER, Header, VERSION},
-    space::Space,
+    plant::{self, WalMutant},
+    record::{SEGMENT_HEADER_LEN, SegmentFormat, SegmentHeader, VERSION},
+    space::DiskStatus,
 };
 use parking_lot::{Condvar, Mutex};
 use std::{
@@ -31,13 +31,13 @@ use std::{
 };
 
 /// Interval between free space polls.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Chunk size for zero-filling. The preparer checks for shutdown between chunks.
-const PIECE: usize = 1 << 20;
+const ZERO_FILL_CHUNK: usize = 1 << 20;
 
 /// An open segment.
 pub(super) struct Segment<F> {
-    pub(super) header: Header,
+    pub(super) header: SegmentHeader,
     pub(super) file: F,
     pub(super) capacity: u64,
 }
@@ -47,24 +47,24 @@ pub(super) fn path(dir: &Path, seq: u64) -> PathBuf {
 }
 
 /// Parses the sequence number from a segment's file name.
-fn number(name: &str) -> Option<u64> {
+fn parse_seq(name: &str) -> Option<u64> {
     name.strip_prefix("wal-")?.strip_suffix(".seg")?.parse().ok()
 }
 
 /// The segments in `dir`, oldest first.
 pub(super) fn list(disk: &impl Disk, dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
-    let names = disk.names(dir)?;
+    let names = disk.list_dir(dir)?;
     let mut found: Vec<_> = names
         .iter()
-        .filter_map(|name| Some((number(name)?, dir.join(name))))
+        .filter_map(|name| Some((parse_seq(name)?, dir.join(name))))
         .collect();
     found.sort_unstable();
     Ok(found)
 }
 
 /// Deletes preallocated files left by a previous run.
-pub(super) fn sweep(disk: &impl Disk, dir: &Path) -> io::Result<()> {
-    for name in disk.names(dir)? {
+pub(super) fn remove_preallocated(disk: &impl Disk, dir: &Path) -> io::Result<()> {
+    for name in disk.list_dir(dir)? {
         if (name.starts_with("next-") || name.starts_with("reserve-")) && name.ends_with(".tmp") {
             disk.remove(&dir.join(name))?;
         }
@@ -76,53 +76,58 @@ fn is_full(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-type Prepared<F> = (PathBuf, F);
+type PreallocatedFile<F> = (PathBuf, F);
 
-struct State<F> {
-    ready: Option<Prepared<F>>,
-    reserve: Vec<Prepared<F>>,
+struct PoolState<F> {
+    ready: Option<PreallocatedFile<F>>,
+    reserve: Vec<PreallocatedFile<F>>,
     /// A full disk forced the WAL to use the reserve, which has not been refilled yet.
-    dipped: bool,
+    reserve_in_use: bool,
     /// The error of the last preallocation, if it failed.
     failed: Option<(io::ErrorKind, String)>,
     stop: bool,
     /// A segment was deleted, so a retry may succeed.
     freed: bool,
-    named: u64,
+    file_counter: u64,
 }
 
-struct Pool<D: Disk> {
+struct FilePool<D: Disk> {
     disk: D,
     dir: PathBuf,
-    options: Options,
-    space: Arc<Space>,
-    state: Mutex<State<D::File>>,
+    options: WalOptions,
+    disk_status: Arc<DiskStatus>,
+    state: Mutex<PoolState<D::File>>,
     changed: Condvar,
 }
 
 /// Creates and deletes segments, preallocating one ahead.
-pub(super) struct Preparer<D: Disk> {
-    pool: Arc<Pool<D>>,
+pub(super) struct SegmentAllocator<D: Disk> {
+    pool: Arc<FilePool<D>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl<D: Disk> Preparer<D> {
-    /// Starts the preparer thread if `preallocate` is set. It stops when the `Preparer` is dropped.
-    pub(super) fn start(disk: D, dir: PathBuf, options: Options, space: Arc<Space>) -> io::Result<Preparer<D>> {
-        let state = State {
+impl<D: Disk> SegmentAllocator<D> {
+    /// Starts the preparer thread if `preallocate` is set. It stops when the `SegmentAllocator` is dropped.
+    pub(super) fn start(
+        disk: D,
+        dir: PathBuf,
+        options: WalOptions,
+        disk_status: Arc<DiskStatus>,
+    ) -> io::Result<SegmentAllocator<D>> {
+        let state = PoolState {
             ready: None,
             reserve: Vec::new(),
-            dipped: false,
+            reserve_in_use: false,
             failed: None,
             stop: false,
             freed: false,
-            named: 0,
+            file_counter: 0,
         };
-        let pool = Arc::new(Pool {
+        let pool = Arc::new(FilePool {
             disk,
             dir,
             options,
-            space,
+            disk_status,
             state: Mutex::new(state),
             changed: Condvar::new(),
         });
@@ -132,39 +137,39 @@ impl<D: Disk> Preparer<D> {
             thread = Some(
                 std::thread::Builder::new()
                     .name("wal-next".into())
-                    .spawn(move || pool.prepare())?,
+                    .spawn(move || pool.run())?,
             );
         } else {
-            pool.look();
+            pool.poll_free_space();
         }
-        Ok(Preparer { pool, thread })
+        Ok(SegmentAllocator { pool, thread })
     }
 
     /// Creates segment `seq` with at least `need` bytes of space after its header.
-    pub(super) fn make(&self, seq: u64, before: u64, batch: u64, need: u64) -> io::Result<Segment<D::File>> {
+    pub(super) fn create(&self, seq: u64, previous_salt: u64, batch: u64, need: u64) -> io::Result<Segment<D::File>> {
         let pool = &self.pool;
-        let wanted = need + HEADER as u64;
+        let wanted = need + SEGMENT_HEADER_LEN as u64;
         let capacity = wanted.max(pool.options.segment_bytes);
         let prepared = match self.thread {
             Some(_) if wanted <= pool.options.segment_bytes => pool.take()?,
-            _ => pool.fill("next-odd", capacity)?,
+            _ => pool.preallocate("next-odd", capacity)?,
         };
         let (temporary, file) = prepared;
-        let header = Header {
-            form: Form {
+        let header = SegmentHeader {
+            format: SegmentFormat {
                 version: VERSION,
                 salt: rand::random(),
             },
             seq,
-            before,
+            previous_salt,
             batch,
         };
-        file.write_at(&header.write(), 0)?;
-        if !plant::is(Plant::HeaderUnsynced) {
+        file.write_at(&header.encode(), 0)?;
+        if !plant::is_enabled(WalMutant::HeaderNotSynced) {
             file.sync()?;
         }
         pool.disk.rename(&temporary, &path(&pool.dir, seq))?;
-        if !plant::is(Plant::NameUnsynced) {
+        if !plant::is_enabled(WalMutant::DirectoryNotSynced) {
             pool.disk.sync_dir(&pool.dir)?;
         }
         Ok(Segment { header, file, capacity })
@@ -181,7 +186,7 @@ impl<D: Disk> Preparer<D> {
     }
 }
 
-impl<D: Disk> Drop for Preparer<D> {
+impl<D: Disk> Drop for SegmentAllocator<D> {
     fn drop(&mut self) {
         self.pool.state.lock().stop = true;
         self.pool.changed.notify_all();
@@ -192,9 +197,9 @@ impl<D: Disk> Drop for Preparer<D> {
     }
 }
 
-impl<D: Disk> Pool<D> {
+impl<D: Disk> FilePool<D> {
     /// Waits for the next preallocated file. Falls back to the reserve if preallocation is failing.
-    fn take(&self) -> io::Result<Prepared<D::File>> {
+    fn take(&self) -> io::Result<PreallocatedFile<D::File>> {
         let mut state = self.state.lock();
         loop {
             if let Some(prepared) = state.ready.take() {
@@ -203,45 +208,47 @@ impl<D: Disk> Pool<D> {
             }
             if let Some((kind, _)) = state.failed {
                 if let Some(prepared) = state.reserve.pop() {
-                    state.dipped |= is_full(kind);
+                    state.reserve_in_use |= is_full(kind);
                     drop(state);
                     if is_full(kind) {
-                        self.space.tell(0, self.options.low_water_bytes, true);
+                        self.disk_status.update_pressure(0, self.options.low_water_bytes, true);
                     }
                     return Ok(prepared);
                 }
                 drop(state);
                 // Last attempt: the disk may have recovered.
-                return self.fill("next-odd", self.options.segment_bytes);
+                return self.preallocate("next-odd", self.options.segment_bytes);
             }
             self.changed.wait(&mut state);
         }
     }
 
     /// The preparer thread's loop.
-    fn prepare(&self) {
-        while let Some(what) = self.wanted() {
-            self.look();
-            let made = what.map(|name| self.fill(name, self.options.segment_bytes)).transpose();
+    fn run(&self) {
+        while let Some(what) = self.wait_for_work() {
+            self.poll_free_space();
+            let made = what
+                .map(|name| self.preallocate(name, self.options.segment_bytes))
+                .transpose();
             let mut state = self.state.lock();
             match made {
                 Ok(None) => {}
                 Ok(Some(prepared)) => {
-                    self.space.ails(false);
+                    self.disk_status.set_degraded(false);
                     state.failed = None;
                     if state.ready.is_none() {
                         state.ready = Some(prepared);
                     } else {
                         state.reserve.push(prepared);
-                        state.dipped &= state.reserve.len() < self.options.reserve_segments;
+                        state.reserve_in_use &= state.reserve.len() < self.options.reserve_segments;
                     }
                 }
                 Err(error) => {
-                    self.space.ails(!is_full(error.kind()));
+                    self.disk_status.set_degraded(!is_full(error.kind()));
                     if state.failed.is_none() {
                         tracing::warn!(%error, "a file for the log can't be prepared; a new one is tried once a second");
                     }
-                    crate::metrics::unprepared();
+                    crate::metrics::wal_preallocation_failed();
                     state.failed = Some((error.kind(), error.to_string()));
                 }
             }
@@ -250,9 +257,9 @@ impl<D: Disk> Pool<D> {
     }
 
     /// Waits for work. Returns the name prefix of a file to create, `Some(None)` to poll free space, or `None` to stop.
-    fn wanted(&self) -> Option<Option<&'static str>> {
+    fn wait_for_work(&self) -> Option<Option<&'static str>> {
         let mut state = self.state.lock();
-        let wants = |state: &State<D::File>| {
+        let next_file = |state: &PoolState<D::File>| {
             let reserve = state.reserve.len() < self.options.reserve_segments;
             let reserve = reserve.then_some("reserve");
             if state.ready.is_none() { Some("next") } else { reserve }
@@ -261,17 +268,17 @@ impl<D: Disk> Pool<D> {
             return None;
         }
         // After a failure, retry only once per poll.
-        let quiet = |state: &mut State<D::File>| {
-            !state.stop && !state.freed && (state.failed.is_some() || wants(state).is_none())
+        let is_idle = |state: &mut PoolState<D::File>| {
+            !state.stop && !state.freed && (state.failed.is_some() || next_file(state).is_none())
         };
-        self.changed.wait_while_for(&mut state, quiet, LOOK);
+        self.changed.wait_while_for(&mut state, is_idle, POLL_INTERVAL);
         state.freed = false;
-        (!state.stop).then(|| wants(&state))
+        (!state.stop).then(|| next_file(&state))
     }
 
     /// Polls free space and publishes the pressure level.
-    fn look(&self) {
-        let free = match self.disk.free(&self.dir) {
+    fn poll_free_space(&self) {
+        let free = match self.disk.free_space(&self.dir) {
             Ok(free) => free,
             Err(error) => {
                 tracing::warn!(%error, "can't tell how much room the log's disk has");
@@ -281,21 +288,22 @@ impl<D: Disk> Pool<D> {
         let state = self.state.lock();
         let full = state.failed.as_ref().is_some_and(|(kind, _)| is_full(*kind));
         // Stay at `Reserve` until the reserve is fully refilled, even if the disk had space for one file.
-        let used = state.dipped || full && state.reserve.len() < self.options.reserve_segments;
+        let used = state.reserve_in_use || full && state.reserve.len() < self.options.reserve_segments;
         drop(state);
-        self.space.tell(free, self.options.low_water_bytes, used);
-        crate::metrics::stalled(self.space.stalled().as_secs_f64());
+        self.disk_status
+            .update_pressure(free, self.options.low_water_bytes, used);
+        crate::metrics::wal_stalled(self.disk_status.stall_duration().as_secs_f64());
     }
 
     /// Creates and syncs a file of `bytes` zeros. Deletes it on error.
-    fn fill(&self, name: &str, bytes: u64) -> io::Result<Prepared<D::File>> {
+    fn preallocate(&self, name: &str, bytes: u64) -> io::Result<PreallocatedFile<D::File>> {
         let n = {
             let mut state = self.state.lock();
-            state.named += 1;
-            state.named
+            state.file_counter += 1;
+            state.file_counter
         };
         let path = self.dir.join(format!("{name}-{n}.tmp"));
-        match self.zeros(&path, bytes) {
+        match self.create_zeroed(&path, bytes) {
             Ok(file) => Ok((path, file)),
             Err(error) => {
                 // The file may not exist.
@@ -305,13 +313,13 @@ impl<D: Disk> Pool<D> {
         }
     }
 
-    fn zeros(&self, path: &Path, bytes: u64) -> io::Result<D::File> {
+    fn create_zeroed(&self, path: &Path, bytes: u64) -> io::Result<D::File> {
         let file = self.disk.create(path)?;
         if self.options.preallocate {
-            let zeros = vec![0; PIECE.min(bytes as usize)];
+            let zeros = vec![0; ZERO_FILL_CHUNK.min(bytes as usize)];
             let mut at = 0;
             while at < bytes && !self.state.lock().stop {
-                let n = (bytes - at).min(PIECE as u64);
+                let n = (bytes - at).min(ZERO_FILL_CHUNK as u64);
                 file.write_at(&zeros[..n as usize], at)?;
                 at += n;
             }

@@ -27,22 +27,22 @@ struct Inode {
     /// Writes since the last sync.
     dirty: Vec<(usize, Vec<u8>)>,
     /// An fsync of this file failed, so its durable contents are unknown.
-    spoilt: bool,
+    sync_failed: bool,
     /// At least one fsync succeeded.
     synced: bool,
 }
 
 #[derive(Clone)]
-enum NameOp {
+enum DirOp {
     Link(PathBuf, u64),
     Unlink(PathBuf),
 }
 
 /// The faults to inject.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct Faults {
+pub(crate) struct DiskFaults {
     /// The power fails after this many more bytes are written.
-    pub(crate) dies_after: Option<u64>,
+    pub(crate) power_loss_after: Option<u64>,
     /// The nth fsync from now fails.
     pub(crate) sync_fails_at: Option<u64>,
     /// Limit on the total size of all files.
@@ -50,41 +50,41 @@ pub(crate) struct Faults {
     /// Overrides the result of `free`, which otherwise follows from `capacity`.
     pub(crate) free: Option<u64>,
     /// The first fsync of each `.tmp` file fails, which breaks only preallocation.
-    pub(crate) spares_fail: bool,
+    pub(crate) preallocation_fails: bool,
     /// Fsyncs block until this is cleared.
-    pub(crate) hangs: bool,
+    pub(crate) sync_hangs: bool,
 }
 
 #[derive(Default)]
-struct Sim {
+struct FaultyDiskState {
     inodes: BTreeMap<u64, Inode>,
     names: BTreeMap<PathBuf, u64>,
     durable_names: BTreeMap<PathBuf, u64>,
-    journal: Vec<NameOp>,
+    journal: Vec<DirOp>,
     next: u64,
-    faults: Faults,
+    faults: DiskFaults,
     dead: bool,
     syncs: u64,
     /// The number of fsyncs issued after one had failed.
-    retried: u64,
+    retried_syncs: u64,
     sync_failed: bool,
     /// The number of writes refused because the disk was full.
-    refused: u64,
+    refused_writes: u64,
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct SimDisk(Arc<(Mutex<Sim>, Condvar)>);
+pub(crate) struct FaultyDisk(Arc<(Mutex<FaultyDiskState>, Condvar)>);
 
-pub(crate) struct SimFile(SimDisk, u64);
+pub(crate) struct FaultyFile(FaultyDisk, u64);
 
-fn gone() -> io::Error {
+fn power_loss_error() -> io::Error {
     io::Error::other("the power is gone")
 }
 
-fn apply(names: &mut BTreeMap<PathBuf, u64>, op: NameOp) {
+fn apply(names: &mut BTreeMap<PathBuf, u64>, op: DirOp) {
     match op {
-        NameOp::Link(path, id) => drop(names.insert(path, id)),
-        NameOp::Unlink(path) => drop(names.remove(&path)),
+        DirOp::Link(path, id) => drop(names.insert(path, id)),
+        DirOp::Unlink(path) => drop(names.remove(&path)),
     }
 }
 
@@ -95,39 +95,46 @@ fn write(bytes: &mut Vec<u8>, at: usize, what: &[u8]) {
     bytes[at..at + what.len()].copy_from_slice(what);
 }
 
-impl SimDisk {
-    fn sim<T>(&self, f: impl FnOnce(&mut Sim) -> io::Result<T>) -> io::Result<T> {
-        let mut sim = self.0.0.lock();
-        if sim.dead { Err(gone()) } else { f(&mut sim) }
+impl FaultyDisk {
+    fn with_state<T>(&self, f: impl FnOnce(&mut FaultyDiskState) -> io::Result<T>) -> io::Result<T> {
+        let mut state = self.0.0.lock();
+        if state.dead {
+            Err(power_loss_error())
+        } else {
+            f(&mut state)
+        }
     }
 
-    pub(crate) fn set(&self, faults: Faults) {
-        let mut sim = self.0.0.lock();
-        sim.faults = faults;
-        sim.syncs = 0;
+    pub(crate) fn set_faults(&self, faults: DiskFaults) {
+        let mut state = self.0.0.lock();
+        state.faults = faults;
+        state.syncs = 0;
         self.0.1.notify_all();
     }
 
-    pub(crate) fn retried(&self) -> u64 {
-        self.0.0.lock().retried
+    pub(crate) fn retried_syncs(&self) -> u64 {
+        self.0.0.lock().retried_syncs
     }
 
     /// The number of writes refused because the disk was full.
     #[cfg(test)]
-    pub(crate) fn refused(&self) -> u64 {
-        self.0.0.lock().refused
+    pub(crate) fn refused_writes(&self) -> u64 {
+        self.0.0.lock().refused_writes
     }
 
     /// Returns the disk after a power loss: synced data, random dirty sectors and a prefix of the directory journal.
-    pub(crate) fn crash(&self, rng: &mut impl Rng) -> SimDisk {
-        let sim = self.0.0.lock();
-        let mut names = sim.durable_names.clone();
-        let kept = rng.random_range(0..=sim.journal.len());
-        sim.journal[..kept].iter().cloned().for_each(|op| apply(&mut names, op));
+    pub(crate) fn after_power_loss(&self, rng: &mut impl Rng) -> FaultyDisk {
+        let state = self.0.0.lock();
+        let mut names = state.durable_names.clone();
+        let kept = rng.random_range(0..=state.journal.len());
+        state.journal[..kept]
+            .iter()
+            .cloned()
+            .for_each(|op| apply(&mut names, op));
         let keep = [0.0, 0.5, 0.9, 1.0][rng.random_range(0..4)];
         let mut inodes = BTreeMap::new();
         for id in names.values() {
-            let mut inode = sim.inodes[id].clone();
+            let mut inode = state.inodes[id].clone();
             for (at, bytes) in &inode.dirty {
                 let mut from = 0;
                 while from < bytes.len() {
@@ -138,74 +145,77 @@ impl SimDisk {
                     from = to;
                 }
             }
-            inodes.insert(*id, SimDisk::settled(inode.durable));
+            inodes.insert(*id, FaultyDisk::synced_inode(inode.durable));
         }
-        SimDisk::from(inodes, names, sim.next)
+        FaultyDisk::from_parts(inodes, names, state.next)
     }
 
     /// Returns the disk after a process crash, which loses nothing.
-    pub(crate) fn kill(&self) -> SimDisk {
-        let sim = self.0.0.lock();
-        let inodes = sim.inodes.iter();
+    pub(crate) fn after_process_crash(&self) -> FaultyDisk {
+        let state = self.0.0.lock();
+        let inodes = state.inodes.iter();
         let inodes = inodes
-            .map(|(id, inode)| (*id, SimDisk::settled(inode.cache.clone())))
+            .map(|(id, inode)| (*id, FaultyDisk::synced_inode(inode.cache.clone())))
             .collect();
-        SimDisk::from(inodes, sim.names.clone(), sim.next)
+        FaultyDisk::from_parts(inodes, state.names.clone(), state.next)
     }
 
-    fn settled(bytes: Vec<u8>) -> Inode {
+    fn synced_inode(bytes: Vec<u8>) -> Inode {
         Inode {
             cache: bytes.clone(),
             durable: bytes,
             dirty: Vec::new(),
-            spoilt: false,
+            sync_failed: false,
             synced: true,
         }
     }
 
-    fn from(inodes: BTreeMap<u64, Inode>, names: BTreeMap<PathBuf, u64>, next: u64) -> SimDisk {
-        let sim = Sim {
+    fn from_parts(inodes: BTreeMap<u64, Inode>, names: BTreeMap<PathBuf, u64>, next: u64) -> FaultyDisk {
+        let state = FaultyDiskState {
             inodes,
             durable_names: names.clone(),
             names,
             next,
-            ..Sim::default()
+            ..FaultyDiskState::default()
         };
-        SimDisk(Arc::new((Mutex::new(sim), Condvar::new())))
+        FaultyDisk(Arc::new((Mutex::new(state), Condvar::new())))
     }
 
     /// The number of files.
-    pub(crate) fn files(&self) -> usize {
+    pub(crate) fn file_count(&self) -> usize {
         self.0.0.lock().names.len()
     }
 
     /// The total size of all files.
-    pub(crate) fn bytes(&self) -> usize {
-        let sim = self.0.0.lock();
-        sim.names.values().map(|id| sim.inodes[id].cache.len()).sum()
+    pub(crate) fn total_bytes(&self) -> usize {
+        let state = self.0.0.lock();
+        state.names.values().map(|id| state.inodes[id].cache.len()).sum()
     }
 
     /// The total size of all files, counting only synced data.
     pub(crate) fn durable_bytes(&self) -> usize {
-        let sim = self.0.0.lock();
-        sim.names.values().map(|id| sim.inodes[id].durable.len()).sum()
+        let state = self.0.0.lock();
+        state.names.values().map(|id| state.inodes[id].durable.len()).sum()
     }
 
     /// The paths and sizes of all files with extension `ending`.
     #[cfg(feature = "sim")]
-    pub(crate) fn files_of(&self, ending: &str) -> Vec<(PathBuf, usize)> {
-        let sim = self.0.0.lock();
-        let files = sim.names.iter().map(|(path, id)| (path, sim.inodes[id].cache.len()));
-        let ours = files.filter(|(path, _)| path.extension().is_some_and(|e| e == ending));
+    pub(crate) fn files_with_extension(&self, extension: &str) -> Vec<(PathBuf, usize)> {
+        let state = self.0.0.lock();
+        let files = state
+            .names
+            .iter()
+            .map(|(path, id)| (path, state.inodes[id].cache.len()));
+        let ours = files.filter(|(path, _)| path.extension().is_some_and(|e| e == extension));
         ours.map(|(path, len)| (path.clone(), len)).collect()
     }
 
     /// Simulates bit rot: flips one bit in both the cached and the durable contents.
     #[cfg(feature = "sim")]
-    pub(crate) fn rot(&self, path: &Path, at: usize, bit: u8) {
-        let mut sim = self.0.0.lock();
-        let id = sim.names[path];
-        let inode = sim.inodes.get_mut(&id).unwrap();
+    pub(crate) fn flip_bit(&self, path: &Path, at: usize, bit: u8) {
+        let mut state = self.0.0.lock();
+        let id = state.names[path];
+        let inode = state.inodes.get_mut(&id).unwrap();
         for bytes in [&mut inode.cache, &mut inode.durable] {
             if let Some(byte) = bytes.get_mut(at) {
                 *byte ^= 1 << (bit % 8);
@@ -215,49 +225,49 @@ impl SimDisk {
 
     /// The paths and contents of all WAL segments, sorted by name.
     pub(crate) fn segments(&self) -> Vec<(PathBuf, Vec<u8>)> {
-        let sim = self.0.0.lock();
-        let files = sim
+        let state = self.0.0.lock();
+        let files = state
             .names
             .iter()
-            .map(|(path, id)| (path.clone(), sim.inodes[id].cache.clone()));
+            .map(|(path, id)| (path.clone(), state.inodes[id].cache.clone()));
         files
             .filter(|(path, _)| path.extension().is_some_and(|e| e == "seg"))
             .collect()
     }
 
     /// Creates or overwrites a file durably, bypassing the injected faults.
-    pub(crate) fn spoil(&self, path: &Path, bytes: Vec<u8>) {
-        let mut sim = self.0.0.lock();
-        let id = match sim.names.get(path) {
+    pub(crate) fn overwrite(&self, path: &Path, bytes: Vec<u8>) {
+        let mut state = self.0.0.lock();
+        let id = match state.names.get(path) {
             Some(id) => *id,
             None => {
-                sim.next += 1;
-                let id = sim.next;
-                sim.names.insert(path.to_owned(), id);
-                sim.durable_names.insert(path.to_owned(), id);
+                state.next += 1;
+                let id = state.next;
+                state.names.insert(path.to_owned(), id);
+                state.durable_names.insert(path.to_owned(), id);
                 id
             }
         };
-        sim.inodes.insert(id, SimDisk::settled(bytes));
+        state.inodes.insert(id, FaultyDisk::synced_inode(bytes));
     }
 
-    pub(crate) fn lose(&self, path: &Path) {
-        let mut sim = self.0.0.lock();
-        sim.names.remove(path);
-        sim.durable_names.remove(path);
+    pub(crate) fn delete_file(&self, path: &Path) {
+        let mut state = self.0.0.lock();
+        state.names.remove(path);
+        state.durable_names.remove(path);
     }
 }
 
-impl Disk for SimDisk {
-    type File = SimFile;
+impl Disk for FaultyDisk {
+    type File = FaultyFile;
 
-    fn make_dir(&self, _: &Path) -> io::Result<()> {
-        self.sim(|_| Ok(()))
+    fn create_dir_all(&self, _: &Path) -> io::Result<()> {
+        self.with_state(|_| Ok(()))
     }
 
-    fn names(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.sim(|sim| {
-            let inside = sim.names.keys().filter(|path| path.parent() == Some(dir));
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.with_state(|state| {
+            let inside = state.names.keys().filter(|path| path.parent() == Some(dir));
             Ok(inside
                 .map(|path| path.file_name().unwrap().to_string_lossy().into_owned())
                 .collect())
@@ -265,86 +275,86 @@ impl Disk for SimDisk {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.sim(|sim| {
-            let id = sim.names.get(path).ok_or(io::ErrorKind::NotFound)?;
-            Ok(sim.inodes[id].cache.clone())
+        self.with_state(|state| {
+            let id = state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
+            Ok(state.inodes[id].cache.clone())
         })
     }
 
-    fn create(&self, path: &Path) -> io::Result<SimFile> {
-        self.sim(|sim| {
-            sim.next += 1;
-            let id = sim.next;
-            sim.inodes.insert(id, Inode::default());
-            let op = NameOp::Link(path.to_owned(), id);
-            sim.journal.push(op.clone());
-            apply(&mut sim.names, op);
-            Ok(SimFile(self.clone(), id))
+    fn create(&self, path: &Path) -> io::Result<FaultyFile> {
+        self.with_state(|state| {
+            state.next += 1;
+            let id = state.next;
+            state.inodes.insert(id, Inode::default());
+            let op = DirOp::Link(path.to_owned(), id);
+            state.journal.push(op.clone());
+            apply(&mut state.names, op);
+            Ok(FaultyFile(self.clone(), id))
         })
     }
 
-    fn open(&self, path: &Path) -> io::Result<SimFile> {
-        self.sim(|sim| {
-            let id = *sim.names.get(path).ok_or(io::ErrorKind::NotFound)?;
-            Ok(SimFile(self.clone(), id))
+    fn open(&self, path: &Path) -> io::Result<FaultyFile> {
+        self.with_state(|state| {
+            let id = *state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
+            Ok(FaultyFile(self.clone(), id))
         })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.sim(|sim| {
-            let id = *sim.names.get(from).ok_or(io::ErrorKind::NotFound)?;
-            for op in [NameOp::Link(to.to_owned(), id), NameOp::Unlink(from.to_owned())] {
-                sim.journal.push(op.clone());
-                apply(&mut sim.names, op);
+        self.with_state(|state| {
+            let id = *state.names.get(from).ok_or(io::ErrorKind::NotFound)?;
+            for op in [DirOp::Link(to.to_owned(), id), DirOp::Unlink(from.to_owned())] {
+                state.journal.push(op.clone());
+                apply(&mut state.names, op);
             }
             Ok(())
         })
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.sim(|sim| {
-            sim.names.get(path).ok_or(io::ErrorKind::NotFound)?;
-            let op = NameOp::Unlink(path.to_owned());
-            sim.journal.push(op.clone());
-            apply(&mut sim.names, op);
+        self.with_state(|state| {
+            state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
+            let op = DirOp::Unlink(path.to_owned());
+            state.journal.push(op.clone());
+            apply(&mut state.names, op);
             Ok(())
         })
     }
 
     fn sync_dir(&self, _: &Path) -> io::Result<()> {
-        self.sim(|sim| {
-            let names = sim.names.clone();
-            sim.durable_names = names;
-            sim.journal.clear();
+        self.with_state(|state| {
+            let names = state.names.clone();
+            state.durable_names = names;
+            state.journal.clear();
             Ok(())
         })
     }
 
-    fn free(&self, _: &Path) -> io::Result<u64> {
-        self.sim(|sim| {
-            let used: u64 = sim.names.values().map(|id| sim.inodes[id].cache.len() as u64).sum();
-            let by_capacity = sim.faults.capacity.map_or(u64::MAX, |all| all.saturating_sub(used));
-            Ok(sim.faults.free.unwrap_or(by_capacity))
+    fn free_space(&self, _: &Path) -> io::Result<u64> {
+        self.with_state(|state| {
+            let used: u64 = state.names.values().map(|id| state.inodes[id].cache.len() as u64).sum();
+            let by_capacity = state.faults.capacity.map_or(u64::MAX, |all| all.saturating_sub(used));
+            Ok(state.faults.free.unwrap_or(by_capacity))
         })
     }
 }
 
-impl SimFile {
-    fn grow(&self, sim: &mut Sim, len: usize) -> io::Result<()> {
-        let used: u64 = sim.names.values().map(|id| sim.inodes[id].cache.len() as u64).sum();
-        let growth = len.saturating_sub(sim.inodes[&self.1].cache.len()) as u64;
-        if growth > 0 && sim.faults.capacity.is_some_and(|all| used + growth > all) {
-            sim.refused += 1;
+impl FaultyFile {
+    fn grow(&self, state: &mut FaultyDiskState, len: usize) -> io::Result<()> {
+        let used: u64 = state.names.values().map(|id| state.inodes[id].cache.len() as u64).sum();
+        let growth = len.saturating_sub(state.inodes[&self.1].cache.len()) as u64;
+        if growth > 0 && state.faults.capacity.is_some_and(|all| used + growth > all) {
+            state.refused_writes += 1;
             return Err(io::ErrorKind::StorageFull.into());
         }
         Ok(())
     }
 }
 
-impl DiskFile for SimFile {
+impl DiskFile for FaultyFile {
     fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize> {
-        self.0.sim(|sim| {
-            let cache = &sim.inodes[&self.1].cache;
+        self.0.with_state(|state| {
+            let cache = &state.inodes[&self.1].cache;
             let from = cache.len().min(at as usize);
             let n = out.len().min(cache.len() - from);
             out[..n].copy_from_slice(&cache[from..from + n]);
@@ -353,24 +363,24 @@ impl DiskFile for SimFile {
     }
 
     fn len(&self) -> io::Result<u64> {
-        self.0.sim(|sim| Ok(sim.inodes[&self.1].cache.len() as u64))
+        self.0.with_state(|state| Ok(state.inodes[&self.1].cache.len() as u64))
     }
 
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        self.0.sim(|sim| {
-            self.grow(sim, at as usize + bytes.len())?;
-            let n = sim
+        self.0.with_state(|state| {
+            self.grow(state, at as usize + bytes.len())?;
+            let n = state
                 .faults
-                .dies_after
+                .power_loss_after
                 .map_or(bytes.len() as u64, |left| left.min(bytes.len() as u64));
-            let inode = sim.inodes.get_mut(&self.1).unwrap();
+            let inode = state.inodes.get_mut(&self.1).unwrap();
             write(&mut inode.cache, at as usize, &bytes[..n as usize]);
             inode.dirty.push((at as usize, bytes[..n as usize].to_vec()));
-            if let Some(left) = &mut sim.faults.dies_after {
+            if let Some(left) = &mut state.faults.power_loss_after {
                 *left -= n;
                 if n < bytes.len() as u64 {
-                    sim.dead = true;
-                    return Err(gone());
+                    state.dead = true;
+                    return Err(power_loss_error());
                 }
             }
             Ok(())
@@ -378,9 +388,9 @@ impl DiskFile for SimFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.sim(|sim| {
-            self.grow(sim, len as usize)?;
-            let inode = sim.inodes.get_mut(&self.1).unwrap();
+        self.0.with_state(|state| {
+            self.grow(state, len as usize)?;
+            let inode = state.inodes.get_mut(&self.1).unwrap();
             let before = inode.cache.len();
             inode.cache.resize(len as usize, 0);
             if before < len as usize {
@@ -391,21 +401,21 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut sim = self.0.0.0.lock();
-        self.0.0.1.wait_while(&mut sim, |sim| sim.faults.hangs);
-        if sim.dead {
-            return Err(gone());
+        let mut state = self.0.0.0.lock();
+        self.0.0.1.wait_while(&mut state, |state| state.faults.sync_hangs);
+        if state.dead {
+            return Err(power_loss_error());
         }
-        sim.syncs += 1;
-        sim.retried += u64::from(sim.sync_failed);
-        let at = sim.faults.sync_fails_at == Some(sim.syncs);
-        sim.sync_failed |= at;
-        let name = sim.names.iter().find(|(_, id)| **id == self.1).map(|(path, _)| path);
+        state.syncs += 1;
+        state.retried_syncs += u64::from(state.sync_failed);
+        let at = state.faults.sync_fails_at == Some(state.syncs);
+        state.sync_failed |= at;
+        let name = state.names.iter().find(|(_, id)| **id == self.1).map(|(path, _)| path);
         let spare = name.is_some_and(|path| path.extension().is_some_and(|e| e == "tmp"));
-        let fails = at || (spare && !sim.inodes[&self.1].synced && sim.faults.spares_fail);
-        sim.retried += u64::from(sim.inodes[&self.1].spoilt && !sim.sync_failed);
-        let inode = sim.inodes.get_mut(&self.1).unwrap();
-        inode.spoilt |= fails;
+        let fails = at || (spare && !state.inodes[&self.1].synced && state.faults.preallocation_fails);
+        state.retried_syncs += u64::from(state.inodes[&self.1].sync_failed && !state.sync_failed);
+        let inode = state.inodes.get_mut(&self.1).unwrap();
+        inode.sync_failed |= fails;
         inode.synced |= !fails;
         let dirty = std::mem::take(&mut inode.dirty);
         if fails {

@@ -22,10 +22,10 @@ use tokio::sync::watch;
 
 /// The free space level of the WAL's disk.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub enum Pressure {
+pub enum DiskPressure {
     /// Enough free space.
     #[default]
-    Ample,
+    Normal,
     /// Less than `Options::low_water_bytes` is free.
     Low,
     /// The disk is full, and writes go to the reserve segments.
@@ -33,38 +33,38 @@ pub enum Pressure {
 }
 
 /// Disk status, published by the writer and preparer threads.
-pub(super) struct Space {
-    pub(super) pressure: watch::Sender<Pressure>,
+pub(super) struct DiskStatus {
+    pub(super) pressure: watch::Sender<DiskPressure>,
     /// Start time of the batch in flight.
-    busy: Mutex<Option<Instant>>,
-    ailing: AtomicBool,
+    in_flight: Mutex<Option<Instant>>,
+    degraded: AtomicBool,
     /// Cumulative batch fsyncs and bytes written.
     syncs: AtomicU64,
     bytes: AtomicU64,
 }
 
-impl Space {
-    pub(super) fn new() -> Space {
-        Space {
-            pressure: watch::channel(Pressure::default()).0,
-            busy: Mutex::new(None),
-            ailing: AtomicBool::new(false),
+impl DiskStatus {
+    pub(super) fn new() -> DiskStatus {
+        DiskStatus {
+            pressure: watch::channel(DiskPressure::default()).0,
+            in_flight: Mutex::new(None),
+            degraded: AtomicBool::new(false),
             syncs: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
         }
     }
 
     /// Updates the pressure level from the free bytes and whether the reserve is in use.
-    pub(super) fn tell(&self, free: u64, low_water: u64, reserve_used: bool) {
+    pub(super) fn update_pressure(&self, free: u64, low_water: u64, reserve_used: bool) {
         // Hysteresis keeps the level, and admission with it, from flapping around the threshold.
-        let was_low = *self.pressure.borrow() != Pressure::Ample;
+        let was_low = *self.pressure.borrow() != DiskPressure::Normal;
         let enough = low_water.saturating_add(if was_low { low_water / 8 } else { 0 });
         let now = match (reserve_used, free < enough) {
-            (true, _) => Pressure::Reserve,
-            (false, true) => Pressure::Low,
-            (false, false) => Pressure::Ample,
+            (true, _) => DiskPressure::Reserve,
+            (false, true) => DiskPressure::Low,
+            (false, false) => DiskPressure::Normal,
         };
-        crate::metrics::disk(free, now as u8);
+        crate::metrics::wal_disk(free, now as u8);
         let changed = self.pressure.send_if_modified(|before| {
             let changed = *before != now;
             *before = now;
@@ -72,40 +72,40 @@ impl Space {
         });
         match now {
             _ if !changed => {}
-            Pressure::Ample => tracing::info!(free, "the log's disk has room again"),
-            Pressure::Low => tracing::warn!(free, low_water, "the log's disk is nearly full"),
-            Pressure::Reserve => tracing::error!(free, "the log's disk is full: the reserve is in use"),
+            DiskPressure::Normal => tracing::info!(free, "the log's disk has room again"),
+            DiskPressure::Low => tracing::warn!(free, low_water, "the log's disk is nearly full"),
+            DiskPressure::Reserve => tracing::error!(free, "the log's disk is full: the reserve is in use"),
         }
     }
 
     /// Marks the start or end of a batch write.
-    pub(super) fn busy(&self, busy: bool) {
-        *self.busy.lock() = busy.then(Instant::now);
+    pub(super) fn set_in_flight(&self, set_in_flight: bool) {
+        *self.in_flight.lock() = set_in_flight.then(Instant::now);
     }
 
     /// Sets whether the disk is degraded.
-    pub(super) fn ails(&self, ailing: bool) {
-        self.ailing.store(ailing, Ordering::Relaxed);
+    pub(super) fn set_degraded(&self, degraded: bool) {
+        self.degraded.store(degraded, Ordering::Relaxed);
     }
 
     /// Whether the last preallocation failed for a reason other than a full disk.
-    pub(super) fn is_ailing(&self) -> bool {
-        self.ailing.load(Ordering::Relaxed)
+    pub(super) fn is_degraded(&self) -> bool {
+        self.degraded.load(Ordering::Relaxed)
     }
 
     /// Counts one durable batch.
-    pub(super) fn synced(&self, bytes: u64) {
+    pub(super) fn record_sync(&self, bytes: u64) {
         self.syncs.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Returns the cumulative batch fsyncs and bytes written.
-    pub(super) fn done(&self) -> (u64, u64) {
+    pub(super) fn write_totals(&self) -> (u64, u64) {
         (self.syncs.load(Ordering::Relaxed), self.bytes.load(Ordering::Relaxed))
     }
 
     /// How long the current batch has been in flight, or zero when idle.
-    pub(super) fn stalled(&self) -> Duration {
-        self.busy.lock().map_or(Duration::ZERO, |since| since.elapsed())
+    pub(super) fn stall_duration(&self) -> Duration {
+        self.in_flight.lock().map_or(Duration::ZERO, |since| since.elapsed())
     }
 }

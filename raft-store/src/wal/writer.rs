@@ -9,14 +9,14 @@
 //! I/O errors are never retried; see `wal`.
 
 use super::{
-    Done, Op, Options, Queue, Shared, WalError,
+    WalError, WalOptions, WalShared, WriteCallback, WriteOp, WriteQueue,
     disk::{Disk, DiskFile},
-    ledger::Ledger,
-    plant::{self, Plant},
-    record::{Form, HEADER, Kind, Mark, Record},
-    recover::Recovered,
-    segment::{Preparer, Segment},
-    space::Space,
+    ledger::GroupIndex,
+    plant::{self, WalMutant},
+    record::{RecordKind, RecordMeta, SEGMENT_HEADER_LEN, SegmentFormat, WalRecord},
+    recover::RecoveredWal,
+    segment::{Segment, SegmentAllocator},
+    space::DiskStatus,
 };
 use bytes::Bytes;
 use std::{
@@ -28,318 +28,345 @@ use std::{
 };
 
 /// Idle time after which a tally is written behind the last batch.
-const REST: Duration = Duration::from_secs(1);
+const IDLE_TALLY_DELAY: Duration = Duration::from_secs(1);
 
-pub(super) struct Writer<D: Disk> {
+pub(super) struct WalWriter<D: Disk> {
     dir: PathBuf,
-    options: Options,
-    space: Arc<Space>,
-    preparer: Preparer<D>,
+    options: WalOptions,
+    disk_status: Arc<DiskStatus>,
+    allocator: SegmentAllocator<D>,
     current: Segment<D::File>,
     /// The write offset in `current`.
-    at: u64,
+    offset: u64,
     batch: u64,
-    ledger: Ledger,
+    group_index: GroupIndex,
     /// Bytes since the last tally.
-    untallied: u64,
+    bytes_since_tally: u64,
     buffer: Vec<u8>,
 }
 
 /// The contents of the next batch.
-pub(super) struct Work {
-    pub(super) ops: Vec<Op>,
-    pub(super) lazy: BTreeMap<u32, Record>,
+pub(super) struct Batch {
+    pub(super) ops: Vec<WriteOp>,
+    pub(super) pending_commits: BTreeMap<u32, WalRecord>,
     /// The WAL is idle or closing, so a tally is due.
-    pub(super) rests: bool,
+    pub(super) tally_due: bool,
 }
 
 /// The result of writing a batch, and the callbacks that wait for it.
-struct Stored {
-    done: Vec<Done>,
+struct WrittenBatch {
+    callbacks: Vec<WriteCallback>,
     result: io::Result<()>,
 }
 
-impl<D: Disk> Writer<D> {
+impl<D: Disk> WalWriter<D> {
     pub(super) fn new(
         disk: D,
         dir: PathBuf,
-        options: Options,
-        space: Arc<Space>,
-        recovered: Recovered<D::File>,
-    ) -> Result<Writer<D>, WalError> {
+        options: WalOptions,
+        disk_status: Arc<DiskStatus>,
+        recovered: RecoveredWal<D::File>,
+    ) -> Result<WalWriter<D>, WalError> {
         let failed = |what: &str| {
             let what = format!("{what} in {}", dir.display());
             move |source| WalError::Io { what, source }
         };
-        let preparer = Preparer::start(disk, dir.clone(), options, space.clone()).map_err(failed("starting"))?;
-        let Recovered {
+        let allocator =
+            SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone()).map_err(failed("starting"))?;
+        let RecoveredWal {
             tail,
             next_seq,
             next_batch,
-            before,
-            ledger,
-            hurt,
+            previous_salt,
+            group_index,
+            corrupt,
         } = recovered;
         let (current, at) = match tail {
             Some(tail) => tail,
             None => {
-                let room = Ledger::size_of(&ledger.checkpoint(), NEW) + NEW.seal();
-                let made = preparer.make(next_seq, before, next_batch, room as u64);
-                (made.map_err(failed("making a segment"))?, HEADER as u64)
+                let needed = GroupIndex::encoded_size(&group_index.checkpoint(), NEW_FORMAT) + NEW_FORMAT.footer_len();
+                let made = allocator.create(next_seq, previous_salt, next_batch, needed as u64);
+                (made.map_err(failed("making a segment"))?, SEGMENT_HEADER_LEN as u64)
             }
         };
-        let mut writer = Writer {
+        let mut writer = WalWriter {
             dir: dir.clone(),
             options,
-            space,
-            preparer,
+            disk_status,
+            allocator,
             current,
-            at,
+            offset: at,
             batch: next_batch,
-            ledger,
-            untallied: 0,
+            group_index,
+            bytes_since_tally: 0,
             buffer: Vec::new(),
         };
-        writer.ledger.pins.entry(writer.current.header.seq).or_default();
-        writer.begin(hurt).map_err(failed("writing a checkpoint"))?;
+        writer.group_index.pins.entry(writer.current.header.seq).or_default();
+        writer
+            .write_startup_checkpoint(corrupt)
+            .map_err(failed("writing a checkpoint"))?;
         Ok(writer)
     }
 
     /// Writes a checkpoint after recovery and records which groups are corrupt.
-    fn begin(&mut self, hurt: BTreeMap<u32, String>) -> io::Result<()> {
-        let room = Ledger::size_of(&self.ledger.checkpoint(), NEW) + NEW.seal();
-        if self.current.header.form.version != NEW.version || self.at + room as u64 > self.current.capacity {
-            self.roll(0)?;
+    fn write_startup_checkpoint(&mut self, corrupt: BTreeMap<u32, String>) -> io::Result<()> {
+        let needed = GroupIndex::encoded_size(&self.group_index.checkpoint(), NEW_FORMAT) + NEW_FORMAT.footer_len();
+        if self.current.header.format.version != NEW_FORMAT.version
+            || self.offset + needed as u64 > self.current.capacity
+        {
+            self.rotate(0)?;
         } else {
-            let checkpoint = self.ledger.checkpoint();
-            self.put(&checkpoint.iter().collect::<Vec<_>>(), true)?;
+            let checkpoint = self.group_index.checkpoint();
+            self.write_and_sync(&checkpoint.iter().collect::<Vec<_>>(), true)?;
         }
         let unknown = |group: &u32| {
-            let account = self.ledger.accounts.get(group);
-            account.is_some_and(|account| !account.is_hurt())
+            let state = self.group_index.groups.get(group);
+            state.is_some_and(|state| !state.is_corrupt())
         };
-        let news = hurt.into_iter().filter(|(group, _)| unknown(group));
-        let news: Vec<Record> = news
-            .map(|(group, why)| Record::new(group, Kind::Hurt, why.into_bytes(), Bytes::new()))
+        let newly_corrupt = corrupt.into_iter().filter(|(group, _)| unknown(group));
+        let newly_corrupt: Vec<WalRecord> = newly_corrupt
+            .map(|(group, reason)| WalRecord::new(group, RecordKind::Corrupt, reason.into_bytes(), Bytes::new()))
             .collect();
-        if news.is_empty() || plant::is(Plant::HurtForgotten) {
+        if newly_corrupt.is_empty() || plant::is_enabled(WalMutant::CorruptionNotRecorded) {
             Ok(())
         } else {
-            self.write(&news)
+            self.append_records(&newly_corrupt)
         }
     }
 
-    pub(super) fn run(mut self, shared: &Arc<Shared>) {
-        while let Some(work) = self.gather(shared) {
-            if let Err(error) = self.commit(work) {
+    pub(super) fn run(mut self, shared: &Arc<WalShared>) {
+        while let Some(batch) = self.wait_for_batch(shared) {
+            if let Err(error) = self.commit(batch) {
                 self.fail(shared, &error);
                 return;
             }
-            *shared.pinned.lock() = self.pinned();
-            crate::metrics::segments(self.ledger.pins.len());
+            *shared.pinning_groups.lock() = self.pinning_groups();
+            crate::metrics::wal_segments(self.group_index.pins.len());
         }
     }
 
     /// Waits for writes or the idle timeout and dequeues a batch. Returns `None` once the WAL is closed and drained.
-    fn gather(&self, shared: &Shared) -> Option<Work> {
+    fn wait_for_batch(&self, shared: &WalShared) -> Option<Batch> {
         let mut queue = shared.queue.lock();
         while queue.ops.is_empty() && !queue.closed {
-            if self.untallied == 0 {
+            if self.bytes_since_tally == 0 {
                 shared.wake.wait(&mut queue);
-            } else if shared.wake.wait_for(&mut queue, REST).timed_out() {
+            } else if shared.wake.wait_for(&mut queue, IDLE_TALLY_DELAY).timed_out() {
                 break;
             }
         }
-        self.take(&mut queue)
+        self.dequeue_batch(&mut queue)
     }
 
     /// Dequeues up to `batch_bytes` of writes, but at least one. Returns `None` once the WAL is closed and drained.
-    fn take(&self, queue: &mut Queue) -> Option<Work> {
+    fn dequeue_batch(&self, queue: &mut WriteQueue) -> Option<Batch> {
         let mut bytes = 0;
-        let form = self.current.header.form;
-        let mut fits = |op: &Op| {
+        let format = self.current.header.format;
+        let mut fits = |op: &WriteOp| {
             let first = bytes == 0;
-            bytes += Ledger::size_of(&op.records, form);
+            bytes += GroupIndex::encoded_size(&op.records, format);
             first || bytes <= self.options.batch_bytes
         };
         let n = queue.ops.iter().take_while(|(op, _)| fits(op)).count();
         // Dropping the permits frees queue slots while this batch is written.
-        let ops: Vec<Op> = queue.ops.drain(..n).map(|(op, _permit)| op).collect();
-        let rests = ops.is_empty();
-        let Queue { lazy, closed, .. } = queue;
-        let lazy = std::mem::take(lazy);
-        let over = *closed && rests && lazy.is_empty() && self.untallied == 0;
-        (!over).then_some(Work { ops, lazy, rests })
+        let ops: Vec<WriteOp> = queue.ops.drain(..n).map(|(op, _permit)| op).collect();
+        let tally_due = ops.is_empty();
+        let WriteQueue {
+            pending_commits,
+            closed,
+            ..
+        } = queue;
+        let pending_commits = std::mem::take(pending_commits);
+        let drained = *closed && tally_due && pending_commits.is_empty() && self.bytes_since_tally == 0;
+        (!drained).then_some(Batch {
+            ops,
+            pending_commits,
+            tally_due,
+        })
     }
 
     /// Writes one batch and runs its callbacks.
-    pub(super) fn commit(&mut self, work: Work) -> io::Result<()> {
-        let stored = self.store(work);
-        self.answer(stored)
+    pub(super) fn commit(&mut self, batch: Batch) -> io::Result<()> {
+        let written = self.write_batch(batch);
+        self.acknowledge(written)
     }
 
     /// Writes and syncs one batch without acknowledging it.
-    fn store(&mut self, work: Work) -> Stored {
-        let Work { ops, lazy, rests } = work;
-        let mut records = Vec::with_capacity(ops.len() + lazy.len());
-        let mut done: Vec<Done> = Vec::with_capacity(ops.len());
+    fn write_batch(&mut self, batch: Batch) -> WrittenBatch {
+        let Batch {
+            ops,
+            pending_commits,
+            tally_due,
+        } = batch;
+        let mut records = Vec::with_capacity(ops.len() + pending_commits.len());
+        let mut done: Vec<WriteCallback> = Vec::with_capacity(ops.len());
         let mut rewritten = Vec::new();
         for op in ops {
             records.extend(op.records);
-            done.extend(op.done);
-            rewritten.extend(op.rewrite);
+            done.extend(op.callback);
+            rewritten.extend(op.rewrites_group);
         }
-        records.extend(lazy.into_values());
-        self.space.busy(true);
-        if plant::is(Plant::AckUnwritten) {
+        records.extend(pending_commits.into_values());
+        self.disk_status.set_in_flight(true);
+        if plant::is_enabled(WalMutant::AckBeforeWrite) {
             done.drain(..).for_each(|done| done(Ok(())));
         }
         let mut result = if records.is_empty() {
             Ok(())
         } else {
-            self.write(&records)
+            self.append_records(&records)
         };
         if result.is_ok() {
             // Must precede anything that may rotate the segment: `current` still holds the rewritten entries.
             for group in rewritten {
-                let here = self.current.header.seq + u64::from(plant::is(Plant::RewroteTooFar));
-                self.ledger.forget_before(group, here);
+                let here = self.current.header.seq + u64::from(plant::is_enabled(WalMutant::RewriteUnpinsOwnSegment));
+                self.group_index.unpin_before(group, here);
             }
         }
-        if rests && result.is_ok() && self.untallied > 0 {
-            result = self.rest();
+        if tally_due && result.is_ok() && self.bytes_since_tally > 0 {
+            result = self.write_tally();
         }
-        Stored { done, result }
+        WrittenBatch {
+            callbacks: done,
+            result,
+        }
     }
 
     /// Runs the batch's callbacks, then deletes unpinned segments.
-    fn answer(&mut self, stored: Stored) -> io::Result<()> {
-        let Stored { done, result } = stored;
+    fn acknowledge(&mut self, written: WrittenBatch) -> io::Result<()> {
+        let WrittenBatch {
+            callbacks: done,
+            result,
+        } = written;
         #[cfg(feature = "sim")]
-        let result = if crate::sim::planted(crate::sim::Plant::FsyncErrorIgnored) {
+        let result = if crate::sim::is_enabled(crate::sim::Mutant::FsyncErrorIgnored) {
             Ok(())
         } else {
             result
         };
-        self.space.busy(false);
-        let answer = result.as_ref().err().map(|error| (error.kind(), error.to_string()));
+        self.disk_status.set_in_flight(false);
+        let failure = result.as_ref().err().map(|error| (error.kind(), error.to_string()));
         for done in done {
-            let answer = answer.clone();
-            done(answer.map_or(Ok(()), |(kind, text)| Err(io::Error::new(kind, text))));
+            let failure = failure.clone();
+            done(failure.map_or(Ok(()), |(kind, text)| Err(io::Error::new(kind, text))));
         }
         result?;
-        self.drop_free()
+        self.delete_unpinned()
     }
 
     /// Writes a tally as a separate batch, so that corruption before it cannot be mistaken for a torn tail.
-    fn rest(&mut self) -> io::Result<()> {
-        self.make_room(self.ledger.tally_size(self.current.header.form))?;
+    fn write_tally(&mut self) -> io::Result<()> {
+        self.ensure_capacity(self.group_index.tally_size(self.current.header.format))?;
         // Build the tally after any rotation, because checkpoint records advance the counts.
-        let tally = self.ledger.tally();
-        self.put(&[&tally], false)
+        let tally = self.group_index.tally();
+        self.write_and_sync(&[&tally], false)
     }
 
     /// Writes and syncs `records` as one batch, then adds them to the ledger.
-    fn write(&mut self, records: &[Record]) -> io::Result<()> {
-        let form = self.current.header.form;
-        let size = Ledger::size_of(records, form);
-        self.make_room(size + self.ledger.tally_size(form))?;
+    fn append_records(&mut self, records: &[WalRecord]) -> io::Result<()> {
+        let format = self.current.header.format;
+        let size = GroupIndex::encoded_size(records, format);
+        self.ensure_capacity(size + self.group_index.tally_size(format))?;
         // Build the tally after any rotation, because checkpoint records advance the counts.
-        let due = self.untallied > 0 && self.untallied + size as u64 > self.options.tally_bytes;
-        let tally = due.then(|| self.ledger.tally());
-        let batch: Vec<&Record> = tally.iter().chain(records).collect();
-        self.put(&batch, false)?;
-        self.untallied += size as u64;
+        let due = self.bytes_since_tally > 0 && self.bytes_since_tally + size as u64 > self.options.tally_bytes;
+        let tally = due.then(|| self.group_index.tally());
+        let batch: Vec<&WalRecord> = tally.iter().chain(records).collect();
+        self.write_and_sync(&batch, false)?;
+        self.bytes_since_tally += size as u64;
         for record in records {
-            self.ledger.take(self.current.header.seq, record);
+            self.group_index.apply(self.current.header.seq, record);
         }
         Ok(())
     }
 
-    fn make_room(&mut self, size: usize) -> io::Result<()> {
-        let need = size + self.current.header.form.seal();
-        if self.at + need as u64 > self.current.capacity {
-            self.roll(size)?;
+    fn ensure_capacity(&mut self, size: usize) -> io::Result<()> {
+        let need = size + self.current.header.format.footer_len();
+        if self.offset + need as u64 > self.current.capacity {
+            self.rotate(size)?;
         }
         Ok(())
     }
 
     /// Encodes, writes and fsyncs one batch. `copies` flags its records as checkpoint copies.
-    fn put(&mut self, records: &[&Record], copies: bool) -> io::Result<()> {
+    fn write_and_sync(&mut self, records: &[&WalRecord], copies: bool) -> io::Result<()> {
         self.buffer.clear();
-        let form = self.current.header.form;
+        let format = self.current.header.format;
         for (i, record) in records.iter().enumerate() {
-            let of_group = record.kind.is_of_group();
-            let mark = Mark {
+            let of_group = record.kind.belongs_to_group();
+            let meta = RecordMeta {
                 batch: self.batch,
                 last: i + 1 == records.len(),
                 copy: copies && of_group,
-                nth: if of_group { self.ledger.number(record.group) } else { 0 },
+                group_seq: if of_group {
+                    self.group_index.next_seq(record.group)
+                } else {
+                    0
+                },
             };
-            record.write(&mut self.buffer, self.at as usize, form, mark);
+            record.encode(&mut self.buffer, self.offset as usize, format, meta);
         }
         let started = Instant::now();
-        self.current.file.write_at(&self.buffer, self.at)?;
-        if !plant::is(Plant::AckUnsynced) {
+        self.current.file.write_at(&self.buffer, self.offset)?;
+        if !plant::is_enabled(WalMutant::AckBeforeFsync) {
             let synced = self.current.file.sync();
-            if synced.is_err() && plant::is(Plant::RetriedSync) {
+            if synced.is_err() && plant::is_enabled(WalMutant::FsyncRetried) {
                 self.current.file.sync()?;
             } else {
                 synced?;
             }
         }
         crate::metrics::fsync(started.elapsed().as_secs_f64(), records.len(), self.buffer.len() as u64);
-        self.space.synced(self.buffer.len() as u64);
-        self.at += self.buffer.len() as u64;
+        self.disk_status.record_sync(self.buffer.len() as u64);
+        self.offset += self.buffer.len() as u64;
         self.batch += 1;
-        if records.iter().any(|record| record.kind == Kind::Tally) {
+        if records.iter().any(|record| record.kind == RecordKind::Tally) {
             // A checkpoint's copies follow its tally, so they need another tally after them.
-            self.untallied = u64::from(copies);
+            self.bytes_since_tally = u64::from(copies);
         }
         Ok(())
     }
 
     /// Rotates to a new segment that starts with a checkpoint and has space for `need` more bytes.
-    fn roll(&mut self, need: usize) -> io::Result<()> {
+    fn rotate(&mut self, need: usize) -> io::Result<()> {
         let header = self.current.header;
-        let checkpoint = self.ledger.checkpoint();
-        let size = need + Ledger::size_of(&checkpoint, NEW) + NEW.seal();
+        let checkpoint = self.group_index.checkpoint();
+        let size = need + GroupIndex::encoded_size(&checkpoint, NEW_FORMAT) + NEW_FORMAT.footer_len();
         let number = (header.seq + 1).to_le_bytes().to_vec();
-        let seal = Record::new(0, Kind::Seal, number, Bytes::new());
-        let first = plant::is(Plant::SealedFirst);
+        let footer = WalRecord::new(0, RecordKind::Footer, number, Bytes::new());
+        let first = plant::is_enabled(WalMutant::FooterBeforeNextSegment);
         if first {
-            self.put(&[&seal], false)?;
+            self.write_and_sync(&[&footer], false)?;
         }
         // The footer is its own batch, written once the next file exists: a footer with no successor means data loss.
         let batch = self.batch + u64::from(!first);
         let next = self
-            .preparer
-            .make(header.seq + 1, header.form.salt, batch, size as u64)?;
+            .allocator
+            .create(header.seq + 1, header.format.salt, batch, size as u64)?;
         if !first {
-            self.put(&[&seal], false)?;
+            self.write_and_sync(&[&footer], false)?;
         }
         self.current = next;
-        self.at = HEADER as u64;
-        self.ledger.pins.insert(self.current.header.seq, BTreeMap::new());
-        self.put(&checkpoint.iter().collect::<Vec<_>>(), true)
+        self.offset = SEGMENT_HEADER_LEN as u64;
+        self.group_index.pins.insert(self.current.header.seq, BTreeMap::new());
+        self.write_and_sync(&checkpoint.iter().collect::<Vec<_>>(), true)
     }
 
     /// Deletes the oldest segments as long as they hold no live entries.
-    fn drop_free(&mut self) -> io::Result<()> {
-        while let Some((&seq, groups)) = self.ledger.pins.first_key_value() {
-            let lives = !groups.is_empty() && !plant::is(Plant::DroppedPinned);
-            if seq == self.current.header.seq || lives {
+    fn delete_unpinned(&mut self) -> io::Result<()> {
+        while let Some((&seq, groups)) = self.group_index.pins.first_key_value() {
+            let is_pinned = !groups.is_empty() && !plant::is_enabled(WalMutant::PinnedSegmentDeleted);
+            if seq == self.current.header.seq || is_pinned {
                 break;
             }
-            self.preparer.delete(seq)?;
-            self.ledger.pins.remove(&seq);
+            self.allocator.delete(seq)?;
+            self.group_index.pins.remove(&seq);
         }
         Ok(())
     }
 
-    fn pinned(&self) -> Vec<u32> {
-        match self.ledger.pins.first_key_value() {
-            Some((_, groups)) if self.ledger.pins.len() > self.options.segments_soft => {
+    fn pinning_groups(&self) -> Vec<u32> {
+        match self.group_index.pins.first_key_value() {
+            Some((_, groups)) if self.group_index.pins.len() > self.options.segments_soft => {
                 groups.keys().copied().collect()
             }
             _ => Vec::new(),
@@ -347,59 +374,59 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Stops the WAL after a disk error and fails all queued writes.
-    fn fail(self, shared: &Shared, error: &io::Error) {
+    fn fail(self, shared: &WalShared, error: &io::Error) {
         tracing::error!(%error, dir = %self.dir.display(), "the log's disk failed: this node must stop");
         let mut queue = shared.queue.lock();
         queue.closed = true;
         let waiting = std::mem::take(&mut queue.ops);
         drop(queue);
-        shared.room.close();
+        shared.permits.close();
         shared.failed.send_replace(Some(error.to_string()));
         for (op, _) in waiting {
-            op.refuse();
+            op.reject_closed();
         }
     }
 }
 
 #[cfg(feature = "sim")]
-impl Writer<super::lag_disk::LagDisk> {
+impl WalWriter<super::lag_disk::SlowDisk> {
     /// The writer loop as a simulation task, which sleeps for the fsync latency. A crash during the sleep loses some or
     /// all of the batch, which has not been acknowledged yet.
-    pub(super) async fn run_as_task(mut self, shared: Arc<Shared>, disk: super::lag_disk::LagDisk) {
-        while let Some(work) = self.gather_as_task(&shared).await {
-            let stored = self.store(work);
-            if !crate::sim::planted(crate::sim::Plant::AckBeforeFsync) {
-                tokio::time::sleep(disk.lag()).await;
-                disk.settle();
+    pub(super) async fn run_as_task(mut self, shared: Arc<WalShared>, disk: super::lag_disk::SlowDisk) {
+        while let Some(batch) = self.wait_for_batch_async(&shared).await {
+            let written = self.write_batch(batch);
+            if !crate::sim::is_enabled(crate::sim::Mutant::AckBeforeFsync) {
+                tokio::time::sleep(disk.sample_sync_latency()).await;
+                disk.complete_pending();
             }
-            if let Err(error) = self.answer(stored) {
+            if let Err(error) = self.acknowledge(written) {
                 self.fail(&shared, &error);
                 return;
             }
-            *shared.pinned.lock() = self.pinned();
+            *shared.pinning_groups.lock() = self.pinning_groups();
         }
     }
 
-    async fn gather_as_task(&self, shared: &Shared) -> Option<Work> {
+    async fn wait_for_batch_async(&self, shared: &WalShared) -> Option<Batch> {
         loop {
             {
                 let mut queue = shared.queue.lock();
                 if !queue.ops.is_empty() || queue.closed {
-                    return self.take(&mut queue);
+                    return self.dequeue_batch(&mut queue);
                 }
             }
             let woken = shared.wake_task.notified();
-            if self.untallied == 0 {
+            if self.bytes_since_tally == 0 {
                 woken.await;
-            } else if tokio::time::timeout(REST, woken).await.is_err() {
-                return self.take(&mut shared.queue.lock());
+            } else if tokio::time::timeout(IDLE_TALLY_DELAY, woken).await.is_err() {
+                return self.dequeue_batch(&mut shared.queue.lock());
             }
         }
     }
 }
 
 /// The format of new segments, for size calculations. Sizes do not depend on the salt.
-const NEW: Form = Form {
+const NEW_FORMAT: SegmentFormat = SegmentFormat {
     version: super::record::VERSION,
     salt: 0,
 };

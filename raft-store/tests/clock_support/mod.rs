@@ -5,19 +5,20 @@
 #![allow(dead_code)]
 
 use auction::{
-    Action, Actor, Applied, AuctionId, Command, Currency, Definition, Id, Limits, Money, Rights, Terms, TimeRule, Wall,
+    Action, Actor, ApplyResult, AuctionId, Command, Currency, Definition, Id, Money, RejectionLimits, Rights, Terms,
+    TimeRule, WallTime,
 };
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId};
 use raft_store::{
-    Leadership, Log, ProposeError, State,
+    Leadership, ProposeError, ReplicatedLog, ReplicatedState,
     clock::{
         office::Options,
         proposer::{Proposer, ProposerHandle},
-        time::Time,
+        time::NodeTime,
     },
-    feed::Feed,
+    feed::EventFeed,
     types::Payload,
 };
 use std::{
@@ -29,7 +30,7 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
-type Proposal = (u64, Payload, oneshot::Sender<Result<Arc<Applied>, ProposeError>>);
+type Proposal = (u64, Payload, oneshot::Sender<Result<Arc<ApplyResult>, ProposeError>>);
 
 /// A fault injected into the next proposal that carries commands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,11 +45,11 @@ pub(crate) enum Fault {
 
 /// A single replica whose leadership the test controls.
 pub(crate) struct FakeLog {
-    state: RwLock<State>,
+    state: RwLock<ReplicatedState>,
     leadership: watch::Sender<Leadership>,
     queue: mpsc::UnboundedSender<Proposal>,
     /// The feed on which applied events are published.
-    pub(crate) feed: Feed,
+    pub(crate) feed: EventFeed,
     /// Consumed by the next entry that carries commands.
     pub(crate) fault: Mutex<Option<Fault>>,
     /// Number of proposals received.
@@ -56,24 +57,24 @@ pub(crate) struct FakeLog {
     /// The wall clock that the proposer reads, in Unix ms.
     pub(crate) wall: AtomicU64,
     /// The wall-clock readings recorded in proposed entries.
-    pub(crate) walls: Mutex<Vec<Wall>>,
-    /// The result of `Log::heard_top`. `None` means now.
-    pub(crate) heard: Mutex<Option<Instant>>,
+    pub(crate) walls: Mutex<Vec<WallTime>>,
+    /// The result of `ReplicatedLog::top_received_at`. `None` means now.
+    pub(crate) received_at: Mutex<Option<Instant>>,
 }
 
 impl FakeLog {
     pub(crate) fn new(latency: Duration) -> Arc<Self> {
         let (queue, mut proposals) = mpsc::unbounded_channel::<Proposal>();
         let log = Arc::new(Self {
-            state: RwLock::new(State::new(Limits::default())),
+            state: RwLock::new(ReplicatedState::new(RejectionLimits::default())),
             leadership: watch::Sender::new(leads(1)),
             queue,
-            feed: Feed::new(1),
+            feed: EventFeed::new(1),
             fault: Mutex::new(None),
             proposals: AtomicU64::new(0),
             wall: AtomicU64::new(1_000_000),
             walls: Mutex::default(),
-            heard: Mutex::new(None),
+            received_at: Mutex::new(None),
         });
         let weak = Arc::downgrade(&log);
         tokio::spawn(async move {
@@ -90,7 +91,7 @@ impl FakeLog {
         log
     }
 
-    fn commit(&self, term: u64, payload: &Payload) -> Option<Result<Arc<Applied>, ProposeError>> {
+    fn commit(&self, term: u64, payload: &Payload) -> Option<Result<Arc<ApplyResult>, ProposeError>> {
         let now = *self.leadership.borrow();
         if !now.leading || now.term != term {
             return Some(Err(ProposeError::NotLeader {
@@ -116,7 +117,7 @@ impl FakeLog {
         }
         let mut state = self.state.write();
         let applied = state.shard.apply(entry);
-        if let Applied::Done(done) = &applied {
+        if let ApplyResult::Applied(done) = &applied {
             self.feed.publish(done, &state.shard);
         }
         Some(if fault.is_some() {
@@ -127,7 +128,7 @@ impl FakeLog {
     }
 
     /// Changes the term and the leader.
-    pub(crate) fn lead(&self, leadership: Leadership) {
+    pub(crate) fn set_leadership(&self, leadership: Leadership) {
         self.leadership.send_replace(leadership);
     }
 
@@ -137,11 +138,11 @@ impl FakeLog {
 
     pub(crate) fn proposer_with(self: &Arc<Self>, options: Options) -> ProposerHandle {
         let wall = self.clone();
-        let wall = Arc::new(move || Wall {
+        let wall = Arc::new(move || WallTime {
             ms: wall.wall.load(Ordering::Relaxed),
             error_ms: 3,
         });
-        Proposer::spawn(ShardId(1), self.clone(), options, Time::default(), wall)
+        Proposer::spawn(ShardId(1), self.clone(), options, NodeTime::default(), wall)
     }
 
     pub(crate) fn proposed(&self) -> u64 {
@@ -149,8 +150,8 @@ impl FakeLog {
     }
 }
 
-impl Log for FakeLog {
-    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<Applied>, ProposeError>> {
+impl ReplicatedLog for FakeLog {
+    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
         self.proposals.fetch_add(1, Ordering::Relaxed);
         if let Payload::Entry { entry, .. } = &payload {
             self.walls.lock().extend(entry.wall);
@@ -163,7 +164,7 @@ impl Log for FakeLog {
         })
     }
 
-    fn state(&self) -> &RwLock<State> {
+    fn state(&self) -> &RwLock<ReplicatedState> {
         &self.state
     }
 
@@ -171,8 +172,8 @@ impl Log for FakeLog {
         self.leadership.subscribe()
     }
 
-    fn heard_top(&self) -> Instant {
-        self.heard.lock().unwrap_or_else(Instant::now)
+    fn top_received_at(&self) -> Instant {
+        self.received_at.lock().unwrap_or_else(Instant::now)
     }
 }
 
@@ -218,7 +219,7 @@ pub(crate) fn definition(duration_ms: u64) -> Definition {
         seller: id("sel"),
         title: "a lamp".into(),
         description: String::new(),
-        again_of: None,
+        relist_of: None,
         terms,
     }
 }

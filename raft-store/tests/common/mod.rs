@@ -2,11 +2,11 @@
 #![allow(dead_code, unreachable_pub)]
 
 use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reply, Rights, Terms, TimeRule, Verdict};
-use placement::{Change, ClusterMap, Node, NodeId, Origin, Plan, ReplicaId, ShardId, mover::Limits};
+use placement::{ClusterMap, MapChange, Node, NodeId, Plan, RecoverySource, ReplicaId, ShardId, mover::MoveLimits};
 use raft_store::{
-    Ask, Dial, GroupStatus, Host, Options, RaftOptions, Role,
-    clock::{self, Time, compare},
-    mover::Pace,
+    ChangeRequest, Connector, GroupStatus, Host, Options, RaftOptions, Role,
+    clock::{self, NodeTime, compare},
+    mover::PollIntervals,
     wal,
 };
 use std::{
@@ -24,15 +24,15 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Status, service::interceptor::InterceptedService};
 
 /// Timeout for any event that must happen.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct Running {
+pub struct RunningNode {
     pub host: Host,
     server: JoinHandle<()>,
     end: oneshot::Sender<()>,
 }
 
-impl Running {
+impl RunningNode {
     async fn close(self) {
         let _ = self.end.send(());
         self.server.await.unwrap();
@@ -41,25 +41,25 @@ impl Running {
 
 /// Network partition injection. One node can be cut off from Raft RPCs while the reconcilers' RPCs still get through.
 #[derive(Default)]
-pub struct Between {
+pub struct Partition {
     /// The partitioned node, or 0 for none. Streams that are already open are unaffected.
-    pub cut: AtomicU64,
+    pub isolated_node: AtomicU64,
     /// Number of RPCs that the partitioned node's reconciler has sent.
-    pub asked: AtomicU64,
+    pub reconciler_rpcs: AtomicU64,
 }
 
-impl Between {
-    fn is_cut(&self, to: u64, request: &Request<()>) -> bool {
-        let cut = self.cut.load(Ordering::Relaxed);
+impl Partition {
+    fn blocks(&self, to: u64, request: &Request<()>) -> bool {
+        let cut = self.isolated_node.load(Ordering::Relaxed);
         cut != 0 && (to == cut || is_from(cut, request))
     }
 }
 
 /// A dialer that puts the caller's node id in the user agent.
-fn named(id: u64) -> Dial {
-    Dial::by(move |_, endpoint| {
-        let named = endpoint.clone().user_agent(format!("node-{id}"));
-        named.unwrap().connect_lazy()
+fn identifying_dialer(id: u64) -> Connector {
+    Connector::new(move |_, endpoint| {
+        let identifying_dialer = endpoint.clone().user_agent(format!("node-{id}"));
+        identifying_dialer.unwrap().connect_lazy()
     })
 }
 
@@ -68,37 +68,37 @@ fn is_from(id: u64, request: &Request<()>) -> bool {
     name.is_some_and(|name| name.split(' ').next() == Some(&format!("node-{id}")))
 }
 
-pub struct Cluster {
+pub struct TestCluster {
     pub dir: tempfile::TempDir,
-    pub founders: Vec<Node>,
+    pub initial_members: Vec<Node>,
     pub shards: u32,
     pub raft: RaftOptions,
-    pub moves: Limits,
+    pub moves: MoveLimits,
     /// Nodes that joined after bootstrap, with their replica ids in the meta shard.
     pub joined: BTreeMap<u64, (Node, ReplicaId)>,
-    pub running: BTreeMap<u64, Running>,
+    pub running: BTreeMap<u64, RunningNode>,
     /// A node with different state machine limits, to make its replicas diverge.
-    pub odd: Option<(u64, auction::Limits)>,
+    pub divergent_node: Option<(u64, auction::RejectionLimits)>,
     /// Nodes with an injected time source.
-    pub times: BTreeMap<u64, Time>,
+    pub times: BTreeMap<u64, NodeTime>,
     /// Nodes with non-default shard clock options.
     pub clocks: BTreeMap<u64, clock::Options>,
     /// Options of clock skew detection.
-    pub compare: compare::Options,
-    pub between: Arc<Between>,
+    pub skew: compare::Options,
+    pub partition: Arc<Partition>,
     listeners: BTreeMap<u64, std::net::TcpListener>,
 }
 
-impl Cluster {
+impl TestCluster {
     /// Three nodes, not yet started.
-    pub fn new(shards: u32, raft: RaftOptions) -> Cluster {
-        Cluster::of(3, shards, raft)
+    pub fn new(shards: u32, raft: RaftOptions) -> TestCluster {
+        TestCluster::with_nodes(3, shards, raft)
     }
 
     /// The given number of nodes, not yet started.
-    pub fn of(nodes: u64, shards: u32, raft: RaftOptions) -> Cluster {
+    pub fn with_nodes(nodes: u64, shards: u32, raft: RaftOptions) -> TestCluster {
         let mut listeners = BTreeMap::new();
-        let founders = (1..=nodes).map(|id| {
+        let initial_members = (1..=nodes).map(|id| {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             let grpc = listener.local_addr().unwrap().to_string();
             listeners.insert(id, listener);
@@ -112,43 +112,43 @@ impl Cluster {
                 trunk: String::new(),
             }
         });
-        let founders = founders.collect();
+        let initial_members = initial_members.collect();
         let dir = tempfile::tempdir().unwrap();
-        Cluster {
+        TestCluster {
             dir,
-            founders,
+            initial_members,
             shards,
             raft,
-            moves: Limits::default(),
+            moves: MoveLimits::default(),
             joined: BTreeMap::new(),
             running: BTreeMap::new(),
-            odd: None,
+            divergent_node: None,
             times: BTreeMap::new(),
             clocks: BTreeMap::new(),
-            compare: compare::Options::default(),
-            between: Arc::default(),
+            skew: compare::Options::default(),
+            partition: Arc::default(),
             listeners,
         }
     }
 
     /// Starts three nodes and waits until they are ready.
-    pub async fn three(shards: u32) -> Cluster {
-        let mut cluster = Cluster::new(shards, RaftOptions::default());
+    pub async fn start_three(shards: u32) -> TestCluster {
+        let mut cluster = TestCluster::new(shards, RaftOptions::default());
         cluster.start_all().await;
         cluster
     }
 
     pub async fn start_all(&mut self) {
-        for id in 1..=self.founders.len() as u64 {
+        for id in 1..=self.initial_members.len() as u64 {
             self.start(id).await;
         }
-        self.until("all nodes are ready", |cluster| {
+        self.wait_until("all nodes are ready", |cluster| {
             cluster.running.values().all(|r| r.host.ready())
         })
         .await;
     }
 
-    pub fn folder(&self, id: u64) -> PathBuf {
+    pub fn data_dir(&self, id: u64) -> PathBuf {
         self.dir.path().join(format!("node-{id}"))
     }
 
@@ -156,33 +156,33 @@ impl Cluster {
         let joined = self.joined.get(&id).map(|(_, replica)| *replica);
         Options {
             node: NodeId(id),
-            dir: self.folder(id),
+            dir: self.data_dir(id),
             shards: self.shards,
-            founders: if joined.is_some() {
+            initial_members: if joined.is_some() {
                 Vec::new()
             } else {
-                self.founders.clone()
+                self.initial_members.clone()
             },
             moves: self.moves,
-            pace: Pace {
+            reconcile_intervals: PollIntervals {
                 busy: Duration::from_millis(20),
                 idle: Duration::from_millis(100),
             },
-            joined,
-            dial: named(id),
-            wal: wal::Options {
+            joined_replica: joined,
+            connector: identifying_dialer(id),
+            wal: wal::WalOptions {
                 segment_bytes: 1024 * 1024,
                 preallocate: false,
-                ..wal::Options::default()
+                ..wal::WalOptions::default()
             },
             raft: self.raft.clone(),
             time: self.times.get(&id).cloned().unwrap_or_default(),
             clock: self.clocks.get(&id).copied().unwrap_or_default(),
-            compare: self.compare,
+            skew: self.skew,
             limits: self
-                .odd
-                .filter(|odd| odd.0 == id)
-                .map_or_else(auction::Limits::default, |odd| odd.1),
+                .divergent_node
+                .filter(|divergent_node| divergent_node.0 == id)
+                .map_or_else(auction::RejectionLimits::default, |divergent_node| divergent_node.1),
             ..Options::default()
         }
     }
@@ -191,7 +191,7 @@ impl Cluster {
         let host = Host::open(self.options(id)).await.unwrap();
         let address: SocketAddr = match self.joined.get(&id) {
             Some((node, _)) => node.grpc.parse().unwrap(),
-            None => self.founders[id as usize - 1].grpc.parse().unwrap(),
+            None => self.initial_members[id as usize - 1].grpc.parse().unwrap(),
         };
         let listener = match self.listeners.remove(&id) {
             Some(listener) => {
@@ -200,16 +200,16 @@ impl Cluster {
             }
             None => TcpListener::bind(address).await.unwrap(),
         };
-        let (cut, asked) = (self.between.clone(), self.between.clone());
+        let (cut, asked) = (self.partition.clone(), self.partition.clone());
         let service = InterceptedService::new(host.raft_service(), move |request: Request<()>| {
-            match cut.is_cut(id, &request) {
+            match cut.blocks(id, &request) {
                 true => Err(Status::unavailable("cut off")),
                 false => Ok(request),
             }
         });
         let moves = InterceptedService::new(host.moves_service(), move |request: Request<()>| {
-            if is_from(asked.cut.load(Ordering::Relaxed), &request) {
-                asked.asked.fetch_add(1, Ordering::Relaxed);
+            if is_from(asked.isolated_node.load(Ordering::Relaxed), &request) {
+                asked.reconciler_rpcs.fetch_add(1, Ordering::Relaxed);
             }
             Ok(request)
         });
@@ -224,17 +224,17 @@ impl Cluster {
                 .await
                 .unwrap();
         });
-        self.running.insert(id, Running { host, server, end });
+        self.running.insert(id, RunningNode { host, server, end });
     }
 
     /// Adds a new node to the cluster and starts it.
     pub async fn join(&mut self, id: u64) {
         let any = *self.running.keys().next().unwrap();
-        self.join_by(any, id).await;
+        self.join_via(any, id).await;
     }
 
     /// Like `join`, sending the request through the node `of`.
-    pub async fn join_by(&mut self, of: u64, id: u64) {
+    pub async fn join_via(&mut self, of: u64, id: u64) {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let grpc = listener.local_addr().unwrap().to_string();
         let node = Node {
@@ -246,43 +246,44 @@ impl Cluster {
             http: String::new(),
             trunk: String::new(),
         };
-        let plan = steer(&self.running[&of].host, Change::Join(node.clone()), None).await;
-        self.joined.insert(id, (node, plan.map.steering.watchers[&NodeId(id)]));
+        let plan = commit_change(&self.running[&of].host, MapChange::Join(node.clone()), None).await;
+        self.joined
+            .insert(id, (node, plan.map.rebalance.meta_learners[&NodeId(id)]));
         self.listeners.insert(id, listener);
         self.start(id).await;
     }
 
     /// Commits a cluster map change through any running node.
-    pub async fn steer(&self, change: Change) -> Plan {
+    pub async fn change_map(&self, change: MapChange) -> Plan {
         let host = &self.running.values().next().unwrap().host;
-        steer(host, change, None).await
+        commit_change(host, change, None).await
     }
 
     /// Fences a shard, as the first step of an unsafe recovery on `node` does. Unlike the recovery, this works while
     /// the shard still has a quorum.
-    pub async fn seal(&self, shard: ShardId, node: u64) {
-        let change = Change::Seal {
+    pub async fn fence_shard(&self, shard: ShardId, node: u64) {
+        let change = MapChange::BeginRecovery {
             shard,
             node: NodeId(node),
-            from: Origin::Survivor,
+            from: RecoverySource::Survivor,
         };
-        steer(&self.running[&node].host, change, Some("two are gone")).await;
+        commit_change(&self.running[&node].host, change, Some("two are gone")).await;
     }
 
     /// Waits until a shard has three replicas again and they agree.
-    pub async fn three_again(&self, shard: ShardId) {
-        self.until("the shard has three replicas again", |cluster| {
+    pub async fn wait_for_three_replicas(&self, shard: ShardId) {
+        self.wait_until("the shard has three replicas again", |cluster| {
             let map = cluster.map();
-            map.replicas_of(shard).len() == 3 && map.steering.moves.is_empty() && map.steering.goal.is_empty()
+            map.replicas_of(shard).len() == 3 && map.rebalance.moves.is_empty() && map.rebalance.target.is_empty()
         })
         .await;
-        self.agree(shard).await;
+        self.wait_for_agreement(shard).await;
     }
 
     /// The newest map that any running node knows.
     pub fn map(&self) -> Arc<ClusterMap> {
         let maps = self.running.values().map(|r| r.host.map().borrow().clone());
-        maps.max_by_key(|map| map.steering.version).unwrap()
+        maps.max_by_key(|map| map.rebalance.version).unwrap()
     }
 
     /// Stops a node without transferring its leaderships.
@@ -300,15 +301,18 @@ impl Cluster {
     }
 
     /// Polls until the condition holds. On timeout, panics with the state of the cluster.
-    pub async fn until(&self, what: &str, mut so: impl FnMut(&Cluster) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
-        while !so(self) {
+    pub async fn wait_until(&self, what: &str, mut condition: impl FnMut(&TestCluster) -> bool) {
+        let deadline = Instant::now() + TIMEOUT;
+        while !condition(self) {
             assert!(
                 Instant::now() < deadline,
                 "gave up waiting until {what}: {:#?}\n{:?}\n{:?}",
                 self.statuses(),
-                self.map().steering,
-                self.running.values().map(|r| r.host.waits()).collect::<Vec<_>>()
+                self.map().rebalance,
+                self.running
+                    .values()
+                    .map(|r| r.host.move_blockers())
+                    .collect::<Vec<_>>()
             );
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -319,7 +323,7 @@ impl Cluster {
     }
 
     pub fn leader_of(&self, shard: ShardId) -> Option<u64> {
-        let leads = |r: &Running| {
+        let leads = |r: &RunningNode| {
             r.host
                 .status()
                 .iter()
@@ -329,8 +333,8 @@ impl Cluster {
     }
 
     /// Submits a command as an edge would: retries on every node with the same id until there is a verdict.
-    pub async fn say(&self, shard: ShardId, command: Command) -> Verdict {
-        let deadline = Instant::now() + PATIENCE;
+    pub async fn submit(&self, shard: ShardId, command: Command) -> Verdict {
+        let deadline = Instant::now() + TIMEOUT;
         let mut last = None;
         while Instant::now() < deadline {
             for running in self.running.values() {
@@ -351,8 +355,8 @@ impl Cluster {
     }
 
     /// Waits until every running node reports the same applied index and state digest for a shard.
-    pub async fn agree(&self, shard: ShardId) {
-        self.until("replicas agree", |cluster| {
+    pub async fn wait_for_agreement(&self, shard: ShardId) {
+        self.wait_until("replicas agree", |cluster| {
             let states: Vec<_> = cluster.running.values().map(|r| r.host.digest(shard)).collect();
             states.iter().all(|state| state.is_some() && *state == states[0])
         })
@@ -361,23 +365,23 @@ impl Cluster {
 }
 
 /// An operator's change request, with no precondition on the map version.
-pub fn ask(change: Change) -> Ask {
-    Ask {
-        newest: raft_store::versions::NEWEST,
+pub fn change_request(change: MapChange) -> ChangeRequest {
+    ChangeRequest {
+        max_cluster_version: raft_store::versions::MAX_CLUSTER_VERSION,
         change,
-        who: "olga".into(),
+        requester: "olga".into(),
         force: None,
         version: None,
         dry_run: false,
     }
 }
 
-async fn steer(host: &Host, change: Change, force: Option<&str>) -> Plan {
-    let ask = Ask {
+async fn commit_change(host: &Host, change: MapChange, force: Option<&str>) -> Plan {
+    let change_request = ChangeRequest {
         force: force.map(Into::into),
-        ..ask(change)
+        ..change_request(change)
     };
-    host.steer(ask).await.unwrap()
+    host.apply_change(change_request).await.unwrap()
 }
 
 pub fn id(text: &str) -> Id {
@@ -389,7 +393,7 @@ pub fn definition(duration_ms: u64) -> Definition {
         seller: id("seller"),
         title: "a lamp".into(),
         description: String::new(),
-        again_of: None,
+        relist_of: None,
         terms: Terms {
             currency: Currency::parse("KRW").unwrap(),
             start_price: 1_000,
@@ -417,7 +421,7 @@ pub fn command(auction: &AuctionId, who: &str, command: &str, action: Action) ->
 }
 
 /// Creates and starts an auction.
-pub async fn open_auction(cluster: &Cluster, auction: &str, duration_ms: u64) -> (ShardId, AuctionId) {
+pub async fn open_auction(cluster: &TestCluster, auction: &str, duration_ms: u64) -> (ShardId, AuctionId) {
     let auction = id(auction);
     let shard = placement::shard_of(auction.as_str(), cluster.shards);
     let create = command(
@@ -426,15 +430,15 @@ pub async fn open_auction(cluster: &Cluster, auction: &str, duration_ms: u64) ->
         "create",
         Action::Create(Box::new(definition(duration_ms))),
     );
-    let verdict = cluster.say(shard, create).await;
+    let verdict = cluster.submit(shard, create).await;
     assert_eq!(verdict.outcome, Ok(()), "create: {verdict:?}");
     let start = command(&auction, "seller", "start", Action::Start { schedule_version: None });
-    let verdict = cluster.say(shard, start).await;
+    let verdict = cluster.submit(shard, start).await;
     assert_eq!(verdict.outcome, Ok(()), "start: {verdict:?}");
     (shard, auction)
 }
 
-pub async fn bid(cluster: &Cluster, shard: ShardId, auction: &AuctionId, n: u64) -> Verdict {
+pub async fn bid(cluster: &TestCluster, shard: ShardId, auction: &AuctionId, n: u64) -> Verdict {
     let who = if n.is_multiple_of(2) { "ann" } else { "bob" };
     let bid = command(
         auction,
@@ -444,5 +448,5 @@ pub async fn bid(cluster: &Cluster, shard: ShardId, auction: &AuctionId, n: u64)
             amount: 1_000 + 100 * n,
         },
     );
-    cluster.say(shard, bid).await
+    cluster.submit(shard, bid).await
 }

@@ -12,7 +12,7 @@ mod invalidation;
 mod read_cache;
 pub(crate) mod schema;
 
-use crate::{Card, Entry, Failed, Note, Offset, Place, Store, Write, failed};
+use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
 use address::{CqlAddress, parse};
 use async_trait::async_trait;
 use buckets::{BucketIndex, PRUNE_GRACE_MS, age, at_ms, bucket, partition, partitions, wall_ms};
@@ -87,13 +87,13 @@ pub(crate) struct Cql {
     tls: Option<Arc<ClientConfig>>,
     cache: Arc<ReadCache>,
     cache_bytes: usize,
-    conn: tokio::sync::Mutex<(Option<Arc<Connection>>, Option<(Instant, Failed)>)>,
+    conn: tokio::sync::Mutex<(Option<Arc<Connection>>, Option<(Instant, ArchiveError)>)>,
 }
 
 impl Cql {
-    pub(crate) fn new(url: &str, cache_bytes: usize) -> Result<Cql, Failed> {
+    pub(crate) fn new(url: &str, cache_bytes: usize) -> Result<Cql, ArchiveError> {
         const URL_SYNTAX: &str = "expected cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]], where OPTION is replicas=N or ca=FILE";
-        let address = parse(url).ok_or_else(|| Failed(URL_SYNTAX.into()))?;
+        let address = parse(url).ok_or_else(|| ArchiveError(URL_SYNTAX.into()))?;
         Ok(Cql {
             tls: address.ca.as_deref().map(address::tls).transpose()?,
             address,
@@ -105,7 +105,7 @@ impl Cql {
 
     /// Returns the connection, establishing it on first use. Concurrent callers wait for that attempt or get the last
     /// failure.
-    async fn conn(&self) -> Result<Arc<Connection>, Failed> {
+    async fn conn(&self) -> Result<Arc<Connection>, ArchiveError> {
         let mut state = self.conn.lock().await;
         if let Some(conn) = &state.0 {
             return Ok(conn.clone());
@@ -134,7 +134,7 @@ impl Connection {
         address: &CqlAddress,
         tls: Option<Arc<ClientConfig>>,
         cache_bytes: usize,
-    ) -> Result<Connection, Failed> {
+    ) -> Result<Connection, ArchiveError> {
         // A coordinator may still wait for a replica that just died, so also try another coordinator.
         let speculation = SimpleSpeculativeExecutionPolicy {
             max_retry_count: 2,
@@ -160,7 +160,7 @@ impl Connection {
             let mut statement = session.prepare(text).await.map_err(failed)?;
             // Every statement is idempotent, which lets the driver retry it.
             statement.set_is_idempotent(true);
-            Ok::<_, Failed>(statement)
+            Ok::<_, ArchiveError>(statement)
         };
         Ok(Connection {
             card: prepare("SELECT card FROM auctions WHERE id = ?").await?,
@@ -187,18 +187,22 @@ impl Connection {
         })
     }
 
-    async fn execute(&self, statement: &PreparedStatement, values: impl SerializeRow) -> Result<(), Failed> {
+    async fn execute(&self, statement: &PreparedStatement, values: impl SerializeRow) -> Result<(), ArchiveError> {
         let done = self.session.execute_unpaged(statement, values).await;
         done.map(drop).map_err(failed)
     }
 
-    async fn query(&self, statement: &PreparedStatement, values: impl SerializeRow) -> Result<QueryRowsResult, Failed> {
+    async fn query(
+        &self,
+        statement: &PreparedStatement,
+        values: impl SerializeRow,
+    ) -> Result<QueryRowsResult, ArchiveError> {
         let found = self.session.execute_unpaged(statement, values).await.map_err(failed)?;
         found.into_rows_result().map_err(failed)
     }
 
     /// Adds a bucket to the list's bucket index, unless this process already did.
-    async fn mark(&self, list: &str, bucket: i32) -> Result<(), Failed> {
+    async fn mark(&self, list: &str, bucket: i32) -> Result<(), ArchiveError> {
         if !self.bucket_index.is_marked(list, bucket) {
             self.execute(&self.put_bucket, (list, bucket)).await?;
             self.bucket_index.mark(list, bucket);
@@ -206,12 +210,12 @@ impl Connection {
         Ok(())
     }
 
-    async fn put_entries(&self, write: &Write) -> Result<(), Failed> {
-        let (auction, order) = (write.card.auction.as_str(), write.order().cast_signed());
+    async fn put_entries(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
+        let (auction, order) = (write.summary.auction.as_str(), write.version().cast_signed());
         let puts = write.put.iter().map(|(list, at_ms)| async move {
             let bucket = bucket(list, *at_ms);
             self.mark(list, bucket).await?;
-            let told = write.told.as_str();
+            let told = write.search_fields.as_str();
             let row = (
                 list,
                 bucket,
@@ -224,7 +228,7 @@ impl Connection {
             self.execute(&self.put_entry, row).await
         });
         run_all(puts.collect()).await?;
-        let drops = write.drop.iter().map(|(list, at_ms)| async move {
+        let drops = write.delete.iter().map(|(list, at_ms)| async move {
             let (bucket, partition) = (bucket(list, *at_ms), partition(list, auction));
             self.execute(&self.drop_entry, (order, list, bucket, partition, age(*at_ms), auction))
                 .await
@@ -232,8 +236,8 @@ impl Connection {
         run_all(drops.collect()).await
     }
 
-    async fn put_events(&self, write: &Write) -> Result<(), Failed> {
-        let auction = write.card.auction.as_str();
+    async fn put_events(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
+        let auction = write.summary.auction.as_str();
         let same =
             |one: &(u64, String), next: &(u64, String)| one.0 / EVENTS_PER_PARTITION == next.0 / EVENTS_PER_PARTITION;
         let chunks = write
@@ -258,15 +262,15 @@ impl Connection {
         run_all(puts.collect()).await
     }
 
-    async fn put_notes(&self, notes: &[Note]) -> Result<(), Failed> {
-        let place = |note: &Note| (note.list.clone(), bucket(&note.list, note.at_ms));
-        let mut notes: Vec<&Note> = notes.iter().collect();
+    async fn put_notes(&self, notes: &[Record]) -> Result<(), ArchiveError> {
+        let place = |note: &Record| (note.list.clone(), bucket(&note.list, note.at_ms));
+        let mut notes: Vec<&Record> = notes.iter().collect();
         notes.sort_by_key(|note| place(note));
         let chunks = notes.chunk_by(|one, next| place(one) == place(next));
         let puts = chunks
             .flat_map(|partition| partition.chunks(BATCH_ROWS))
             .map(|notes| async move {
-                let row = |note: &&Note| {
+                let row = |note: &&Record| {
                     let (list, bucket) = place(note);
                     let order = note.order.cast_signed();
                     (
@@ -289,22 +293,26 @@ impl Connection {
     }
 
     /// Writes rows of one partition as an unlogged batch.
-    async fn execute_batch<R: SerializeRow>(&self, statement: &PreparedStatement, rows: Vec<R>) -> Result<(), Failed> {
+    async fn execute_batch<R: SerializeRow>(
+        &self,
+        statement: &PreparedStatement,
+        rows: Vec<R>,
+    ) -> Result<(), ArchiveError> {
         let mut batch = Batch::new(BatchType::Unlogged);
         batch.set_is_idempotent(true);
         rows.iter().for_each(|_| batch.append_statement(statement.clone()));
         self.session.batch(&batch, rows).await.map(drop).map_err(failed)
     }
 
-    async fn put_rows(&self, write: &Write) -> Result<(), Failed> {
+    async fn put_rows(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
         self.put_events(write).await?;
         self.put_entries(write).await?;
-        self.put_notes(&write.notes).await
+        self.put_notes(&write.records).await
     }
 
-    async fn publish_invalidations(&self, writes: &[Write]) -> Result<(), Failed> {
+    async fn publish_invalidations(&self, writes: &[AuctionWrite]) -> Result<(), ArchiveError> {
         let row = {
-            let places = writes.iter().flat_map(|write| write.put.iter().chain(&write.drop));
+            let places = writes.iter().flat_map(|write| write.put.iter().chain(&write.delete));
             self.invalidations
                 .lock()
                 .record_writes(places.map(|(list, _)| list.as_str()))
@@ -333,36 +341,36 @@ impl Connection {
         invalidations.version(list)
     }
 
-    async fn put_card(&self, write: &Write) -> Result<(), Failed> {
-        let card = &write.card;
+    async fn put_card(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
+        let card = &write.summary;
         let text = serde_json::to_string(card).map_err(failed)?;
         let row = (
             &card.auction,
-            card.phase.word(),
+            card.phase.list_name(),
             &card.seller,
             card.at_ms.cast_signed(),
             text,
             write.body.as_deref().unwrap_or_default(),
-            write.order().cast_signed(),
+            write.version().cast_signed(),
         );
         self.execute(&self.put_card, row).await
     }
 
     /// Reads up to `limit` rows, newest first, from the list's buckets within `range`. Older buckets are read only
     /// while rows are missing.
-    async fn read_newest<T, F: Future<Output = Result<Vec<T>, Failed>>>(
+    async fn read_newest<T, F: Future<Output = Result<Vec<T>, ArchiveError>>>(
         &self,
         list: &str,
         range: impl RangeBounds<i32>,
         limit: usize,
         read: impl Fn(i32) -> F,
-    ) -> Result<Vec<T>, Failed> {
+    ) -> Result<Vec<T>, ArchiveError> {
         let indexed = match self.bucket_index.get(list) {
             Some(buckets) => buckets,
             None => {
                 let rows = self.query(&self.buckets, (list,)).await?;
                 let buckets = rows.rows::<(i32,)>().map_err(failed)?;
-                let buckets: Result<Vec<i32>, Failed> = buckets.map(|row| Ok(row.map_err(failed)?.0)).collect();
+                let buckets: Result<Vec<i32>, ArchiveError> = buckets.map(|row| Ok(row.map_err(failed)?.0)).collect();
                 self.bucket_index.insert(list, buckets?)
             }
         };
@@ -382,15 +390,15 @@ impl Connection {
     }
 
     /// Reads one bucket and merges its partitions. `read` queries one partition.
-    async fn read_bucket<F: Future<Output = Result<QueryRowsResult, Failed>>>(
+    async fn read_bucket<F: Future<Output = Result<QueryRowsResult, ArchiveError>>>(
         &self,
         list: &str,
         read: impl Fn(i32) -> F,
-    ) -> Result<Vec<Entry>, Failed> {
-        let entry = |(age, auction, told): (i64, &str, &str)| Entry {
+    ) -> Result<Vec<ListEntry>, ArchiveError> {
+        let entry = |(age, auction, told): (i64, &str, &str)| ListEntry {
             at_ms: at_ms(age),
             auction: auction.into(),
-            told: told.into(),
+            search_fields: told.into(),
         };
         let found = try_join_all((0..partitions(list)).map(read)).await?;
         let mut all = Vec::new();
@@ -406,7 +414,12 @@ impl Connection {
     }
 
     /// Reads the rows after a cursor from the database. Prunes long-empty buckets from the index on the way.
-    async fn read_after(&self, list: &str, after: Option<&Place>, limit: usize) -> Result<Vec<Entry>, Failed> {
+    async fn read_after(
+        &self,
+        list: &str,
+        after: Option<&Cursor>,
+        limit: usize,
+    ) -> Result<Vec<ListEntry>, ArchiveError> {
         let ((age, id), count) = query_params(after, limit);
         let now_ms = wall_ms();
         let read = |bucket: i32| async move {
@@ -429,7 +442,7 @@ impl Connection {
         list: &str,
         version: Version,
         limit: usize,
-    ) -> Result<Vec<Entry>, Failed> {
+    ) -> Result<Vec<ListEntry>, ArchiveError> {
         self.bucket_index.evict(list);
         let rows = self.read_after(list, None, limit).await?;
         cache.put_head(list, Head::new(&rows, limit, version, wall_ms()));
@@ -437,7 +450,7 @@ impl Connection {
     }
 
     /// Reads the newest rows of a list whose time is at least `from_ms`.
-    async fn read_since(&self, list: &str, from_ms: u64, limit: usize) -> Result<Vec<Entry>, Failed> {
+    async fn read_since(&self, list: &str, from_ms: u64, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
         let (age, count) = (age(from_ms), i32::try_from(limit).unwrap_or(i32::MAX));
         let read = |bucket| {
             let read = move |partition| self.query(&self.entries_since, (list, bucket, partition, age, count));
@@ -448,26 +461,26 @@ impl Connection {
 }
 
 /// Runs futures with bounded concurrency, stopping at the first error.
-async fn run_all<F: Future<Output = Result<(), Failed>>>(work: Vec<F>) -> Result<(), Failed> {
+async fn run_all<F: Future<Output = Result<(), ArchiveError>>>(work: Vec<F>) -> Result<(), ArchiveError> {
     let mut in_flight = stream::iter(work).buffer_unordered(CONCURRENCY);
     while in_flight.try_next().await?.is_some() {}
     Ok(())
 }
 
 /// The newest bucket that can hold rows after the cursor.
-fn newest_bucket(list: &str, after: Option<&Place>) -> i32 {
+fn newest_bucket(list: &str, after: Option<&Cursor>) -> i32 {
     after.map_or(i32::MAX, |(at_ms, _)| bucket(list, *at_ms))
 }
 
 /// Converts a cursor and a limit to query parameters.
-fn query_params(after: Option<&Place>, limit: usize) -> ((i64, &str), i32) {
+fn query_params(after: Option<&Cursor>, limit: usize) -> ((i64, &str), i32) {
     let place = after.map_or((0, ""), |(at_ms, id)| (age(*at_ms), id.as_str()));
     (place, i32::try_from(limit).unwrap_or(i32::MAX))
 }
 
 #[async_trait]
 impl Store for Cql {
-    async fn card(&self, auction: &str) -> Result<Option<Card>, Failed> {
+    async fn card(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         let conn = self.conn().await?;
         let rows = conn.query(&conn.card, (auction,)).await?;
         let text = rows.maybe_first_row::<(String,)>().map_err(failed)?;
@@ -475,7 +488,7 @@ impl Store for Cql {
             .transpose()
     }
 
-    async fn put(&self, writes: Vec<Write>) -> Result<(), Failed> {
+    async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {
         let conn = self.conn().await?;
         run_all(writes.iter().map(|write| conn.put_rows(write)).collect()).await?;
         conn.publish_invalidations(&writes).await?;
@@ -483,7 +496,7 @@ impl Store for Cql {
         run_all(writes.iter().map(|write| conn.put_card(write)).collect()).await
     }
 
-    async fn list(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Entry>, Failed> {
+    async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
         let conn = self.conn().await?;
         let version = conn.version(list);
         let mut head = match self.cache.head(list, version) {
@@ -523,7 +536,7 @@ impl Store for Cql {
         rows.extend_from_slice(cached);
         if rows.len() < limit && !head.is_complete {
             // Continue from the last cached row, or from the cursor if that is past the cache.
-            let last = cached.last().map(Entry::place);
+            let last = cached.last().map(ListEntry::cursor);
             let last = last.or(after).unwrap_or_else(|| head.start());
             let more = conn.read_after(list, Some(&last), limit - rows.len()).await?;
             if let Some(longer) = head.extended(&last, &more, limit - rows.len()) {
@@ -536,7 +549,7 @@ impl Store for Cql {
         Ok(rows)
     }
 
-    async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, Failed> {
+    async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError> {
         let mut bodies = self.cache.bodies(&auctions);
         let unknown = auctions.iter().zip(&bodies).filter(|(_, body)| body.is_none());
         let unknown: Vec<&String> = unknown.map(|(auction, _)| auction).collect();
@@ -557,7 +570,7 @@ impl Store for Cql {
         Ok(bodies)
     }
 
-    async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, Failed> {
+    async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, ArchiveError> {
         let conn = self.conn().await?;
         let (mut events, mut last, up_to) = (Vec::new(), after, after.saturating_add(limit as u64));
         for partition in (after + 1) / EVENTS_PER_PARTITION..=up_to / EVENTS_PER_PARTITION {
@@ -582,11 +595,11 @@ impl Store for Cql {
         Ok(events)
     }
 
-    async fn note(&self, notes: Vec<Note>) -> Result<(), Failed> {
+    async fn note(&self, notes: Vec<Record>) -> Result<(), ArchiveError> {
         self.conn().await?.put_notes(&notes).await
     }
 
-    async fn notes(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Note>, Failed> {
+    async fn notes(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         let conn = self.conn().await?;
         let (place, count) = query_params(after.as_ref(), limit);
         let read = |bucket: i32| {
@@ -594,7 +607,7 @@ impl Store for Cql {
             async move {
                 let rows = conn.query(&conn.notes, (list, bucket, place.0, place.1, count)).await?;
                 let rows = rows.rows::<(i64, String, i64, String)>().map_err(failed)?;
-                let note = |(age, id, order, body): (i64, String, i64, String)| Note {
+                let note = |(age, id, order, body): (i64, String, i64, String)| Record {
                     list: list.to_owned(),
                     at_ms: at_ms(age),
                     id,
@@ -608,21 +621,21 @@ impl Store for Cql {
         conn.read_newest(list, range, limit, read).await
     }
 
-    async fn offset(&self, shard: u32) -> Result<Offset, Failed> {
+    async fn offset(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
         let conn = self.conn().await?;
         let rows = conn.query(&conn.offset, (shard.cast_signed(),)).await?;
         let found = rows.maybe_first_row::<(i64, i64, i64)>().map_err(failed)?;
         let (epoch, settled, at_ms) = found.unwrap_or_default();
-        Ok(Offset {
+        Ok(Checkpoint {
             epoch: epoch.cast_unsigned(),
             settled: settled.cast_unsigned(),
             at_ms: at_ms.cast_unsigned(),
         })
     }
 
-    async fn reach(&self, shard: u32, offset: Offset) -> Result<(), Failed> {
+    async fn reach(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError> {
         let conn = self.conn().await?;
-        let Offset { epoch, settled, at_ms } = offset;
+        let Checkpoint { epoch, settled, at_ms } = offset;
         let row = (
             shard.cast_signed(),
             epoch.cast_signed(),

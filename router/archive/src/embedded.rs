@@ -11,7 +11,7 @@
 //! If the file is corrupt or needs a full repair scan, the node starts without it, and the next operation tries to open
 //! it.
 
-use crate::{Card, Entry, Failed, Note, Offset, Place, Store, Write, failed};
+use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
 use async_trait::async_trait;
 use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, Value, WriteTransaction};
@@ -66,7 +66,7 @@ impl Embedded {
         dir: &Path,
         cache_bytes: usize,
         reopen_count: Arc<watch::Sender<u64>>,
-    ) -> Result<Embedded, Failed> {
+    ) -> Result<Embedded, ArchiveError> {
         let db = match open(dir, cache_bytes, false) {
             Ok(db) => Ok(db),
             // Another process uses this directory, so starting would be a mistake.
@@ -90,7 +90,7 @@ impl Embedded {
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, ArchiveError> {
         let inner = self.0.clone();
         let work = move || {
             let result = work(&inner);
@@ -145,7 +145,7 @@ fn begin(db: &Database, durability: Durability) -> Result<WriteTransaction, redb
 fn scan_list<V: Value + 'static, T>(
     rows: &impl ReadableTable<Key, V>,
     list: &str,
-    after: Option<&Place>,
+    after: Option<&Cursor>,
     limit: usize,
     mut read: impl FnMut(u64, &str, V::SelfType<'_>) -> Result<T, redb::Error>,
 ) -> Result<Vec<T>, redb::Error> {
@@ -214,7 +214,7 @@ impl Inner {
         Ok(txn.commit()?)
     }
 
-    fn put(&self, writes: &[Write]) -> Result<(), redb::Error> {
+    fn put(&self, writes: &[AuctionWrite]) -> Result<(), redb::Error> {
         let mut synced = self.synced.lock();
         let due = synced.elapsed() >= SYNC_INTERVAL;
         let durability = if due { Durability::Immediate } else { Durability::None };
@@ -222,15 +222,18 @@ impl Inner {
             let (mut cards, mut lists) = (txn.open_table(CARDS)?, txn.open_table(LISTS)?);
             let (mut events, mut bodies) = (txn.open_table(EVENTS)?, txn.open_table(BODIES)?);
             for write in writes {
-                let card = &write.card;
+                let card = &write.summary;
                 for (seq, body) in &write.events {
                     events.insert((card.auction.as_str(), *seq), body.as_str())?;
                 }
-                for (list, at_ms) in &write.drop {
+                for (list, at_ms) in &write.delete {
                     lists.remove((list.as_str(), !at_ms, card.auction.as_str()))?;
                 }
                 for (list, at_ms) in &write.put {
-                    lists.insert((list.as_str(), !at_ms, card.auction.as_str()), write.told.as_str())?;
+                    lists.insert(
+                        (list.as_str(), !at_ms, card.auction.as_str()),
+                        write.search_fields.as_str(),
+                    )?;
                 }
                 if let Some(body) = &write.body {
                     bodies.insert(card.auction.as_str(), body.as_str())?;
@@ -238,7 +241,7 @@ impl Inner {
                 let text = serde_json::to_string(card).unwrap_or_default();
                 cards.insert(card.auction.as_str(), text.as_str())?;
             }
-            put_notes(txn, writes.iter().flat_map(|write| &write.notes))
+            put_notes(txn, writes.iter().flat_map(|write| &write.records))
         })?;
         if due {
             *synced = Instant::now();
@@ -257,13 +260,13 @@ impl Inner {
         Ok(())
     }
 
-    fn list(&self, list: &str, after: Option<&Place>, limit: usize) -> Result<Vec<Entry>, redb::Error> {
+    fn list(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<ListEntry>, redb::Error> {
         let lists = self.db()?.begin_read()?.open_table(LISTS)?;
         scan_list(&lists, list, after, limit, |at_ms, auction, told: &str| {
-            Ok(Entry {
+            Ok(ListEntry {
                 at_ms,
                 auction: auction.into(),
-                told: told.into(),
+                search_fields: told.into(),
             })
         })
     }
@@ -274,10 +277,10 @@ impl Inner {
         auctions.iter().map(body).collect()
     }
 
-    fn notes(&self, list: &str, after: Option<&Place>, limit: usize) -> Result<Vec<Note>, redb::Error> {
+    fn notes(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<Record>, redb::Error> {
         let notes = self.db()?.begin_read()?.open_table(NOTES)?;
         scan_list(&notes, list, after, limit, |at_ms, id, (order, body): (u64, &str)| {
-            Ok(Note {
+            Ok(Record {
                 list: list.to_owned(),
                 at_ms,
                 id: id.to_owned(),
@@ -294,7 +297,7 @@ impl Inner {
     }
 }
 
-fn put_notes<'a>(txn: &WriteTransaction, notes: impl Iterator<Item = &'a Note>) -> Result<(), redb::Error> {
+fn put_notes<'a>(txn: &WriteTransaction, notes: impl Iterator<Item = &'a Record>) -> Result<(), redb::Error> {
     let mut table = txn.open_table(NOTES)?;
     for note in notes {
         let place = (note.list.as_str(), !note.at_ms, note.id.as_str());
@@ -305,7 +308,7 @@ fn put_notes<'a>(txn: &WriteTransaction, notes: impl Iterator<Item = &'a Note>) 
 
 #[async_trait]
 impl Store for Embedded {
-    async fn card(&self, auction: &str) -> Result<Option<Card>, Failed> {
+    async fn card(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         let auction = auction.to_owned();
         let read = move |inner: &Inner| {
             let cards = inner.db()?.begin_read()?.open_table(CARDS)?;
@@ -315,45 +318,45 @@ impl Store for Embedded {
         text.map(|text| serde_json::from_str(&text).map_err(failed)).transpose()
     }
 
-    async fn put(&self, writes: Vec<Write>) -> Result<(), Failed> {
+    async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {
         self.run(move |inner| inner.put(&writes)).await
     }
 
-    async fn list(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Entry>, Failed> {
+    async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
         let list = list.to_owned();
         self.run(move |inner| inner.list(&list, after.as_ref(), limit)).await
     }
 
-    async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, Failed> {
+    async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError> {
         self.run(move |inner| inner.bodies(&auctions)).await
     }
 
-    async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, Failed> {
+    async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, ArchiveError> {
         let auction = auction.to_owned();
         self.run(move |inner| inner.events(&auction, after, limit)).await
     }
 
-    async fn note(&self, notes: Vec<Note>) -> Result<(), Failed> {
+    async fn note(&self, notes: Vec<Record>) -> Result<(), ArchiveError> {
         self.run(move |inner| inner.write_durably(|txn| put_notes(txn, notes.iter())))
             .await
     }
 
-    async fn notes(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Note>, Failed> {
+    async fn notes(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         let list = list.to_owned();
         self.run(move |inner| inner.notes(&list, after.as_ref(), limit)).await
     }
 
-    async fn offset(&self, shard: u32) -> Result<Offset, Failed> {
+    async fn offset(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
         self.run(move |inner| {
             let offsets = inner.db()?.begin_read()?.open_table(OFFSETS)?;
             let found = offsets.get(shard)?.map(|row| row.value());
             let (epoch, settled, at_ms) = found.unwrap_or_default();
-            Ok(Offset { epoch, settled, at_ms })
+            Ok(Checkpoint { epoch, settled, at_ms })
         })
         .await
     }
 
-    async fn reach(&self, shard: u32, offset: Offset) -> Result<(), Failed> {
+    async fn reach(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError> {
         self.run(move |inner| {
             inner.write_durably(|txn| {
                 let row = (offset.epoch, offset.settled, offset.at_ms);

@@ -9,7 +9,7 @@
 //!
 //! The shards are the source of truth and keep every auction. The archiver pulls: it asks which auctions changed, reads
 //! them and writes them here, retrying on failure. Only auction ids are ever queued, so no event can be lost and no bid
-//! waits for the archive. Data that is in no Raft log, such as chat, is pushed through the [`Journal`].
+//! waits for the archive. Data that is in no Raft log, such as chat, is pushed through the [`Outbox`].
 //!
 //! Writes are idempotent, because rows have natural keys such as `(auction, seq)`. In the shared archive, an auction's
 //! rows use its version as their write timestamp, so the newer state wins whatever order writers arrive in.
@@ -22,9 +22,9 @@ mod outbox;
 mod projection;
 mod terms;
 
-pub use outbox::Journal;
-pub use projection::{Card, Deal, Phase, Seen, Told, Write, fold, priced};
-pub use terms::{Sought, small};
+pub use outbox::Outbox;
+pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
+pub use terms::{TextQuery, lowercase};
 
 use async_trait::async_trait;
 use futures_util::future::try_join_all;
@@ -46,34 +46,34 @@ const PROBE_AFTER: Duration = Duration::from_secs(5);
 /// The archive is unavailable. A retry may succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the archive gives no answer: {0}")]
-pub struct Failed(pub String);
+pub struct ArchiveError(pub String);
 
-fn failed(error: impl std::fmt::Display) -> Failed {
-    Failed(error.to_string())
+fn failed(error: impl std::fmt::Display) -> ArchiveError {
+    ArchiveError(error.to_string())
 }
 
 /// One row of an auction list. Cheap to clone, because a search scans hundreds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct ListEntry {
     /// Actual or scheduled start in Unix milliseconds. In lists of closed auctions, the closing time.
     pub at_ms: u64,
     /// Auction id.
     pub auction: Arc<str>,
-    /// The search fields ([`Told`]) as JSON.
-    pub told: Arc<str>,
+    /// The search fields ([`SearchFields`]) as JSON.
+    pub search_fields: Arc<str>,
 }
 
-impl Entry {
+impl ListEntry {
     /// This row's position, for use as a cursor.
     #[must_use]
-    pub fn place(&self) -> Place {
+    pub fn cursor(&self) -> Cursor {
         (self.at_ms, String::from(&*self.auction))
     }
 }
 
 /// A record in a time-ordered list: a chat message, an audit entry or an order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Note {
+pub struct Record {
     /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/PERSON`, `orders`, `orders/PERSON` or `audit`.
     pub list: String,
     /// Time in Unix milliseconds.
@@ -87,11 +87,11 @@ pub struct Note {
 }
 
 /// A list cursor: (time, id). Lists are sorted by time descending, then id ascending.
-pub type Place = (u64, String);
+pub type Cursor = (u64, String);
 
 /// A shard's checkpoint: everything up to it is archived.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
-pub struct Offset {
+pub struct Checkpoint {
     /// The shard's feed epoch. In a new epoch, archiving starts over.
     pub epoch: u64,
     /// Number of settled auctions archived.
@@ -103,16 +103,16 @@ pub struct Offset {
 /// The operations of an archive backend. [`Archive`] documents them.
 #[async_trait]
 trait Store: Send + Sync + 'static {
-    async fn card(&self, auction: &str) -> Result<Option<Card>, Failed>;
+    async fn card(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError>;
     /// Not atomic: after an error, some of the writes may have been applied.
-    async fn put(&self, writes: Vec<Write>) -> Result<(), Failed>;
-    async fn list(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Entry>, Failed>;
-    async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, Failed>;
-    async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, Failed>;
-    async fn note(&self, notes: Vec<Note>) -> Result<(), Failed>;
-    async fn notes(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Note>, Failed>;
-    async fn offset(&self, shard: u32) -> Result<Offset, Failed>;
-    async fn reach(&self, shard: u32, offset: Offset) -> Result<(), Failed>;
+    async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError>;
+    async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError>;
+    async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError>;
+    async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, ArchiveError>;
+    async fn note(&self, notes: Vec<Record>) -> Result<(), ArchiveError>;
+    async fn notes(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError>;
+    async fn offset(&self, shard: u32) -> Result<Checkpoint, ArchiveError>;
+    async fn reach(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError>;
 }
 
 /// A handle to an archive. Cheap to clone.
@@ -121,7 +121,7 @@ pub struct Archive {
     store: Arc<dyn Store>,
     shared: bool,
     /// The last failure and its time, until the archive is known to be healthy again.
-    last_failure: Arc<Mutex<Option<(Failed, Instant)>>>,
+    last_failure: Arc<Mutex<Option<(ArchiveError, Instant)>>>,
     /// Counts the times that the backend was reopened and may have lost unsynced writes.
     reopen_count: Arc<watch::Sender<u64>>,
 }
@@ -131,7 +131,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if another process has the archive open.
-    pub fn embedded(dir: &Path) -> Result<Archive, Failed> {
+    pub fn embedded(dir: &Path) -> Result<Archive, ArchiveError> {
         Archive::embedded_with_cache(dir, EMBEDDED_CACHE_BYTES)
     }
 
@@ -139,7 +139,7 @@ impl Archive {
     ///
     /// # Errors
     /// When another process has the archive open.
-    pub fn embedded_with_cache(dir: &Path, cache_bytes: usize) -> Result<Archive, Failed> {
+    pub fn embedded_with_cache(dir: &Path, cache_bytes: usize) -> Result<Archive, ArchiveError> {
         let reopen_count = Arc::new(watch::Sender::new(0));
         let store = Arc::new(embedded::Embedded::open(dir, cache_bytes, reopen_count.clone())?);
         Ok(Archive::with_store(store, false, reopen_count))
@@ -152,7 +152,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the URL is invalid or its CA file cannot be read.
-    pub fn cql(url: &str) -> Result<Archive, Failed> {
+    pub fn cql(url: &str) -> Result<Archive, ArchiveError> {
         Archive::cql_with_cache(url, CQL_CACHE_BYTES)
     }
 
@@ -160,7 +160,7 @@ impl Archive {
     ///
     /// # Errors
     /// When the URL is invalid or its CA file cannot be read.
-    pub fn cql_with_cache(url: &str, cache_bytes: usize) -> Result<Archive, Failed> {
+    pub fn cql_with_cache(url: &str, cache_bytes: usize) -> Result<Archive, ArchiveError> {
         let store = Arc::new(cql::Cql::new(url, cache_bytes)?);
         Ok(Archive::with_store(store, true, Arc::default()))
     }
@@ -176,25 +176,25 @@ impl Archive {
 
     /// Changes when writes since each shard's last checkpoint may have been lost and must be repeated.
     #[must_use]
-    pub fn renewed(&self) -> watch::Receiver<u64> {
+    pub fn reopened(&self) -> watch::Receiver<u64> {
         self.reopen_count.subscribe()
     }
 
     /// Records the result of a write or health probe, and returns it.
-    fn track<T>(&self, result: Result<T, Failed>) -> Result<T, Failed> {
+    fn track<T>(&self, result: Result<T, ArchiveError>) -> Result<T, ArchiveError> {
         *self.last_failure.lock() = result.as_ref().err().map(|error| (error.clone(), Instant::now()));
         result
     }
 
     /// Records a read's result only if it failed. A successful read does not prove health: it may come from a cache or
     /// a full disk.
-    fn track_read<T>(&self, result: Result<T, Failed>) -> Result<T, Failed> {
+    fn track_read<T>(&self, result: Result<T, ArchiveError>) -> Result<T, ArchiveError> {
         result.or_else(|error| self.track(Err(error)))
     }
 
     /// A warning for operators while the archive is failing.
     #[must_use]
-    pub fn ails(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<String> {
         let failure = self.last_failure.lock();
         let (error, _) = failure.as_ref()?;
         Some(format!(
@@ -204,7 +204,7 @@ impl Archive {
 
     /// Probes the archive forever to clear a stale warning. The caller that saw the failure may never retry, for
     /// example a search or a former leader.
-    pub async fn look_after(self) {
+    pub async fn probe_health(self) {
         loop {
             sleep(PROBE_AFTER).await;
             let is_stale = self
@@ -214,7 +214,7 @@ impl Archive {
                 .is_some_and(|(_, at)| at.elapsed() >= PROBE_AFTER);
             if is_stale {
                 // This read bypasses all caches, and records its result.
-                let _ = self.offset(0).await;
+                let _ = self.checkpoint(0).await;
             }
         }
     }
@@ -229,27 +229,27 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn card(&self, auction: &str) -> Result<Option<Card>, Failed> {
+    pub async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         self.track_read(self.store.card(auction).await)
     }
 
-    /// Applies writes produced by [`fold()`].
+    /// Applies writes produced by [`project()`].
     ///
     /// # Errors
     /// On failure, the caller must repeat all of them.
-    pub async fn put(&self, writes: Vec<Write>) -> Result<(), Failed> {
+    pub async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {
         self.track(self.store.put(writes).await)
     }
 
     /// Reads up to `limit` rows of a list after a cursor, newest first.
     ///
     /// The lists are `all`, `scheduled`, `live`, `closed`, `seller/ID` and `word/TERM`, and for closed auctions
-    /// `bidder/ID` and `price/CURRENCY/ZEROS` (see [`priced`]). Caching can delay another node's writes by 250 ms. A
+    /// `bidder/ID` and `price/CURRENCY/ZEROS` (see [`price_lists`]). Caching can delay another node's writes by 250 ms. A
     /// row can show an auction as open for a minute after its close, but its body exists by then.
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn list(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Entry>, Failed> {
+    pub async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
         self.track_read(self.store.list(list, after, limit).await)
     }
 
@@ -260,9 +260,9 @@ impl Archive {
     pub async fn lists(
         &self,
         lists: &[String],
-        after: Option<&Place>,
+        after: Option<&Cursor>,
         limit: usize,
-    ) -> Result<Vec<Vec<Entry>>, Failed> {
+    ) -> Result<Vec<Vec<ListEntry>>, ArchiveError> {
         try_join_all(lists.iter().map(|list| self.list(list, after.cloned(), limit))).await
     }
 
@@ -270,7 +270,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, Failed> {
+    pub async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError> {
         if auctions.is_empty() {
             return Ok(Vec::new());
         }
@@ -281,15 +281,15 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, Failed> {
+    pub async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, ArchiveError> {
         self.track_read(self.store.events(auction, after, limit).await)
     }
 
-    /// Stores records. A caller that must not wait uses a [`Journal`] instead.
+    /// Stores records. A caller that must not wait uses a [`Outbox`] instead.
     ///
     /// # Errors
     /// On failure, the caller must repeat all of them.
-    pub async fn note(&self, notes: Vec<Note>) -> Result<(), Failed> {
+    pub async fn put_records(&self, notes: Vec<Record>) -> Result<(), ArchiveError> {
         self.track(self.store.note(notes).await)
     }
 
@@ -297,7 +297,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn notes(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Note>, Failed> {
+    pub async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         self.track_read(self.store.notes(list, after, limit).await)
     }
 
@@ -305,7 +305,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn offset(&self, shard: u32) -> Result<Offset, Failed> {
+    pub async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
         self.track(self.store.offset(shard).await)
     }
 
@@ -313,7 +313,7 @@ impl Archive {
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn reach(&self, shard: u32, offset: Offset) -> Result<(), Failed> {
+    pub async fn set_checkpoint(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError> {
         self.track(self.store.reach(shard, offset).await)
     }
 }

@@ -12,7 +12,7 @@
 //!
 //! The files are not fsynced, so a power failure can lose the last few seconds.
 
-use crate::{Archive, Note};
+use crate::{Archive, Record};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
@@ -40,22 +40,22 @@ const WARN_EVERY_RETRIES: u32 = 60;
 
 /// A handle to the outbox. Cheap to clone. The default value discards all records.
 #[derive(Clone, Default)]
-pub struct Journal(Option<Queue>);
+pub struct Outbox(Option<Queue>);
 
 #[derive(Clone)]
 struct Queue {
-    notes: mpsc::Sender<Note>,
+    notes: mpsc::Sender<Record>,
     spool: Arc<Spool>,
     backlog: u64,
 }
 
-impl Journal {
+impl Outbox {
     /// Starts an outbox that spools to `dir` and uploads to `archive` for as long as a clone exists. At most `backlog`
     /// records wait.
     ///
     /// # Errors
     /// Fails if the directory cannot be created or read.
-    pub fn start(archive: Archive, dir: &Path, backlog: usize) -> io::Result<Journal> {
+    pub fn start(archive: Archive, dir: &Path, backlog: usize) -> io::Result<Outbox> {
         let backlog = backlog.max(1);
         let (notes, queue) = mpsc::channel(backlog);
         let spool = Arc::new(Spool::open(dir)?);
@@ -64,11 +64,11 @@ impl Journal {
         std::thread::Builder::new().name("notes".into()).spawn(write)?;
         tokio::spawn(upload_loop(archive, spool.clone()));
         let backlog = backlog as u64;
-        Ok(Journal(Some(Queue { notes, spool, backlog })))
+        Ok(Outbox(Some(Queue { notes, spool, backlog })))
     }
 
     /// Enqueues a record without blocking. Drops it if the backlog is full.
-    pub fn note(&self, note: Note) {
+    pub fn push(&self, note: Record) {
         let Some(Queue { notes, spool, backlog }) = &self.0 else {
             return;
         };
@@ -83,7 +83,7 @@ struct Spool {
     dir: PathBuf,
     open: Mutex<CurrentFile>,
     /// Records that could not be written to disk.
-    unwritten: Mutex<Vec<Note>>,
+    unwritten: Mutex<Vec<Record>>,
     /// Number of records not yet archived: in the channel, in memory or on disk.
     pending: AtomicU64,
     dropped: AtomicU64,
@@ -131,7 +131,7 @@ impl Spool {
     }
 
     /// Appends incoming records until all senders are dropped.
-    fn write(&self, mut queue: mpsc::Receiver<Note>) {
+    fn write(&self, mut queue: mpsc::Receiver<Record>) {
         let mut notes = Vec::new();
         while queue.blocking_recv_many(&mut notes, BATCH_RECORDS as usize) > 0 {
             if let Err(error) = self.append(&notes) {
@@ -148,7 +148,7 @@ impl Spool {
         self.wakeup.notify_one();
     }
 
-    fn append(&self, notes: &[Note]) -> io::Result<()> {
+    fn append(&self, notes: &[Record]) -> io::Result<()> {
         let mut lines = Vec::new();
         for note in notes {
             serde_json::to_writer(&mut lines, note)?;
@@ -260,7 +260,7 @@ async fn upload_file(archive: &Archive, spool: &Spool, path: &Path) -> io::Resul
     let text = tokio::fs::read(path).await?;
     let lines = || text.split_inclusive(|byte| *byte == b'\n');
     // A power failure may have truncated the last line.
-    let notes: Vec<Note> = lines().filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    let notes: Vec<Record> = lines().filter_map(|line| serde_json::from_slice(line).ok()).collect();
     upload(archive, spool, &notes).await;
     let removed = tokio::fs::remove_file(path).await;
     let complete_lines = lines().filter(|line| line.ends_with(b"\n")).count() as u64;
@@ -269,9 +269,9 @@ async fn upload_file(archive: &Archive, spool: &Spool, path: &Path) -> io::Resul
 }
 
 /// Retries until the archive accepts the records. Writes are idempotent.
-async fn upload(archive: &Archive, spool: &Spool, notes: &[Note]) {
+async fn upload(archive: &Archive, spool: &Spool, notes: &[Record]) {
     let mut tries = 0_u32;
-    while !notes.is_empty() && archive.note(notes.to_vec()).await.is_err() {
+    while !notes.is_empty() && archive.put_records(notes.to_vec()).await.is_err() {
         tries += 1;
         if tries.is_multiple_of(WARN_EVERY_RETRIES) {
             spool.log_dropped();
@@ -285,8 +285,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn note(n: u64) -> Note {
-        Note {
+    fn note(n: u64) -> Record {
+        Record {
             list: "chat/jar".into(),
             at_ms: n,
             id: "1".into(),
@@ -297,7 +297,7 @@ mod tests {
 
     async fn wait_for_records(archive: &Archive, count: usize) -> Vec<u64> {
         loop {
-            let stored = archive.notes("chat/jar", None, 9).await.unwrap();
+            let stored = archive.records("chat/jar", None, 9).await.unwrap();
             if stored.len() >= count {
                 return stored.iter().map(|note| note.at_ms).collect();
             }
@@ -311,14 +311,14 @@ mod tests {
         let archive = Archive::embedded(&dir.path().join("archive")).unwrap();
         // An unreadable spool entry does not block the others.
         fs::create_dir_all(dir.path().join("notes/0000000001")).unwrap();
-        let journal = Journal::start(archive.clone(), &dir.path().join("notes"), 3).unwrap();
+        let journal = Outbox::start(archive.clone(), &dir.path().join("notes"), 3).unwrap();
         // The runtime has one thread, so nothing is uploaded during this loop.
         for n in 1..=5 {
-            journal.note(note(n));
+            journal.push(note(n));
         }
         assert_eq!(journal.0.as_ref().unwrap().spool.dropped.load(Ordering::Relaxed), 2);
         assert_eq!(wait_for_records(&archive, 3).await, [3, 2, 1]);
-        Journal::default().note(note(1));
+        Outbox::default().push(note(1));
     }
 
     #[tokio::test(start_paused = true)]
@@ -326,9 +326,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let spool_dir = dir.path().join("notes");
         let archive = Archive::embedded(&dir.path().join("archive")).unwrap();
-        let journal = Journal::start(archive.clone(), &spool_dir, 9).unwrap();
+        let journal = Outbox::start(archive.clone(), &spool_dir, 9).unwrap();
         fs::remove_dir(&spool_dir).unwrap();
-        journal.note(note(1));
+        journal.push(note(1));
         assert_eq!(wait_for_records(&archive, 1).await, [1]);
     }
 
@@ -343,9 +343,9 @@ mod tests {
         };
         // This runtime is dropped before it uploads anything.
         let dying = runtime();
-        let journal = dying.block_on(async { Journal::start(archive.clone(), &spool_dir, 9).unwrap() });
-        journal.note(note(1));
-        journal.note(note(2));
+        let journal = dying.block_on(async { Outbox::start(archive.clone(), &spool_dir, 9).unwrap() });
+        journal.push(note(1));
+        journal.push(note(2));
         let written = || {
             let read = |(_, path): &(u64, PathBuf)| fs::read_to_string(path).unwrap();
             files(&spool_dir).unwrap().iter().map(read).collect::<String>()
@@ -359,8 +359,8 @@ mod tests {
         let mut last = File::options().append(true).open(last).unwrap();
         last.write_all(br#"{"list":"chat/j"#).unwrap();
         runtime().block_on(async {
-            let journal = Journal::start(archive.clone(), &spool_dir, 9).unwrap();
-            journal.note(note(3));
+            let journal = Outbox::start(archive.clone(), &spool_dir, 9).unwrap();
+            journal.push(note(3));
             assert_eq!(wait_for_records(&archive, 3).await, [3, 2, 1]);
             let spool = journal.0.as_ref().unwrap().spool.clone();
             while spool.pending.load(Ordering::Relaxed) > 0 {

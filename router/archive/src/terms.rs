@@ -21,7 +21,7 @@ fn is_korean(letter: char) -> bool {
 /// Lowercases each character independently. Unlike `str::to_lowercase` it has no word-final forms, so a lowercased
 /// prefix is still a prefix.
 #[must_use]
-pub fn small(text: &str) -> String {
+pub fn lowercase(text: &str) -> String {
     text.chars().flat_map(char::to_lowercase).collect()
 }
 
@@ -29,7 +29,7 @@ pub fn small(text: &str) -> String {
 fn tokenize(text: &str) -> Vec<String> {
     let mut tokens: Vec<String> = Vec::new();
     let mut last = None;
-    for letter in small(text).chars() {
+    for letter in lowercase(text).chars() {
         let kind = letter.is_alphanumeric().then(|| is_korean(letter));
         if kind.is_some() {
             match tokens.last_mut().filter(|_| kind == last) {
@@ -60,13 +60,13 @@ pub(crate) fn index_terms(title: &str) -> BTreeSet<String> {
 }
 
 /// A tokenised search query.
-pub struct Sought(Vec<String>);
+pub struct TextQuery(Vec<String>);
 
-impl Sought {
+impl TextQuery {
     /// Parses the text that a user typed.
     #[must_use]
-    pub fn of(text: &str) -> Sought {
-        Sought(tokenize(text))
+    pub fn parse(text: &str) -> TextQuery {
+        TextQuery(tokenize(text))
     }
 
     /// The index terms to look up, most selective first. A matching auction is in the list of every term.
@@ -104,13 +104,13 @@ impl Sought {
     /// A cheap prefilter on any text that contains the title, such as its JSON row. A page scans hundreds of rows, and
     /// most do not match.
     #[must_use]
-    pub fn may_be_in(&self, text: &str) -> bool {
+    pub fn may_match(&self, text: &str) -> bool {
         self.0.iter().all(|token| text.contains(token.as_str()))
     }
 
-    /// Whether a title, lowercased by [`small`], matches every token.
+    /// Whether a title, lowercased by [`lowercase`], matches every token.
     #[must_use]
-    pub fn is_in(&self, title: &str) -> bool {
+    pub fn matches(&self, title: &str) -> bool {
         if self.0.is_empty() {
             return true;
         }
@@ -134,10 +134,10 @@ mod tests {
     /// Checks that matching, the prefilter and the index terms agree.
     #[track_caller]
     fn check(title: &str, search: &str, found: bool) {
-        let query = Sought::of(search);
-        assert_eq!(query.is_in(&small(title)), found, "{search:?} in {title:?}");
-        let json = serde_json::Value::from(small(title)).to_string();
-        assert!(query.may_be_in(&json) || !found, "{search:?} in {json}");
+        let query = TextQuery::parse(search);
+        assert_eq!(query.matches(&lowercase(title)), found, "{search:?} in {title:?}");
+        let json = serde_json::Value::from(lowercase(title)).to_string();
+        assert!(query.may_match(&json) || !found, "{search:?} in {json}");
         let indexed = index_terms(title);
         let in_index = query.terms().iter().all(|term| indexed.contains(term));
         assert!(in_index || !found, "{search:?} in {title:?}: a term is not indexed");
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn the_most_selective_term_comes_first() {
-        assert_eq!(Sought::of("a 항아리 jars").terms(), ["항아", "아리", "jar"]);
-        assert!(Sought::of("· - ! x").terms().is_empty());
+        assert_eq!(TextQuery::parse("a 항아리 jars").terms(), ["항아", "아리", "jar"]);
+        assert!(TextQuery::parse("· - ! x").terms().is_empty());
     }
 }

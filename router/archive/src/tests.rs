@@ -13,9 +13,9 @@ use std::{
 #[path = "../../../.ci/services/service.rs"]
 mod service;
 
-fn state(auction: &str, phase: Phase, events: std::ops::RangeInclusive<u64>) -> Seen {
+fn state(auction: &str, phase: Phase, events: std::ops::RangeInclusive<u64>) -> AuctionState {
     let seq = *events.end();
-    Seen {
+    AuctionState {
         auction: auction.into(),
         version: 1,
         seq,
@@ -25,26 +25,26 @@ fn state(auction: &str, phase: Phase, events: std::ops::RangeInclusive<u64>) -> 
         currency: "KRW".into(),
         price: 100 * seq,
         start_ms: None,
-        ct: seq * 10,
-        told_ms: None,
-        held_ms: 0,
+        shard_time_ms: seq * 10,
+        started_at: None,
+        stalled_ms: 0,
         body: format!("{{\"id\":\"{auction}\",\"seq\":{seq}}}"),
         bidders: BTreeSet::new(),
         events: events
             .filter(|seq| *seq > 0)
             .map(|seq| (seq, format!("{{\"seq\":{seq}}}")))
             .collect(),
-        deal: (phase == Phase::Closed).then(|| Deal {
-            to: "bob".into(),
+        order: (phase == Phase::Closed).then(|| OrderRow {
+            buyer: "bob".into(),
             changed_ms: 0,
             body: auction.into(),
         }),
     }
 }
 
-async fn names(archive: &Archive, list: &str, after: Option<Place>, limit: usize) -> Vec<String> {
+async fn names(archive: &Archive, list: &str, after: Option<Cursor>, limit: usize) -> Vec<String> {
     let found = archive.list(list, after, limit).await.unwrap();
-    found.into_iter().map(|entry| entry.place().1).collect()
+    found.into_iter().map(|entry| entry.cursor().1).collect()
 }
 
 /// Archives 120 auctions from start to close, with some writes repeated and out of order, and checks every query.
@@ -53,16 +53,16 @@ async fn check(archive: &Archive) {
     let mut first = Vec::new();
     for n in 0..120_u64 {
         let id = format!("a{n:03}");
-        let live = fold(None, state(&id, Phase::Live, 1..=2), n * DAY_MS + 1_000).unwrap();
+        let live = project(None, state(&id, Phase::Live, 1..=2), n * DAY_MS + 1_000).unwrap();
         first.push(live.clone());
         archive.put(vec![live.clone()]).await.unwrap();
-        let end = Seen {
+        let end = AuctionState {
             bidders: [format!("bob{}", n % 3)].into(),
             ..state(&id, Phase::Closed, 3..=4)
         };
         if n != 7 {
             archive
-                .put(vec![fold(Some(&live.card), end, 0).unwrap()])
+                .put(vec![project(Some(&live.summary), end, 0).unwrap()])
                 .await
                 .unwrap();
         }
@@ -78,15 +78,15 @@ async fn check(archive: &Archive) {
     loop {
         let page = archive.list("seller/sue", after.clone(), 7).await.unwrap();
         let Some(last) = page.last() else { break };
-        after = Some(last.place());
-        all.extend(page.into_iter().map(|entry| entry.place().1));
+        after = Some(last.cursor());
+        all.extend(page.into_iter().map(|entry| entry.cursor().1));
     }
     let expected: Vec<String> = (0..120).rev().map(|n| format!("a{n:03}")).collect();
     assert_eq!(all, expected);
     check_bodies(archive).await;
 
-    assert_eq!(archive.card("a001").await.unwrap().unwrap().seq, 4);
-    assert_eq!(archive.card("zzz").await.unwrap(), None);
+    assert_eq!(archive.summary("a001").await.unwrap().unwrap().seq, 4);
+    assert_eq!(archive.summary("zzz").await.unwrap(), None);
     assert_eq!(
         archive.events("a001", 1, 2).await.unwrap(),
         ["{\"seq\":2}", "{\"seq\":3}"]
@@ -95,31 +95,31 @@ async fn check(archive: &Archive) {
 
     check_many_events(archive).await;
     check_records(archive).await;
-    assert_eq!(archive.offset(3).await.unwrap(), Offset::default());
-    let offset = Offset {
+    assert_eq!(archive.checkpoint(3).await.unwrap(), Checkpoint::default());
+    let offset = Checkpoint {
         epoch: 5,
         settled: 9,
         at_ms: 1 << 41,
     };
-    archive.reach(3, offset).await.unwrap();
-    assert_eq!(archive.offset(3).await.unwrap(), offset);
+    archive.set_checkpoint(3, offset).await.unwrap();
+    assert_eq!(archive.checkpoint(3).await.unwrap(), offset);
     if archive.is_shared() {
         // Stale writes from a deposed leader change nothing.
         archive.put(first).await.unwrap();
         assert_eq!(names(archive, "live", None, 9).await, ["a007", "long"]);
-        assert_eq!(archive.card("a001").await.unwrap().unwrap().phase, Phase::Closed);
+        assert_eq!(archive.summary("a001").await.unwrap().unwrap().phase, Phase::Closed);
     }
 }
 
 /// Reads events across row and partition boundaries.
 async fn check_many_events(archive: &Archive) {
     let long = state("long", Phase::Live, 1..=5_100);
-    archive.put(vec![fold(None, long, 1).unwrap()]).await.unwrap();
+    archive.put(vec![project(None, long, 1).unwrap()]).await.unwrap();
     let across = archive.events("long", 4_990, 20).await.unwrap();
     assert_eq!((across.len(), across[19].as_str()), (20, "{\"seq\":5010}"));
     // A stale writer adds overlapping rows. Each event is still returned once.
     for some in [1..=7, 33..=61] {
-        let late = fold(None, state("long", Phase::Live, some), 1).unwrap();
+        let late = project(None, state("long", Phase::Live, some), 1).unwrap();
         archive.put(vec![late]).await.unwrap();
     }
     let whole: Vec<String> = (4..=103).map(|seq| format!("{{\"seq\":{seq}}}")).collect();
@@ -129,7 +129,7 @@ async fn check_many_events(archive: &Archive) {
 /// Checks the newest auction's search fields and body, twice to cover the cache.
 async fn check_bodies(archive: &Archive) {
     let top = &archive.list("all", None, 1).await.unwrap()[0];
-    let told: Told<'_> = serde_json::from_str(&top.told).unwrap();
+    let told: SearchFields<'_> = serde_json::from_str(&top.search_fields).unwrap();
     assert_eq!((told.title.as_ref(), told.price), ("tea a119", Some(400)));
     for _ in 0..2 {
         let bodies = archive.bodies(vec!["a119".into(), "a007".into(), "zzz".into()]).await;
@@ -142,7 +142,7 @@ async fn check_bodies(archive: &Archive) {
 
 /// Checks chat records, including one that is deleted later, and the orders of the auctions sold above.
 async fn check_records(archive: &Archive) {
-    let message = |n: u64, order, body: &str| Note {
+    let message = |n: u64, order, body: &str| Record {
         list: "chat/a001".into(),
         // Two records per bucket.
         at_ms: n * 150_000,
@@ -150,25 +150,25 @@ async fn check_records(archive: &Archive) {
         order,
         body: body.into(),
     };
-    let all: Vec<Note> = (1..=130).map(|n| message(n, 1, "hi")).collect();
-    archive.note(all.clone()).await.unwrap();
-    archive.note(vec![message(129, 2, "gone")]).await.unwrap();
+    let all: Vec<Record> = (1..=130).map(|n| message(n, 1, "hi")).collect();
+    archive.put_records(all.clone()).await.unwrap();
+    archive.put_records(vec![message(129, 2, "gone")]).await.unwrap();
     if archive.is_shared() {
-        archive.note(all).await.unwrap();
+        archive.put_records(all).await.unwrap();
     }
-    let newest = archive.notes("chat/a001", None, 3).await.unwrap();
+    let newest = archive.records("chat/a001", None, 3).await.unwrap();
     assert_eq!(
         newest,
         [message(130, 1, "hi"), message(129, 2, "gone"), message(128, 1, "hi")]
     );
     let place = Some((newest[2].at_ms, newest[2].id.clone()));
-    assert_eq!(archive.notes("chat/a001", place, 200).await.unwrap().len(), 127);
-    let orders = archive.notes("orders/bob", None, 2).await.unwrap();
+    assert_eq!(archive.records("chat/a001", place, 200).await.unwrap().len(), 127);
+    let orders = archive.records("orders/bob", None, 2).await.unwrap();
     assert_eq!(
         orders.iter().map(|order| order.body.as_str()).collect::<Vec<_>>(),
         ["a119", "a118"]
     );
-    assert_eq!(archive.notes("orders", None, 500).await.unwrap().len(), 119);
+    assert_eq!(archive.records("orders", None, 500).await.unwrap().len(), 119);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -187,25 +187,25 @@ async fn a_successful_read_does_not_clear_the_write_warning() {
     archive.track::<()>(Err(failed("disk full"))).unwrap_err();
     archive.list("all", None, 1).await.unwrap();
     archive.bodies(vec!["lot".into()]).await.unwrap();
-    archive.card("lot").await.unwrap();
-    assert!(archive.ails().is_some());
-    archive.reach(0, Offset::default()).await.unwrap();
-    assert_eq!(archive.ails(), None);
+    archive.summary("lot").await.unwrap();
+    assert!(archive.warning().is_some());
+    archive.set_checkpoint(0, Checkpoint::default()).await.unwrap();
+    assert_eq!(archive.warning(), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_probe_clears_a_stale_warning() {
     let dir = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(dir.path()).unwrap();
-    tokio::spawn(archive.clone().look_after());
+    tokio::spawn(archive.clone().probe_health());
     // A full disk is still readable, so the probe must not clear the warning while writes keep failing.
     for _ in 0..9 {
         archive.track::<()>(Err(failed("disk full"))).unwrap_err();
         sleep(PROBE_AFTER * 2 / 3).await;
-        assert!(archive.ails().is_some());
+        assert!(archive.warning().is_some());
     }
     sleep(2 * PROBE_AFTER).await;
-    assert_eq!(archive.ails(), None);
+    assert_eq!(archive.warning(), None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -240,7 +240,7 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     let (degraded, until) = (open("whole"), Instant::now() + Duration::from_secs(60));
     let newest = async || degraded.list("closed", None, 1).await;
     assert_eq!(&*retry_until(until, newest).await[0].auction, "a119");
-    let late = fold(None, state("late", Phase::Closed, 1..=3), 1 << 42).unwrap();
+    let late = project(None, state("late", Phase::Closed, 1..=3), 1 << 42).unwrap();
     retry_until(until, async || degraded.put(vec![late.clone()]).await).await;
     assert_eq!(&*retry_until(until, newest).await[0].auction, "late");
     let events = retry_until(until, async || degraded.events("late", 0, 9).await).await;
@@ -253,7 +253,7 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
 /// the connection timeout, and a quorum read then fails there with `INCOMPATIBLE_SCHEMA`. In production the caller retries.
 async fn create_tables(node: &str, archive: &Archive) {
     retry_until(Instant::now() + Duration::from_secs(120), async || {
-        archive.card("none").await
+        archive.summary("none").await
     })
     .await;
     let session = SessionBuilder::new()
@@ -267,7 +267,7 @@ async fn check_untrusted_ca(hosts: &str, dir: &Path) {
     let (other, ca) = (rcgen::generate_simple_self_signed([]).unwrap(), dir.join("other.pem"));
     std::fs::write(&ca, other.cert.pem()).unwrap();
     let archive = Archive::cql(&format!("cql://{hosts}/whole?ca={}", ca.display())).unwrap();
-    let error = archive.card("a001").await.unwrap_err();
+    let error = archive.summary("a001").await.unwrap_err();
     assert!(error.0.contains("UnknownIssuer"), "{error}");
 }
 
@@ -287,19 +287,19 @@ async fn check_bucket_pruning(node: &str, archive: &Archive) {
 /// Deletes a row directly in the database to detect whether a read is served from the cache.
 async fn check_invalidation(node: &str, reader: &Archive, writer: &Archive) {
     let schedule = async |auction: &str, start_ms: u64| {
-        let scheduled = Seen {
+        let scheduled = AuctionState {
             seller: "ann".into(),
             start_ms: Some(start_ms),
             ..state(auction, Phase::Scheduled, 0..=0)
         };
-        writer.put(vec![fold(None, scheduled, 1).unwrap()]).await.unwrap();
+        writer.put(vec![project(None, scheduled, 1).unwrap()]).await.unwrap();
     };
     let finds = async |expected: &[&str]| {
         let found = reader.list("seller/ann", None, 9).await?;
         let found: Vec<&str> = found.iter().map(|entry| &*entry.auction).collect();
         (found == expected)
             .then_some(())
-            .ok_or_else(|| Failed(format!("{found:?}, not {expected:?}")))
+            .ok_or_else(|| ArchiveError(format!("{found:?}, not {expected:?}")))
     };
     let until = Instant::now() + Duration::from_secs(30);
     // A time in 2100, so that the row counts as recent and is not cached for its age.
@@ -362,7 +362,7 @@ async fn check_read_ahead(node: &str, reader: &Archive) {
 }
 
 /// Retries until the operation succeeds or `until` passes.
-async fn retry_until<T>(until: Instant, operation: impl AsyncFn() -> Result<T, Failed>) -> T {
+async fn retry_until<T>(until: Instant, operation: impl AsyncFn() -> Result<T, ArchiveError>) -> T {
     loop {
         match operation().await {
             Ok(answer) => return answer,

@@ -4,7 +4,7 @@
 //! therefore runs after the image is published. Clients get WebP until then, or if they do not accept AVIF.
 
 use crate::{
-    Failed, Store,
+    MediaStore, ProcessError,
     sandbox::{self, Limits},
 };
 use image::DynamicImage;
@@ -36,7 +36,7 @@ impl AvifInput {
 }
 
 /// Queues the encoding of an image whose WebP renditions are stored.
-pub(crate) fn spawn_encode(store: &Store, auction: &str, media_id: &str, avif_input: AvifInput) {
+pub(crate) fn spawn_encode(store: &MediaStore, auction: &str, media_id: &str, avif_input: AvifInput) {
     let megabytes = u32::try_from(avif_input.rgb.len() >> 20).unwrap_or(u32::MAX);
     let Ok(queued) = QUEUE_MIB.try_acquire_many(megabytes.saturating_add(1)) else {
         return;
@@ -51,21 +51,26 @@ pub(crate) fn spawn_encode(store: &Store, auction: &str, media_id: &str, avif_in
 }
 
 /// Encodes the AVIF renditions and stores those that are smaller than their WebP. Does nothing without a sandbox.
-pub(crate) async fn encode(store: &Store, auction: &str, media_id: &str, avif_input: AvifInput) -> Result<(), Failed> {
+pub(crate) async fn encode(
+    store: &MediaStore,
+    auction: &str,
+    media_id: &str,
+    avif_input: AvifInput,
+) -> Result<(), ProcessError> {
     if sandbox::ready().await.is_err() {
         return Ok(());
     }
-    let dir = store.scratch_dir().map_err(Failed::transient)?;
+    let dir = store.scratch_dir().map_err(ProcessError::transient)?;
     let written = tokio::fs::write(dir.path().join("in"), avif_input.rgb).await;
-    written.map_err(Failed::transient)?;
+    written.map_err(ProcessError::transient)?;
     sandbox::run(dir.path(), LIMITS, "ffmpeg", &ffmpeg_args(&avif_input.sizes), |_| {}).await?;
     for (w, _) in avif_input.sizes {
         let file = sandbox::read_output(&dir.path().join(format!("w{w}.avif"))).await?;
         let webp_size = store.size(auction, media_id, &format!("w{w}.webp")).await;
         // A noisy image can be larger as AVIF.
-        if webp_size.map_err(Failed::transient)? > Some(file.len() as u64) {
+        if webp_size.map_err(ProcessError::transient)? > Some(file.len() as u64) {
             let put = store.put(auction, media_id, &format!("w{w}.avif"), file).await;
-            put.map_err(Failed::transient)?;
+            put.map_err(ProcessError::transient)?;
         }
         // If the image was deleted meanwhile, delete what was just written too.
         if store
@@ -73,7 +78,10 @@ pub(crate) async fn encode(store: &Store, auction: &str, media_id: &str, avif_in
             .await
             .is_ok_and(|size| size.is_none())
         {
-            return store.drop(auction, media_id).await.map_err(Failed::transient);
+            return store
+                .delete_media(auction, media_id)
+                .await
+                .map_err(ProcessError::transient);
         }
     }
     Ok(())

@@ -21,45 +21,45 @@ mod sandbox;
 mod store;
 mod transcode;
 
-pub use resize::PICTURE_MAX;
-pub use store::{Head, Store, kind};
+pub use resize::IMAGE_BYTES_MAX;
+pub use store::{MediaStore, UploadMeta, content_type};
 
 use serde::{Deserialize, Serialize};
 
 /// Maximum size of an uploaded video in bytes.
-pub const FILM_MAX: u64 = 2 << 30;
+pub const VIDEO_BYTES_MAX: u64 = 2 << 30;
 
 /// Why an upload could not be processed. Shown to the seller.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{why}")]
-pub struct Failed {
+#[error("{code}")]
+pub struct ProcessError {
     /// Reason code, translated by `web/src/i18n`.
-    pub why: String,
+    pub code: String,
     /// Whether the failure is permanent, so that a retry would not help.
-    pub for_good: bool,
+    pub permanent: bool,
 }
 
-impl Failed {
-    fn permanent(why: &str) -> Failed {
-        Failed {
-            why: why.into(),
-            for_good: true,
+impl ProcessError {
+    fn permanent(why: &str) -> ProcessError {
+        ProcessError {
+            code: why.into(),
+            permanent: true,
         }
     }
 
     /// A failure of this node rather than of the file. It may succeed later or on another node. Logs the cause.
-    fn transient(why: impl std::fmt::Display) -> Failed {
+    fn transient(why: impl std::fmt::Display) -> ProcessError {
         tracing::warn!(%why, "media processing failed with a transient error");
-        Failed {
-            why: "trouble".into(),
-            for_good: false,
+        ProcessError {
+            code: "trouble".into(),
+            permanent: false,
         }
     }
 }
 
 /// What a client needs to display a processed image or video.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shown {
+pub struct MediaInfo {
     /// Width of the largest rendition.
     pub w: u32,
     /// Height of the largest rendition.
@@ -75,19 +75,19 @@ pub struct Shown {
 
 /// The type of an upload, detected from its magic bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum MediaKind {
     /// JPEG, PNG, GIF or WebP.
-    Picture,
+    Image,
     /// MP4, QuickTime, WebM or Matroska.
-    Film,
+    Video,
 }
 
 /// Number of leading bytes that [`sniff`] needs.
-pub const SNIFF: usize = 16;
+pub const SNIFF_BYTES: usize = 16;
 
 /// Detects a file's type from its first bytes. `None` if the type is not supported.
 #[must_use]
-pub fn sniff(first: &[u8]) -> Option<Kind> {
+pub fn sniff(first: &[u8]) -> Option<MediaKind> {
     let is = |at: usize, magic: &[u8]| first.get(at..at + magic.len()) == Some(magic);
     let image =
         is(0, b"\xff\xd8\xff") || is(0, b"\x89PNG\r\n\x1a\n") || is(0, b"GIF8") || is(0, b"RIFF") && is(8, b"WEBP");
@@ -97,9 +97,9 @@ pub fn sniff(first: &[u8]) -> Option<Kind> {
         .any(|brand| is(8, *brand));
     let video = is(4, b"ftyp") && !heif || is(0, b"\x1a\x45\xdf\xa3");
     if image {
-        Some(Kind::Picture)
+        Some(MediaKind::Image)
     } else {
-        video.then_some(Kind::Film)
+        video.then_some(MediaKind::Video)
     }
 }
 
@@ -107,28 +107,28 @@ pub fn sniff(first: &[u8]) -> Option<Kind> {
 /// parts per million.
 ///
 /// # Errors
-/// [`Failed`] says whether the file was rejected or the job can be retried.
-pub async fn work(
-    store: &Store,
+/// [`ProcessError`] says whether the file was rejected or the job can be retried.
+pub async fn process(
+    store: &MediaStore,
     upload: &str,
     auction: &str,
-    kind: Kind,
+    kind: MediaKind,
     on_progress: impl Fn(u32) + Send + Sync,
-) -> Result<Shown, Failed> {
+) -> Result<MediaInfo, ProcessError> {
     let renditions = match kind {
-        Kind::Picture => {
+        MediaKind::Image => {
             let bytes = store
-                .read_upload(upload, PICTURE_MAX)
+                .read_upload(upload, IMAGE_BYTES_MAX)
                 .await
-                .map_err(Failed::transient)?;
+                .map_err(ProcessError::transient)?;
             resize::render(bytes).await?
         }
-        Kind::Film => {
-            let dir = store.scratch_dir().map_err(Failed::transient)?;
+        MediaKind::Video => {
+            let dir = store.scratch_dir().map_err(ProcessError::transient)?;
             store
                 .download(upload, &dir.path().join("in"))
                 .await
-                .map_err(Failed::transient)?;
+                .map_err(ProcessError::transient)?;
             transcode::to_hls(store, auction, upload, dir.path(), on_progress).await?
         }
     };
@@ -136,7 +136,7 @@ pub async fn work(
         store
             .put(auction, upload, &name, bytes)
             .await
-            .map_err(Failed::transient)?;
+            .map_err(ProcessError::transient)?;
     }
     if let Some(avif_input) = renditions.avif_input {
         avif::spawn_encode(store, auction, upload, avif_input);
@@ -149,7 +149,7 @@ struct Renditions {
     files: Vec<(String, bytes::Bytes)>,
     /// Input for the background AVIF encoding, if the image qualifies.
     avif_input: Option<avif::AvifInput>,
-    info: Shown,
+    info: MediaInfo,
 }
 
 #[cfg(test)]

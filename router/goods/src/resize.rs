@@ -1,7 +1,7 @@
 //! Image renditions: decodes an upload within memory and CPU limits, applies its EXIF orientation, scales it down and
 //! encodes it as WebP.
 
-use crate::{Failed, Renditions, Shown, avif::AvifInput, decode_cost};
+use crate::{MediaInfo, ProcessError, Renditions, avif::AvifInput, decode_cost};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use fast_image_resize::{FilterType, ResizeAlg, ResizeOptions, Resizer};
@@ -10,7 +10,7 @@ use std::io::Cursor;
 use tokio::sync::Semaphore;
 
 /// Maximum size of an uploaded image in bytes.
-pub const PICTURE_MAX: u64 = 30 << 20;
+pub const IMAGE_BYTES_MAX: u64 = 30 << 20;
 /// Maximum pixel count and side length. These cover current cameras, and the side length is WebP's own limit.
 const PIXELS_MAX: u64 = 65_000_000;
 const SIDE_MAX: u32 = 16_383;
@@ -32,21 +32,24 @@ const PLACEHOLDER_SIZE: (u32, u32) = (16, 48);
 static DECODE_SLOTS: Semaphore = Semaphore::const_new(2);
 
 /// Produces all renditions of an image on a blocking thread.
-pub(crate) async fn render(bytes: Bytes) -> Result<Renditions, Failed> {
+pub(crate) async fn render(bytes: Bytes) -> Result<Renditions, ProcessError> {
     // The semaphore is never closed, so this cannot fail.
     let _permit = DECODE_SLOTS.acquire().await.ok();
     // A decoder panic counts as a corrupt file.
     let result = tokio::task::spawn_blocking(move || render_blocking(&bytes)).await;
-    result.unwrap_or_else(|_| Err(Failed::permanent("damaged")))
+    result.unwrap_or_else(|_| Err(ProcessError::permanent("damaged")))
 }
 
 /// Like [`render`], on the caller's thread.
-pub(crate) fn render_blocking(bytes: &[u8]) -> Result<Renditions, Failed> {
+pub(crate) fn render_blocking(bytes: &[u8]) -> Result<Renditions, ProcessError> {
     scale_and_encode(&decode(bytes)?)
 }
 
-fn decode(bytes: &[u8]) -> Result<DynamicImage, Failed> {
-    let (damaged, too_large) = (|| Failed::permanent("damaged"), || Failed::permanent("too_large"));
+fn decode(bytes: &[u8]) -> Result<DynamicImage, ProcessError> {
+    let (damaged, too_large) = (
+        || ProcessError::permanent("damaged"),
+        || ProcessError::permanent("too_large"),
+    );
     let classify = |error| match error {
         ImageError::Limits(_) => too_large(),
         _ => damaged(),
@@ -55,7 +58,7 @@ fn decode(bytes: &[u8]) -> Result<DynamicImage, Failed> {
     let format = image::guess_format(bytes)
         .ok()
         .filter(|format| supported.contains(format));
-    let format = format.ok_or_else(|| Failed::permanent("kind"))?;
+    let format = format.ok_or_else(|| ProcessError::permanent("kind"))?;
     let (bytes, cost) = decode_cost::estimate(format, bytes).ok_or_else(damaged)?;
     let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
     reader.limits(alloc_limit(METADATA_BYTES_MAX));
@@ -88,7 +91,7 @@ fn alloc_limit(bytes: u64) -> Limits {
     limits
 }
 
-fn scale_and_encode(decoded: &DynamicImage) -> Result<Renditions, Failed> {
+fn scale_and_encode(decoded: &DynamicImage) -> Result<Renditions, ProcessError> {
     let (w, h) = (decoded.width(), decoded.height());
     let mut widths: Vec<u32> = WIDTHS.into_iter().filter(|width| *width < w).collect();
     if widths.len() < WIDTHS.len() {
@@ -100,8 +103,10 @@ fn scale_and_encode(decoded: &DynamicImage) -> Result<Renditions, Failed> {
         let height = u32::try_from(height).unwrap_or(height_max).clamp(1, height_max);
         let mut to = DynamicImage::new(width, height, from.color());
         let options = ResizeOptions::new().resize_alg(ResizeAlg::Convolution(FilterType::CatmullRom));
-        resizer.resize(from, &mut to, &options).map_err(Failed::transient)?;
-        Ok::<_, Failed>(to)
+        resizer
+            .resize(from, &mut to, &options)
+            .map_err(ProcessError::transient)?;
+        Ok::<_, ProcessError>(to)
     };
     let (mut files, mut images) = (Vec::new(), Vec::<DynamicImage>::new());
     for width in &widths {
@@ -125,7 +130,7 @@ fn scale_and_encode(decoded: &DynamicImage) -> Result<Renditions, Failed> {
     Ok(Renditions {
         files,
         avif_input: AvifInput::new(&images),
-        info: Shown {
+        info: MediaInfo {
             w: largest,
             h: u32::try_from(u64::from(h) * u64::from(largest) / u64::from(w))
                 .unwrap_or(h)
@@ -137,9 +142,9 @@ fn scale_and_encode(decoded: &DynamicImage) -> Result<Renditions, Failed> {
     })
 }
 
-fn encode(decoded: &DynamicImage) -> Result<Bytes, Failed> {
-    let mut config =
-        webp::WebPConfig::new().map_err(|()| Failed::transient("webp: cannot create the encoder configuration"))?;
+fn encode(decoded: &DynamicImage) -> Result<Bytes, ProcessError> {
+    let mut config = webp::WebPConfig::new()
+        .map_err(|()| ProcessError::transient("webp: cannot create the encoder configuration"))?;
     (config.quality, config.method) = (QUALITY, EFFORT);
     let (w, h) = (decoded.width(), decoded.height());
     let encoded = if decoded.color().has_alpha() {
@@ -147,6 +152,6 @@ fn encode(decoded: &DynamicImage) -> Result<Bytes, Failed> {
     } else {
         webp::Encoder::from_rgb(&decoded.to_rgb8(), w, h).encode_advanced(&config)
     };
-    let encoded = encoded.map_err(|error| Failed::transient(format!("webp: {error:?}")))?;
+    let encoded = encoded.map_err(|error| ProcessError::transient(format!("webp: {error:?}")))?;
     Ok(Bytes::copy_from_slice(&encoded))
 }

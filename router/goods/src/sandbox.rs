@@ -9,7 +9,7 @@
 
 mod seccomp;
 
-use crate::Failed;
+use crate::ProcessError;
 use bytes::Bytes;
 use std::{
     io::{self, Write},
@@ -152,11 +152,11 @@ pub(crate) fn check_free_space(dir: &Path, extra_bytes: u64) -> io::Result<()> {
 }
 
 /// Fails if `dir` uses more than `limit` bytes or its disk is nearly full.
-async fn check_disk_usage(dir: &Path, limit: u64) -> Result<(), Failed> {
+async fn check_disk_usage(dir: &Path, limit: u64) -> Result<(), ProcessError> {
     if disk_usage(dir, limit).await > limit {
-        return Err(Failed::permanent("too_large"));
+        return Err(ProcessError::permanent("too_large"));
     }
-    check_free_space(dir, 0).map_err(Failed::transient)
+    check_free_space(dir, 0).map_err(ProcessError::transient)
 }
 
 /// Reads stdout to its end, line by line. Long lines are split, because the program may echo file metadata of any
@@ -165,7 +165,7 @@ async fn read_lines(
     out: impl AsyncRead + Unpin,
     idle_timeout: Duration,
     mut on_line: impl FnMut(&str),
-) -> Result<(), Failed> {
+) -> Result<(), ProcessError> {
     let (mut out, mut buffer) = (BufReader::new(out), Vec::new());
     loop {
         let read = time::timeout(
@@ -176,38 +176,38 @@ async fn read_lines(
         match read {
             Ok(Ok(1..)) => on_line(String::from_utf8_lossy(&buffer).trim_end_matches('\n')),
             Ok(_) => return Ok(()),
-            Err(_) => return Err(Failed::permanent("damaged")),
+            Err(_) => return Err(ProcessError::permanent("damaged")),
         }
         buffer.clear();
     }
 }
 
 /// Returns the start of stderr. The rest is drained so that the program never blocks on the pipe.
-async fn read_stderr(mut err: impl AsyncRead + Unpin) -> Result<String, Failed> {
+async fn read_stderr(mut err: impl AsyncRead + Unpin) -> Result<String, ProcessError> {
     let mut stderr = Vec::new();
     let read = (&mut err).take(OUTPUT_BYTES_MAX).read_to_end(&mut stderr).await;
-    read.map_err(Failed::transient)?;
+    read.map_err(ProcessError::transient)?;
     let rest = tokio::io::copy(&mut err, &mut tokio::io::sink()).await;
-    rest.map_err(Failed::transient)?;
+    rest.map_err(ProcessError::transient)?;
     Ok(String::from_utf8_lossy(&stderr).into_owned())
 }
 
 /// Classifies a failed run as transient or permanent.
-fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> Failed {
+fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> ProcessError {
     // The tools that set up the sandbox write first, and prefix their errors with their name.
     let launchers = ["sh:", "prlimit:", "nice:", "bwrap:"];
     if launchers.iter().any(|name| stderr.starts_with(name)) {
-        return Failed::transient(stderr);
+        return ProcessError::transient(stderr);
     }
     // The sandbox itself was killed, as happens when the node shuts down.
     if status.code().is_none() {
-        return Failed::transient(format!("{program} was killed: {status}"));
+        return ProcessError::transient(format!("{program} was killed: {status}"));
     }
     tracing::debug!(%status, stderr, "{program} rejected the file");
     // `bwrap` exits with 128 + signal. SIGKILL means the CPU limit (or the OOM killer), SIGXFSZ the file size limit.
     let limit_codes = [libc::SIGKILL, libc::SIGXFSZ].map(|signal| Some(128 + signal));
     let exceeded_limit = limit_codes.contains(&status.code()) || stderr.contains("allocate memory");
-    Failed::permanent(if exceeded_limit { "too_large" } else { "damaged" })
+    ProcessError::permanent(if exceeded_limit { "too_large" } else { "damaged" })
 }
 
 /// Runs `program` in the sandbox with `dir` mounted at `/work`, where the file `in` is read-only. `on_line` receives
@@ -218,15 +218,15 @@ pub(crate) async fn run(
     program: &str,
     args: &[String],
     on_line: impl FnMut(&str),
-) -> Result<(), Failed> {
+) -> Result<(), ProcessError> {
     let limit = disk_usage(dir, u64::MAX).await.saturating_add(limits.disk_bytes);
     let child = sandbox_command(dir, limits, program, args).and_then(|mut command| command.spawn());
-    let mut child = child.map_err(|error| Failed::transient(format!("cannot start the sandbox: {error}")))?;
+    let mut child = child.map_err(|error| ProcessError::transient(format!("cannot start the sandbox: {error}")))?;
     let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) else {
-        return Err(Failed::transient("the sandbox has no stdout or stderr pipe"));
+        return Err(ProcessError::transient("the sandbox has no stdout or stderr pipe"));
     };
     let finished = async {
-        let status = async { child.wait().await.map_err(Failed::transient) };
+        let status = async { child.wait().await.map_err(ProcessError::transient) };
         tokio::try_join!(read_lines(out, limits.idle_timeout, on_line), read_stderr(err), status)
     };
     let disk_watchdog = async {
@@ -240,7 +240,7 @@ pub(crate) async fn run(
     let finished = tokio::select! {
         finished = finished => finished,
         failed = disk_watchdog => Err(failed),
-        () = time::sleep(limits.timeout) => Err(Failed::transient(format!("{program} timed out after {:?}", limits.timeout))),
+        () = time::sleep(limits.timeout) => Err(ProcessError::transient(format!("{program} timed out after {:?}", limits.timeout))),
     };
     let ((), stderr, status) = match finished {
         Ok(finished) => finished,
@@ -260,13 +260,16 @@ pub(crate) async fn run(
 
 /// Reads a file written by the sandbox. Accepts only regular files of bounded size, because a compromised process could
 /// have left a symlink to a host file or an endless device.
-pub(crate) async fn read_output(file: &Path) -> Result<Bytes, Failed> {
-    let damaged = |_| Failed::permanent("damaged");
+pub(crate) async fn read_output(file: &Path) -> Result<Bytes, ProcessError> {
+    let damaged = |_| ProcessError::permanent("damaged");
     let metadata = tokio::fs::symlink_metadata(file).await.map_err(damaged)?;
     if !metadata.is_file() || metadata.len() > FILE_MAX {
-        return Err(Failed::permanent("damaged"));
+        return Err(ProcessError::permanent("damaged"));
     }
-    tokio::fs::read(file).await.map(Bytes::from).map_err(Failed::transient)
+    tokio::fs::read(file)
+        .await
+        .map(Bytes::from)
+        .map_err(ProcessError::transient)
 }
 
 /// Checks that ffmpeg runs in the sandbox on this machine. Success is cached.

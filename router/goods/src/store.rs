@@ -61,7 +61,7 @@ async fn next_chunk<E>(
 
 /// Metadata of an upload, stored as JSON when it is created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct UploadMeta {
     /// The auction it belongs to.
     pub auction: String,
     /// The user who created it.
@@ -90,28 +90,33 @@ type SpaceCheck = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 
 /// The store of uploads and renditions. Cheap to clone.
 #[derive(Clone)]
-pub struct Store {
+pub struct MediaStore {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
     signer: Option<Arc<dyn Signer>>,
     /// Origin of the presigned URLs, known after the first is signed.
-    bucket: Arc<OnceLock<String>>,
+    presign_origin: Arc<OnceLock<String>>,
     shared: bool,
     space_check: Option<SpaceCheck>,
     /// Parent of the temporary directories used for processing.
     scratch_root: Arc<std::path::Path>,
 }
 
-impl Store {
+impl MediaStore {
     /// Creates a store that keeps everything under `prefix`. With a `signer`, browsers can upload chunks directly
     /// through presigned URLs. `shared` says whether all nodes use the same store.
     #[must_use]
-    pub fn new(objects: Arc<dyn ObjectStore>, prefix: Path, signer: Option<Arc<dyn Signer>>, shared: bool) -> Store {
-        Store {
+    pub fn new(
+        objects: Arc<dyn ObjectStore>,
+        prefix: Path,
+        signer: Option<Arc<dyn Signer>>,
+        shared: bool,
+    ) -> MediaStore {
+        MediaStore {
             objects,
             prefix,
             signer,
-            bucket: Arc::default(),
+            presign_origin: Arc::default(),
             shared,
             space_check: None,
             scratch_root: std::env::temp_dir().into(),
@@ -120,9 +125,9 @@ impl Store {
 
     /// Adds a free-space check for uploads, for a store on a local disk.
     #[must_use]
-    pub fn with_room(self, space_check: impl Fn(u64) -> bool + Send + Sync + 'static) -> Store {
+    pub fn with_space_check(self, space_check: impl Fn(u64) -> bool + Send + Sync + 'static) -> MediaStore {
         let space_check: Option<SpaceCheck> = Some(Arc::new(space_check));
-        Store { space_check, ..self }
+        MediaStore { space_check, ..self }
     }
 
     /// Sets the directory for temporary files, instead of the system's, which may be in memory. Deletes any files that
@@ -130,14 +135,14 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the directory cannot be created.
-    pub fn with_workshop(self, dir: &std::path::Path) -> io::Result<Store> {
+    pub fn with_scratch_dir(self, dir: &std::path::Path) -> io::Result<MediaStore> {
         if let Err(error) = std::fs::remove_dir_all(dir)
             && error.kind() != io::ErrorKind::NotFound
         {
             tracing::warn!(dir = %dir.display(), %error, "cannot delete leftover temporary files");
         }
         std::fs::create_dir_all(dir)?;
-        Ok(Store {
+        Ok(MediaStore {
             scratch_root: dir.into(),
             ..self
         })
@@ -150,7 +155,7 @@ impl Store {
 
     /// Whether there is free space for `bytes` more of an upload.
     #[must_use]
-    pub fn has_room(&self, bytes: u64) -> bool {
+    pub fn has_space(&self, bytes: u64) -> bool {
         self.space_check.as_ref().is_none_or(|space_check| space_check(bytes))
     }
 
@@ -164,7 +169,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn answers(&self) -> Result<()> {
+    pub async fn ping(&self) -> Result<()> {
         self.size("none", "none", "none").await.map(drop)
     }
 
@@ -178,7 +183,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn begin(&self, upload: &str, head: &Head) -> Result<()> {
+    pub async fn create_upload(&self, upload: &str, head: &UploadMeta) -> Result<()> {
         let text = serde_json::to_vec(head).unwrap_or_default();
         let path = self.path(&["uploads", upload, "head"]);
         with_timeout(self.objects.put(&path, PutPayload::from(text)))
@@ -190,7 +195,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn head(&self, upload: &str) -> Result<Option<Head>> {
+    pub async fn upload_meta(&self, upload: &str) -> Result<Option<UploadMeta>> {
         match with_timeout(self.objects.get(&self.path(&["uploads", upload, "head"]))).await {
             Ok(found) => Ok(serde_json::from_slice(&found.bytes().await?).ok()),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
@@ -248,7 +253,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn take<E>(
+    pub async fn append<E>(
         &self,
         upload: &str,
         offset: u64,
@@ -277,28 +282,28 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn door(&self, upload: &str, offset: u64) -> Result<Option<String>> {
+    pub async fn presign(&self, upload: &str, offset: u64) -> Result<Option<String>> {
         let Some(signer) = &self.signer else { return Ok(None) };
         let path = self.new_chunk_path(upload, offset);
         let url = signer
             .signed_url("PUT".parse().unwrap_or_default(), &path, Duration::from_secs(3_600))
             .await?;
-        self.bucket.get_or_init(|| url.origin().ascii_serialization());
+        self.presign_origin.get_or_init(|| url.origin().ascii_serialization());
         Ok(Some(url.into()))
     }
 
     /// Origin of the presigned URLs, for the Content Security Policy. `None` until the first URL is signed.
     #[must_use]
-    pub fn bucket(&self) -> Option<&str> {
-        self.bucket.get().map(String::as_str)
+    pub fn presign_origin(&self) -> Option<&str> {
+        self.presign_origin.get().map(String::as_str)
     }
 
     /// The upload's first bytes, as many as [`crate::sniff`] needs.
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn first(&self, upload: &str) -> Result<Bytes> {
-        self.read_upload(upload, crate::SNIFF as u64).await
+    pub async fn magic_bytes(&self, upload: &str) -> Result<Bytes> {
+        self.read_upload(upload, crate::SNIFF_BYTES as u64).await
     }
 
     /// Reads an upload into memory, up to `max` bytes.
@@ -344,7 +349,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn spent(&self, upload: &str) -> Result<()> {
+    pub async fn delete_chunks(&self, upload: &str) -> Result<()> {
         for chunk in self.contiguous_chunks(upload).await? {
             self.objects.delete(&chunk.path).await?;
         }
@@ -355,7 +360,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn end(&self, upload: &str) -> Result<()> {
+    pub async fn delete_upload(&self, upload: &str) -> Result<()> {
         self.delete_prefix(&["uploads", upload]).await
     }
 
@@ -363,7 +368,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn stale(&self, before_ms: u64) -> Result<Vec<String>> {
+    pub async fn stale_uploads(&self, before_ms: u64) -> Result<Vec<String>> {
         let all = self.objects.list_with_delimiter(Some(&self.path(&["uploads"]))).await?;
         let mut stale = Vec::new();
         for dir in all.common_prefixes {
@@ -397,7 +402,7 @@ impl Store {
     /// # Errors
     /// Fails if the store does.
     pub async fn put(&self, auction: &str, media_id: &str, name: &str, bytes: Bytes) -> Result<()> {
-        let attributes: Attributes = [(Attribute::ContentType, kind(name))].into_iter().collect();
+        let attributes: Attributes = [(Attribute::ContentType, content_type(name))].into_iter().collect();
         let options = PutOptions::from(attributes);
         let path = self.path(&["items", auction, media_id, name]);
         // The local file system backend does not support attributes.
@@ -449,14 +454,14 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn drop(&self, auction: &str, media_id: &str) -> Result<()> {
+    pub async fn delete_media(&self, auction: &str, media_id: &str) -> Result<()> {
         self.delete_prefix(&["items", auction, media_id]).await
     }
 }
 
 /// The MIME type for a file name.
 #[must_use]
-pub fn kind(name: &str) -> &'static str {
+pub fn content_type(name: &str) -> &'static str {
     match name.rsplit('.').next() {
         Some("webp") => "image/webp",
         Some("avif") => "image/avif",

@@ -11,11 +11,11 @@ use image::{DynamicImage, ImageFormat, RgbImage};
 use object_store::{local::LocalFileSystem, path::Path};
 use std::{io::Cursor, process::Command, sync::Arc};
 
-fn store(dir: &std::path::Path) -> Store {
+fn store(dir: &std::path::Path) -> MediaStore {
     let objects = LocalFileSystem::new_with_prefix(dir)
         .unwrap()
         .with_automatic_cleanup(true);
-    Store::new(Arc::new(objects), Path::default(), None, true)
+    MediaStore::new(Arc::new(objects), Path::default(), None, true)
 }
 
 /// An image whose top half is red and bottom half blue.
@@ -28,8 +28,8 @@ fn photo(w: u32, h: u32, format: ImageFormat) -> Vec<u8> {
     bytes.into_inner()
 }
 
-async fn upload_file(store: &Store, upload: &str, bytes: Vec<u8>) {
-    let head = Head {
+async fn upload_file(store: &MediaStore, upload: &str, bytes: Vec<u8>) {
+    let head = UploadMeta {
         auction: "lot".into(),
         owner: "sue".into(),
         // The file name is metadata and is never used as a path.
@@ -38,13 +38,13 @@ async fn upload_file(store: &Store, upload: &str, bytes: Vec<u8>) {
         bytes: bytes.len() as u64,
         since_ms: 0,
     };
-    store.begin(upload, &head).await.unwrap();
+    store.create_upload(upload, &head).await.unwrap();
     let length = bytes.len() as u64;
     let body = stream::iter([Ok::<_, ()>(Bytes::from(bytes))]);
-    assert_eq!(store.take(upload, 0, length, body).await.unwrap(), length);
+    assert_eq!(store.append(upload, 0, length, body).await.unwrap(), length);
 }
 
-async fn file(store: &Store, media_id: &str, name: &str) -> Vec<u8> {
+async fn file(store: &MediaStore, media_id: &str, name: &str) -> Vec<u8> {
     use futures_util::TryStreamExt as _;
     let size = store.size("lot", media_id, name).await.unwrap().unwrap();
     let parts: Vec<Bytes> = store
@@ -73,7 +73,7 @@ async fn a_photo_is_rotated_resized_and_stripped_of_exif() {
     let length = u16::try_from(exif.len() + 2).unwrap().to_be_bytes();
     let rotated = [&original[..2], b"\xff\xe1", &length, &exif, &original[2..]].concat();
     upload_file(&store, "a", rotated).await;
-    let info = work(&store, "a", "lot", Kind::Picture, |_| {}).await.unwrap();
+    let info = process(&store, "a", "lot", MediaKind::Image, |_| {}).await.unwrap();
     assert_eq!(
         (info.w, info.h, info.sizes.as_slice()),
         (1_600, 2_400, &[320, 960, 1_600][..]),
@@ -156,7 +156,7 @@ async fn avif_is_smaller_than_webp_and_looks_the_same() {
         );
     }
     // An image that is deleted during encoding leaves no AVIF behind.
-    store.drop("lot", "a").await.unwrap();
+    store.delete_media("lot", "a").await.unwrap();
     let again = resize::render(source).await.unwrap().avif_input.unwrap();
     avif::encode(&store, "lot", "a", again).await.unwrap();
     assert_eq!(store.size("lot", "a", "w1200.avif").await.unwrap(), None);
@@ -167,7 +167,7 @@ async fn an_interrupted_upload_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
     let all: Vec<u8> = (0..9_000_000_u32).map(|n| (n / 7) as u8).collect();
-    let head = Head {
+    let head = UploadMeta {
         auction: "lot".into(),
         owner: "sue".into(),
         name: "a".into(),
@@ -175,16 +175,16 @@ async fn an_interrupted_upload_resumes() {
         bytes: 9_000_000,
         since_ms: 5,
     };
-    store.begin("u", &head).await.unwrap();
-    assert_eq!(store.head("u").await.unwrap(), Some(head));
+    store.create_upload("u", &head).await.unwrap();
+    assert_eq!(store.upload_meta("u").await.unwrap(), Some(head));
     assert_eq!(
-        (store.head("x").await.unwrap(), store.offset("u").await.unwrap()),
+        (store.upload_meta("x").await.unwrap(), store.offset("u").await.unwrap()),
         (None, 0)
     );
     let parts = all.chunks(1_000_000).map(|part| Ok(Bytes::copy_from_slice(part)));
     let broken = parts.take(5).chain([Err("gone")]);
     assert_eq!(
-        store.take("u", 0, 9_000_000, stream::iter(broken)).await.unwrap(),
+        store.append("u", 0, 9_000_000, stream::iter(broken)).await.unwrap(),
         5_000_000
     );
     assert_eq!(store.offset("u").await.unwrap(), 5_000_000);
@@ -194,14 +194,17 @@ async fn an_interrupted_upload_resumes() {
         Ok(Bytes::from_static(b"more")),
     ];
     assert_eq!(
-        store.take("u", 5_000_000, 4_000_000, stream::iter(rest)).await.unwrap(),
+        store
+            .append("u", 5_000_000, 4_000_000, stream::iter(rest))
+            .await
+            .unwrap(),
         9_000_000
     );
     assert!(store.read_upload("u", u64::MAX).await.unwrap() == all);
-    assert!(store.stale(1).await.unwrap().is_empty());
-    assert_eq!(store.stale(u64::MAX).await.unwrap(), ["u"]);
-    store.end("u").await.unwrap();
-    assert_eq!(store.head("u").await.unwrap(), None);
+    assert!(store.stale_uploads(1).await.unwrap().is_empty());
+    assert_eq!(store.stale_uploads(u64::MAX).await.unwrap(), ["u"]);
+    store.delete_upload("u").await.unwrap();
+    assert_eq!(store.upload_meta("u").await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -216,7 +219,7 @@ async fn an_upload_resumes_despite_missing_and_overlapping_chunks() {
     };
     let length = all.len() as u64;
     store
-        .take("u", 0, length, stream::iter(parts(0, 1 << 20)))
+        .append("u", 0, length, stream::iter(parts(0, 1 << 20)))
         .await
         .unwrap();
     // Chunks are written concurrently, so the second can be lost while the third and fourth survive.
@@ -230,16 +233,16 @@ async fn an_upload_resumes_despite_missing_and_overlapping_chunks() {
     assert_eq!(store.offset("u").await.unwrap(), 4 << 20);
     let rest = stream::iter(parts(4 << 20, 5 << 20));
     assert_eq!(
-        store.take("u", 4 << 20, length - (4 << 20), rest).await.unwrap(),
+        store.append("u", 4 << 20, length - (4 << 20), rest).await.unwrap(),
         length
     );
     assert_eq!(store.offset("u").await.unwrap(), length);
     // The broken connection's handler writes its partial chunk late, overlapping stored data.
     let late = stream::iter(parts(4 << 20, 1 << 20).take(1));
-    store.take("u", 4 << 20, length, late).await.unwrap();
+    store.append("u", 4 << 20, length, late).await.unwrap();
     assert_eq!(store.offset("u").await.unwrap(), length);
     assert!(store.read_upload("u", u64::MAX).await.unwrap() == all);
-    assert_eq!(store.first("u").await.unwrap(), all[..SNIFF]);
+    assert_eq!(store.magic_bytes("u").await.unwrap(), all[..SNIFF_BYTES]);
 }
 
 #[tokio::test]
@@ -248,11 +251,11 @@ async fn magic_bytes_are_read_across_tiny_chunks() {
     let store = store(dir.path());
     for at in 0..100 {
         let byte = stream::iter([Ok::<_, ()>(Bytes::from(vec![u8::try_from(at).unwrap()]))]);
-        assert_eq!(store.take("u", at, 1, byte).await.unwrap(), at + 1);
+        assert_eq!(store.append("u", at, 1, byte).await.unwrap(), at + 1);
     }
     assert_eq!(
-        store.first("u").await.unwrap(),
-        (0..100).collect::<Vec<u8>>()[..SNIFF.min(100)]
+        store.magic_bytes("u").await.unwrap(),
+        (0..100).collect::<Vec<u8>>()[..SNIFF_BYTES.min(100)]
     );
 }
 
@@ -279,7 +282,7 @@ async fn a_video_is_transcoded_in_an_isolated_sandbox() {
     ffmpeg(&args.chain([video.to_str().unwrap()]).collect::<Vec<_>>());
     upload_file(&store, "f", std::fs::read(&video).unwrap()).await;
     let done = std::sync::atomic::AtomicU32::new(0);
-    let info = work(&store, "f", "lot", Kind::Film, |ppm| {
+    let info = process(&store, "f", "lot", MediaKind::Video, |ppm| {
         done.store(ppm, std::sync::atomic::Ordering::Relaxed);
     })
     .await

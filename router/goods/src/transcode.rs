@@ -3,7 +3,7 @@
 mod hls_output;
 
 use crate::{
-    Failed, Renditions, Store, resize,
+    MediaStore, ProcessError, Renditions, resize,
     sandbox::{self, Limits, read_output},
     sniff,
 };
@@ -81,8 +81,8 @@ fn max_pixels_args() -> Vec<String> {
     vec!["-max_pixels".into(), (SIDE_MAX * SIDE_MAX).to_string()]
 }
 
-fn parse_probe(probe_json: &str) -> Result<VideoInfo, Failed> {
-    let damaged = || Failed::permanent("damaged");
+fn parse_probe(probe_json: &str) -> Result<VideoInfo, ProcessError> {
+    let damaged = || ProcessError::permanent("damaged");
     let probed: ProbeOutput = serde_json::from_str(probe_json).map_err(|_| damaged())?;
     let first_of = |kind: &str| {
         probed
@@ -103,10 +103,10 @@ fn parse_probe(probe_json: &str) -> Result<VideoInfo, Failed> {
         return Err(damaged());
     }
     if w.max(h) > SIDE_MAX || w.min(h) < 16 {
-        return Err(Failed::permanent("too_large"));
+        return Err(ProcessError::permanent("too_large"));
     }
     if seconds > DURATION_MAX_S {
-        return Err(Failed::permanent("too_long"));
+        return Err(ProcessError::permanent("too_long"));
     }
     Ok(VideoInfo {
         seconds,
@@ -179,13 +179,13 @@ fn hls_args(demuxer: &str, info: VideoInfo) -> Vec<String> {
 /// Transcodes the file `in` in `dir` and stores the HLS output. Returns the poster's renditions for the caller to
 /// store.
 pub(crate) async fn to_hls(
-    store: &Store,
+    store: &MediaStore,
     auction: &str,
     upload: &str,
     dir: &Path,
     on_progress: impl Fn(u32) + Send + Sync,
-) -> Result<Renditions, Failed> {
-    sandbox::ready().await.map_err(Failed::transient)?;
+) -> Result<Renditions, ProcessError> {
+    sandbox::ready().await.map_err(ProcessError::transient)?;
     let demuxer = demuxer(&dir.join("in")).await?;
     let mut probe_json = String::new();
     // Tags are not requested, because there can be any number of them.
@@ -202,7 +202,7 @@ pub(crate) async fn to_hls(
     let info = parse_probe(&probe_json)?;
     tokio::fs::create_dir(dir.join("out"))
         .await
-        .map_err(Failed::transient)?;
+        .map_err(ProcessError::transient)?;
     let limits = Limits::with_cpu_s(60 + (CPU_S_PER_VIDEO_S * info.seconds) as u64);
     let on_line = |line: &str| {
         let time = line.strip_prefix("out_time_us=").and_then(|us| us.parse::<f64>().ok());
@@ -237,23 +237,23 @@ pub(crate) async fn to_hls(
     for name in names {
         let bytes = read_output(&out.join(&name)).await?;
         let put = store.put(auction, upload, &name, bytes).await;
-        put.map_err(Failed::transient)?;
+        put.map_err(ProcessError::transient)?;
     }
     Ok(renditions)
 }
 
 /// Chooses the demuxer from the magic bytes, so that ffmpeg never probes other formats.
-async fn demuxer(file: &Path) -> Result<&'static str, Failed> {
+async fn demuxer(file: &Path) -> Result<&'static str, ProcessError> {
     use tokio::io::AsyncReadExt as _;
-    let mut first = [0; crate::SNIFF];
-    let mut file = tokio::fs::File::open(file).await.map_err(Failed::transient)?;
+    let mut first = [0; crate::SNIFF_BYTES];
+    let mut file = tokio::fs::File::open(file).await.map_err(ProcessError::transient)?;
     file.read_exact(&mut first)
         .await
-        .map_err(|_| Failed::permanent("damaged"))?;
+        .map_err(|_| ProcessError::permanent("damaged"))?;
     match sniff(&first) {
-        Some(crate::Kind::Film) if first.starts_with(b"\x1a\x45\xdf\xa3") => Ok("matroska"),
-        Some(crate::Kind::Film) => Ok("mov"),
-        _ => Err(Failed::permanent("kind")),
+        Some(crate::MediaKind::Video) if first.starts_with(b"\x1a\x45\xdf\xa3") => Ok("matroska"),
+        Some(crate::MediaKind::Video) => Ok("mov"),
+        _ => Err(ProcessError::permanent("kind")),
     }
 }
 
@@ -284,7 +284,7 @@ mod tests {
             );
             parse_probe(&text)
                 .map(|info| info.short_side)
-                .map_err(|failed| failed.why)
+                .map_err(|failed| failed.code)
         };
         let rejected = |why: &str| Err(why.to_owned());
         assert_eq!(parse("2.5", 640, "video"), Ok(480));
@@ -293,6 +293,6 @@ mod tests {
         assert_eq!(parse("-1", 640, "video"), rejected("damaged"));
         assert_eq!(parse("1", 5_000, "video"), rejected("too_large"));
         assert_eq!(parse("1", 640, "audio"), rejected("damaged"));
-        assert_eq!(parse_probe("{}").map_err(|failed| failed.why), Err("damaged".into()));
+        assert_eq!(parse_probe("{}").map_err(|failed| failed.code), Err("damaged".into()));
     }
 }

@@ -16,7 +16,7 @@ use crate::{
 };
 use auction::{
     AuctionId, Id,
-    people::{Ties, Wish},
+    people::{AccountOp, Relations},
 };
 use parking_lot::Mutex;
 use std::{
@@ -29,18 +29,18 @@ use tokio::sync::mpsc;
 const QUEUE_CAPACITY: usize = 4_096;
 const MAX_ATTEMPTS: u32 = 5;
 
-type IndexUpdate = (Id, AuctionId, Ties);
+type IndexUpdate = (Id, AuctionId, Relations);
 
 /// Deduplicates and queues index updates.
 #[derive(Default)]
 pub(crate) struct IndexQueue {
-    sent: Mutex<HashMap<(Id, AuctionId), Ties>>,
+    sent: Mutex<HashMap<(Id, AuctionId), Relations>>,
     queue: OnceLock<mpsc::Sender<IndexUpdate>>,
 }
 
 impl AppState {
     /// Adds an auction to a user's index. Guests have no account and are skipped.
-    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, tie: Ties) {
+    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, tie: Relations) {
         if !is_registered(user) {
             return;
         }
@@ -52,7 +52,7 @@ impl AppState {
             }
             make_room(&mut sent, CacheCapacity::of(self.options.cache_bytes).ties, |_| false);
             let earlier = sent.get(&key).map_or(0, |ties| ties.0);
-            sent.insert(key.clone(), Ties(earlier | tie.0));
+            sent.insert(key.clone(), Relations(earlier | tie.0));
         }
         let queue = self.index_queue.queue.get_or_init(|| {
             let (queue, updates) = mpsc::channel(QUEUE_CAPACITY);
@@ -68,8 +68,12 @@ impl AppState {
     /// Removes a deleted auction from a user's index. A lost update is harmless, because lists skip missing auctions.
     pub(crate) fn unindex_auction(self: &Arc<Self>, user: Id, auction: AuctionId) {
         if is_registered(&user) {
-            let (state, add, drop) = (self.clone(), Ties::default(), Ties(u8::MAX));
-            tokio::spawn(async move { state.account_command(&user, Wish::Note { auction, add, drop }).await });
+            let (state, add, drop) = (self.clone(), Relations::default(), Relations(u8::MAX));
+            tokio::spawn(async move {
+                state
+                    .account_command(&user, AccountOp::Relate { auction, add, drop })
+                    .await
+            });
         }
     }
 }
@@ -79,10 +83,10 @@ async fn send_updates(state: std::sync::Weak<AppState>, mut updates: mpsc::Recei
         let Some(state) = state.upgrade() else { return };
         let mut done = false;
         for attempt in 1..=MAX_ATTEMPTS {
-            let command = Wish::Note {
+            let command = AccountOp::Relate {
                 auction: auction.clone(),
                 add,
-                drop: Ties::default(),
+                drop: Relations::default(),
             };
             match state.account_command(&user, command).await {
                 Ok(_) => done = true,

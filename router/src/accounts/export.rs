@@ -17,7 +17,7 @@ use crate::{
 };
 use auction::{
     EventKind, Id,
-    people::{Lot, Person, Ties, Wish},
+    people::{Account, AccountOp, AuctionRef, Relations},
 };
 use axum::{
     body::{Body, Bytes},
@@ -66,13 +66,13 @@ pub(crate) struct RelatedAuctionBody {
 }
 
 impl RelatedAuctionBody {
-    fn of(auction: &Id, lot: Lot) -> RelatedAuctionBody {
+    fn of(auction: &Id, lot: AuctionRef) -> RelatedAuctionBody {
         RelatedAuctionBody {
             auction: auction.into(),
             since_ms: lot.since_ms,
-            watching: lot.ties.any(Ties::WATCHES),
-            bids: lot.ties.any(Ties::BIDS),
-            sells: lot.ties.any(Ties::SELLS),
+            watching: lot.relations.any(Relations::WATCHES),
+            bids: lot.relations.any(Relations::BIDS),
+            sells: lot.relations.any(Relations::SELLS),
         }
     }
 }
@@ -102,7 +102,7 @@ pub(crate) async fn export(
     State(state): State<Arc<AppState>>,
     AuthUser(user): AuthUser,
 ) -> Result<impl IntoResponse, Problem> {
-    let person = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let person = profile::own_account_command(&state, &user, AccountOp::Read).await?;
     let (out, mut chunks) = mpsc::channel(1);
     tokio::spawn(write(state, person, out));
     // A failure before the first chunk can still be an ordinary error response.
@@ -118,7 +118,7 @@ pub(crate) async fn export(
 }
 
 /// Streams the export until it is complete or the client disconnects.
-async fn write(state: Arc<AppState>, person: Arc<Person>, out: mpsc::Sender<Result<Bytes, Problem>>) {
+async fn write(state: Arc<AppState>, person: Arc<Account>, out: mpsc::Sender<Result<Bytes, Problem>>) {
     let mut file = ExportWriter {
         state,
         person,
@@ -139,7 +139,7 @@ async fn write(state: Arc<AppState>, person: Arc<Person>, out: mpsc::Sender<Resu
 /// Incremental writer of the JSON document.
 struct ExportWriter {
     state: Arc<AppState>,
-    person: Arc<Person>,
+    person: Arc<Account>,
     out: mpsc::Sender<Result<Bytes, Problem>>,
     /// Output that is not yet sent.
     text: String,
@@ -191,13 +191,13 @@ impl ExportWriter {
         let (state, person) = (self.state.clone(), self.person.clone());
         self.begin("auctions");
         let mut bid_on = BTreeSet::new();
-        for (id, lot) in &person.lots {
+        for (id, lot) in &person.auctions {
             self.row(&RelatedAuctionBody::of(id, *lot));
-            if lot.ties.any(Ties::BIDS) {
+            if lot.relations.any(Relations::BIDS) {
                 bid_on.insert(id.clone());
             }
         }
-        for (kind, ties) in [("seller", Ties::SELLS), ("bidder", Ties::BIDS)] {
+        for (kind, ties) in [("seller", Relations::SELLS), ("bidder", Relations::BIDS)] {
             let (list, mut lists, mut after) = ([format!("{kind}/{}", person.id)], ListReader::of(&state)?, None);
             loop {
                 let chunk = lists.next_batch(&list, after.as_ref(), PAGE_SIZE as usize).await?;
@@ -207,10 +207,16 @@ impl ExportWriter {
                 for row in chunk.rows {
                     let Some(id) = Id::parse(&row.auction) else { continue };
                     let since_ms = row.at_ms;
-                    if !person.lots.contains_key(&id) {
-                        self.row(&RelatedAuctionBody::of(&id, Lot { ties, since_ms }));
+                    if !person.auctions.contains_key(&id) {
+                        self.row(&RelatedAuctionBody::of(
+                            &id,
+                            AuctionRef {
+                                relations: ties,
+                                since_ms,
+                            },
+                        ));
                     }
-                    if ties == Ties::BIDS {
+                    if ties == Relations::BIDS {
                         bid_on.insert(id);
                     }
                 }
@@ -270,10 +276,10 @@ impl ExportWriter {
                     EventKind::Bid { amount, .. } => *amount,
                     EventKind::Raise { .. } => event.price,
                     EventKind::Open(_) => {
-                        epoch_ms = event.at_ms.map(|at_ms| at_ms.saturating_sub(event.ct.0));
+                        epoch_ms = event.at_ms.map(|at_ms| at_ms.saturating_sub(event.shard_time.0));
                         continue;
                     }
-                    EventKind::Held { dms } => {
+                    EventKind::ClockStall { duration_ms: dms } => {
                         epoch_ms = epoch_ms.map(|epoch_ms| epoch_ms + dms);
                         continue;
                     }
@@ -282,11 +288,11 @@ impl ExportWriter {
                 if event.actor.as_ref() != Some(&self.person.id) {
                     continue;
                 }
-                let max = view.maxima.iter().find(|maximum| maximum.seq == event.seq);
+                let max = view.proxy_bids.iter().find(|maximum| maximum.seq == event.seq);
                 self.row(&BidBody {
                     auction: auction.into(),
                     seq: event.seq,
-                    at_ms: epoch_ms.map(|epoch_ms| epoch_ms + event.ct.0),
+                    at_ms: epoch_ms.map(|epoch_ms| epoch_ms + event.shard_time.0),
                     amount,
                     max: max.map(|maximum| maximum.amount),
                 });

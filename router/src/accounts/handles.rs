@@ -19,7 +19,7 @@ use crate::{
 };
 use auction::{
     Id, Reason,
-    people::{Link, Person, Wish},
+    people::{Account, AccountOp, LinkOp},
 };
 use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
@@ -90,14 +90,15 @@ pub(crate) async fn take(
         Some(handle) => Some(record_id(handle).ok_or_else(invalid)?),
         None => None,
     };
-    let before = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let before = profile::own_account_command(&state, &user, AccountOp::Read).await?;
     if before.handle == requested {
         return Ok(axum::Json(profile::AccountBody::from(&*before)));
     }
     if let Some(record) = &requested {
         claim(&state, record, &user.id).await?;
     }
-    let account = profile::own_account_command(&state, &user, Wish::Link(Link::Handle { handle: requested })).await?;
+    let account =
+        profile::own_account_command(&state, &user, AccountOp::Link(LinkOp::SetHandle { handle: requested })).await?;
     identities::release(&state, &user.id, &before.handle).await;
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
@@ -107,10 +108,10 @@ async fn claim(state: &Arc<AppState>, record: &Id, who: &Id) -> Result<(), Probl
     if try_point_to(state, record, who, None).await? {
         return Ok(());
     }
-    let pointer = state.account_command(record, Wish::Look).await?;
-    let is_free = owner(state, record, &pointer).await?.is_none() && wall_ms() >= pointer.since_ms + CLAIM_GRACE_MS;
+    let pointer = state.account_command(record, AccountOp::Read).await?;
+    let is_free = owner(state, record, &pointer).await?.is_none() && wall_ms() >= pointer.created_ms + CLAIM_GRACE_MS;
     // Compare and swap against the owner just read, because another user may be claiming it too.
-    if is_free && try_point_to(state, record, who, pointer.leads.clone()).await? {
+    if is_free && try_point_to(state, record, who, pointer.alias_of.clone()).await? {
         return Ok(());
     }
     Err(Problem::edge(EdgeCode::HandleTaken))
@@ -120,7 +121,10 @@ async fn claim(state: &Arc<AppState>, record: &Id, who: &Id) -> Result<(), Probl
 /// succeeded.
 async fn try_point_to(state: &AppState, record: &Id, who: &Id, from: Option<Id>) -> Result<bool, Problem> {
     let to = Some(who.clone());
-    match state.account_command(record, Wish::Link(Link::Lead { to, from })).await {
+    match state
+        .account_command(record, AccountOp::Link(LinkOp::SetAlias { to, from }))
+        .await
+    {
         Ok(_) => Ok(true),
         Err(problem) if problem.code == "identity_taken" => Ok(false),
         Err(problem) => Err(problem),
@@ -128,9 +132,11 @@ async fn try_point_to(state: &AppState, record: &Id, who: &Id, from: Option<Id>)
 }
 
 /// The account that the record points to, if that account points back.
-async fn owner(state: &Arc<AppState>, record: &Id, pointer: &Person) -> Result<Option<Arc<Person>>, Problem> {
-    let Some(leads) = &pointer.leads else { return Ok(None) };
-    match state.account_command(leads, Wish::Look).await {
+async fn owner(state: &Arc<AppState>, record: &Id, pointer: &Account) -> Result<Option<Arc<Account>>, Problem> {
+    let Some(leads) = &pointer.alias_of else {
+        return Ok(None);
+    };
+    match state.account_command(leads, AccountOp::Read).await {
         Ok(person) => Ok(Some(person).filter(|person| person.handle.as_ref() == Some(record))),
         Err(problem) if problem.code == "no_account" => Ok(None),
         Err(problem) => Err(problem),
@@ -148,7 +154,7 @@ pub(crate) async fn find(
     state.limit_names(peer)?;
     let not_found = || Problem::edge(EdgeCode::NoAccount);
     let record = record_id(&handle).ok_or_else(not_found)?;
-    let pointer = state.account_command(&record, Wish::Look).await?;
+    let pointer = state.account_command(&record, AccountOp::Read).await?;
     let person = owner(&state, &record, &pointer).await?.ok_or_else(not_found)?;
     Ok(axum::Json(HandleBody {
         handle,

@@ -12,7 +12,7 @@ use crate::{
 };
 use auction::{
     Id,
-    people::{Link, Person, USUAL, Wish},
+    people::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp},
 };
 use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
@@ -32,8 +32,8 @@ pub(crate) struct IdentityBody {
 }
 
 impl IdentityBody {
-    pub(crate) fn all(person: &Person) -> Vec<IdentityBody> {
-        let one = |(id, linked): (&Id, &auction::people::Linked)| IdentityBody {
+    pub(crate) fn all(person: &Account) -> Vec<IdentityBody> {
+        let one = |(id, linked): (&Id, &auction::people::LinkedIdentity)| IdentityBody {
             id: id.into(),
             issuer: linked.issuer.clone(),
             subject: linked.subject.clone(),
@@ -62,7 +62,7 @@ pub(crate) async fn create_ticket(
     State(state): State<Arc<AppState>>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<Ticket>, Problem> {
-    let account = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let account = profile::own_account_command(&state, &user, AccountOp::Read).await?;
     let ticket = link::ticket(&state.signer, &account.id, wall_ms());
     Ok(axum::Json(Ticket { ticket }))
 }
@@ -86,7 +86,7 @@ pub(crate) async fn add(
     AuthUser(user): AuthUser,
     Json(body): Json<Proof>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
-    let account = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let account = profile::own_account_command(&state, &user, AccountOp::Read).await?;
     let stale =
         || Problem::reason(auction::Reason::Invalid).with_detail("proof: invalid, expired or for another account");
     let verified = link::verify_proof(&state.signer, &body.proof, &user.id, wall_ms()).ok_or_else(stale)?;
@@ -97,14 +97,14 @@ pub(crate) async fn add(
     // Update the identity first: a rejection leaves nothing to undo, and its pointer alone grants no access.
     let to = Some(user.id.clone());
     state
-        .account_command(&identity, Wish::Link(Link::Lead { to, from: None }))
+        .account_command(&identity, AccountOp::Link(LinkOp::SetAlias { to, from: None }))
         .await?;
-    let add = Link::Add {
+    let add = LinkOp::Add {
         identity,
         issuer: verified.issuer,
         subject: verified.subject,
     };
-    let account = profile::own_account_command(&state, &user, Wish::Link(add)).await?;
+    let account = profile::own_account_command(&state, &user, AccountOp::Link(add)).await?;
     tracing::info!(person = %user.id, "linked an identity");
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
@@ -119,9 +119,9 @@ pub(crate) async fn remove(
     AuthUser(user): AuthUser,
     Path(id): Path<String>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
-    let before = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let before = profile::own_account_command(&state, &user, AccountOp::Read).await?;
     // Unlinking would let the user evade the ban or restriction with a fresh account.
-    if before.blocked.is_some() || !before.rights.has(USUAL) {
+    if before.ban_reason.is_some() || !before.rights.has(DEFAULT_RIGHTS) {
         return Err(Problem::edge(EdgeCode::Blocked));
     }
     let known = Id::parse(&id).filter(|id| before.linked.contains_key(id));
@@ -129,7 +129,7 @@ pub(crate) async fn remove(
     let account = profile::own_account_command(
         &state,
         &user,
-        Wish::Link(Link::Drop {
+        AccountOp::Link(LinkOp::Remove {
             identity: identity.clone(),
         }),
     )
@@ -142,7 +142,7 @@ pub(crate) async fn remove(
 pub(crate) async fn release(state: &AppState, from: &Id, identities: impl IntoIterator<Item = &Id>) {
     for identity in identities {
         let from = Some(from.clone());
-        let result = state.account_command(identity, Wish::Link(Link::Lead { to: None, from }));
+        let result = state.account_command(identity, AccountOp::Link(LinkOp::SetAlias { to: None, from }));
         if let Err(problem) = result.await {
             tracing::warn!(%identity, code = problem.code, "failed to release an identity; its next login repairs it");
         }

@@ -16,7 +16,7 @@ use crate::{
 };
 use auction::{
     Id, Outcome, Phase,
-    people::{Lot, Ties, Wish},
+    people::{AccountOp, AuctionRef, Relations},
 };
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
@@ -80,14 +80,18 @@ pub(crate) async fn list(
     let params = query(params)?;
     let bought = params.what.as_deref() == Some("bought");
     let ties = match params.what.as_deref() {
-        None => Ties(u8::MAX),
-        Some("watching") => Ties::WATCHES,
-        Some("bids" | "bought") => Ties::BIDS,
-        Some("sales") => Ties::SELLS,
+        None => Relations(u8::MAX),
+        Some("watching") => Relations::WATCHES,
+        Some("bids" | "bought") => Relations::BIDS,
+        Some("sales") => Relations::SELLS,
         Some(_) => return Err(invalid("what: watching, bids, sales or bought")),
     };
-    let person = profile::own_account_command(&state, &user, Wish::Look).await?;
-    let mut lots: Vec<(&Id, &Lot)> = person.lots.iter().filter(|(_, lot)| lot.ties.any(ties)).collect();
+    let person = profile::own_account_command(&state, &user, AccountOp::Read).await?;
+    let mut lots: Vec<(&Id, &AuctionRef)> = person
+        .auctions
+        .iter()
+        .filter(|(_, lot)| lot.relations.any(ties))
+        .collect();
     lots.sort_by(|a, b| (b.1.since_ms, b.0).cmp(&(a.1.since_ms, a.0)));
     // Search by position, because the cursor's auction may have left the list.
     let from = search::handlers::after(params.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
@@ -100,7 +104,7 @@ pub(crate) async fn list(
     // Only reading an auction shows whether it was bought, so keep reading until the page is full.
     let scan_limit = if bought { lots.len() } else { limit };
     let reads = lots[from..].iter().take(scan_limit).map(|(id, lot)| {
-        let (state, user, id, ties) = (state.clone(), user.clone(), (*id).clone(), lot.ties);
+        let (state, user, id, ties) = (state.clone(), user.clone(), (*id).clone(), lot.relations);
         async move {
             let view = match state.routes.read(&id, Freshness::AtLeast(0)).await {
                 Ok(view) => view,
@@ -116,9 +120,9 @@ pub(crate) async fn list(
             };
             Ok(MyAuctionRow {
                 auction: body(&state, &view),
-                watching: ties.any(Ties::WATCHES),
-                bid: ties.any(Ties::BIDS),
-                sells: ties.any(Ties::SELLS),
+                watching: ties.any(Relations::WATCHES),
+                bid: ties.any(Relations::BIDS),
+                sells: ties.any(Relations::SELLS),
                 order: order.map(|order| orders::handlers::OrderBody::of(&id, &order, &user)),
             })
         }
@@ -162,10 +166,10 @@ pub(crate) async fn watch(
         read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     }
     let (add, drop) = if watch.watching {
-        (Ties::WATCHES, Ties::default())
+        (Relations::WATCHES, Relations::default())
     } else {
-        (Ties::default(), Ties::WATCHES)
+        (Relations::default(), Relations::WATCHES)
     };
-    profile::own_account_command(&state, &user, Wish::Note { auction, add, drop }).await?;
+    profile::own_account_command(&state, &user, AccountOp::Relate { auction, add, drop }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -5,7 +5,7 @@ use crate::{
     http::problem::Problem,
     util::bounded::{CacheCapacity, make_room},
 };
-use auction::{Id, people::Wish};
+use auction::{Id, people::AccountOp};
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::{
@@ -57,7 +57,7 @@ impl AppState {
         if let Some(cached) = self.names.get(id) {
             return Ok(cached);
         }
-        let name = match self.account_command(id, Wish::Look).await {
+        let name = match self.account_command(id, AccountOp::Read).await {
             Ok(person) => Some(person.name.clone()),
             Err(Problem { code: "no_account", .. }) => None,
             Err(problem) => return Err(problem),

@@ -15,7 +15,7 @@ use crate::{
 };
 use auction::{
     Id, Reason, Rights,
-    people::{Person, Wish},
+    people::{Account, AccountOp},
 };
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -63,14 +63,14 @@ pub(crate) struct SessionRow {
     ends_ms: u64,
 }
 
-impl From<&Person> for AccountBody {
-    fn from(person: &Person) -> AccountBody {
+impl From<&Account> for AccountBody {
+    fn from(person: &Account) -> AccountBody {
         let session = |(id, session): (&Id, &auction::people::Session)| SessionRow {
             id: id.into(),
             device: session.device.clone(),
-            since_ms: session.since_ms,
-            used_ms: session.turned_ms,
-            ends_ms: session.ends_ms,
+            since_ms: session.created_ms,
+            used_ms: session.refreshed_ms,
+            ends_ms: session.expires_ms,
         };
         AccountBody {
             id: (&person.id).into(),
@@ -78,11 +78,11 @@ impl From<&Person> for AccountBody {
             handle: person.handle.as_ref().map(handles::from_record_id),
             issuer: person.issuer.clone(),
             subject: person.subject.clone(),
-            since_ms: person.since_ms,
+            since_ms: person.created_ms,
             roles: crate::auth::roles(person.rights),
             sessions: person.sessions.iter().map(session).collect(),
             identities: IdentityBody::all(person),
-            blocked: person.blocked.clone(),
+            blocked: person.ban_reason.clone(),
         }
     }
 }
@@ -90,8 +90,8 @@ impl From<&Person> for AccountBody {
 pub(crate) async fn own_account_command(
     state: &Arc<AppState>,
     user: &crate::auth::User,
-    command: Wish,
-) -> Result<Arc<Person>, Problem> {
+    command: AccountOp,
+) -> Result<Arc<Account>, Problem> {
     state.limit_command(user)?;
     if !user.rights.has(Rights::MEMBER) {
         return Err(Problem::reason(Reason::Auth).with_detail("guests have no account"));
@@ -107,7 +107,7 @@ pub(crate) async fn get(
     State(state): State<Arc<AppState>>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<AccountBody>, Problem> {
-    let person = own_account_command(&state, &user, Wish::Look).await?;
+    let person = own_account_command(&state, &user, AccountOp::Read).await?;
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
@@ -134,7 +134,7 @@ pub(crate) async fn change(
     Json(command): Json<RenameRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
     let name = display_name(&command.name)?;
-    let person = own_account_command(&state, &user, Wish::Rename { name }).await?;
+    let person = own_account_command(&state, &user, AccountOp::Rename { name }).await?;
     state.renamed(&user.id, Some(person.name.clone()));
     Ok(axum::Json(AccountBody::from(&*person)))
 }
@@ -143,8 +143,8 @@ pub(crate) async fn change(
 #[utoipa::path(delete, path = "/api/v1/me",
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn erase(State(state): State<Arc<AppState>>, AuthUser(user): AuthUser) -> Result<StatusCode, Problem> {
-    let before = own_account_command(&state, &user, Wish::Look).await?;
-    let after = own_account_command(&state, &user, Wish::Erase).await?;
+    let before = own_account_command(&state, &user, AccountOp::Read).await?;
+    let after = own_account_command(&state, &user, AccountOp::Erase).await?;
     // A banned account keeps its identities, so that they stay banned.
     let released: Vec<&Id> = before
         .linked
@@ -201,7 +201,7 @@ pub(crate) async fn get_any(
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
     let id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let person = state.account_command(&id, Wish::Look).await?;
+    let person = state.account_command(&id, AccountOp::Read).await?;
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
@@ -234,8 +234,8 @@ pub(crate) async fn administer(
     let person = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
     // A token outlives a revoked role. Check the stored account, so that a demoted operator cannot restore the role.
     if is_registered(&user.id) {
-        let own = state.account_command(&user.id, Wish::Look).await?;
-        if own.blocked.is_some() || !state.rights_of(&own).has(Rights::OPERATOR) {
+        let own = state.account_command(&user.id, AccountOp::Read).await?;
+        if own.ban_reason.is_some() || !state.rights_of(&own).has(Rights::OPERATOR) {
             return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
         }
     }
@@ -245,7 +245,7 @@ pub(crate) async fn administer(
         let unknown = || Problem::reason(Reason::Invalid).with_detail(known);
         let rights = crate::auth::rights(roles).ok_or_else(unknown)?;
         let what = format!("roles of {person}: {}", crate::auth::roles(rights).join(" "));
-        commands.push((Wish::Grant { rights }, what, None));
+        commands.push((AccountOp::SetRights { rights }, what, None));
     }
     let blocked = request.blocked.as_ref().map(|reason| !reason.is_empty());
     if let Some(reason) = request.blocked {
@@ -254,7 +254,7 @@ pub(crate) async fn administer(
             Some(_) => format!("shut out {person}"),
             None => format!("let {person} in again"),
         };
-        commands.push((Wish::Block { reason: reason.clone() }, what, reason));
+        commands.push((AccountOp::Ban { reason: reason.clone() }, what, reason));
     }
     let mut account = None;
     for (command, what, why) in commands {
@@ -264,7 +264,7 @@ pub(crate) async fn administer(
     }
     let account = match account {
         Some(account) => account,
-        None => state.account_command(&person, Wish::Look).await?,
+        None => state.account_command(&person, AccountOp::Read).await?,
     };
     if blocked == Some(true) {
         state.revoke_tokens(&person);

@@ -21,7 +21,7 @@ use crate::{
         extract::has_content_type,
         problem::{EdgeCode, Problem},
     },
-    ports::{AdminStep, RestoreRequest},
+    ports::{AdminProgress, RestoreRequest},
 };
 use axum::{
     body::{Body, Bytes},
@@ -85,12 +85,12 @@ pub(crate) async fn download(
 ) -> Result<Response, Problem> {
     let who = authorize(&state, user.as_ref(), Access::Write)?;
     let params = query(params)?;
-    let image = match state.ports.admin.image(parse_shard(&id)?, &who, params.dry_run).await {
+    let image = match state.ports.admin.backup(parse_shard(&id)?, &who, params.dry_run).await {
         Ok(image) => image,
         Err(why) => return Ok(conflict(why)),
     };
     let Some(body) = image.body else {
-        return Ok(axum::Json(image.head).into_response());
+        return Ok(axum::Json(image.metadata).into_response());
     };
     let mut response = Response::new(Body::from(body));
     let headers = response.headers_mut();
@@ -98,7 +98,7 @@ pub(crate) async fn download(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
     );
-    if let Ok(head) = HeaderValue::from_str(&image.head.to_string()) {
+    if let Ok(head) = HeaderValue::from_str(&image.metadata.to_string()) {
         headers.insert(BACKUP_METADATA, head);
     }
     Ok(response)
@@ -139,15 +139,15 @@ pub(crate) async fn restore(
         who,
         force: params.force,
         dry_run: params.dry_run,
-        image: Some(image),
-        give_up_unreadable: false,
+        backup: Some(image),
+        drop_unreadable: false,
     };
     Ok(respond_with_progress(&parts.headers, state.ports.admin.restore(restore_request)).await)
 }
 
 /// Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
 /// the surviving state. Closed auctions that are unreadable on this node are listed in `unreadable` and are dropped
-/// only with `give_up_unreadable`.
+/// only with `drop_unreadable`.
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", params(("id" = u32, Path)), request_body = RecoverRequest,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn recover(
@@ -163,15 +163,15 @@ pub(crate) async fn recover(
         who,
         force: params.force,
         dry_run: params.dry_run,
-        image: None,
-        give_up_unreadable: params.give_up_unreadable,
+        backup: None,
+        drop_unreadable: params.give_up_unreadable,
     };
     Ok(respond_with_progress(&headers, state.ports.admin.restore(restore_request)).await)
 }
 
 /// Reads an uploaded backup into memory, within the size limit and idle timeout.
 async fn read_backup(state: &AppState, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
-    let max = state.options.image_max;
+    let max = state.options.backup_bytes_max;
     let too_large = || Problem::edge(EdgeCode::TooLarge).with_detail(format!("a backup may have at most {max} bytes"));
     let length = headers
         .get(header::CONTENT_LENGTH)
@@ -180,7 +180,7 @@ async fn read_backup(state: &AppState, headers: &HeaderMap, body: Body) -> Resul
         return Err(too_large());
     }
     let (mut chunks, mut image) = (body.into_data_stream(), Vec::new());
-    let idle_timeout = Duration::from_millis(state.options.request_ms);
+    let idle_timeout = Duration::from_millis(state.options.request_timeout_ms);
     loop {
         let chunk = tokio::time::timeout(idle_timeout, chunks.next()).await;
         match chunk.map_err(|_| Problem::edge(EdgeCode::Timeout).with_detail("the backup upload was interrupted"))? {
@@ -195,7 +195,7 @@ async fn read_backup(state: &AppState, headers: &HeaderMap, body: Body) -> Resul
 }
 
 /// Responds with all updates as server-sent events, or with only the result.
-async fn respond_with_progress(headers: &HeaderMap, mut steps: BoxStream<'static, AdminStep>) -> Response {
+async fn respond_with_progress(headers: &HeaderMap, mut steps: BoxStream<'static, AdminProgress>) -> Response {
     let accept = headers
         .get(header::ACCEPT)
         .and_then(|v| v.to_str().ok())
@@ -203,9 +203,9 @@ async fn respond_with_progress(headers: &HeaderMap, mut steps: BoxStream<'static
     if accept.contains("text/event-stream") {
         let events = steps.map(|step| {
             let (name, what) = match step {
-                AdminStep::Progress(what) => ("progress", what),
-                AdminStep::Done(what) => ("done", what),
-                AdminStep::Refused(why) => ("refused", why),
+                AdminProgress::Running(what) => ("progress", what),
+                AdminProgress::Done(what) => ("done", what),
+                AdminProgress::Refused(why) => ("refused", why),
             };
             Ok::<_, Infallible>(Event::default().event(name).data(what.to_string()))
         });
@@ -213,9 +213,9 @@ async fn respond_with_progress(headers: &HeaderMap, mut steps: BoxStream<'static
     }
     while let Some(step) = steps.next().await {
         match step {
-            AdminStep::Progress(_) => {}
-            AdminStep::Done(what) => return axum::Json(what).into_response(),
-            AdminStep::Refused(why) => return conflict(why),
+            AdminProgress::Running(_) => {}
+            AdminProgress::Done(what) => return axum::Json(what).into_response(),
+            AdminProgress::Refused(why) => return conflict(why),
         }
     }
     Problem::edge(EdgeCode::Timeout).into_response()

@@ -24,8 +24,8 @@ pub(crate) async fn run(state: Weak<AppState>) {
 /// Returns a warning for each unreachable dependency.
 async fn probe(state: &AppState) -> Vec<String> {
     let mut warnings = Vec::new();
-    if let Some(store) = &state.ports.goods {
-        let result = time::timeout(PROBE_TIMEOUT, store.answers()).await;
+    if let Some(store) = &state.ports.media_store {
+        let result = time::timeout(PROBE_TIMEOUT, store.ping()).await;
         if !matches!(result, Ok(Ok(()))) {
             warnings.push("the item media store gives no answer: uploads and downloads fail".to_owned());
         }

@@ -23,7 +23,7 @@ use axum::{
     },
 };
 use futures_util::stream;
-use placement::{Change, Node, NodeId, Override, ShardId, Wish};
+use placement::{Constraint, MapChange, Node, NodeId, Override, ShardId};
 use serde::Deserialize;
 use serde_json::Value;
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -104,40 +104,40 @@ pub(crate) struct TransferRequest {
 }
 
 impl MapChangeRequest {
-    fn change(self, owner: &str) -> Change {
+    fn change(self, owner: &str) -> MapChange {
         let wish = |shard, wish, hours: Option<u64>| {
-            Change::Override(Override {
+            MapChange::Override(Override {
                 shard: ShardId(shard),
-                wish,
+                constraint: wish,
                 owner: owner.to_owned(),
                 until_ms: wall_ms()
                     + hours.unwrap_or(DEFAULT_OVERRIDE_HOURS).min(DEFAULT_OVERRIDE_HOURS * 52) * 3_600_000,
             })
         };
         match self {
-            MapChangeRequest::Drain { node } => Change::Drain(NodeId(node)),
-            MapChangeRequest::Resume { node } => Change::Resume(NodeId(node)),
-            MapChangeRequest::Weight { node, weight } => Change::Weight(NodeId(node), weight),
-            MapChangeRequest::Decommission { node } => Change::Decommission(NodeId(node)),
-            MapChangeRequest::Move { shard, from, to } => Change::Move {
+            MapChangeRequest::Drain { node } => MapChange::Drain(NodeId(node)),
+            MapChangeRequest::Resume { node } => MapChange::Resume(NodeId(node)),
+            MapChangeRequest::Weight { node, weight } => MapChange::Weight(NodeId(node), weight),
+            MapChangeRequest::Decommission { node } => MapChange::Decommission(NodeId(node)),
+            MapChangeRequest::Move { shard, from, to } => MapChange::Move {
                 shard: ShardId(shard),
                 from: NodeId(from),
                 to: NodeId(to),
                 owner: owner.to_owned(),
             },
-            MapChangeRequest::Pin { shard, node, hours } => wish(shard, Wish::Pin(NodeId(node)), hours),
-            MapChangeRequest::Exclude { shard, node, hours } => wish(shard, Wish::Exclude(NodeId(node)), hours),
+            MapChangeRequest::Pin { shard, node, hours } => wish(shard, Constraint::Pin(NodeId(node)), hours),
+            MapChangeRequest::Exclude { shard, node, hours } => wish(shard, Constraint::Exclude(NodeId(node)), hours),
             MapChangeRequest::PreferLeader { shard, node, hours } => {
-                wish(shard, Wish::PreferLeader(NodeId(node)), hours)
+                wish(shard, Constraint::PreferLeader(NodeId(node)), hours)
             }
-            MapChangeRequest::Lift { shard, node } => Change::Lift(ShardId(shard), NodeId(node)),
-            MapChangeRequest::Cancel { shard } => Change::Cancel(shard.map(ShardId)),
-            MapChangeRequest::Rebalance {} => Change::Rebalance,
-            MapChangeRequest::Pause {} => Change::Pause,
-            MapChangeRequest::Go {} => Change::Go,
-            MapChangeRequest::Upgrade { to } => Change::Upgrade(to),
-            MapChangeRequest::Restart { node } => Change::Restart(NodeId(node)),
-            MapChangeRequest::Join(node) => Change::Join(Node {
+            MapChangeRequest::Lift { shard, node } => MapChange::ClearOverride(ShardId(shard), NodeId(node)),
+            MapChangeRequest::Cancel { shard } => MapChange::Cancel(shard.map(ShardId)),
+            MapChangeRequest::Rebalance {} => MapChange::Rebalance,
+            MapChangeRequest::Pause {} => MapChange::PauseRebalance,
+            MapChangeRequest::Go {} => MapChange::ResumeRebalance,
+            MapChangeRequest::Upgrade { to } => MapChange::Upgrade(to),
+            MapChangeRequest::Restart { node } => MapChange::Restart(NodeId(node)),
+            MapChangeRequest::Join(node) => MapChange::Join(Node {
                 id: NodeId(node.id),
                 zone: node.zone,
                 region: node.region,
@@ -244,7 +244,7 @@ pub(crate) async fn change(
         _ => 0,
     };
     let request = AdminChange {
-        newest,
+        max_cluster_version: newest,
         change: request.change.change(&who),
         who,
         force: request.force,
@@ -298,7 +298,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::{Access, ChangeRequest, Rights, User, check_access};
     use auction::Id;
-    use placement::Change;
+    use placement::MapChange;
 
     fn user(rights: Rights) -> User {
         User {
@@ -343,6 +343,6 @@ mod tests {
     #[test]
     fn an_upgrade_request_parses() {
         let request: ChangeRequest = serde_json::from_str(r#"{"change":{"kind":"upgrade","to":2}}"#).unwrap();
-        assert_eq!(request.change.change("olga"), Change::Upgrade(2));
+        assert_eq!(request.change.change("olga"), MapChange::Upgrade(2));
     }
 }

@@ -300,9 +300,14 @@ async fn rate_limit_headers(request: Request, next: Next) -> Response {
     response
 }
 
-/// Limits the time until the response headers to `request_ms`. A streamed body may take longer.
+/// Limits the time until the response headers to `request_timeout_ms`. A streamed body may take longer.
 async fn request_timeout(State(state): State<Arc<AppState>>, request: Request, next: Next) -> Response {
-    match tokio::time::timeout(Duration::from_millis(state.options.request_ms), next.run(request)).await {
+    match tokio::time::timeout(
+        Duration::from_millis(state.options.request_timeout_ms),
+        next.run(request),
+    )
+    .await
+    {
         Ok(response) => response,
         Err(_) => Problem::edge(EdgeCode::Timeout).into_response(),
     }
@@ -358,7 +363,11 @@ async fn common_headers(State(state): State<Arc<AppState>>, request: Request, ne
     for (name, value) in SECURITY {
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
-    let bucket = state.ports.goods.as_ref().and_then(::goods::Store::bucket);
+    let bucket = state
+        .ports
+        .media_store
+        .as_ref()
+        .and_then(::goods::MediaStore::presign_origin);
     if let Ok(policy) = HeaderValue::from_str(&content_security_policy(&extra_origins(&state), bucket)) {
         headers.insert(header::CONTENT_SECURITY_POLICY, policy);
     }
@@ -371,7 +380,7 @@ async fn common_headers(State(state): State<Arc<AppState>>, request: Request, ne
 
 /// Other origins that pages load from: the cluster's nodes and the CDN.
 fn extra_origins(state: &AppState) -> Vec<String> {
-    let cdn = Some(state.options.items_url.clone()).filter(|url| !url.is_empty());
+    let cdn = Some(state.options.media_cdn_url.clone()).filter(|url| !url.is_empty());
     state.edges().into_iter().chain(cdn).collect()
 }
 

@@ -11,7 +11,7 @@ use crate::{
     },
     ports::Freshness,
 };
-use auction::{Action, AuctionId, Id, Phase, Reason, Rights, Standing, money::MONEY_MAX};
+use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};
 use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
@@ -41,11 +41,11 @@ pub(crate) struct BiddersBody {
     items: Vec<BidderRow>,
 }
 
-fn row(who: &Id, standing: Standing) -> BidderRow {
+fn row(who: &Id, standing: ApprovalStatus) -> BidderRow {
     let (standing, up_to) = match standing {
-        Standing::Asked => ("asked", None),
-        Standing::Admitted { up_to } => ("admitted", Some(up_to).filter(|up_to| *up_to < MONEY_MAX)),
-        Standing::Barred { .. } => ("barred", None),
+        ApprovalStatus::Requested => ("asked", None),
+        ApprovalStatus::Approved { up_to } => ("admitted", Some(up_to).filter(|up_to| *up_to < MONEY_MAX)),
+        ApprovalStatus::Banned { .. } => ("barred", None),
     };
     BidderRow {
         who: who.into(),
@@ -59,7 +59,7 @@ async fn visible_bidders(
     auction: &AuctionId,
     user: &User,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
-    let view = state.routes.read(auction, Freshness::Linear).await?;
+    let view = state.routes.read(auction, Freshness::Linearizable).await?;
     let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
     let all = staff || user.id == view.definition.seller;
     let visible = view.bidders.iter().filter(|(who, _)| all || *who == user.id);
@@ -95,7 +95,7 @@ pub(crate) async fn request_approval(
     if own.is_some_and(|row| row.standing != "barred") {
         return Ok(before);
     }
-    submit_action(&state, &user, auction.clone(), key, Action::AskIn).await?;
+    submit_action(&state, &user, auction.clone(), key, Action::RequestApproval).await?;
     visible_bidders(&state, &auction, &user).await
 }
 
@@ -131,17 +131,27 @@ pub(crate) async fn set_status(
     let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;
     let standing = match request {
-        StatusRequest::Admitted { up_to } => Some(Standing::Admitted {
+        StatusRequest::Admitted { up_to } => Some(ApprovalStatus::Approved {
             up_to: match up_to {
                 None => MONEY_MAX,
                 Some(Amount::Valid(up_to)) => up_to,
                 Some(Amount::TooBig) => return Err(Problem::reason(Reason::TooBig)),
             },
         }),
-        StatusRequest::Barred {} => Some(Standing::Barred { staff: false }),
+        StatusRequest::Barred {} => Some(ApprovalStatus::Banned { staff: false }),
         StatusRequest::None {} => None,
     };
-    submit_action(&state, &user, auction.clone(), key, Action::Stand { who, standing }).await?;
+    submit_action(
+        &state,
+        &user,
+        auction.clone(),
+        key,
+        Action::SetApproval {
+            bidder: who,
+            status: standing,
+        },
+    )
+    .await?;
     visible_bidders(&state, &auction, &user).await
 }
 
@@ -165,9 +175,9 @@ pub(crate) async fn set_banned_everywhere(
             actor: user.actor(),
             id: Id::parse(&format!("edge-{}", crate::accounts::guest::base32(rand::random(), 12))),
             first_sent: None,
-            action: Action::Stand {
-                who: who.clone(),
-                standing: barred.then_some(Standing::Barred { staff: true }),
+            action: Action::SetApproval {
+                bidder: who.clone(),
+                status: barred.then_some(ApprovalStatus::Banned { staff: true }),
             },
         };
         let state = state.clone();

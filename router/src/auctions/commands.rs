@@ -12,9 +12,9 @@ use crate::{
     ports::Freshness,
 };
 use auction::{
-    Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, Stamp, Terms, TimeRule, Verdict,
+    Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
     money::{MONEY_MAX, Money},
-    people::Ties,
+    people::Relations,
     terms::{Rush, SoftClose},
 };
 use axum::{
@@ -135,7 +135,7 @@ impl AuctionInput {
                 buy_now: self.buy_now.map(money).transpose()?,
                 approval: self.approval,
             },
-            again_of: match self.again_of {
+            relist_of: match self.again_of {
                 Some(text) => Some(Id::parse(&text).ok_or_else(|| invalid("again_of: must be an auction id"))?),
                 None => None,
             },
@@ -157,7 +157,7 @@ fn step_for(price: Money) -> Money {
 /// Converts the input and rejects relisting another seller's auction. An unreadable earlier auction passes the check.
 async fn to_definition(state: &AppState, input: AuctionInput, user: &User) -> Result<Box<Definition>, Problem> {
     let definition = input.definition(user)?;
-    if let Some(earlier) = &definition.again_of
+    if let Some(earlier) = &definition.relist_of
         && let Ok(view) = state.routes.read(earlier, Freshness::AtLeast(0)).await
         && view.definition.seller != user.id
     {
@@ -202,7 +202,7 @@ async fn read_after(state: &Arc<AppState>, auction: &AuctionId, verdict: &Verdic
     let fresh = if verdict.seq > 0 {
         Freshness::AtLeast(verdict.seq)
     } else {
-        Freshness::Linear
+        Freshness::Linearizable
     };
     let read = state.routes.read(auction, fresh).await;
     let view = read.map_err(|_| Problem::edge(EdgeCode::Timeout))?;
@@ -270,7 +270,7 @@ pub(crate) async fn create(
         auction.ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("id: 1 to 64 of A-Z a-z 0-9 _ -"))?;
     let definition = to_definition(&state, input, &user).await?;
     let verdict = submit_action(&state, &user, auction.clone(), key, Action::Create(definition)).await?;
-    state.index_auction(&user.id, &auction, Ties::SELLS);
+    state.index_auction(&user.id, &auction, Relations::SELLS);
     let body = read_after(&state, &auction, &verdict).await?;
     let location = format!("/api/v1/auctions/{auction}");
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], axum::Json(body)).into_response())
@@ -529,7 +529,7 @@ pub(crate) async fn bid(
         auction,
         actor: user.actor(),
         id,
-        first_sent: input.sent.map(Stamp),
+        first_sent: input.sent.map(ShardTime),
         action: if input.max {
             crate::edge::max_bid(amount)
         } else {

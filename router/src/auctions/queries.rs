@@ -296,7 +296,9 @@ pub(crate) async fn get(
     headers: HeaderMap,
     params: Result<Query<GetQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    let freshness = query(params)?.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
+    let freshness = query(params)?
+        .at_least
+        .map_or(Freshness::Linearizable, Freshness::AtLeast);
     let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
     let tag = etag(&view);
     if headers
@@ -342,7 +344,7 @@ pub(crate) async fn events(
 ) -> Result<axum::Json<EventPage>, Problem> {
     let params = query(params)?;
     let (after, limit) = (params.after.unwrap_or(0), page_size(&state, params.limit, 500));
-    let freshness = params.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
+    let freshness = params.at_least.map_or(Freshness::Linearizable, Freshness::AtLeast);
     let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
     let events = state.routes.events(&auction, after, limit, view.seq).await?;
     let next = (events.len() == limit).then(|| events.last().map(|e| e.seq)).flatten();
@@ -387,7 +389,7 @@ pub(crate) async fn export(
         let read = state.ports.shards.read(me, shard, &auction, freshness).await;
         read.map_err(|_| Problem::reason(Reason::NotFound).with_detail("this node has no replica of it"))?
     } else {
-        state.routes.read(&auction, Freshness::Linear).await?
+        state.routes.read(&auction, Freshness::Linearizable).await?
     };
     authorize_view(&view, user.as_ref().map(|user| (&user.id, user.rights)))?;
     let mut head = line(&head(&state, &view));
@@ -444,8 +446,8 @@ fn head(state: &AppState, view: &AuctionView) -> serde_json::Value {
         }
     }
     let mut head = serde_json::json!({"format": "rushroom-export/3", "auction": auction});
-    if !view.maxima.is_empty() {
-        let maxima = view.maxima.iter();
+    if !view.proxy_bids.is_empty() {
+        let maxima = view.proxy_bids.iter();
         head["maxima"] = maxima
             .map(|maximum| {
                 let salt = hex::encode(maximum.salt);
@@ -453,8 +455,8 @@ fn head(state: &AppState, view: &AuctionView) -> serde_json::Value {
             })
             .collect();
     }
-    if !view.cuts.is_empty() {
-        let cuts = view.cuts.iter();
+    if !view.truncations.is_empty() {
+        let cuts = view.truncations.iter();
         head["cuts"] = cuts
             .map(|(epoch, seq)| serde_json::json!({"epoch": epoch, "after": seq}))
             .collect();

@@ -409,7 +409,7 @@ mod tests {
         let old = mint(&tokens(b"old"));
         let rotated = Tokens::new(&Options {
             token_secret: Secret::of(b"new"),
-            token_secrets_old: vec![Secret::of(b"old")],
+            previous_token_secrets: vec![Secret::of(b"old")],
             ..Options::default()
         });
         assert!(rotated.verify(&old).is_ok());

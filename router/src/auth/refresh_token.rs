@@ -10,14 +10,18 @@ const PURPOSE: &str = "session";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RefreshToken {
-    pub(crate) person: Id,
+    pub(crate) account: Id,
     pub(crate) session: Id,
-    pub(crate) turn: u32,
+    pub(crate) rotation: u32,
 }
 
 impl RefreshToken {
     pub(crate) fn encode(&self, signer: &Signer) -> String {
-        let RefreshToken { person, session, turn } = self;
+        let RefreshToken {
+            account: person,
+            session,
+            rotation: turn,
+        } = self;
         signer.sign(PURPOSE, &format!("{person}.{session}.{turn}"))
     }
 
@@ -25,9 +29,9 @@ impl RefreshToken {
         let verified = signer.verify(PURPOSE, key)?;
         let mut parts = verified.text.split('.');
         Some(RefreshToken {
-            person: Id::parse(parts.next()?)?,
+            account: Id::parse(parts.next()?)?,
             session: Id::parse(parts.next()?)?,
-            turn: parts.next()?.parse().ok()?,
+            rotation: parts.next()?.parse().ok()?,
         })
     }
 }

@@ -79,7 +79,7 @@ mod tests {
     fn signer(secret: &[u8], old: &[&[u8]]) -> Signer {
         Signer::new(&Options {
             token_secret: Secret::of(secret),
-            token_secrets_old: old.iter().map(|old| Secret::of(old)).collect(),
+            previous_token_secrets: old.iter().map(|old| Secret::of(old)).collect(),
             ..Options::default()
         })
     }

@@ -1,7 +1,7 @@
 //! Bounds the memory of chats that have no subscriber. The least recently used chats of finished auctions are evicted.
 
 use super::{ChatRegistry, OpenChat};
-use crate::{ports::ChatLine, room::presence::REGISTERS};
+use crate::{ports::ChatMessage, room::presence::REGISTERS};
 use auction::AuctionId;
 use tokio::sync::broadcast;
 
@@ -13,9 +13,9 @@ const SENDER_BYTES: usize = 192;
 impl OpenChat {
     fn memory_bytes(&self) -> usize {
         let room = &self.room;
-        let text: usize = room.lines.iter().map(|line| line.name.len() + line.text.len()).sum();
+        let text: usize = room.messages.iter().map(|line| line.name.len() + line.text.len()).sum();
         CHAT_OVERHEAD_BYTES
-            + room.lines.capacity() * size_of::<ChatLine>()
+            + room.messages.capacity() * size_of::<ChatMessage>()
             + text
             + room.sent_times.len() * SENDER_BYTES
     }
@@ -30,9 +30,12 @@ impl ChatRegistry {
         let now = self.started.elapsed();
         let mut chats = self.chats.lock();
         let mut idle = Vec::new();
-        for (auction, chat) in chats.iter_mut().filter(|(_, chat)| chat.lines.receiver_count() == 0) {
+        for (auction, chat) in chats
+            .iter_mut()
+            .filter(|(_, chat)| chat.subscribers.receiver_count() == 0)
+        {
             let since = *chat.idle_since.get_or_insert_with(|| {
-                chat.lines = broadcast::channel(1).0;
+                chat.subscribers = broadcast::channel(1).0;
                 now
             });
             idle.push((since, chat.memory_bytes(), auction.clone()));
@@ -55,7 +58,7 @@ impl ChatRegistry {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::chat::{ChatLimits, Rules};
+    use crate::chat::{ChatLimits, SenderRules};
     use crate::redis_state::RedisState;
     use auction::Id;
     use futures_util::StreamExt;
@@ -65,18 +68,21 @@ mod tests {
     }
 
     fn send(registry: &ChatRegistry, auction: &str, sender: &str) -> u64 {
-        let line = ChatLine {
+        let line = ChatMessage {
             chat_epoch: 0,
             cseq: 0,
             from: id(sender),
             name: sender.into(),
             id: id("1"),
             text: "hello".into(),
-            act: None,
-            loud: false,
+            event: None,
+            is_announcement: false,
             at_ms: 0,
         };
-        registry.post(&id(auction), 1, line, &Rules::default()).unwrap().cseq
+        registry
+            .post(&id(auction), 1, line, &SenderRules::default())
+            .unwrap()
+            .cseq
     }
 
     #[tokio::test]

@@ -17,11 +17,11 @@ pub(crate) mod moderation;
 pub mod word_filter;
 
 use crate::{
-    ports::{ChatEvent, ChatLine, ReactionCounts},
+    ports::{ChatEvent, ChatMessage, ReactionCounts},
     redis_state::RedisState,
     room::presence::{PresenceReport, PresenceTally, RemotePresence},
 };
-use auction::{AuctionId, Id, house::House};
+use auction::{AuctionId, Id, house::ChatModeration};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use std::{
@@ -51,9 +51,9 @@ pub struct ChatLimits {
     /// Senders tracked per room. If all of them are active, new senders are rate-limited.
     pub senders: usize,
     /// Rooms per node.
-    pub desks: usize,
+    pub rooms_max: usize,
     /// Messages that a subscriber may lag before its stream ends. It then resubscribes and gets the history.
-    pub follower_lag: usize,
+    pub subscriber_lag_max: usize,
 }
 
 impl Default for ChatLimits {
@@ -64,15 +64,15 @@ impl Default for ChatLimits {
             window_ms: 10_000,
             room_per_s: 500,
             senders: 10_000,
-            desks: 10_000,
-            follower_lag: 256,
+            rooms_max: 10_000,
+            subscriber_lag_max: 256,
         }
     }
 }
 
 /// Why a message was rejected. Displays as the API error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ChatRefusal {
+pub enum ChatError {
     /// Empty, too long, or with control characters.
     #[error("invalid")]
     Invalid,
@@ -84,13 +84,13 @@ pub enum ChatRefusal {
     DupBody,
     /// Slow mode is on and the sender posted too recently.
     #[error("slow")]
-    Slow,
+    SlowMode,
     /// The sender is muted.
     #[error("quiet")]
-    Quiet,
+    Muted,
     /// The message contains a banned word.
     #[error("word")]
-    Word,
+    BannedWord,
 }
 
 /// One auction's chat.
@@ -99,7 +99,7 @@ pub struct ChatRoom {
     limits: ChatLimits,
     epoch: u64,
     next: u64,
-    lines: VecDeque<ChatLine>,
+    messages: VecDeque<ChatMessage>,
     /// Each sender's recent message times, oldest first.
     sent_times: HashMap<Id, VecDeque<u64>>,
     /// Start of the current one-second window and the messages accepted in it.
@@ -114,7 +114,7 @@ impl ChatRoom {
             limits,
             epoch,
             next: 1,
-            lines: VecDeque::new(),
+            messages: VecDeque::new(),
             sent_times: HashMap::new(),
             second: (0, 0),
         }
@@ -122,85 +122,98 @@ impl ChatRoom {
 
     /// A room with history from earlier epochs, oldest first.
     #[must_use]
-    pub fn with_history(epoch: u64, limits: ChatLimits, before: Vec<ChatLine>) -> ChatRoom {
+    pub fn with_history(epoch: u64, limits: ChatLimits, before: Vec<ChatMessage>) -> ChatRoom {
         let skip = before.len().saturating_sub(limits.history);
         ChatRoom {
-            lines: before.into_iter().skip(skip).collect(),
+            messages: before.into_iter().skip(skip).collect(),
             ..ChatRoom::new(epoch, limits)
         }
     }
 
     /// Validates and sequences a message at monotonic time `now_ms`. A retry keeps its original number. The flag is
     /// true if the message is new and must be broadcast.
-    pub fn post(&mut self, line: ChatLine, now_ms: u64, rules: &Rules) -> Result<(ChatLine, bool), ChatRefusal> {
-        let text = clean(&line.text, TEXT_MAX).ok_or(ChatRefusal::Invalid)?;
-        let name = clean(&line.name, NAME_MAX).ok_or(ChatRefusal::Invalid)?;
-        if let Some(old) = self.lines.iter().rev().find(|l| l.from == line.from && l.id == line.id) {
+    pub fn post(
+        &mut self,
+        message: ChatMessage,
+        now_ms: u64,
+        rules: &SenderRules,
+    ) -> Result<(ChatMessage, bool), ChatError> {
+        let text = clean(&message.text, TEXT_MAX).ok_or(ChatError::Invalid)?;
+        let name = clean(&message.name, NAME_MAX).ok_or(ChatError::Invalid)?;
+        if let Some(old) = self
+            .messages
+            .iter()
+            .rev()
+            .find(|l| l.from == message.from && l.id == message.id)
+        {
             return if old.text == text {
                 Ok((old.clone(), false))
             } else {
-                Err(ChatRefusal::DupBody)
+                Err(ChatError::DupBody)
             };
         }
         if rules.muted {
-            return Err(ChatRefusal::Quiet);
+            return Err(ChatError::Muted);
         }
         if rules.banned_word {
-            return Err(ChatRefusal::Word);
+            return Err(ChatError::BannedWord);
         }
-        self.admit(&line.from, now_ms, rules)?;
-        let sequenced = self.sequence(ChatLine {
+        self.admit(&message.from, now_ms, rules)?;
+        let sequenced = self.sequence(ChatMessage {
             text,
             name,
-            act: None,
-            ..line
+            event: None,
+            ..message
         });
-        self.lines.push_back(sequenced.clone());
-        if self.lines.len() > self.limits.history {
-            self.lines.pop_front();
+        self.messages.push_back(sequenced.clone());
+        if self.messages.len() > self.limits.history {
+            self.messages.pop_front();
         }
         Ok((sequenced, true))
     }
 
     /// Removes a message from the history. Returns it and the deletion event to broadcast, or `None` if it is not
     /// there.
-    pub fn delete(&mut self, position: (u64, u64), by: &Id) -> Option<(ChatLine, ChatLine)> {
+    pub fn delete(&mut self, position: (u64, u64), by: &Id) -> Option<(ChatMessage, ChatMessage)> {
         let at = self
-            .lines
+            .messages
             .iter()
-            .position(|l| (l.chat_epoch, l.cseq) == position && l.act.is_none())?;
-        let deleted = self.lines.remove(at)?;
-        let event = self.sequence(control_event(by, ChatEvent::Gone((deleted.chat_epoch, deleted.cseq))));
+            .position(|l| (l.chat_epoch, l.cseq) == position && l.event.is_none())?;
+        let deleted = self.messages.remove(at)?;
+        let event = self.sequence(control_event(
+            by,
+            ChatEvent::Deleted((deleted.chat_epoch, deleted.cseq)),
+        ));
         // Keep the event for subscribers that have the message and reconnect later.
-        self.lines.push_back(event.clone());
+        self.messages.push_back(event.clone());
         Some((deleted, event))
     }
 
     /// Assigns the next sequence number.
-    fn sequence(&mut self, line: ChatLine) -> ChatLine {
+    fn sequence(&mut self, message: ChatMessage) -> ChatMessage {
         self.next += 1;
-        ChatLine {
+        ChatMessage {
             chat_epoch: self.epoch,
             cseq: self.next - 1,
-            ..line
+            ..message
         }
     }
 
     /// The messages after `after`. Returns the whole history if `after` is from a future epoch, which happens after a
     /// restore.
     #[must_use]
-    pub fn after(&self, after: Option<(u64, u64)>) -> Vec<ChatLine> {
+    pub fn after(&self, after: Option<(u64, u64)>) -> Vec<ChatMessage> {
         let cursor = after.filter(|(epoch, _)| *epoch <= self.epoch).unwrap_or_default();
-        let later = self.lines.iter().filter(|l| (l.chat_epoch, l.cseq) > cursor);
+        let later = self.messages.iter().filter(|l| (l.chat_epoch, l.cseq) > cursor);
         later.cloned().collect()
     }
 
-    fn admit(&mut self, from: &Id, now_ms: u64, rules: &Rules) -> Result<(), ChatRefusal> {
+    fn admit(&mut self, from: &Id, now_ms: u64, rules: &SenderRules) -> Result<(), ChatError> {
         if now_ms.saturating_sub(self.second.0) >= 1_000 {
             self.second = (now_ms, 0);
         }
         if self.second.1 >= self.limits.room_per_s && !rules.is_moderator {
-            return Err(ChatRefusal::Rate);
+            return Err(ChatError::Rate);
         }
         let window_ms = self.limits.window_ms;
         let is_expired = |sent_at: &u64| now_ms.saturating_sub(*sent_at) >= window_ms;
@@ -208,7 +221,7 @@ impl ChatRoom {
             self.sent_times
                 .retain(|_, times| times.back().is_some_and(|t| !is_expired(t)));
             if self.sent_times.len() >= self.limits.senders {
-                return Err(ChatRefusal::Rate);
+                return Err(ChatError::Rate);
             }
         }
         let times = self.sent_times.entry(from.clone()).or_default();
@@ -216,13 +229,13 @@ impl ChatRoom {
             .back()
             .is_some_and(|last| now_ms.saturating_sub(*last) < rules.slow_ms)
         {
-            return Err(ChatRefusal::Slow);
+            return Err(ChatError::SlowMode);
         }
         while times.front().is_some_and(is_expired) {
             times.pop_front();
         }
         if times.len() >= self.limits.per_window {
-            return Err(ChatRefusal::Rate);
+            return Err(ChatError::Rate);
         }
         times.push_back(now_ms);
         self.second.1 += 1;
@@ -240,7 +253,7 @@ fn clean(text: &str, max: usize) -> Option<String> {
 
 /// The moderation settings as they apply to one message.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Rules {
+pub struct SenderRules {
     /// The sender is muted.
     pub muted: bool,
     /// The message contains a banned word.
@@ -251,44 +264,45 @@ pub struct Rules {
     pub is_moderator: bool,
 }
 
-impl Rules {
+impl SenderRules {
     /// Evaluates the settings at wall time `now_ms`. `banned` is the cluster-wide list of banned words.
     #[must_use]
-    pub fn of(house: &House, line: &ChatLine, banned: &[String], now_ms: u64) -> Rules {
-        let (who, is_moderator) = (&line.from, house.is_home_of(&line.from));
-        Rules {
+    pub fn of(settings: &ChatModeration, message: &ChatMessage, banned: &[String], now_ms: u64) -> SenderRules {
+        let (who, is_moderator) = (&message.from, settings.is_seller_or_moderator(&message.from));
+        SenderRules {
             is_moderator,
-            banned_word: !is_moderator && word_filter::contains_any(&line.text, house.words.iter().chain(banned)),
-            muted: house.silences(who, now_ms),
+            banned_word: !is_moderator
+                && word_filter::contains_any(&message.text, settings.banned_words.iter().chain(banned)),
+            muted: settings.is_muted(who, now_ms),
             slow_ms: if is_moderator {
                 0
             } else {
-                u64::from(house.slow_s) * 1_000
+                u64::from(settings.slow_mode_s) * 1_000
             },
         }
     }
 }
 
 /// Builds a control event.
-fn control_event(by: &Id, act: ChatEvent) -> ChatLine {
-    ChatLine {
+fn control_event(by: &Id, event: ChatEvent) -> ChatMessage {
+    ChatMessage {
         chat_epoch: 0,
         cseq: 0,
         from: by.clone(),
         name: String::new(),
         id: by.clone(),
         text: String::new(),
-        act: Some(act),
-        loud: false,
+        event: Some(event),
+        is_announcement: false,
         at_ms: 0,
     }
 }
 
 struct OpenChat {
     room: ChatRoom,
-    felt: ReactionCounts,
+    reactions: ReactionCounts,
     presence: PresenceTally,
-    lines: broadcast::Sender<ChatLine>,
+    subscribers: broadcast::Sender<ChatMessage>,
     /// Since when it has had no subscriber, from `ChatRegistry::started`. While it is set, `lines` has a buffer of one.
     idle_since: Option<Duration>,
 }
@@ -308,11 +322,11 @@ impl ChatRegistry {
     #[must_use]
     pub fn new(limits: ChatLimits, redis: RedisState) -> ChatRegistry {
         let chats = Arc::default();
-        if let Some(returns) = redis.recoveries() {
+        if let Some(recoveries) = redis.recoveries() {
             tokio::spawn(history_cache::rewrite_after_outages(
                 Arc::downgrade(&chats),
                 redis.clone(),
-                returns,
+                recoveries,
             ));
         }
         ChatRegistry {
@@ -328,57 +342,59 @@ impl ChatRegistry {
         &self,
         auction: &AuctionId,
         epoch: u64,
-        line: ChatLine,
-        rules: &Rules,
-    ) -> Result<ChatLine, ChatRefusal> {
+        message: ChatMessage,
+        rules: &SenderRules,
+    ) -> Result<ChatMessage, ChatError> {
         let now_ms = self.started.elapsed().as_millis() as u64;
         let mut chats = self.chats.lock();
-        let chat = self.open_room(&mut chats, auction, epoch).ok_or(ChatRefusal::Rate)?;
-        let (sequenced, new) = chat.room.post(line, now_ms, rules)?;
+        let chat = self.open_room(&mut chats, auction, epoch).ok_or(ChatError::Rate)?;
+        let (sequenced, new) = chat.room.post(message, now_ms, rules)?;
         if new {
             // Sending fails without subscribers, which is fine because the history has the message.
-            let _ = chat.lines.send(sequenced.clone());
+            let _ = chat.subscribers.send(sequenced.clone());
             self.redis.save_message(auction, &sequenced);
         }
         Ok(sequenced)
     }
 
     /// Deletes a message and returns it, if it is in the history.
-    pub fn delete(&self, auction: &AuctionId, epoch: u64, position: (u64, u64), by: &Id) -> Option<ChatLine> {
+    pub fn delete(&self, auction: &AuctionId, epoch: u64, position: (u64, u64), by: &Id) -> Option<ChatMessage> {
         let mut chats = self.chats.lock();
         let chat = self.open_room(&mut chats, auction, epoch)?;
         let (deleted, event) = chat.room.delete(position, by)?;
         self.redis.save_message(auction, &event);
-        let _ = chat.lines.send(event);
+        let _ = chat.subscribers.send(event);
         Some(deleted)
     }
 
     /// Records an edge's presence report, broadcasts new reaction totals, and returns the other edges' counts. It does
     /// not open a room: that would skip loading the history, and there would be no subscriber anyway.
-    pub fn react(&self, auction: &AuctionId, epoch: u64, report: &PresenceReport) -> RemotePresence {
+    pub fn report_presence(&self, auction: &AuctionId, epoch: u64, report: &PresenceReport) -> RemotePresence {
         let now_ms = self.started.elapsed().as_millis() as u64;
         let mut chats = self.chats.lock();
         let Some(chat) = chats.get_mut(auction).filter(|chat| chat.room.epoch == epoch) else {
             return RemotePresence::default();
         };
-        if report.felt != ReactionCounts::default() {
-            chat.felt
+        if report.reactions != ReactionCounts::default() {
+            chat.reactions
                 .iter_mut()
-                .zip(report.felt)
+                .zip(report.reactions)
                 .for_each(|(sum, more)| *sum = sum.saturating_add(more));
-            let _ = chat.lines.send(control_event(auction, ChatEvent::Felt(chat.felt)));
+            let _ = chat
+                .subscribers
+                .send(control_event(auction, ChatEvent::Reactions(chat.reactions)));
         }
         chat.presence.record(report, now_ms)
     }
 
     /// Broadcasts changed moderation settings.
-    pub fn publish_settings(&self, auction: &AuctionId, epoch: u64, house: Arc<House>) {
+    pub fn publish_settings(&self, auction: &AuctionId, epoch: u64, settings: Arc<ChatModeration>) {
         let mut chats = self.chats.lock();
         if let Some(chat) = self.open_room(&mut chats, auction, epoch) {
             let event = chat
                 .room
-                .sequence(control_event(&house.seller, ChatEvent::House(house.clone())));
-            let _ = chat.lines.send(event);
+                .sequence(control_event(&settings.seller, ChatEvent::Settings(settings.clone())));
+            let _ = chat.subscribers.send(event);
         }
     }
 
@@ -391,21 +407,21 @@ impl ChatRegistry {
         auction: &AuctionId,
         epoch: u64,
         after: Option<(u64, u64)>,
-        house: Option<Arc<House>>,
-    ) -> BoxStream<'static, ChatLine> {
+        settings: Option<Arc<ChatModeration>>,
+    ) -> BoxStream<'static, ChatMessage> {
         let mut chats = self.chats.lock();
         let Some(chat) = self.open_room(&mut chats, auction, epoch) else {
             return stream::empty().boxed();
         };
         if chat.idle_since.take().is_some() {
-            chat.lines = broadcast::channel(self.limits.follower_lag).0;
+            chat.subscribers = broadcast::channel(self.limits.subscriber_lag_max).0;
         }
         // Do both under the lock, so that no message falls between the history and the subscription.
         let history = chat.room.after(after);
-        let next = BroadcastStream::new(chat.lines.subscribe());
-        let rules = house.map(|house| control_event(&house.seller, ChatEvent::House(house.clone())));
-        let reactions =
-            (chat.felt != ReactionCounts::default()).then(|| control_event(auction, ChatEvent::Felt(chat.felt)));
+        let next = BroadcastStream::new(chat.subscribers.subscribe());
+        let rules = settings.map(|settings| control_event(&settings.seller, ChatEvent::Settings(settings.clone())));
+        let reactions = (chat.reactions != ReactionCounts::default())
+            .then(|| control_event(auction, ChatEvent::Reactions(chat.reactions)));
         stream::iter(rules.into_iter().chain(reactions).chain(history))
             .chain(
                 next.take_while(|l| std::future::ready(l.is_ok()))
@@ -416,7 +432,7 @@ impl ChatRegistry {
 
     /// The latest messages of an auction's chat.
     #[must_use]
-    pub fn recent(&self, auction: &AuctionId, limit: usize) -> Vec<ChatLine> {
+    pub fn recent(&self, auction: &AuctionId, limit: usize) -> Vec<ChatMessage> {
         let chats = self.chats.lock();
         let mut lines = chats.get(auction).map(|o| o.room.after(None)).unwrap_or_default();
         lines.split_off(lines.len().saturating_sub(limit))
@@ -436,18 +452,18 @@ impl ChatRegistry {
         if chats.get(auction).is_some_and(|o| o.room.epoch != epoch) {
             chats.remove(auction);
         }
-        if chats.len() >= self.limits.desks && !chats.contains_key(auction) {
-            chats.retain(|_, o| o.lines.receiver_count() > 0);
-            if chats.len() >= self.limits.desks {
+        if chats.len() >= self.limits.rooms_max && !chats.contains_key(auction) {
+            chats.retain(|_, o| o.subscribers.receiver_count() > 0);
+            if chats.len() >= self.limits.rooms_max {
                 return None;
             }
         }
         let limits = self.limits;
         Some(chats.entry(auction.clone()).or_insert_with(|| OpenChat {
             room: ChatRoom::new(epoch, limits),
-            felt: ReactionCounts::default(),
+            reactions: ReactionCounts::default(),
             presence: PresenceTally::default(),
-            lines: broadcast::channel(1).0,
+            subscribers: broadcast::channel(1).0,
             idle_since: Some(self.started.elapsed()),
         }))
     }

@@ -11,11 +11,11 @@ use crate::{
         AuctionPath, AuthUser, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
-    ports::{ChatEvent, ChatLine, ChatOrder, Freshness},
+    ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
 };
 use auction::{
     AuctionId, Id, Reason,
-    house::{Ask, Order},
+    house::{ModerationAction, ModerationCommand},
 };
 use axum::extract::State;
 use futures_util::StreamExt;
@@ -76,45 +76,48 @@ pub(crate) enum ModerationRequest {
 
 impl ModerationRequest {
     /// Validates the request and converts it to a port command.
-    fn into_command(self, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatOrder, Problem> {
+    fn into_command(self, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatCommand, Problem> {
         let unavailable = || Problem::edge(EdgeCode::Unavailable);
         let person = |who: &str| {
             Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
         };
         let rule = |order| {
-            ChatOrder::House(Ask {
+            ChatCommand::Settings(ModerationCommand {
                 auction: auction.clone(),
                 actor: user.actor(),
                 // The leader sets the time.
                 now_ms: 0,
-                order,
+                action: order,
             })
         };
         Ok(match self {
-            ModerationRequest::Slow { s } => rule(Order::Slow { s }),
-            ModerationRequest::Quiet { who, minutes } => rule(Order::Quiet {
-                who: person(&who)?,
-                for_ms: u64::from(minutes) * 60_000,
+            ModerationRequest::Slow { s } => rule(ModerationAction::SlowMode { interval_s: s }),
+            ModerationRequest::Quiet { who, minutes } => rule(ModerationAction::Mute {
+                user: person(&who)?,
+                duration_ms: u64::from(minutes) * 60_000,
             }),
-            ModerationRequest::Host { who, is } => rule(Order::Host { who: person(&who)?, is }),
+            ModerationRequest::Host { who, is } => rule(ModerationAction::SetModerator {
+                user: person(&who)?,
+                enabled: is,
+            }),
             ModerationRequest::Pin { text } if text.chars().count() > TEXT_MAX => {
                 return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
             }
-            ModerationRequest::Pin { text } => rule(Order::Pin {
+            ModerationRequest::Pin { text } => rule(ModerationAction::Pin {
                 text: text.trim().into(),
             }),
             ModerationRequest::Word { word, is } => {
                 let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
                 let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
-                rule(Order::Word {
+                rule(ModerationAction::BanWord {
                     word: word.ok_or_else(invalid)?,
-                    is,
+                    enabled: is,
                 })
             }
-            ModerationRequest::Announce { text } => ChatOrder::Announce {
+            ModerationRequest::Announce { text } => ChatCommand::Announce {
                 auction: auction.clone(),
                 actor: user.actor(),
-                line: ChatLine {
+                line: ChatMessage {
                     chat_epoch: 0,
                     cseq: 0,
                     from: user.id.clone(),
@@ -123,45 +126,48 @@ impl ModerationRequest {
                         .or_else(|| Id::parse(&base32(rand::random(), 12)))
                         .ok_or_else(unavailable)?,
                     text,
-                    act: None,
-                    loud: true,
+                    event: None,
+                    is_announcement: true,
                     at_ms: 0,
                 },
             },
-            ModerationRequest::Delete { chat_epoch, cseq } => ChatOrder::TakeBack {
+            ModerationRequest::Delete { chat_epoch, cseq } => ChatCommand::Delete {
                 auction: auction.clone(),
                 actor: user.actor(),
-                place: (chat_epoch, cseq),
+                position: (chat_epoch, cseq),
             },
         })
     }
 }
 
-impl From<&ChatOrder> for ModerationRequest {
-    fn from(order: &ChatOrder) -> ModerationRequest {
+impl From<&ChatCommand> for ModerationRequest {
+    fn from(order: &ChatCommand) -> ModerationRequest {
         match order {
-            ChatOrder::TakeBack {
-                place: (chat_epoch, cseq),
+            ChatCommand::Delete {
+                position: (chat_epoch, cseq),
                 ..
             } => ModerationRequest::Delete {
                 chat_epoch: *chat_epoch,
                 cseq: *cseq,
             },
-            ChatOrder::Announce { line, .. } => ModerationRequest::Announce {
+            ChatCommand::Announce { line, .. } => ModerationRequest::Announce {
                 text: line.text.clone(),
             },
-            ChatOrder::House(ask) => match &ask.order {
-                Order::Slow { s } => ModerationRequest::Slow { s: *s },
-                Order::Quiet { who, for_ms } => ModerationRequest::Quiet {
+            ChatCommand::Settings(ask) => match &ask.action {
+                ModerationAction::SlowMode { interval_s: s } => ModerationRequest::Slow { s: *s },
+                ModerationAction::Mute {
+                    user: who,
+                    duration_ms: for_ms,
+                } => ModerationRequest::Quiet {
                     who: who.into(),
                     minutes: u32::try_from(for_ms / 60_000).unwrap_or(u32::MAX),
                 },
-                Order::Host { who, is } => ModerationRequest::Host {
+                ModerationAction::SetModerator { user: who, enabled: is } => ModerationRequest::Host {
                     who: who.into(),
                     is: *is,
                 },
-                Order::Pin { text } => ModerationRequest::Pin { text: text.clone() },
-                Order::Word { word, is } => ModerationRequest::Word {
+                ModerationAction::Pin { text } => ModerationRequest::Pin { text: text.clone() },
+                ModerationAction::BanWord { word, enabled: is } => ModerationRequest::Word {
                     word: word.clone(),
                     is: *is,
                 },
@@ -187,12 +193,12 @@ pub(crate) async fn moderate(
     let chats = &state.ports.chats;
     let result = state
         .routes
-        .at_leader(shard, |node| chats.order(node, order.clone()))
+        .at_leader(shard, |node| chats.moderate(node, order.clone()))
         .await?;
     match result {
         Ok(house) => Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms()))),
         // The message to delete does not exist.
-        Err(Reason::Stale) => Err(Problem::edge(EdgeCode::NoLine)),
+        Err(Reason::Stale) => Err(Problem::edge(EdgeCode::MessageNotFound)),
         Err(reason) => Err(Problem::reason(reason)),
     }
 }
@@ -220,11 +226,11 @@ pub(crate) async fn settings(
         .await
         .ok()
         .flatten();
-    match first.and_then(|line| line.act) {
-        Some(ChatEvent::House(house)) if house.is_kept_by(&user.actor()) => {
+    match first.and_then(|line| line.event) {
+        Some(ChatEvent::Settings(house)) if house.may_moderate(&user.actor()) => {
             Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms())))
         }
-        Some(ChatEvent::House(_)) => Err(Problem::reason(Reason::Auth)),
+        Some(ChatEvent::Settings(_)) => Err(Problem::reason(Reason::Auth)),
         _ => Err(Problem::reason(Reason::NotFound)),
     }
 }

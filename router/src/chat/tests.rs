@@ -3,24 +3,24 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 use super::*;
 
-const NO_RULES: Rules = Rules {
+const NO_RULES: SenderRules = SenderRules {
     muted: false,
     banned_word: false,
     slow_ms: 0,
     is_moderator: false,
 };
 
-fn line(from: &str, id: &str, text: &str) -> ChatLine {
+fn line(from: &str, id: &str, text: &str) -> ChatMessage {
     let id_of = |text: &str| Id::parse(text).unwrap();
-    ChatLine {
+    ChatMessage {
         chat_epoch: 0,
         cseq: 0,
         from: id_of(from),
         name: from.to_owned(),
         id: id_of(id),
         text: text.to_owned(),
-        act: None,
-        loud: false,
+        event: None,
+        is_announcement: false,
         at_ms: 0,
     }
 }
@@ -32,22 +32,25 @@ async fn reactions_are_summed_and_sent_to_new_subscribers() {
     let there = registry.follow(&tea, 1, None, None);
     let feel = |auction: &AuctionId, reactions| {
         let report = PresenceReport {
-            felt: reactions,
+            reactions,
             ..PresenceReport::default()
         };
-        registry.react(auction, 1, &report)
+        registry.report_presence(auction, 1, &report)
     };
     feel(&Id::parse("cup").unwrap(), [1; 4]);
     assert_eq!(registry.chats.lock().len(), 1, "reactions open no room");
     feel(&tea, [1, 0, 2, 0]);
     feel(&tea, [0; 4]);
     feel(&tea, [0, 5, 0, 0]);
-    let reactions = |line: ChatLine| line.act;
+    let reactions = |line: ChatMessage| line.event;
     let received: Vec<_> = there.take(2).map(reactions).collect().await;
     let sums = [1, 5, 2, 0];
     assert_eq!(
         received,
-        [Some(ChatEvent::Felt([1, 0, 2, 0])), Some(ChatEvent::Felt(sums))]
+        [
+            Some(ChatEvent::Reactions([1, 0, 2, 0])),
+            Some(ChatEvent::Reactions(sums))
+        ]
     );
     let come: Vec<_> = registry
         .follow(&tea, 1, None, None)
@@ -55,7 +58,7 @@ async fn reactions_are_summed_and_sent_to_new_subscribers() {
         .map(reactions)
         .collect()
         .await;
-    assert_eq!(come, [Some(ChatEvent::Felt(sums))]);
+    assert_eq!(come, [Some(ChatEvent::Reactions(sums))]);
 }
 
 #[test]
@@ -73,12 +76,12 @@ fn messages_are_sequenced_once() {
         (0, "bob", "1", "hi", Ok((2, true))),
         (1, "ann", "1", "hi", Ok((1, false))),
         (1, "ann", "1", " hi ", Ok((1, false))),
-        (1, "ann", "1", "ho", Err(ChatRefusal::DupBody)),
-        (2, "ann", "2", "", Err(ChatRefusal::Invalid)),
-        (2, "ann", "2", "a\u{7}b", Err(ChatRefusal::Invalid)),
+        (1, "ann", "1", "ho", Err(ChatError::DupBody)),
+        (2, "ann", "2", "", Err(ChatError::Invalid)),
+        (2, "ann", "2", "a\u{7}b", Err(ChatError::Invalid)),
         (3, "ann", "2", "two", Ok((3, true))),
         (4, "ann", "3", "three", Ok((4, true))),
-        (5, "ann", "4", "four", Err(ChatRefusal::Rate)),
+        (5, "ann", "4", "four", Err(ChatError::Rate)),
         (5, "bob", "2", "mine", Ok((5, true))),
         (100, "ann", "4", "four", Ok((6, true))),
     ];
@@ -98,7 +101,7 @@ fn messages_are_sequenced_once() {
 
 #[test]
 fn a_room_continues_the_previous_leaders_history() {
-    let old = |cseq: u64, text: &str| ChatLine {
+    let old = |cseq: u64, text: &str| ChatMessage {
         chat_epoch: 3,
         cseq,
         ..line("ann", &format!("{cseq}"), text)
@@ -117,8 +120,8 @@ fn a_room_continues_the_previous_leaders_history() {
     assert_eq!(after(Some((4, 9))), ["five"]);
     let (deleted, event) = chat.delete((3, 4), &Id::parse("ann").unwrap()).unwrap();
     assert_eq!(
-        (deleted.text.as_str(), event.act),
-        ("four", Some(ChatEvent::Gone((3, 4))))
+        (deleted.text.as_str(), event.event),
+        ("four", Some(ChatEvent::Deleted((3, 4))))
     );
 }
 
@@ -132,7 +135,7 @@ fn new_senders_wait_while_the_sender_table_is_full() {
     let mut chat = ChatRoom::new(1, limits);
     assert!(chat.post(line("a", "1", "x"), 0, &NO_RULES).is_ok());
     assert!(chat.post(line("b", "1", "x"), 50, &NO_RULES).is_ok());
-    assert_eq!(chat.post(line("c", "1", "x"), 60, &NO_RULES), Err(ChatRefusal::Rate));
+    assert_eq!(chat.post(line("c", "1", "x"), 60, &NO_RULES), Err(ChatError::Rate));
     assert!(chat.post(line("c", "1", "x"), 101, &NO_RULES).is_ok());
 }
 
@@ -143,7 +146,7 @@ fn moderators_bypass_the_room_rate_limit() {
         ..ChatLimits::default()
     };
     let mut chat = ChatRoom::new(1, limits);
-    let is_moderator = Rules {
+    let is_moderator = SenderRules {
         is_moderator: true,
         ..NO_RULES
     };
@@ -151,7 +154,7 @@ fn moderators_bypass_the_room_rate_limit() {
     for (at, from, rules, event) in [
         (500, "a", &NO_RULES, Ok(true)),
         (900, "b", &NO_RULES, Ok(true)),
-        (999, "c", &NO_RULES, Err(ChatRefusal::Rate)),
+        (999, "c", &NO_RULES, Err(ChatError::Rate)),
         (999, "sue", &is_moderator, Ok(true)),
         (1_000, "c", &NO_RULES, Ok(true)),
     ] {
@@ -190,7 +193,7 @@ async fn a_subscription_gets_history_then_new_messages_and_ends_with_the_epoch()
 async fn a_lagging_subscription_ends_and_can_resume() {
     let registry = ChatRegistry::new(
         ChatLimits {
-            follower_lag: 4,
+            subscriber_lag_max: 4,
             per_window: 1_000,
             ..ChatLimits::default()
         },
@@ -211,22 +214,22 @@ async fn a_lagging_subscription_ends_and_can_resume() {
 #[test]
 fn moderation_rules_apply_before_sequencing() {
     let mut chat = ChatRoom::new(1, ChatLimits::default());
-    let slow = Rules {
+    let slow = SenderRules {
         slow_ms: 30_000,
         ..NO_RULES
     };
-    let quiet = Rules {
+    let quiet = SenderRules {
         muted: true,
         ..NO_RULES
     };
     // at_ms | from | id | rules | expected
     for (at, from, id, rules, event) in [
         (0, "ann", "1", &slow, Ok(true)),
-        (29_999, "ann", "2", &slow, Err(ChatRefusal::Slow)),
+        (29_999, "ann", "2", &slow, Err(ChatError::SlowMode)),
         (29_999, "bob", "1", &slow, Ok(true)),
         (30_000, "ann", "2", &slow, Ok(true)),
         (30_001, "ann", "2", &slow, Ok(false)),
-        (30_002, "ann", "3", &quiet, Err(ChatRefusal::Quiet)),
+        (30_002, "ann", "3", &quiet, Err(ChatError::Muted)),
         (30_003, "ann", "3", &NO_RULES, Ok(true)),
     ] {
         assert_eq!(
@@ -247,11 +250,11 @@ async fn a_deletion_reaches_current_and_new_subscribers() {
     let follower = registry.follow(&tea, 1, Some((1, 2)), None);
     assert!(registry.delete(&tea, 1, (1, 1), &ann).is_some());
     assert_eq!(registry.delete(&tea, 1, (1, 1), &ann), None, "once");
-    let received: Vec<ChatLine> = follower.take(1).collect().await;
+    let received: Vec<ChatMessage> = follower.take(1).collect().await;
     assert_eq!(
-        (received[0].cseq, &received[0].act),
-        (3, &Some(ChatEvent::Gone((1, 1))))
+        (received[0].cseq, &received[0].event),
+        (3, &Some(ChatEvent::Deleted((1, 1))))
     );
-    let come: Vec<ChatLine> = registry.follow(&tea, 1, None, None).take(2).collect().await;
+    let come: Vec<ChatMessage> = registry.follow(&tea, 1, None, None).take(2).collect().await;
     assert_eq!([come[0].text.as_str(), come[1].text.as_str()], ["2", ""]);
 }

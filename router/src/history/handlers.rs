@@ -15,7 +15,7 @@ use crate::{
     ports::Freshness,
     search::{self, handlers::PageQuery},
 };
-use archive::{Note, Place};
+use archive::{Cursor, Record};
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use futures_util::future::join_all;
@@ -45,7 +45,7 @@ pub(crate) async fn page<T: DeserializeOwned>(
         .as_ref()
         .ok_or_else(search::handlers::archive_unavailable)?;
     let notes = if archive.is_shared() {
-        let notes = archive.notes(list, after, limit).await;
+        let notes = archive.records(list, after, limit).await;
         notes.map_err(|_| search::handlers::archive_unavailable())?
     } else {
         merge_from_all_nodes(state, list, after, limit, require_all).await?
@@ -60,18 +60,18 @@ pub(crate) async fn page<T: DeserializeOwned>(
 async fn merge_from_all_nodes(
     state: &Arc<AppState>,
     list: &str,
-    after: Option<Place>,
+    after: Option<Cursor>,
     limit: usize,
     require_all: bool,
-) -> Result<Vec<Note>, Problem> {
+) -> Result<Vec<Record>, Problem> {
     let (map, chats) = (state.routes.map(), &state.ports.chats);
     let nodes = map.nodes.keys();
-    let responses = join_all(nodes.map(|node| chats.notes(*node, list, after.clone(), limit))).await;
+    let responses = join_all(nodes.map(|node| chats.archive_records(*node, list, after.clone(), limit))).await;
     let failed = responses.iter().filter(|responses| responses.is_err()).count();
     if failed == responses.len() || (require_all && failed > 0) {
         return Err(search::handlers::archive_unavailable());
     }
-    let mut notes: BTreeMap<(Reverse<u64>, String), Note> = BTreeMap::new();
+    let mut notes: BTreeMap<(Reverse<u64>, String), Record> = BTreeMap::new();
     for note in responses.into_iter().flatten().flatten() {
         let known = notes
             .entry((Reverse(note.at_ms), note.id.clone()))

@@ -7,10 +7,10 @@ use crate::{
     accounts::name_cache::is_registered,
     chat::moderation::ModerationRequest,
     dto::{AuctionBody, EventBody},
-    ports::{ChatLine, ChatOrder},
+    ports::{ChatCommand, ChatMessage},
 };
-use archive::Note;
-use auction::{AuctionId, AuctionView, Event, Id, house::House, order};
+use archive::Record;
+use auction::{AuctionId, AuctionView, Event, Id, house::ChatModeration, order};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -117,10 +117,10 @@ pub fn order(view: &AuctionView, order: &order::Order) -> String {
         auction: (&view.id).into(),
         title: view.definition.title.clone(),
         seller: (&order.seller).into(),
-        to: (&order.to).into(),
+        to: (&order.buyer).into(),
         amount: order.amount,
         currency: order.currency.as_str().into(),
-        stage: order.stage.word().into(),
+        stage: order.status.as_str().into(),
         offer: order.offer,
         changed_ms: order.changed_ms,
     })
@@ -129,7 +129,7 @@ pub fn order(view: &AuctionView, order: &order::Order) -> String {
 /// The record of a chat message. `gone_by` is the moderator who deleted it. A registered user's name is not stored,
 /// because the account may be deleted later.
 #[must_use]
-pub fn chat_message(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) -> Note {
+pub fn chat_message(auction: &AuctionId, line: &ChatMessage, gone_by: Option<&Id>) -> Record {
     let body = ChatRecord {
         at_ms: line.at_ms,
         chat_epoch: line.chat_epoch,
@@ -141,10 +141,10 @@ pub fn chat_message(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) 
             line.name.clone()
         },
         text: line.text.clone(),
-        loud: line.loud,
+        loud: line.is_announcement,
         gone_by: gone_by.map(Into::into),
     };
-    Note {
+    Record {
         list: format!("chat/{auction}"),
         at_ms: line.at_ms,
         // Inverted, so that messages of the same millisecond also sort newest first.
@@ -156,8 +156,8 @@ pub fn chat_message(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) 
 
 /// A copy of the message for a registered sender's data export. It survives deletion by a moderator.
 #[must_use]
-pub fn own_chat_message(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
-    is_registered(&line.from).then(|| Note {
+pub fn own_chat_message(auction: &AuctionId, line: &ChatMessage) -> Option<Record> {
+    is_registered(&line.from).then(|| Record {
         list: format!("said/{}", line.from),
         body: json(&OwnChatRecord {
             auction: auction.into(),
@@ -170,11 +170,11 @@ pub fn own_chat_message(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
 
 /// The moderation log record, plus an audit entry if the actor is not the chat's seller or one of its moderators.
 #[must_use]
-pub fn moderation(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
+pub fn moderation(order: &ChatCommand, house: &ChatModeration, at_ms: u64) -> Vec<Record> {
     let (auction, actor) = (order.auction(), order.actor());
     let request = json(&ModerationRequest::from(order));
     let mut notes = Vec::new();
-    if !house.is_home_of(&actor.id) {
+    if !house.is_seller_or_moderator(&actor.id) {
         notes.push(audit_entry(
             at_ms,
             actor.id.as_str(),
@@ -184,7 +184,7 @@ pub fn moderation(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
     }
     if let Ok(order) = RawValue::from_string(request) {
         let by = (&actor.id).into();
-        notes.push(Note {
+        notes.push(Record {
             list: format!("kept/{auction}"),
             at_ms,
             id: random_id(),
@@ -197,8 +197,8 @@ pub fn moderation(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
 
 /// The audit entry of a staff action.
 #[must_use]
-pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Note {
-    Note {
+pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Record {
+    Record {
         list: "audit".into(),
         at_ms,
         id: random_id(),

@@ -21,7 +21,7 @@ use crate::{
 };
 use auction::{
     Id, Reason, Rights,
-    goods::{Good, Stage, Step},
+    goods::{ItemMedia, JobStatus, MediaAction},
 };
 use axum::{
     body::Body,
@@ -87,31 +87,35 @@ pub(crate) struct Gallery {
 }
 
 impl Gallery {
-    fn of(state: &AppState, auction: &Id, goods: &[Good], own: bool) -> Gallery {
-        let shared = state.ports.goods.as_ref().is_none_or(goods::Store::is_shared);
+    fn of(state: &AppState, auction: &Id, goods: &[ItemMedia], own: bool) -> Gallery {
+        let shared = state
+            .ports
+            .media_store
+            .as_ref()
+            .is_none_or(goods::MediaStore::is_shared);
         let (map, me) = (state.routes.map(), state.ports.map.me());
         let items = goods
             .iter()
-            .filter(|good| good.stage == Stage::Ready || own && good.stage != Stage::Gone)
+            .filter(|good| good.status == JobStatus::Ready || own && good.status != JobStatus::Deleted)
             .map(|good| {
                 // Without a shared store, only the node that processed it has the files.
                 let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id.0 == good.node;
                 let node = map.nodes.values().find(is_remote_holder);
                 let host = match node {
                     Some(node) => node.http.as_str(),
-                    None if shared => state.options.items_url.as_str(),
+                    None if shared => state.options.media_cdn_url.as_str(),
                     None => "",
                 };
-                let is_ready = good.stage == Stage::Ready;
+                let is_ready = good.status == JobStatus::Ready;
                 MediaBody {
                     id: String::from(&good.id),
-                    kind: good.kind.word(),
+                    kind: good.kind.as_str(),
                     name: good.name.clone(),
-                    work: good.stage.word(),
-                    done_ppm: good.done_ppm,
-                    why: Some(good.said.clone()).filter(|why| !is_ready && !why.is_empty()),
+                    work: good.status.as_str(),
+                    done_ppm: good.progress_ppm,
+                    why: Some(good.detail.clone()).filter(|why| !is_ready && !why.is_empty()),
                     at: base_url(state, host, auction, &good.id),
-                    shown: is_ready.then(|| serde_json::from_str(&good.said).ok()).flatten(),
+                    shown: is_ready.then(|| serde_json::from_str(&good.detail).ok()).flatten(),
                 }
             });
         Gallery { items: items.collect() }
@@ -121,7 +125,7 @@ impl Gallery {
 /// The base URL of an image's or video's files, signed if URLs expire.
 fn base_url(state: &AppState, host: &str, auction: &Id, good: &Id) -> String {
     let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
-    let period_ms = u64::from(state.options.items_sign_h) * 3_600_000;
+    let period_ms = u64::from(state.options.signed_url_hours) * 3_600_000;
     if period_ms == 0 {
         return plain;
     }
@@ -174,12 +178,12 @@ pub(crate) async fn arrange(
     Json(order): Json<ReorderRequest>,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limit_command(&user)?;
-    if order.ids.len() > auction::goods::GOODS_MAX {
+    if order.ids.len() > auction::goods::MEDIA_PER_ITEM_MAX {
         return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
     }
     // Malformed ids are ignored like unknown ones.
     let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();
-    let goods = worker::command(&state, &auction, user.actor(), Step::Arrange { ids }).await?;
+    let goods = worker::command(&state, &auction, user.actor(), MediaAction::Reorder { ids }).await?;
     let goods = goods.map_err(Problem::reason)?;
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
 }
@@ -198,7 +202,7 @@ pub(crate) async fn delete(
         Id::parse(&auction).ok_or_else(not_found)?,
         Id::parse(&good).ok_or_else(not_found)?,
     );
-    let step = Step::Drop { id: id.clone() };
+    let step = MediaAction::Delete { id: id.clone() };
     let goods = match worker::command(&state, &auction, user.actor(), step).await? {
         Err(Reason::NotFound) => {
             let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
@@ -211,7 +215,7 @@ pub(crate) async fn delete(
         result => result.map_err(Problem::reason)?,
     };
     // Without a shared store, the node that has the files deletes them on its next poll.
-    if let Some(store) = &state.ports.goods {
+    if let Some(store) = &state.ports.media_store {
         worker::delete_files(store, &auction, &id).await;
     }
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
@@ -261,7 +265,7 @@ pub(crate) async fn file(
     Path((auction, good, name)): Path<(String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    if state.options.items_sign_h > 0 {
+    if state.options.signed_url_hours > 0 {
         return Err(Problem::reason(Reason::Auth).with_detail("this URL must be signed"));
     }
     send(&state, &auction, &good, &name, &headers, ONE_YEAR_S).await
@@ -325,7 +329,7 @@ async fn send_one(
         || Id::parse(good).is_none()
         || !is_name(name)
         // The metadata stored next to the files is private.
-        || matches!(goods::kind(name), "application/octet-stream" | "application/json")
+        || matches!(goods::content_type(name), "application/octet-stream" | "application/json")
     {
         return Err(not_found());
     }
@@ -333,7 +337,7 @@ async fn send_one(
         tracing::warn!(%why, "failed to read an item media file");
         Problem::edge(EdgeCode::Unavailable).with_detail("the media store is unavailable")
     };
-    let store = state.ports.goods.as_ref().ok_or_else(not_found)?;
+    let store = state.ports.media_store.as_ref().ok_or_else(not_found)?;
     let size = store
         .size(auction, good, name)
         .await
@@ -359,7 +363,7 @@ async fn send_one(
         .await
         .map_err(unavailable)?;
     Ok(with_cache_headers(
-        file_response(Body::from_stream(bytes), goods::kind(name), size, range, part),
+        file_response(Body::from_stream(bytes), goods::content_type(name), size, range, part),
         &etag,
         cache_control,
     ))

@@ -15,7 +15,7 @@ use crate::{
 };
 use auction::{
     Id, Reason, Rights,
-    goods::{self, Job, Sought, Step},
+    goods::{self, JobFilter, MediaAction, MediaJob},
 };
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -49,17 +49,21 @@ pub(crate) struct JobBody {
     at_ms: u64,
 }
 
-impl From<Job> for JobBody {
-    fn from(job: Job) -> JobBody {
-        let Job { auction, seller, good } = job;
+impl From<MediaJob> for JobBody {
+    fn from(job: MediaJob) -> JobBody {
+        let MediaJob {
+            auction,
+            seller,
+            media: good,
+        } = job;
         JobBody {
             id: String::from(&good.id),
             auction: String::from(&auction),
             seller: String::from(&seller),
-            kind: good.kind.word(),
-            work: good.stage.word(),
-            tries: good.tries,
-            why: Some(good.said).filter(|why| !why.is_empty()),
+            kind: good.kind.as_str(),
+            work: good.status.as_str(),
+            tries: good.attempts,
+            why: Some(good.detail).filter(|why| !why.is_empty()),
             at_ms: good.until_ms,
         }
     }
@@ -90,14 +94,17 @@ pub(crate) async fn list(
     }
     let limit = params.limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
     let after = search::handlers::after(params.cursor.as_deref())?;
-    let filter = Sought::Behind(after.and_then(|(since_ms, id)| Some((since_ms, Id::parse(&id)?))));
+    let filter = JobFilter::UnfinishedAfter(after.and_then(|(since_ms, id)| Some((since_ms, Id::parse(&id)?))));
     let (map, shards) = (state.routes.map(), &state.ports.shards);
     let result = join_all(map.nodes.keys().map(|node| shards.jobs(*node, &filter, limit))).await;
     if result.iter().all(Result::is_err) {
         return Err(Problem::edge(EdgeCode::Unavailable).with_detail("no node is reachable"));
     }
-    let jobs = goods::first(result.into_iter().flatten().flatten().collect(), limit);
-    let last = jobs.last().filter(|_| jobs.len() == limit).map(|job| job.good.place());
+    let jobs = goods::first_page(result.into_iter().flatten().flatten().collect(), limit);
+    let last = jobs
+        .last()
+        .filter(|_| jobs.len() == limit)
+        .map(|job| job.media.sort_key());
     let next = last.map(|(since_ms, id)| search::handlers::cursor(since_ms, id.as_str()));
     let items = jobs.into_iter().map(JobBody::from).collect();
     Ok(axum::Json(JobPage { items, next }))
@@ -116,13 +123,13 @@ pub(crate) async fn retry(
     if !user.rights.has(Rights::OPERATOR) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
-    let not_found = || Problem::edge(EdgeCode::NoWork);
+    let not_found = || Problem::edge(EdgeCode::JobNotFound);
     let auction = Id::parse(&auction).ok_or_else(not_found)?;
     let id = Id::parse(&good).ok_or_else(not_found)?;
-    let result = worker::command(&state, &auction, user.actor(), Step::Again { id: id.clone() }).await?;
+    let result = worker::command(&state, &auction, user.actor(), MediaAction::Retry { id: id.clone() }).await?;
     result.map_err(|reason| match reason {
         Reason::NotFound => not_found(),
-        Reason::Stale => Problem::edge(EdgeCode::NotGivenUp),
+        Reason::Stale => Problem::edge(EdgeCode::JobNotFailed),
         reason => Problem::reason(reason),
     })?;
     state.audit(&user, &format!("retry {id} of {auction}"), None);

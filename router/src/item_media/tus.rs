@@ -24,8 +24,8 @@ use crate::{
 };
 use auction::{
     Id, Reason,
-    goods::{GOODS_MAX, Step, count},
-    phase::{self, enter},
+    goods::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted},
+    phase::{self, check_access},
 };
 use axum::{
     body::Body,
@@ -36,7 +36,7 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::{StreamExt, stream};
-use goods::{FILM_MAX, Head, Kind, PICTURE_MAX, SNIFF, Store};
+use goods::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMeta, VIDEO_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
@@ -73,7 +73,7 @@ fn tus_response(status: StatusCode, headers: &[(HeaderName, u64)]) -> Response {
 pub(crate) async fn capabilities() -> Response {
     let mut response = tus_response(
         StatusCode::NO_CONTENT,
-        &[(HeaderName::from_static("tus-max-size"), FILM_MAX)],
+        &[(HeaderName::from_static("tus-max-size"), VIDEO_BYTES_MAX)],
     );
     let (headers, can) = (response.headers_mut(), HeaderValue::from_static("creation,termination"));
     headers.insert(HeaderName::from_static("tus-version"), VERSION);
@@ -114,15 +114,15 @@ fn file_name(headers: &HeaderMap) -> Option<String> {
     Some(printable.take(NAME_MAX).collect())
 }
 
-fn store(state: &AppState) -> Result<&Store, Problem> {
+fn store(state: &AppState) -> Result<&MediaStore, Problem> {
     let none = || Problem::edge(EdgeCode::Unavailable).with_detail("this node does not accept uploads");
-    state.ports.goods.as_ref().ok_or_else(none)
+    state.ports.media_store.as_ref().ok_or_else(none)
 }
 
 /// On a local disk, free space for the Raft log takes priority over uploads.
-fn check_free_space(store: &Store, bytes: u64) -> Result<(), Problem> {
+fn check_free_space(store: &MediaStore, bytes: u64) -> Result<(), Problem> {
     let full = || Problem::edge(EdgeCode::DiskFull);
-    store.has_room(bytes).then_some(()).ok_or_else(full)
+    store.has_space(bytes).then_some(()).ok_or_else(full)
 }
 
 fn store_unavailable(why: object_store::Error) -> Problem {
@@ -149,19 +149,21 @@ pub(crate) async fn create(
     if view.definition.seller != user.id {
         return Err(Problem::reason(Reason::Auth).with_detail("only the seller may upload images and videos"));
     }
-    enter(view.phase, phase::Door::Goods).map_err(Problem::reason)?;
+    check_access(view.phase, phase::Access::ItemMedia).map_err(Problem::reason)?;
     if bytes == 0 {
         return Err(Problem::edge(EdgeCode::BadRequest).with_detail("the file must not be empty"));
     }
-    if bytes > FILM_MAX {
-        return Err(Problem::edge(EdgeCode::TooLarge).with_detail(format!("at most {FILM_MAX} bytes")));
+    if bytes > VIDEO_BYTES_MAX {
+        return Err(Problem::edge(EdgeCode::TooLarge).with_detail(format!("at most {VIDEO_BYTES_MAX} bytes")));
     }
-    if count(&worker::read_gallery(&state, &auction).await?) >= GOODS_MAX {
-        return Err(Problem::reason(Reason::Invalid).with_detail(format!("at most {GOODS_MAX} images and videos")));
+    if count_undeleted(&worker::read_gallery(&state, &auction).await?) >= MEDIA_PER_ITEM_MAX {
+        return Err(
+            Problem::reason(Reason::Invalid).with_detail(format!("at most {MEDIA_PER_ITEM_MAX} images and videos"))
+        );
     }
     check_free_space(store, bytes)?;
     let upload = hex::encode(rand::random::<[u8; 16]>());
-    let head = Head {
+    let head = UploadMeta {
         auction: String::from(&auction),
         owner: String::from(&user.id),
         name: file_name(&headers).unwrap_or_default(),
@@ -171,7 +173,7 @@ pub(crate) async fn create(
         bytes,
         since_ms: wall_ms(),
     };
-    store.begin(&upload, &head).await.map_err(store_unavailable)?;
+    store.create_upload(&upload, &head).await.map_err(store_unavailable)?;
     let mut response = tus_response(StatusCode::CREATED, &[]);
     // Without a shared store, the upload can continue only on this node.
     let is_alone = state.routes.map().nodes.len() < 2;
@@ -187,20 +189,20 @@ pub(crate) async fn create(
 }
 
 /// Loads an upload that belongs to the caller.
-async fn own_upload(store: &Store, upload: &str, user: &User) -> Result<Head, Problem> {
+async fn own_upload(store: &MediaStore, upload: &str, user: &User) -> Result<UploadMeta, Problem> {
     // Validate the id, because it becomes part of a storage path.
     let id = Id::parse(upload).ok_or_else(|| Problem::reason(Reason::NotFound))?;
-    let head = store.head(id.as_str()).await.map_err(store_unavailable)?;
+    let head = store.upload_meta(id.as_str()).await.map_err(store_unavailable)?;
     let head = head.filter(|head| head.owner == user.id.as_str());
     head.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such upload"))
 }
 
 /// The upload's offset. Deletes an upload that exceeds its declared length, which a direct `PUT` to the bucket can
 /// cause.
-async fn current_offset(store: &Store, upload: &str, head: &Head) -> Result<u64, Problem> {
+async fn current_offset(store: &MediaStore, upload: &str, head: &UploadMeta) -> Result<u64, Problem> {
     let position = store.offset(upload).await.map_err(store_unavailable)?;
     if position > head.bytes {
-        store.end(upload).await.map_err(store_unavailable)?;
+        store.delete_upload(upload).await.map_err(store_unavailable)?;
         return Err(Problem::edge(EdgeCode::TooLarge).with_detail("the upload exceeds Upload-Length"));
     }
     Ok(position)
@@ -261,10 +263,10 @@ pub(crate) async fn append(
         Some((next, body))
     });
     let position = store
-        .take(&upload, position, head.bytes - position, Box::pin(body))
+        .append(&upload, position, head.bytes - position, Box::pin(body))
         .await
         .map_err(store_unavailable)?;
-    let is_new = from < SNIFF as u64 && position >= SNIFF as u64;
+    let is_new = from < SNIFF_BYTES as u64 && position >= SNIFF_BYTES as u64;
     if is_new || position == head.bytes {
         sniff_kind(store, &upload, &head).await?;
     }
@@ -275,51 +277,57 @@ pub(crate) async fn append(
 }
 
 /// Sniffs the upload's type. Deletes an upload that is unsupported or too large.
-async fn sniff_kind(store: &Store, upload: &str, head: &Head) -> Result<Kind, Problem> {
-    let first = store.first(upload).await.map_err(store_unavailable)?;
+async fn sniff_kind(store: &MediaStore, upload: &str, head: &UploadMeta) -> Result<MediaKind, Problem> {
+    let first = store.magic_bytes(upload).await.map_err(store_unavailable)?;
     let refused = match goods::sniff(&first) {
-        Some(Kind::Picture) if head.bytes > PICTURE_MAX => {
-            Problem::edge(EdgeCode::TooLarge).with_detail(format!("an image may have at most {PICTURE_MAX} bytes"))
+        Some(MediaKind::Image) if head.bytes > IMAGE_BYTES_MAX => {
+            Problem::edge(EdgeCode::TooLarge).with_detail(format!("an image may have at most {IMAGE_BYTES_MAX} bytes"))
         }
         Some(kind) => return Ok(kind),
         None => {
             Problem::edge(EdgeCode::Unsupported).with_detail("JPEG, PNG, GIF, WebP; MP4, QuickTime, WebM, Matroska")
         }
     };
-    store.end(upload).await.map_err(store_unavailable)?;
+    store.delete_upload(upload).await.map_err(store_unavailable)?;
     Err(refused)
 }
 
 /// Whether the auction's shard already knows this upload.
-async fn is_registered(state: &AppState, upload: &str, head: &Head) -> Result<bool, Problem> {
+async fn is_registered(state: &AppState, upload: &str, head: &UploadMeta) -> Result<bool, Problem> {
     let auction = Id::parse(&head.auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let goods = worker::read_gallery(state, &auction).await?;
     Ok(goods.iter().any(|good| good.id.as_str() == upload))
 }
 
 /// Registers a complete upload with the auction's shard and starts processing it. Idempotent.
-async fn complete(state: &Arc<AppState>, store: &Store, upload: &str, head: &Head, user: &User) -> Result<(), Problem> {
+async fn complete(
+    state: &Arc<AppState>,
+    store: &MediaStore,
+    upload: &str,
+    head: &UploadMeta,
+    user: &User,
+) -> Result<(), Problem> {
     let not_found = || Problem::reason(Reason::NotFound);
     let (auction, id) = (
         Id::parse(&head.auction).ok_or_else(not_found)?,
         Id::parse(upload).ok_or_else(not_found)?,
     );
     let kind = match sniff_kind(store, upload, head).await? {
-        Kind::Picture => auction::goods::Kind::Picture,
-        Kind::Film => auction::goods::Kind::Film,
+        MediaKind::Image => auction::goods::MediaKind::Image,
+        MediaKind::Video => auction::goods::MediaKind::Video,
     };
     if is_registered(state, upload, head).await? {
         return Ok(());
     }
-    let step = Step::Add {
+    let step = MediaAction::Add {
         id: id.clone(),
         kind,
         name: head.name.clone(),
         node: state.ports.map.me().0,
-        for_ms: worker::LEASE.as_millis() as u64,
+        lease_ms: worker::LEASE.as_millis() as u64,
     };
     if let Err(reason) = worker::command(state, &auction, user.actor(), step).await? {
-        store.end(upload).await.map_err(store_unavailable)?;
+        store.delete_upload(upload).await.map_err(store_unavailable)?;
         return Err(Problem::reason(reason));
     }
     worker::spawn_job(state, auction, id, kind);
@@ -336,7 +344,7 @@ pub(crate) async fn terminate(
 ) -> Result<Response, Problem> {
     let store = store(&state)?;
     own_upload(store, &upload, &user).await?;
-    store.end(&upload).await.map_err(store_unavailable)?;
+    store.delete_upload(&upload).await.map_err(store_unavailable)?;
     Ok(tus_response(StatusCode::NO_CONTENT, &[]))
 }
 
@@ -392,6 +400,6 @@ pub(crate) async fn presign(
     if chunk.offset >= head.bytes {
         return Err(Problem::reason(Reason::Invalid).with_detail("offset: beyond the upload's length"));
     }
-    let url = store.door(&upload, chunk.offset).await.map_err(store_unavailable)?;
+    let url = store.presign(&upload, chunk.offset).await.map_err(store_unavailable)?;
     Ok(axum::Json(PresignedUrl { url }))
 }

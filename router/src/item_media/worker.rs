@@ -15,11 +15,11 @@
 use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
 use auction::{
     Actor, AuctionId, Id, Reason, Rights,
-    goods::{Ask, Good, Job, Kind, Shown, Sought, Stage, Step},
+    goods::{ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult},
 };
 use bytes::Bytes;
 use futures_util::future::join_all;
-use goods::{Failed, Store};
+use goods::{MediaStore, ProcessError};
 use placement::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -58,32 +58,37 @@ struct ManifestEntry {
 }
 
 /// Applies a media command at the shard's leader and saves the resulting manifest.
-pub(crate) async fn command(state: &AppState, auction: &AuctionId, actor: Actor, step: Step) -> Result<Shown, Problem> {
+pub(crate) async fn command(
+    state: &AppState,
+    auction: &AuctionId,
+    actor: Actor,
+    step: MediaAction,
+) -> Result<MediaResult, Problem> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
-    let request = Ask {
+    let request = MediaCommand {
         auction: auction.clone(),
         actor,
         // The leader sets the time.
         now_ms: 0,
-        step,
+        action: step,
     };
     let response = state.routes.at_leader(shard, |node| {
         let request = Some(request.clone());
-        async move { shards.goods(node, shard, auction, request).await }
+        async move { shards.media_command(node, shard, auction, request).await }
     });
     let result = response.await?;
-    if let (Ok(goods), Some(store)) = (&result, &state.ports.goods) {
+    if let (Ok(goods), Some(store)) = (&result, &state.ports.media_store) {
         save_manifest(store, auction, goods).await;
     }
     Ok(result)
 }
 
 /// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
-pub(crate) async fn read_gallery(state: &AppState, auction: &AuctionId) -> Result<Arc<Vec<Good>>, Problem> {
+pub(crate) async fn read_gallery(state: &AppState, auction: &AuctionId) -> Result<Arc<Vec<ItemMedia>>, Problem> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
     let response = state
         .routes
-        .nearest(shard, |node| shards.goods(node, shard, auction, None));
+        .nearest(shard, |node| shards.media_command(node, shard, auction, None));
     match response.await? {
         Ok(goods) => Ok(goods),
         Err(Reason::NotFound) => Ok(Arc::new(load_manifest(state, auction).await.unwrap_or_default())),
@@ -91,14 +96,14 @@ pub(crate) async fn read_gallery(state: &AppState, auction: &AuctionId) -> Resul
     }
 }
 
-async fn save_manifest(store: &Store, auction: &AuctionId, goods: &[Good]) {
-    let ready = goods.iter().filter(|good| good.stage == Stage::Ready);
+async fn save_manifest(store: &MediaStore, auction: &AuctionId, goods: &[ItemMedia]) {
+    let ready = goods.iter().filter(|good| good.status == JobStatus::Ready);
     let entries = ready.map(|good| ManifestEntry {
         id: String::from(&good.id),
-        film: good.kind == Kind::Film,
+        film: good.kind == MediaKind::Video,
         name: good.name.clone(),
         node: good.node,
-        said: good.said.clone(),
+        said: good.detail.clone(),
     });
     let text = serde_json::to_vec(&entries.collect::<Vec<_>>()).unwrap_or_default();
     let put = store.put(auction.as_str(), MANIFEST.0, MANIFEST.1, Bytes::from(text));
@@ -107,24 +112,24 @@ async fn save_manifest(store: &Store, auction: &AuctionId, goods: &[Good]) {
     }
 }
 
-async fn load_manifest(state: &AppState, auction: &AuctionId) -> Option<Vec<Good>> {
+async fn load_manifest(state: &AppState, auction: &AuctionId) -> Option<Vec<ItemMedia>> {
     use futures_util::TryStreamExt as _;
-    let (store, auction) = (state.ports.goods.as_ref()?, auction.as_str());
+    let (store, auction) = (state.ports.media_store.as_ref()?, auction.as_str());
     let size = store.size(auction, MANIFEST.0, MANIFEST.1).await.ok()??;
     let text = store.read(auction, MANIFEST.0, MANIFEST.1, 0..size.max(1)).await.ok()?;
     let text: Vec<Bytes> = text.try_collect().await.ok()?;
     let entries: Vec<ManifestEntry> = serde_json::from_slice(&text.concat()).ok()?;
     let good = |entry: ManifestEntry| {
-        Some(Good {
+        Some(ItemMedia {
             id: Id::parse(&entry.id)?,
-            kind: if entry.film { Kind::Film } else { Kind::Picture },
+            kind: if entry.film { MediaKind::Video } else { MediaKind::Image },
             name: entry.name,
-            stage: Stage::Ready,
+            status: JobStatus::Ready,
             node: entry.node,
             until_ms: 0,
-            tries: 0,
-            done_ppm: 1_000_000,
-            said: entry.said,
+            attempts: 0,
+            progress_ppm: 1_000_000,
+            detail: entry.said,
         })
     };
     Some(entries.into_iter().filter_map(good).collect())
@@ -138,14 +143,14 @@ pub(crate) fn system_actor() -> Option<Actor> {
 
 /// Reports on a job. Returns the rejection if this node has lost the lease. An unreachable leader is ignored, because
 /// the lease outlasts an election.
-async fn report(state: &AppState, auction: &AuctionId, step: Step) -> Option<Reason> {
+async fn report(state: &AppState, auction: &AuctionId, step: MediaAction) -> Option<Reason> {
     command(state, auction, system_actor()?, step).await.ok()?.err()
 }
 
 /// Deletes the files of removed media and returns whether that succeeded. Never call it for a job that another node
 /// took over, because its files have the same names.
-pub(crate) async fn delete_files(store: &Store, auction: &AuctionId, good: &Id) -> bool {
-    let deleted = store.drop(auction.as_str(), good.as_str()).await;
+pub(crate) async fn delete_files(store: &MediaStore, auction: &AuctionId, good: &Id) -> bool {
+    let deleted = store.delete_media(auction.as_str(), good.as_str()).await;
     if let Err(why) = &deleted {
         tracing::warn!(%auction, %good, %why, "failed to delete the files of removed media");
     }
@@ -157,30 +162,32 @@ pub(crate) async fn remove_from_manifest(
     state: &AppState,
     auction: &AuctionId,
     good: &Id,
-) -> Result<Arc<Vec<Good>>, Problem> {
+) -> Result<Arc<Vec<ItemMedia>>, Problem> {
     let mut goods = load_manifest(state, auction).await.unwrap_or_default();
     let at = goods.iter().position(|one| one.id == *good);
     goods.remove(at.ok_or_else(|| Problem::reason(Reason::NotFound))?);
-    if let Some(store) = &state.ports.goods {
+    if let Some(store) = &state.ports.media_store {
         save_manifest(store, auction, &goods).await;
     }
     Ok(Arc::new(goods))
 }
 
 /// Runs a job that this node has claimed, in the background.
-pub(crate) fn spawn_job(state: &Arc<AppState>, auction: AuctionId, good: Id, kind: Kind) {
+pub(crate) fn spawn_job(state: &Arc<AppState>, auction: AuctionId, good: Id, kind: MediaKind) {
     let state = state.clone();
     tokio::spawn(async move {
-        let Some(store) = state.ports.goods.clone() else { return };
+        let Some(store) = state.ports.media_store.clone() else {
+            return;
+        };
         let (node, done) = (state.ports.map.me().0, AtomicU32::new(0));
         let lease = async {
             loop {
                 time::sleep(HEARTBEAT_INTERVAL).await;
-                let step = Step::Go {
+                let step = MediaAction::RenewLease {
                     id: good.clone(),
                     node,
-                    for_ms: LEASE.as_millis() as u64,
-                    done_ppm: done.load(Ordering::Relaxed),
+                    lease_ms: LEASE.as_millis() as u64,
+                    progress_ppm: done.load(Ordering::Relaxed),
                 };
                 if let Some(why) = report(&state, &auction, step).await {
                     return why;
@@ -202,60 +209,63 @@ pub(crate) fn spawn_job(state: &Arc<AppState>, auction: AuctionId, good: Id, kin
 }
 
 async fn process(
-    store: &Store,
+    store: &MediaStore,
     auction: &AuctionId,
     good: &Id,
-    kind: Kind,
+    kind: MediaKind,
     done: &AtomicU32,
-) -> Result<goods::Shown, Failed> {
+) -> Result<goods::MediaInfo, ProcessError> {
     let kind = match kind {
-        Kind::Picture => goods::Kind::Picture,
-        Kind::Film => goods::Kind::Film,
+        MediaKind::Image => goods::MediaKind::Image,
+        MediaKind::Video => goods::MediaKind::Video,
     };
     // The semaphore is never closed.
     let _permit = match kind {
-        goods::Kind::Film => TRANSCODE_PERMITS.acquire().await.ok(),
-        goods::Kind::Picture => None,
+        goods::MediaKind::Video => TRANSCODE_PERMITS.acquire().await.ok(),
+        goods::MediaKind::Image => None,
     };
     let on_progress = |ppm| done.store(ppm, Ordering::Relaxed);
-    goods::work(store, good.as_str(), auction.as_str(), kind, on_progress).await
+    goods::process(store, good.as_str(), auction.as_str(), kind, on_progress).await
 }
 
 async fn finish(
     state: &Arc<AppState>,
-    store: &Store,
+    store: &MediaStore,
     auction: &AuctionId,
     id: Id,
-    outcome: Result<goods::Shown, Failed>,
+    outcome: Result<goods::MediaInfo, ProcessError>,
 ) {
     let node = state.ports.map.me().0;
-    let is_transient = outcome.as_ref().is_err_and(|failed| !failed.for_good);
-    let is_store_down = is_transient && store.answers().await.is_err();
+    let is_transient = outcome.as_ref().is_err_and(|failed| !failed.permanent);
+    let is_store_down = is_transient && store.ping().await.is_err();
     let (step, is_final) = match outcome {
         Err(_) if is_store_down => {
             metrics::media_job("put_off");
-            (Step::PutOff { id: id.clone(), node }, false)
+            (MediaAction::Postpone { id: id.clone(), node }, false)
         }
         Ok(result) => {
             metrics::media_job("ready");
             let info_json = serde_json::to_string(&result).unwrap_or_default();
             (
-                Step::Ready {
+                MediaAction::Complete {
                     id: id.clone(),
                     node,
-                    said: info_json,
+                    detail: info_json,
                 },
                 true,
             )
         }
-        Err(Failed { why, for_good }) => {
+        Err(ProcessError {
+            code: why,
+            permanent: for_good,
+        }) => {
             metrics::media_job(if for_good { "refused" } else { "failed" });
             (
-                Step::Fail {
+                MediaAction::Fail {
                     id: id.clone(),
                     node,
-                    why,
-                    for_good,
+                    error: why,
+                    permanent: for_good,
                 },
                 for_good,
             )
@@ -276,34 +286,34 @@ async fn finish(
         delete_files(store, auction, &id).await;
     }
     if is_final && matches!(response, Some(Ok(_) | Err(Reason::NotFound))) {
-        let _ = store.spent(id.as_str()).await;
+        let _ = store.delete_chunks(id.as_str()).await;
     }
 }
 
 /// Deletes the files and upload of removed media, and then lets the shard drop its entry.
-async fn purge(state: &AppState, store: &Store, auction: &AuctionId, id: Id) {
-    if !delete_files(store, auction, &id).await || store.end(id.as_str()).await.is_err() {
+async fn purge(state: &AppState, store: &MediaStore, auction: &AuctionId, id: Id) {
+    if !delete_files(store, auction, &id).await || store.delete_upload(id.as_str()).await.is_err() {
         return;
     }
-    let step = Step::Fail {
+    let step = MediaAction::Fail {
         id,
         node: state.ports.map.me().0,
-        why: String::new(),
-        for_good: true,
+        error: String::new(),
+        permanent: true,
     };
     report(state, auction, step).await;
 }
 
 /// Lists unclaimed jobs. Without a shared store, a job for this node may be in a shard that it does not replicate, so
 /// every other node is queried once for the shards that it leads. A leaderless shard is picked up by a later poll.
-async fn unclaimed_jobs(state: &AppState, store: &Store) -> Vec<Job> {
+async fn unclaimed_jobs(state: &AppState, store: &MediaStore) -> Vec<MediaJob> {
     let mut jobs = state.ports.shards.pending_jobs();
     let (map, me) = (state.routes.map(), state.ports.map.me());
     let is_here = |shard: ShardId| map.replica_on(shard, me).is_some();
     if store.is_shared() || (1..=map.shards).map(ShardId).all(is_here) {
         return jobs;
     }
-    let (filter, shards) = (Sought::FreeAt(me.0), &state.ports.shards);
+    let (filter, shards) = (JobFilter::ClaimableOn(me.0), &state.ports.shards);
     let others = map.nodes.keys().filter(|node| **node != me);
     let response = join_all(others.map(|node| shards.jobs(*node, &filter, state.options.jobs_max))).await;
     let response = response.into_iter().flatten().flatten();
@@ -312,8 +322,8 @@ async fn unclaimed_jobs(state: &AppState, store: &Store) -> Vec<Job> {
 }
 
 /// Whether a job may still need this upload.
-async fn is_wanted(state: &AppState, store: &Store, upload: &str) -> object_store::Result<bool> {
-    let head = store.head(upload).await?;
+async fn is_wanted(state: &AppState, store: &MediaStore, upload: &str) -> object_store::Result<bool> {
+    let head = store.upload_meta(upload).await?;
     let Some(auction) = head.and_then(|head| Id::parse(&head.auction)) else {
         return Ok(false);
     };
@@ -322,14 +332,14 @@ async fn is_wanted(state: &AppState, store: &Store, upload: &str) -> object_stor
         return Ok(true);
     };
     let mut goods = goods.iter();
-    Ok(goods.any(|good| good.id.as_str() == upload && good.is_wanted(wall_ms())))
+    Ok(goods.any(|good| good.id.as_str() == upload && good.needs_upload(wall_ms())))
 }
 
 /// Deletes abandoned uploads.
-async fn sweep(state: &AppState, store: &Store) -> object_store::Result<()> {
-    for upload in store.stale(wall_ms().saturating_sub(UPLOAD_TTL_MS)).await? {
+async fn sweep(state: &AppState, store: &MediaStore) -> object_store::Result<()> {
+    for upload in store.stale_uploads(wall_ms().saturating_sub(UPLOAD_TTL_MS)).await? {
         if !is_wanted(state, store, &upload).await? {
-            store.end(&upload).await?;
+            store.delete_upload(&upload).await?;
         }
     }
     Ok(())
@@ -337,7 +347,7 @@ async fn sweep(state: &AppState, store: &Store) -> object_store::Result<()> {
 
 /// Whether this node should claim a job. With a shared store that is the shard's leader, or any node once the job is
 /// overdue.
-fn should_claim(good: &Good, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
+fn should_claim(good: &ItemMedia, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
     let is_overdue = good.until_ms.saturating_add(OVERDUE_MS) < now_ms;
     if shared {
         is_overdue || leader == Some(me)
@@ -352,29 +362,34 @@ pub(crate) async fn run(state: Weak<AppState>) {
     loop {
         time::sleep(POLL_INTERVAL).await;
         let Some(state) = state.upgrade() else { return };
-        let Some(store) = state.ports.goods.clone() else { return };
+        let Some(store) = state.ports.media_store.clone() else {
+            return;
+        };
         let me = state.ports.map.me();
         let mut jobs = unclaimed_jobs(&state, &store).await;
-        if !jobs.is_empty() && store.answers().await.is_err() {
+        if !jobs.is_empty() && store.ping().await.is_err() {
             jobs.clear();
         }
-        for Job { auction, good, .. } in jobs {
+        for MediaJob {
+            auction, media: good, ..
+        } in jobs
+        {
             let leader = state.ports.shards.leader(state.routes.shard_of(&auction));
             let ours = should_claim(&good, me, store.is_shared(), leader, wall_ms());
-            if ours && good.stage == Stage::Gone {
+            if ours && good.status == JobStatus::Deleted {
                 purge(&state, &store, &auction, good.id).await;
                 continue;
             }
-            let step = Step::Take {
+            let step = MediaAction::Claim {
                 id: good.id.clone(),
                 node: me.0,
-                for_ms: LEASE.as_millis() as u64,
+                lease_ms: LEASE.as_millis() as u64,
             };
             if ours
                 && let Some(actor) = system_actor()
                 && matches!(command(&state, &auction, actor, step).await, Ok(Ok(_)))
             {
-                tracing::info!(%auction, good = %good.id, tries = good.tries, "taking over a media job");
+                tracing::info!(%auction, good = %good.id, tries = good.attempts, "taking over a media job");
                 spawn_job(&state, auction, good.id, good.kind);
             }
         }
@@ -395,16 +410,16 @@ mod tests {
     #[test]
     fn any_node_claims_an_overdue_job() {
         let free_since = 5_000;
-        let good = Good {
+        let good = ItemMedia {
             id: Id::parse("photo").unwrap(),
-            kind: Kind::Picture,
+            kind: MediaKind::Image,
             name: "a.png".into(),
-            stage: Stage::Waiting,
+            status: JobStatus::Waiting,
             node: 3,
             until_ms: free_since,
-            tries: 1,
-            done_ppm: 0,
-            said: String::new(),
+            attempts: 1,
+            progress_ppm: 0,
+            detail: String::new(),
         };
         // shared store | leader | unclaimed for (ms) | nodes that claim it
         for (shared, leader, idle_ms, who) in [

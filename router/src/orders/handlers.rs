@@ -18,7 +18,7 @@ use crate::{
 };
 use auction::{
     AuctionId, Id, Reason,
-    order::{Ask, DUE_MS, Order, Stage, Step},
+    order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS},
 };
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
@@ -57,13 +57,13 @@ impl OrderBody {
         OrderBody {
             auction: auction.into(),
             seller: (&order.seller).into(),
-            to: (&order.to).into(),
+            to: (&order.buyer).into(),
             amount: order.amount,
             currency: order.currency.as_str().into(),
-            stage: order.stage.word(),
+            stage: order.status.as_str(),
             offer: order.offer,
-            due_ms: order.due_ms.filter(|_| order.stage == Stage::Open),
-            next: (user.id != order.to).then_some(order.next.len()),
+            due_ms: order.due_ms.filter(|_| order.status == OrderStatus::AwaitingPayment),
+            next: (user.id != order.buyer).then_some(order.runners_up.len()),
         }
     }
 }
@@ -71,7 +71,7 @@ impl OrderBody {
 /// Reads an order. Returns `not_sold` to users who are not a party to it.
 pub(crate) async fn read_order(state: &Arc<AppState>, auction: &AuctionId, user: &User) -> Result<Arc<Order>, Problem> {
     let order = order_command(state, auction, None).await?;
-    if order.concerns(&user.actor()) {
+    if order.is_visible_to(&user.actor()) {
         Ok(order)
     } else {
         Err(Problem::edge(EdgeCode::NotSold))
@@ -81,7 +81,7 @@ pub(crate) async fn read_order(state: &Arc<AppState>, auction: &AuctionId, user:
 async fn order_command(
     state: &Arc<AppState>,
     auction: &AuctionId,
-    command: Option<Ask>,
+    command: Option<OrderCommand>,
 ) -> Result<Arc<Order>, Problem> {
     settlement::order_command(state, auction, command)
         .await?
@@ -146,33 +146,33 @@ pub(crate) async fn advance(
     if matches!(request, OrderActionRequest::Pay { .. }) && is_paid(&before, &user) {
         return Ok(axum::Json(OrderBody::of(&auction, &before, &user)));
     }
-    let command = |step: &Step| Ask {
+    let command = |step: &OrderAction| OrderCommand {
         auction: auction.clone(),
         actor: user.actor(),
         // The leader sets the time.
         now_ms: 0,
-        step: step.clone(),
+        action: step.clone(),
     };
     let step = match &request {
         OrderActionRequest::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
-        OrderActionRequest::Decline {} => Step::Decline,
-        OrderActionRequest::Due { hours } => Step::Due {
-            for_ms: u64::from(*hours) * DUE_MS.start(),
+        OrderActionRequest::Decline {} => OrderAction::Decline,
+        OrderActionRequest::Due { hours } => OrderAction::SetDeadline {
+            for_ms: u64::from(*hours) * PAYMENT_PERIOD_MS.start(),
         },
-        OrderActionRequest::Offer {} if before.next.is_empty() => {
+        OrderActionRequest::Offer {} if before.runners_up.is_empty() => {
             return Err(Problem::reason(Reason::WrongPhase).with_detail("there is no next bidder"));
         }
         OrderActionRequest::Offer {} => {
             // Refund the previous buyer before the next one can pay.
-            let ended = order_command(&state, &auction, Some(command(&Step::End))).await?;
+            let ended = order_command(&state, &auction, Some(command(&OrderAction::EndOffer))).await?;
             settle_payment(&state, &auction, &ended)
                 .await
                 .map_err(payment_problem)?;
-            Step::Offer
+            OrderAction::OfferToNext
         }
-        OrderActionRequest::End {} => Step::End,
-        OrderActionRequest::Settle {} => Step::Settle,
-        OrderActionRequest::Release {} => Step::Release,
+        OrderActionRequest::End {} => OrderAction::EndOffer,
+        OrderActionRequest::Settle {} => OrderAction::Settle,
+        OrderActionRequest::Release {} => OrderAction::Refund,
     };
     let order = match order_command(&state, &auction, Some(command(&step))).await {
         Err(problem) if problem.status == 409 || problem.status == 403 => {
@@ -184,7 +184,7 @@ pub(crate) async fn advance(
         result => result?,
     };
     match step {
-        Step::Offer => push::offered(&state, &auction, &order),
+        OrderAction::OfferToNext => push::offered(&state, &auction, &order),
         _ => settle_payment(&state, &auction, &order)
             .await
             .map_err(payment_problem)?,
@@ -199,7 +199,7 @@ async fn already_applied(
     auction: &AuctionId,
     user: &User,
     before: &Order,
-    step: &Step,
+    step: &OrderAction,
 ) -> Result<Option<Arc<Order>>, Problem> {
     let now = match read_order(state, auction, user).await {
         Err(problem) if problem.status == 404 => None,
@@ -207,12 +207,12 @@ async fn already_applied(
         now => Some(now?),
     };
     let is_done = |now: &Order| match step {
-        Step::Pay { .. } => is_paid(now, user),
-        Step::Offer => now.stage == Stage::Open && now.offer == before.offer + 1,
+        OrderAction::Pay { .. } => is_paid(now, user),
+        OrderAction::OfferToNext => now.status == OrderStatus::AwaitingPayment && now.offer == before.offer + 1,
         _ => false,
     };
     let now = now.filter(|now| is_done(now));
-    if let (Step::Pay { hold, .. }, None) = (step, &now)
+    if let (OrderAction::Pay { hold, .. }, None) = (step, &now)
         && let Err(why) = state.ports.payments.release(hold).await
     {
         tracing::error!(%auction, %why, "failed to release an unused payment authorization");
@@ -222,7 +222,7 @@ async fn already_applied(
 
 /// Whether this buyer has already paid.
 fn is_paid(order: &Order, user: &User) -> bool {
-    order.stage == Stage::Held && order.to == user.id
+    order.status == OrderStatus::Paid && order.buyer == user.id
 }
 
 /// Authorizes the payment with the provider.
@@ -232,11 +232,11 @@ async fn authorize_payment(
     user: &User,
     order: &Order,
     method: &str,
-) -> Result<Step, Problem> {
-    if order.stage != Stage::Open {
+) -> Result<OrderAction, Problem> {
+    if order.status != OrderStatus::AwaitingPayment {
         return Err(Problem::reason(Reason::WrongPhase));
     }
-    if order.to != user.id {
+    if order.buyer != user.id {
         return Err(Problem::reason(Reason::Auth));
     }
     let key = settlement::key(auction, order);
@@ -251,10 +251,10 @@ async fn authorize_payment(
     let hold = state
         .ports
         .payments
-        .hold(&authorization)
+        .authorize(&authorization)
         .await
         .map_err(payment_problem)?;
-    Ok(Step::Pay {
+    Ok(OrderAction::Pay {
         offer: order.offer,
         hold,
     })

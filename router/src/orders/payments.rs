@@ -39,9 +39,9 @@ pub enum PaymentError {
 #[async_trait]
 pub trait Payments: Send + Sync + 'static {
     /// Authorizes the amount and returns the provider's reference to the hold.
-    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError>;
+    async fn authorize(&self, request: &AuthorizeRequest<'_>) -> Result<String, PaymentError>;
     /// Pays a hold out to the seller. Idempotent.
-    async fn settle(&self, hold: &str) -> Result<(), PaymentError>;
+    async fn capture(&self, hold: &str) -> Result<(), PaymentError>;
     /// Releases a hold to the buyer. Idempotent.
     async fn release(&self, hold: &str) -> Result<(), PaymentError>;
     /// Releases the hold made under `key`, if any. For offers that ended unpaid, whose order may have missed a hold.
@@ -54,10 +54,10 @@ pub struct Direct;
 
 #[async_trait]
 impl Payments for Direct {
-    async fn hold(&self, _owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
+    async fn authorize(&self, _request: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         Ok(String::new())
     }
-    async fn settle(&self, _hold: &str) -> Result<(), PaymentError> {
+    async fn capture(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
     async fn release(&self, _hold: &str) -> Result<(), PaymentError> {
@@ -74,14 +74,14 @@ pub struct Fake;
 
 #[async_trait]
 impl Payments for Fake {
-    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
-        if owed.method == "declined" {
+    async fn authorize(&self, request: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
+        if request.method == "declined" {
             return Err(PaymentError::Declined);
         }
-        tracing::info!(auction = %owed.auction, amount = owed.amount, "simulated a payment: payments.provider is fake");
-        Ok(format!("fake-{}", owed.key))
+        tracing::info!(auction = %request.auction, amount = request.amount, "simulated a payment: payments.provider is fake");
+        Ok(format!("fake-{}", request.key))
     }
-    async fn settle(&self, _hold: &str) -> Result<(), PaymentError> {
+    async fn capture(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
     async fn release(&self, _hold: &str) -> Result<(), PaymentError> {

@@ -133,7 +133,7 @@ impl SaleBody {
 }
 
 fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> ClipBody {
-    let start_us = clip.pieces.first().map_or(clip.moment_us, |segment| segment.start_us);
+    let start_us = clip.segments.first().map_or(clip.moment_us, |segment| segment.start_us);
     let part = |segment: &&Segment| PartBody {
         name: segment.name.clone(),
         bytes: segment.bytes,
@@ -143,15 +143,15 @@ fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> 
         stream: recording.stream.clone(),
         node: recording.node,
         playlist: path(auction, &recording.stream, "sale.m3u8"),
-        hls: hls_plays(recording, &clip.pieces),
+        hls: hls_plays(recording, &clip.segments),
         file: path(auction, &recording.stream, SALE),
         sold_at_ms: clip.moment_us / 1_000,
         moment_ms: clip.moment_us.saturating_sub(start_us) / 1_000,
-        duration_ms: length_ms(&clip.pieces),
-        whole: clip.whole,
-        lossy: clip.pieces.iter().any(|segment| segment.lossy),
-        codecs: codecs(recording, &clip.pieces),
-        parts: clip.pieces.iter().map(part).collect(),
+        duration_ms: length_ms(&clip.segments),
+        whole: clip.complete,
+        lossy: clip.segments.iter().any(|segment| segment.lossy),
+        codecs: codecs(recording, &clip.segments),
+        parts: clip.segments.iter().map(part).collect(),
     }
 }
 
@@ -169,6 +169,6 @@ pub(crate) async fn receipt(
     Ok(axum::Json(ReceiptBody {
         sale,
         clip: loaded.clip().map(|clip| clip_body(&auction, clip)),
-        shared: state.ports.recordings.shared(),
+        shared: state.ports.recordings.is_shared(),
     }))
 }

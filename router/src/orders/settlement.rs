@@ -9,7 +9,7 @@ use super::payments::PaymentError;
 use crate::{edge::AppState, item_media::worker::system_actor, routing::RouteError};
 use auction::{
     AuctionId,
-    order::{Ask, Order, Ordered, Stage, Step},
+    order::{Order, OrderAction, OrderCommand, OrderResult, OrderStatus},
 };
 use futures_util::future::join_all;
 use std::{
@@ -30,8 +30,8 @@ pub(crate) fn key(auction: &AuctionId, order: &Order) -> String {
 pub(crate) async fn order_command(
     state: &AppState,
     auction: &AuctionId,
-    command: Option<Ask>,
-) -> Result<Ordered, RouteError> {
+    command: Option<OrderCommand>,
+) -> Result<OrderResult, RouteError> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
     let request = |node| shards.order_command(node, shard, auction, command.clone());
     state.routes.at_leader(shard, request).await
@@ -40,22 +40,22 @@ pub(crate) async fn order_command(
 /// Pays out or refunds an ended offer, and marks the order as cleared.
 pub(crate) async fn settle_payment(state: &AppState, auction: &AuctionId, order: &Order) -> Result<(), PaymentError> {
     let (payments, key) = (&state.ports.payments, key(auction, order));
-    let call = match order.stage {
-        Stage::Settled => payments.settle(&order.hold),
+    let call = match order.status {
+        OrderStatus::Settled => payments.capture(&order.hold),
         // There may be a hold that the order never recorded.
-        Stage::Free if order.hold.is_empty() => payments.void(&key),
-        Stage::Free => payments.release(&order.hold),
-        Stage::Open | Stage::Held => return Ok(()),
+        OrderStatus::Lapsed if order.hold.is_empty() => payments.void(&key),
+        OrderStatus::Lapsed => payments.release(&order.hold),
+        OrderStatus::AwaitingPayment | OrderStatus::Paid => return Ok(()),
     };
     time::timeout(PROVIDER_TIMEOUT, call)
         .await
         .map_err(|_| PaymentError::Unavailable)??;
     if let Some(actor) = system_actor().filter(|_| order.uncleared) {
-        let command = Ask {
+        let command = OrderCommand {
             auction: auction.clone(),
             actor,
             now_ms: 0,
-            step: Step::Clear { offer: order.offer },
+            action: OrderAction::Clear { offer: order.offer },
         };
         // If this fails, the retry loop calls the provider again.
         let _ = order_command(state, auction, Some(command)).await;
@@ -67,7 +67,7 @@ pub(crate) async fn settle_payment(state: &AppState, auction: &AuctionId, order:
 pub(crate) async fn run(state: Weak<AppState>) {
     while let Some(state) = state.upgrade() {
         let mut waiting = 0;
-        for batch in state.ports.shards.uncleared().chunks(BATCH_SIZE) {
+        for batch in state.ports.shards.uncleared_orders().chunks(BATCH_SIZE) {
             let results = join_all(
                 batch
                     .iter()
@@ -82,7 +82,7 @@ pub(crate) async fn run(state: Weak<AppState>) {
             }
         }
         state.uncleared.store(waiting, Ordering::Relaxed);
-        let interval = Duration::from_millis(state.options.clearing_ms);
+        let interval = Duration::from_millis(state.options.settlement_retry_ms);
         drop(state);
         time::sleep(interval).await;
     }

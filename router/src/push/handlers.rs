@@ -11,7 +11,7 @@ use crate::{
 };
 use auction::{
     Reason,
-    people::{Push, Wish},
+    people::{AccountOp, PushSubscription},
 };
 use axum::{extract::State, http::StatusCode};
 use serde::{Deserialize, Serialize};
@@ -73,20 +73,20 @@ pub(crate) async fn subscribe(
     Json(request): Json<SubscribeRequest>,
 ) -> Result<StatusCode, Problem> {
     let refresh_token = login::handlers::parse_refresh_token(&state, &request.key)?;
-    if refresh_token.person != user.id {
+    if refresh_token.account != user.id {
         return Err(Problem::edge(EdgeCode::SessionEnded));
     }
-    let to = request.to.map(|to| Push {
+    let to = request.to.map(|to| PushSubscription {
         endpoint: to.endpoint,
         key: to.p256dh,
         auth: to.auth,
-        ours: to.server_key,
+        vapid_key: to.server_key,
     });
     if to.as_ref().is_some_and(|to| !state.push_sender.accepts(to)) {
         let why = "to: must be a subscription with this cluster's key at an allowed push service";
         return Err(Problem::reason(Reason::Invalid).with_detail(why));
     }
     let session = refresh_token.session;
-    profile::own_account_command(&state, &user, Wish::Push { session, to }).await?;
+    profile::own_account_command(&state, &user, AccountOp::SetPush { session, to }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

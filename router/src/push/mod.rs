@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The leader of an account's shard notifies that user, so responsibility fails over with leadership. Polling every
-//! `push_look_ms` coalesces a burst of bids into one notification. Delivery is best effort: nothing waits for it, and
+//! `push_poll_ms` coalesces a burst of bids into one notification. Delivery is best effort: nothing waits for it, and
 //! changes during a leader election may be missed.
 //!
 //! Second-chance offers are not polled, because an order can be idle for weeks. The order handler sends that
@@ -22,7 +22,7 @@ use crate::{auth::wall_ms, edge::AppState, metrics, ports::Freshness};
 use auction::{
     AuctionId, AuctionView, Id, Money, Phase,
     order::Order,
-    people::{Lot, Person, Push, Wish},
+    people::{Account, AccountOp, AuctionRef, PushSubscription},
 };
 use futures_util::{StreamExt, future::join_all, stream};
 use sender::SendOutcome;
@@ -58,7 +58,7 @@ static OFFER_PERMITS: Semaphore = Semaphore::const_new(256);
 struct Notification {
     person: Id,
     session: Id,
-    to: Push,
+    to: PushSubscription,
     text: Arc<[u8]>,
 }
 
@@ -90,13 +90,13 @@ pub(crate) async fn run(state: Weak<AppState>, interval: Duration) {
 /// Polls the subscribers' auctions that are due.
 async fn poll(
     state: &Arc<AppState>,
-    people: &[Arc<Person>],
+    people: &[Arc<Account>],
     tracked: &mut HashMap<AuctionId, TrackedAuction>,
     queue: &mpsc::Sender<Notification>,
 ) {
-    let mut subscribers: BTreeMap<&AuctionId, Vec<(&Person, Lot)>> = BTreeMap::new();
+    let mut subscribers: BTreeMap<&AuctionId, Vec<(&Account, AuctionRef)>> = BTreeMap::new();
     for person in people {
-        let mut lots: Vec<_> = person.lots.iter().collect();
+        let mut lots: Vec<_> = person.auctions.iter().collect();
         lots.sort_by_key(|(_, lot)| std::cmp::Reverse(lot.since_ms));
         for (auction, lot) in lots.into_iter().take(MAX_AUCTIONS_PER_USER) {
             subscribers.entry(auction).or_default().push((person, *lot));
@@ -127,9 +127,12 @@ async fn poll(
         for (person, lot) in subscribers.get(&view.id).into_iter().flatten() {
             let is_old = is_first && lot.since_ms + RECENT_MS < now;
             let led = if is_old { &[] } else { led.as_slice() };
-            if let Some(kind) =
-                triggers::notification_for((&before, &polled), led, (&person.id, lot.ties), &view.definition.seller)
-            {
+            if let Some(kind) = triggers::notification_for(
+                (&before, &polled),
+                led,
+                (&person.id, lot.relations),
+                &view.definition.seller,
+            ) {
                 enqueue(queue, person, &view, kind);
             }
         }
@@ -158,7 +161,7 @@ async fn read(state: &AppState, auction: &AuctionId, before: Option<&PollState>)
     Some((view, led))
 }
 
-fn enqueue(queue: &mpsc::Sender<Notification>, person: &Person, view: &AuctionView, kind: NotificationKind) {
+fn enqueue(queue: &mpsc::Sender<Notification>, person: &Account, view: &AuctionView, kind: NotificationKind) {
     for notification in notifications(person, view, kind, view.price) {
         if queue.try_send(notification).is_err() {
             metrics::push("full");
@@ -167,7 +170,7 @@ fn enqueue(queue: &mpsc::Sender<Notification>, person: &Person, view: &AuctionVi
 }
 
 /// Builds one notification per subscribed session.
-fn notifications(person: &Person, view: &AuctionView, kind: NotificationKind, price: Money) -> Vec<Notification> {
+fn notifications(person: &Account, view: &AuctionView, kind: NotificationKind, price: Money) -> Vec<Notification> {
     let definition = &view.definition;
     let text = serde_json::json!({
         "kind": kind.name(),
@@ -209,7 +212,7 @@ pub(crate) fn offered(state: &Arc<AppState>, auction: &AuctionId, order: &Arc<Or
 /// `None` if the bidder has no account or a read fails.
 async fn offer_notifications(state: &Weak<AppState>, auction: &AuctionId, order: &Order) -> Option<Vec<Notification>> {
     let state = state.upgrade()?;
-    let person = state.account_command(&order.to, Wish::Look).await.ok()?;
+    let person = state.account_command(&order.buyer, AccountOp::Read).await.ok()?;
     let view = state.routes.read(auction, Freshness::AtLeast(0)).await.ok()?;
     Some(notifications(&person, &view, NotificationKind::Offered, order.amount))
 }
@@ -228,7 +231,7 @@ async fn deliver(state: &Weak<AppState>, notification: Notification) {
                 let session = notification.session.clone();
                 // This fails if the session has ended, which removed the subscription anyway.
                 let _ = state
-                    .account_command(&notification.person, Wish::Push { session, to: None })
+                    .account_command(&notification.person, AccountOp::SetPush { session, to: None })
                     .await;
                 return;
             }

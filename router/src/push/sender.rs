@@ -10,7 +10,7 @@ use crate::{
     options::{Options, Secret},
 };
 use arc_swap::ArcSwap;
-use auction::people::Push;
+use auction::people::PushSubscription;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use reqwest::{StatusCode, Url};
 use std::{
@@ -75,8 +75,8 @@ impl PushSender {
     }
 
     /// Whether a subscription is well-formed and uses an allowed service and a current key.
-    pub(crate) fn accepts(&self, to: &Push) -> bool {
-        let is_ours = || self.keys.load().iter().any(|(ours, _)| *ours == to.ours);
+    pub(crate) fn accepts(&self, to: &PushSubscription) -> bool {
+        let is_ours = || self.keys.load().iter().any(|(ours, _)| *ours == to.vapid_key);
         self.allowed_url(&to.endpoint).is_some() && subscription_keys(to).is_some() && is_ours()
     }
 
@@ -93,14 +93,14 @@ impl PushSender {
         is_known.then_some(url)
     }
 
-    pub(super) async fn send(&self, to: &Push, text: &[u8]) -> SendOutcome {
+    pub(super) async fn send(&self, to: &PushSubscription, text: &[u8]) -> SendOutcome {
         let http = self.http.get_or_init(|| HttpClient::new(REQUEST_TIMEOUT).ok());
         let (Some(http), Some(url), Some((key, auth))) = (http, self.allowed_url(&to.endpoint), subscription_keys(to))
         else {
             return SendOutcome::Gone;
         };
         let keys = self.keys.load_full();
-        let Some((_, signer)) = keys.iter().find(|(ours, _)| *ours == to.ours) else {
+        let Some((_, signer)) = keys.iter().find(|(ours, _)| *ours == to.vapid_key) else {
             return SendOutcome::Gone;
         };
         let Ok(ciphertext) = encrypt(text.to_vec(), &key, &auth) else {
@@ -114,7 +114,7 @@ impl PushSender {
             .header("content-type", "application/octet-stream")
             .header("ttl", MESSAGE_TTL_S)
             .header("urgency", "high")
-            .header("authorization", format!("vapid t={token}, k={}", to.ours))
+            .header("authorization", format!("vapid t={token}, k={}", to.vapid_key))
             .send()
             .await;
         match response.map(|response| response.status()) {
@@ -145,7 +145,7 @@ fn key(secret: &Secret) -> Option<(String, SigningKey)> {
 }
 
 /// Parses a subscription's public key and authentication secret.
-fn subscription_keys(to: &Push) -> Option<(PublicKey, Auth)> {
+fn subscription_keys(to: &PushSubscription) -> Option<(PublicKey, Auth)> {
     let key = PublicKey::from_sec1_bytes(&BASE64.decode(&to.key).ok()?).ok()?;
     let auth = BASE64.decode(&to.auth).ok().filter(|auth| auth.len() == 16)?;
     Some((key, Auth::clone_from_slice(&auth)))

@@ -1,6 +1,6 @@
 //! Decides which notification a change between two polls triggers. Mirrors the per-event rules in `notices.ts`.
 
-use auction::{AuctionView, Id, Outcome, Phase, people::Ties};
+use auction::{AuctionView, Id, Outcome, Phase, people::Relations};
 
 /// How long before its start an auction is announced.
 const SOON_MS: u64 = 5 * 60_000;
@@ -9,8 +9,8 @@ const SOON_MS: u64 = 5 * 60_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NotificationKind {
     Outbid,
-    Soon,
-    Begun,
+    StartingSoon,
+    Started,
     Won,
     /// A second-chance offer. Sent by the order handler, not by polling.
     Offered,
@@ -20,8 +20,8 @@ impl NotificationKind {
     pub(super) fn name(self) -> &'static str {
         match self {
             NotificationKind::Outbid => "outbid",
-            NotificationKind::Soon => "soon",
-            NotificationKind::Begun => "begun",
+            NotificationKind::StartingSoon => "soon",
+            NotificationKind::Started => "begun",
             NotificationKind::Won => "won",
             NotificationKind::Offered => "offered",
         }
@@ -75,10 +75,10 @@ pub(super) fn wait(view: &AuctionView, now: u64) -> u64 {
 pub(super) fn notification_for(
     (before, now): (&PollState, &PollState),
     led: &[Id],
-    (who, ties): (&Id, Ties),
+    (who, ties): (&Id, Relations),
     seller: &Id,
 ) -> Option<NotificationKind> {
-    if before.is_closed() || ties == Ties::default() {
+    if before.is_closed() || ties == Relations::default() {
         return None;
     }
     let leads = now.leader.as_ref() == Some(who);
@@ -92,9 +92,9 @@ pub(super) fn notification_for(
         return None;
     }
     if now.has_begun() && !before.has_begun() {
-        return Some(NotificationKind::Begun);
+        return Some(NotificationKind::Started);
     }
-    (now.is_soon && !before.is_soon).then_some(NotificationKind::Soon)
+    (now.is_soon && !before.is_soon).then_some(NotificationKind::StartingSoon)
 }
 
 #[cfg(test)]
@@ -116,10 +116,10 @@ mod tests {
     fn check(before: &PollState, now: &PollState, led: &[&str], expected: Option<NotificationKind>) {
         let id = |text: &str| Id::parse(text).unwrap();
         let led: Vec<Id> = led.iter().map(|who| id(who)).collect();
-        let kind = notification_for((before, now), &led, (&id("ann"), Ties(3)), &id("bob"));
+        let kind = notification_for((before, now), &led, (&id("ann"), Relations(3)), &id("bob"));
         assert_eq!(kind, expected, "{before:?} {now:?} {led:?}");
         assert_eq!(
-            notification_for((before, now), &[], (&id("bob"), Ties::SELLS), &id("bob")),
+            notification_for((before, now), &[], (&id("bob"), Relations::SELLS), &id("bob")),
             None
         );
     }
@@ -129,8 +129,8 @@ mod tests {
         let (scheduled, near) = (polled(Phase::Scheduled, "", false), polled(Phase::Scheduled, "", true));
         let live = |leader| polled(Phase::Live, leader, false);
         let closed = |outcome, leader| polled(Phase::Closed(outcome), leader, false);
-        check(&scheduled, &near, &[], Some(NotificationKind::Soon));
-        check(&near.at_first(), &near, &[], Some(NotificationKind::Soon));
+        check(&scheduled, &near, &[], Some(NotificationKind::StartingSoon));
+        check(&near.at_first(), &near, &[], Some(NotificationKind::StartingSoon));
         check(&near, &near, &[], None);
         // The first poll notices a user who was outbid before it.
         check(
@@ -139,7 +139,7 @@ mod tests {
             &["ann", "eve"],
             Some(NotificationKind::Outbid),
         );
-        check(&near, &live(""), &[], Some(NotificationKind::Begun));
+        check(&near, &live(""), &[], Some(NotificationKind::Started));
         check(&live(""), &live("eve"), &["eve"], None);
         check(
             &live("ann"),

@@ -107,7 +107,7 @@ pub(crate) async fn load(
     let first = state.routes.events(auction, 0, 1, view.seq.min(1)).await?;
     let before = view.seq.saturating_sub(TAIL as u64);
     let tail = state.routes.events(auction, before, TAIL, view.seq).await?;
-    let recordings = state.ports.recordings.of(auction).await.map_err(store_error)?;
+    let recordings = state.ports.recordings.list(auction).await.map_err(store_error)?;
     let all = first.iter().chain(&tail).map(|event| &**event);
     let loaded = Arc::new(AuctionRecordings {
         timeline: Timeline::of(all),
@@ -143,7 +143,7 @@ impl AuctionRecordings {
 
     pub(crate) fn visible_segments<'a>(&self, recording: &'a Recording, own: bool) -> Vec<&'a Segment> {
         if own {
-            recording.pieces.iter().collect()
+            recording.segments.iter().collect()
         } else {
             recording.public(&self.timeline)
         }

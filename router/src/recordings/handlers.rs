@@ -126,7 +126,7 @@ pub(crate) async fn list(
         });
     Ok(axum::Json(RecordingList {
         items: items.collect(),
-        shared: state.ports.recordings.shared(),
+        shared: state.ports.recordings.is_shared(),
     }))
 }
 
@@ -199,7 +199,7 @@ pub(crate) async fn sale(
     let loaded = load(&state, &parse_auction_id(&id)?, 0).await?;
     let clip = loaded.clip().filter(|(recording, _)| recording.stream == stream);
     let (recording, clip) = clip.ok_or_else(|| Problem::edge(EdgeCode::NoRecording))?;
-    Ok(hls(&headers, recording.playlist(&clip.pieces, clip.whole)))
+    Ok(hls(&headers, recording.playlist(&clip.segments, clip.complete)))
 }
 
 /// Get an immutable fragmented MP4 file from a playlist. `all.mp4` joins all segments, unless the tracks changed.
@@ -224,7 +224,7 @@ pub(crate) async fn file(
             let clip = loaded.clip().filter(|(of, _)| of.stream == stream);
             // An unsold auction has a clip but no receipt.
             let label = SaleBody::of(&auction, &loaded).and_then(|sale| sale.metadata_box());
-            let parts = clip.and_then(|(_, clip)| recording.single_file(&clip.pieces, label));
+            let parts = clip.and_then(|(_, clip)| recording.single_file(&clip.segments, label));
             (parts, "no-cache")
         }
         name if own => (
@@ -280,7 +280,7 @@ async fn read(
         async move {
             match source {
                 Source::Stored(name) => recordings.file(&auction, &stream, &name, part).await,
-                Source::Made(bytes) => {
+                Source::Generated(bytes) => {
                     let bytes = bytes.slice(part.start as usize..part.end as usize);
                     Ok(stream::iter([Ok(bytes)]).boxed())
                 }

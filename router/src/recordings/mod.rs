@@ -4,14 +4,14 @@
 //! ```text
 //!   events: open, held, close --> Timeline --.
 //!                                            +--> shard time to wall time --> public segments, clip --> playlist
-//!   segments, each with a `Mark` ------------'
+//!   segments, each with a `ClockMark` ------------'
 //! ```
 //!
 //! The clip of a sale is never stored. Any node derives it from the recording and the auction's events. The public sees
 //! only what it could have watched live, so footage from before the opening or after the close stays private to the
 //! seller.
 
-use auction::{Event, EventKind, Outcome, Stamp};
+use auction::{Event, EventKind, Outcome, ShardTime};
 use bytes::Bytes;
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -26,20 +26,20 @@ pub const BEFORE_US: u64 = 10_000_000;
 /// How much stays public after the close. A segment that starts within this time is shown in full.
 pub const AFTER_US: u64 = 3_000_000;
 /// An incomplete recording without a new segment for this long counts as interrupted.
-const SILENCE_US: u64 = 30_000_000;
+const INTERRUPTED_AFTER_US: u64 = 30_000_000;
 
 /// One instant on both the wall clock and the shard clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct ClockMark {
     /// Unix time on the recording node.
     pub at_us: u64,
     /// The shard time.
-    pub stamp: Stamp,
+    pub stamp: ShardTime,
 }
 
 /// An initialization segment, which describes the tracks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Init {
+pub struct InitSegment {
     /// The file name.
     pub name: String,
     /// The codecs (RFC 6381).
@@ -70,7 +70,7 @@ pub struct Segment {
     /// The file never reached the store.
     pub missing: bool,
     /// An instant within the segment, on both clocks.
-    pub mark: Option<Mark>,
+    pub mark: Option<ClockMark>,
 }
 
 impl Segment {
@@ -87,7 +87,7 @@ impl Segment {
     }
 }
 
-impl Init {
+impl InitSegment {
     fn part(&self) -> Part {
         Part {
             source: Source::Stored(self.name.clone()),
@@ -107,11 +107,11 @@ pub struct Recording {
     /// No more segments will be added.
     pub complete: bool,
     /// The node stopped before the stream ended.
-    pub broken_off: bool,
+    pub interrupted: bool,
     /// Initialization segments.
-    pub inits: Vec<Init>,
+    pub inits: Vec<InitSegment>,
     /// Media segments, in order.
-    pub pieces: Vec<Segment>,
+    pub segments: Vec<Segment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,17 +119,17 @@ pub(crate) enum RecordingStatus {
     /// Still growing.
     Live,
     /// Ended with its stream.
-    Whole,
+    Complete,
     /// Its node stopped first, so it ends at the last stored segment.
-    BrokenOff,
+    Interrupted,
 }
 
 impl RecordingStatus {
     pub(crate) fn name(self) -> &'static str {
         match self {
             RecordingStatus::Live => "live",
-            RecordingStatus::Whole => "whole",
-            RecordingStatus::BrokenOff => "broken_off",
+            RecordingStatus::Complete => "whole",
+            RecordingStatus::Interrupted => "broken_off",
         }
     }
 }
@@ -137,9 +137,9 @@ impl RecordingStatus {
 /// An auction's opening, close and clock stalls, in shard time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Timeline {
-    open: Option<Stamp>,
-    close: Option<Stamp>,
-    stalls: Vec<(Stamp, u64)>,
+    open: Option<ShardTime>,
+    close: Option<ShardTime>,
+    stalls: Vec<(ShardTime, u64)>,
 }
 
 impl Timeline {
@@ -148,21 +148,21 @@ impl Timeline {
         let mut timeline = Timeline::default();
         for event in events {
             match event.kind {
-                EventKind::Open(_) => timeline.open = Some(event.ct),
-                EventKind::Close { .. } => timeline.close = Some(event.ct),
-                EventKind::Held { dms } => timeline.stalls.push((event.ct, dms)),
+                EventKind::Open(_) => timeline.open = Some(event.shard_time),
+                EventKind::Close { .. } => timeline.close = Some(event.shard_time),
+                EventKind::ClockStall { duration_ms: dms } => timeline.stalls.push((event.shard_time, dms)),
                 _ => {}
             }
         }
         timeline
     }
 
-    fn is_open_at(&self, at: Stamp) -> bool {
+    fn is_open_at(&self, at: ShardTime) -> bool {
         self.open.is_some_and(|open| open <= at) && self.close.is_none_or(|close| at <= close)
     }
 
     /// Wall time in microseconds between two shard times, including stalls.
-    fn wall_time_between(&self, from: Stamp, until: Stamp) -> u64 {
+    fn wall_time_between(&self, from: ShardTime, until: ShardTime) -> u64 {
         let stalled_ms = self.stalls.iter().filter(|(at, _)| (from..until).contains(at));
         let stalled_ms: u64 = stalled_ms.map(|(_, ms)| *ms).sum();
         until
@@ -184,32 +184,32 @@ pub(crate) struct Clip<'a> {
     /// Unix time of the close on the recording node.
     pub(crate) moment_us: u64,
     /// At least one segment. All share one initialization segment.
-    pub(crate) pieces: Vec<&'a Segment>,
+    pub(crate) segments: Vec<&'a Segment>,
     /// No more segments will be added.
-    pub(crate) whole: bool,
+    pub(crate) complete: bool,
 }
 
 impl Recording {
     pub(crate) fn status(&self, now_us: u64) -> RecordingStatus {
-        let end = self.pieces.last().map_or(0, Segment::end_us);
-        match (self.complete, self.broken_off) {
-            (true, false) => RecordingStatus::Whole,
-            (false, _) if end.saturating_add(SILENCE_US) > now_us => RecordingStatus::Live,
-            _ => RecordingStatus::BrokenOff,
+        let end = self.segments.last().map_or(0, Segment::end_us);
+        match (self.complete, self.interrupted) {
+            (true, false) => RecordingStatus::Complete,
+            (false, _) if end.saturating_add(INTERRUPTED_AFTER_US) > now_us => RecordingStatus::Live,
+            _ => RecordingStatus::Interrupted,
         }
     }
 
     /// Whether a playlist of these segments is final.
     pub(crate) fn is_final(&self, segments: &[&Segment], now_us: u64) -> bool {
-        self.status(now_us) != RecordingStatus::Live || self.pieces.last() != segments.last().copied()
+        self.status(now_us) != RecordingStatus::Live || self.segments.last() != segments.last().copied()
     }
 
     /// Converts a shard time to Unix microseconds. `None` if no segment was marked while the auction was open.
     ///
     /// Other marks are unusable: an idle shard's clock can stall for hours, and only open auctions record the stalls.
-    fn wall_time_of(&self, stamp: Stamp, timeline: &Timeline) -> Option<u64> {
+    fn wall_time_of(&self, stamp: ShardTime, timeline: &Timeline) -> Option<u64> {
         let marks = || {
-            let marks = self.pieces.iter().filter_map(|segment| segment.mark);
+            let marks = self.segments.iter().filter_map(|segment| segment.mark);
             marks.filter(|mark| timeline.is_open_at(mark.stamp))
         };
         if let Some(mark) = marks().rfind(|mark| mark.stamp <= stamp) {
@@ -227,7 +227,7 @@ impl Recording {
         let close = timeline.close.and_then(|close| self.wall_time_of(close, timeline));
         let until = close.map_or(u64::MAX, |close| close.saturating_add(AFTER_US));
         let visible = |segment: &&Segment| (from..until).contains(&segment.start_us);
-        self.pieces.iter().filter(visible).collect()
+        self.segments.iter().filter(visible).collect()
     }
 
     /// The clip of the close, if this recording covers it.
@@ -242,11 +242,11 @@ impl Recording {
         let segments: Vec<&Segment> = stored()
             .filter(|segment| segment.init == init && segment.start_us < until && segment.end_us() > from)
             .collect();
-        let recorded = self.pieces.last().map_or(0, Segment::end_us);
+        let recorded = self.segments.last().map_or(0, Segment::end_us);
         Some(Clip {
             moment_us,
-            pieces: segments,
-            whole: recorded >= until || self.status(now_us) != RecordingStatus::Live,
+            segments,
+            complete: recorded >= until || self.status(now_us) != RecordingStatus::Live,
         })
     }
 
@@ -298,7 +298,7 @@ pub(crate) enum Source {
     /// A stored file, by name.
     Stored(String),
     /// Bytes generated for this response.
-    Made(Bytes),
+    Generated(Bytes),
 }
 
 /// A stored file or generated bytes, as one part of a response.

@@ -40,6 +40,6 @@ pub(crate) fn metadata_box(title: &str, facts: &str) -> Part {
     Part {
         bytes: bytes.len() as u64,
         sha256: hex::encode(ring::digest::digest(&ring::digest::SHA256, &bytes)),
-        source: Source::Made(bytes.into()),
+        source: Source::Generated(bytes.into()),
     }
 }

@@ -17,23 +17,23 @@ fn recording(segments: u64) -> Recording {
         sha256: String::new(),
         lossy: false,
         missing: false,
-        mark: Some(Mark {
+        mark: Some(ClockMark {
             at_us: (103 + 4 * n) * S,
-            stamp: Stamp((13 + 4 * n) * 1_000),
+            stamp: ShardTime((13 + 4 * n) * 1_000),
         }),
     };
     Recording {
         stream: "s".into(),
         node: 1,
         complete: true,
-        broken_off: false,
-        inits: vec![Init {
+        interrupted: false,
+        inits: vec![InitSegment {
             name: "init-0.mp4".into(),
             codecs: "vp09.00.40.08,opus".into(),
             bytes: 10,
             sha256: String::new(),
         }],
-        pieces: (0..segments).map(segment).collect(),
+        segments: (0..segments).map(segment).collect(),
     }
 }
 
@@ -41,8 +41,8 @@ fn event(ct_s: u64, kind: EventKind) -> Event {
     Event {
         auction: Id::parse("lamp").unwrap(),
         seq: 1,
-        ct: Stamp(ct_s * 1_000),
-        ends_at: Stamp(0),
+        shard_time: ShardTime(ct_s * 1_000),
+        ends_at: ShardTime(0),
         actor: None,
         id: None,
         price: 0,
@@ -56,11 +56,13 @@ fn event(ct_s: u64, kind: EventKind) -> Event {
 /// A timeline in seconds of shard time. Stalls are given as (second, duration in ms).
 fn timeline(open: Option<u64>, held: &[(u64, u64)], close: Option<u64>) -> Timeline {
     let outcome = Outcome::Sold;
-    let held = held.iter().map(|(at, dms)| event(*at, EventKind::Held { dms: *dms }));
+    let held = held
+        .iter()
+        .map(|(at, dms)| event(*at, EventKind::ClockStall { duration_ms: *dms }));
     let close = close.map(|at| event(at, EventKind::Close { outcome }));
     let events: Vec<Event> = held.chain(close).collect();
     Timeline {
-        open: open.map(|at| Stamp(at * 1_000)),
+        open: open.map(|at| ShardTime(at * 1_000)),
         ..Timeline::of(&events)
     }
 }
@@ -94,11 +96,11 @@ fn a_stall_before_the_opening_exposes_no_rehearsal() {
     let mut recording = recording(6);
     // The shard clock was idle, so the auction opens at wall second 113.
     for (segment, ms) in recording
-        .pieces
+        .segments
         .iter_mut()
         .zip([9_900, 9_900, 9_900, 12_000, 16_000, 20_000])
     {
-        segment.mark.as_mut().unwrap().stamp = Stamp(ms);
+        segment.mark.as_mut().unwrap().stamp = ShardTime(ms);
     }
     assert_eq!(numbers(&recording.public(&timeline(Some(10), &[], None))), [5, 6]);
 }
@@ -109,7 +111,7 @@ fn a_clip_contains_the_close_despite_stalls() {
     fn check(held: &[(u64, u64)], close: u64, moment_s: u64, expect: &[u32]) {
         let recording = recording(6);
         let clip = recording.clip(&timeline(Some(10), held, Some(close)), 0).unwrap();
-        let got = (clip.moment_us, numbers(&clip.pieces), clip.whole);
+        let got = (clip.moment_us, numbers(&clip.segments), clip.complete);
         assert_eq!(got, (moment_s * S, expect.to_vec(), true), "{held:?} {close}");
     }
     check(&[], 30, 120, &[3, 4, 5, 6]);
@@ -123,7 +125,7 @@ fn a_clip_contains_the_close_despite_stalls() {
 fn a_recording_that_misses_the_close_has_no_clip() {
     let all = recording(6);
     let without_marks = |mut recording: Recording| {
-        recording.pieces.iter_mut().for_each(|segment| segment.mark = None);
+        recording.segments.iter_mut().for_each(|segment| segment.mark = None);
         recording
     };
     assert_eq!(all.clip(&timeline(Some(10), &[], None), 0), None, "not closed");
@@ -145,13 +147,13 @@ fn a_recording_is_live_until_it_completes_or_times_out() {
     // complete, broken off, seconds after the last piece
     for (complete, broken_off, quiet_s, expect) in [
         (false, false, 5, RecordingStatus::Live),
-        (false, false, 60, RecordingStatus::BrokenOff),
-        (true, true, 5, RecordingStatus::BrokenOff),
-        (true, false, 60, RecordingStatus::Whole),
+        (false, false, 60, RecordingStatus::Interrupted),
+        (true, true, 5, RecordingStatus::Interrupted),
+        (true, false, 60, RecordingStatus::Complete),
     ] {
         let recording = Recording {
             complete,
-            broken_off,
+            interrupted: broken_off,
             ..recording(1)
         };
         assert_eq!(recording.status((104 + quiet_s) * S), expect);
@@ -161,8 +163,8 @@ fn a_recording_is_live_until_it_completes_or_times_out() {
 #[test]
 fn a_playlist_skips_missing_segments() {
     let mut recording = recording(3);
-    recording.pieces[1].missing = true;
-    let all: Vec<&Segment> = recording.pieces.iter().collect();
+    recording.segments[1].missing = true;
+    let all: Vec<&Segment> = recording.segments.iter().collect();
     let head = "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:4\n#EXT-X-PLAYLIST-TYPE:";
     let body = "\n#EXT-X-INDEPENDENT-SEGMENTS\n#EXT-X-MAP:URI=\"init-0.mp4\"\n#EXTINF:4.000000,\n000001.m4s\n\
                 #EXT-X-DISCONTINUITY\n#EXTINF:4.000000,\n000003.m4s\n";
@@ -177,10 +179,10 @@ fn a_playlist_skips_missing_segments() {
 fn segments_join_into_one_file_with_range_support() {
     let mut recording = recording(3);
     let all = |recording: &Recording| {
-        let segments: Vec<&Segment> = recording.pieces.iter().collect();
+        let segments: Vec<&Segment> = recording.segments.iter().collect();
         recording.single_file(&segments, None)
     };
-    recording.pieces[1].missing = true;
+    recording.segments[1].missing = true;
     let parts = all(&recording).unwrap();
     #[track_caller]
     fn check(parts: &[Part], range: Range<u64>, expect: &[(&str, Range<u64>)]) {
@@ -193,15 +195,15 @@ fn segments_join_into_one_file_with_range_support() {
     check(&parts, 9..11, &[(init, 9..10), (first, 0..1)]);
     check(&parts, 1_010..1_011, &[(third, 0..1)]);
     check(&parts, 10..10, &[]);
-    recording.pieces[2].init = 1;
+    recording.segments[2].init = 1;
     assert_eq!(all(&recording), None, "other tracks");
-    recording.pieces.clear();
+    recording.segments.clear();
     assert_eq!(all(&recording), None);
 }
 
 fn made(part: &Part) -> &[u8] {
     match &part.source {
-        Source::Made(bytes) => bytes,
+        Source::Generated(bytes) => bytes,
         Source::Stored(name) => panic!("{name} is stored"),
     }
 }
@@ -242,7 +244,7 @@ fn metadata_parses_as_title_and_comment() {
 #[test]
 fn metadata_follows_the_init_segment_and_supports_ranges() {
     let recording = recording(2);
-    let segments: Vec<&Segment> = recording.pieces.iter().collect();
+    let segments: Vec<&Segment> = recording.segments.iter().collect();
     let label = metadata_box("Tea", "{}");
     let long = label.bytes;
     let parts = recording.single_file(&segments, Some(label.clone())).unwrap();

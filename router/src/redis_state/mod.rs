@@ -19,7 +19,7 @@ pub(crate) use sync::run;
 use crate::{
     auth::wall_ms,
     metrics,
-    ports::{ChatEvent, ChatLine},
+    ports::{ChatEvent, ChatMessage},
 };
 use auction::{AuctionId, Id};
 use connection::RedisConnection;
@@ -82,7 +82,7 @@ struct StoredMessage {
 }
 
 /// Chat messages or deletions to write for one auction.
-pub(crate) type ChatWrite = (AuctionId, Vec<ChatLine>);
+pub(crate) type ChatWrite = (AuctionId, Vec<ChatMessage>);
 
 struct Inner {
     connection: RedisConnection,
@@ -103,7 +103,7 @@ pub(crate) struct ViewerCounts {
     /// Open subscriptions.
     pub(crate) viewers: u64,
     /// Estimated unique viewers so far.
-    pub(crate) came: u64,
+    pub(crate) unique_viewers: u64,
 }
 
 impl RedisState {
@@ -150,11 +150,11 @@ impl RedisState {
     }
 
     /// Queues a message or a deletion for the history that the next leader loads.
-    pub(crate) fn save_message(&self, auction: &AuctionId, line: &ChatLine) {
+    pub(crate) fn save_message(&self, auction: &AuctionId, message: &ChatMessage) {
         if let Some(inner) = &self.0
             && inner
                 .chat_writes
-                .try_send((auction.clone(), vec![line.clone()]))
+                .try_send((auction.clone(), vec![message.clone()]))
                 .is_err()
         {
             metrics::redis_error("chat");
@@ -171,23 +171,23 @@ impl RedisState {
     }
 
     /// Loads the chat history that leaders before `epoch` saved, oldest first.
-    pub(crate) async fn recent(&self, auction: &AuctionId, epoch: u64) -> Vec<ChatLine> {
+    pub(crate) async fn recent(&self, auction: &AuctionId, epoch: u64) -> Vec<ChatMessage> {
         let Some(inner) = &self.0 else { return Vec::new() };
-        let key = lines_key(auction);
+        let key = chat_key(auction);
         let mut request = redis::cmd("ZRANGE");
         request.arg(&key).arg(-HISTORY_LEN).arg(-1);
         let found: Option<Vec<String>> = inner.cmd("chat", &request).await;
-        let mut lines: Vec<ChatLine> = found
+        let mut messages: Vec<ChatMessage> = found
             .iter()
             .flatten()
             .filter_map(|stored| decode_message(stored))
             .collect();
         // Epochs restart after a restore, so history from a later epoch belongs to a discarded timeline.
-        if lines.last().is_some_and(|line| line.chat_epoch >= epoch) {
+        if messages.last().is_some_and(|message| message.chat_epoch >= epoch) {
             let _: Option<u64> = inner.cmd("chat", redis::cmd("DEL").arg(&key)).await;
-            lines.clear();
+            messages.clear();
         }
-        lines
+        messages
     }
 
     /// Adds usage worth `taken_us` of refill time and returns the total debt across all edges.
@@ -267,7 +267,7 @@ impl RedisState {
         let (each, came): (Vec<Option<u64>>, u64) = self.0.as_ref()?.pipe("viewers", &request).await?;
         Some(ViewerCounts {
             viewers: each.into_iter().flatten().sum(),
-            came,
+            unique_viewers: came,
         })
     }
 }
@@ -276,7 +276,7 @@ impl RedisState {
 const REVOCATIONS_KEY: &str = "rushroom:denied";
 
 /// A sorted set in lexicographic order, so that the order of writes does not matter.
-fn lines_key(auction: &AuctionId) -> String {
+fn chat_key(auction: &AuctionId) -> String {
     format!("rushroom:{{{auction}}}:lines")
 }
 
@@ -285,32 +285,32 @@ fn sort_key((chat_epoch, cseq): (u64, u64)) -> String {
     format!("{chat_epoch:016x}-{cseq:016x}")
 }
 
-fn encode_message(line: &ChatLine) -> String {
+fn encode_message(message: &ChatMessage) -> String {
     let stored = StoredMessage {
-        from: String::from(&line.from),
-        name: line.name.clone(),
-        id: String::from(&line.id),
-        text: line.text.clone(),
-        loud: line.loud,
-        at_ms: line.at_ms,
+        from: String::from(&message.from),
+        name: message.name.clone(),
+        id: String::from(&message.id),
+        text: message.text.clone(),
+        loud: message.is_announcement,
+        at_ms: message.at_ms,
     };
     let stored = serde_json::to_string(&stored).unwrap_or_default();
-    format!("{} {stored}", sort_key((line.chat_epoch, line.cseq)))
+    format!("{} {stored}", sort_key((message.chat_epoch, message.cseq)))
 }
 
-fn decode_message(stored: &str) -> Option<ChatLine> {
+fn decode_message(stored: &str) -> Option<ChatMessage> {
     let (key_part, stored) = stored.split_once(' ')?;
     let (chat_epoch, cseq) = key_part.split_once('-')?;
     let stored: StoredMessage = serde_json::from_str(stored).ok()?;
-    Some(ChatLine {
+    Some(ChatMessage {
         chat_epoch: u64::from_str_radix(chat_epoch, 16).ok()?,
         cseq: u64::from_str_radix(cseq, 16).ok()?,
         from: Id::parse(&stored.from)?,
         name: stored.name,
         id: Id::parse(&stored.id)?,
         text: stored.text,
-        act: None,
-        loud: stored.loud,
+        event: None,
+        is_announcement: stored.loud,
         at_ms: stored.at_ms,
     })
 }
@@ -352,15 +352,15 @@ impl Inner {
         }
     }
 
-    async fn write(&self, (auction, lines): &ChatWrite) {
-        let (key, mut pipe) = (lines_key(auction), redis::pipe());
-        for line in lines {
-            if let Some(ChatEvent::Gone(deleted)) = line.act {
+    async fn write(&self, (auction, messages): &ChatWrite) {
+        let (key, mut pipe) = (chat_key(auction), redis::pipe());
+        for message in messages {
+            if let Some(ChatEvent::Deleted(deleted)) = message.event {
                 // The range of members that start with this position and a space. `!` follows the space in ASCII.
                 let (from, to) = (format!("[{} ", sort_key(deleted)), format!("({}!", sort_key(deleted)));
                 pipe.cmd("ZREMRANGEBYLEX").arg(&key).arg(from).arg(to).ignore();
             } else {
-                pipe.cmd("ZADD").arg(&key).arg(0).arg(encode_message(line)).ignore();
+                pipe.cmd("ZADD").arg(&key).arg(0).arg(encode_message(message)).ignore();
             }
         }
         pipe.cmd("ZREMRANGEBYRANK")

@@ -122,7 +122,10 @@ async fn sync_viewers(state: &Arc<AppState>) {
             let (here, came) = (room.viewers(), room.take_new_viewers());
             let all = state.redis.sync_viewers(&room.id, (me, here), nodes, &came).await;
             match all {
-                Some(ViewerCounts { viewers, came }) => {
+                Some(ViewerCounts {
+                    viewers,
+                    unique_viewers: came,
+                }) => {
                     room.set_remote_counts(viewers.saturating_sub(here as u64), came);
                 }
                 // Report them in the next round.

@@ -6,7 +6,7 @@ use super::{sync::RevocationSync, *};
 use crate::{
     Options,
     auth::Tokens,
-    chat::{ChatLimits, ChatRegistry, Rules},
+    chat::{ChatLimits, ChatRegistry, SenderRules},
 };
 use service::Service;
 use std::time::Instant;
@@ -19,23 +19,23 @@ fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
-fn line(chat_epoch: u64, cseq: u64) -> ChatLine {
-    ChatLine {
+fn line(chat_epoch: u64, cseq: u64) -> ChatMessage {
+    ChatMessage {
         chat_epoch,
         cseq,
         from: id("ann"),
         name: "Ann · 안나".into(),
         id: id(&format!("{chat_epoch}-{cseq}")),
         text: format!("line {cseq}"),
-        act: None,
-        loud: cseq == 2,
+        event: None,
+        is_announcement: cseq == 2,
         at_ms: 1_000 + cseq,
     }
 }
 
-fn gone(place: (u64, u64)) -> ChatLine {
-    ChatLine {
-        act: Some(ChatEvent::Gone(place)),
+fn gone(place: (u64, u64)) -> ChatMessage {
+    ChatMessage {
+        event: Some(ChatEvent::Deleted(place)),
         ..line(9, 9)
     }
 }
@@ -95,7 +95,12 @@ async fn check(urls: &str) {
     assert_eq!(known, Some((Vec::new(), published_ms)), "{urls}: known already");
 
     let nodes = [NodeId(1), NodeId(2), NodeId(3)];
-    let seen = |viewers, came| Some(ViewerCounts { viewers, came });
+    let seen = |viewers, came| {
+        Some(ViewerCounts {
+            viewers,
+            unique_viewers: came,
+        })
+    };
     assert_eq!(
         one.sync_viewers(&tea, (nodes[0], 5), &nodes, &[1, 2, 3]).await,
         seen(5, 3),
@@ -171,7 +176,7 @@ async fn chat_and_revocations_are_rewritten_after_an_outage() {
     });
     let tea = id("tea");
     let leader = ChatRegistry::new(ChatLimits::default(), edges[0].0.clone());
-    let say = |cseq| leader.post(&tea, 7, line(0, cseq), &Rules::default()).unwrap();
+    let say = |cseq| leader.post(&tea, 7, line(0, cseq), &SenderRules::default()).unwrap();
     say(1);
     say(2);
     wait_for_history(&edges[1].0, &[(7, 1), (7, 2)]).await;
@@ -238,7 +243,7 @@ fn without_server() -> (RedisState, mpsc::Receiver<ChatWrite>) {
 async fn rewrites_back_off_while_redis_keeps_failing() {
     let (redis_state, mut receiver) = without_server();
     let leader = ChatRegistry::new(ChatLimits::default(), redis_state.clone());
-    leader.post(&id("tea"), 7, line(0, 1), &Rules::default()).unwrap();
+    leader.post(&id("tea"), 7, line(0, 1), &SenderRules::default()).unwrap();
     receiver.recv().await.unwrap();
     let returns = &redis_state.0.as_ref().unwrap().recoveries;
     // Redis fails again after every rewrite, then stays healthy for a while.

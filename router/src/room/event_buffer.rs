@@ -12,7 +12,7 @@
 //! ```
 
 use crate::dto::ServerFrame;
-use auction::{AuctionId, AuctionView, Event, Id, Position};
+use auction::{AuctionId, AuctionView, Event, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
 use std::{cell::OnceCell, collections::VecDeque, sync::Arc};
 
@@ -55,15 +55,15 @@ impl EventBuffer {
         }
     }
 
-    pub(super) fn position(&self) -> Option<Position> {
-        (self.generation > 0).then_some(Position {
+    pub(super) fn position(&self) -> Option<FeedPosition> {
+        (self.generation > 0).then_some(FeedPosition {
             epoch: self.epoch,
             offset: self.last,
         })
     }
 
     /// Restarts at a snapshot. Viewers are unaffected if the snapshot is exactly at the end of the buffer.
-    pub(super) fn restart(&mut self, at: Position) {
+    pub(super) fn restart(&mut self, at: FeedPosition) {
         if self.generation > 0 && self.epoch == at.epoch && self.last == at.offset {
             return;
         }
@@ -178,7 +178,7 @@ impl ChatRing {
 
     /// Replaces a deleted message with its deletion frame, and appends that frame for viewers that already have the
     /// message.
-    pub(super) fn take_back(&mut self, position: (u64, u64), deleted: (u64, u64), deletion: Utf8Bytes) {
+    pub(super) fn delete(&mut self, position: (u64, u64), deleted: (u64, u64), deletion: Utf8Bytes) {
         if let Some(line) = self.lines.iter_mut().find(|(at, _)| *at == deleted) {
             line.1 = deletion.clone();
         }
@@ -206,7 +206,7 @@ impl ChatRing {
 pub(super) struct LatestState {
     auction: AuctionId,
     price: u64,
-    least: u64,
+    min_next_bid: u64,
     leader: Option<Id>,
     ends_at: Option<u64>,
     seq: u64,
@@ -214,11 +214,11 @@ pub(super) struct LatestState {
 }
 
 impl LatestState {
-    pub(super) fn new(event: &Event, least: u64) -> LatestState {
+    pub(super) fn new(event: &Event, min_next_bid: u64) -> LatestState {
         LatestState {
             auction: event.auction.clone(),
             price: event.price,
-            least,
+            min_next_bid,
             leader: event.leader.clone(),
             ends_at: Some(event.ends_at.0),
             seq: event.seq,
@@ -230,7 +230,7 @@ impl LatestState {
         LatestState {
             auction: view.id.clone(),
             price: view.price,
-            least: view.least,
+            min_next_bid: view.min_next_bid,
             leader: view.leader.clone(),
             ends_at: view.ends_at.map(|s| s.0),
             seq: view.seq,
@@ -243,7 +243,7 @@ impl LatestState {
             super::encode(&ServerFrame::State {
                 a: self.auction.as_str(),
                 price: self.price,
-                least: self.least,
+                least: self.min_next_bid,
                 leader: self.leader.as_ref().map(Id::as_str),
                 ends_at: self.ends_at,
                 seq: self.seq,
@@ -263,8 +263,8 @@ pub(crate) struct Cursor {
     chat: u64,
     counts: u64,
     names: u64,
-    house: u64,
-    felt: u64,
+    settings: u64,
+    reactions: u64,
 }
 
 /// The result of a read, apart from its frames.
@@ -286,8 +286,8 @@ pub(super) struct RoomState {
     pub(super) clock: LatestFrame,
     pub(super) counts: LatestFrame,
     pub(super) names: LatestFrame,
-    pub(super) house: LatestFrame,
-    pub(super) felt: LatestFrame,
+    pub(super) settings: LatestFrame,
+    pub(super) reactions: LatestFrame,
     pub(super) chat: ChatRing,
 }
 
@@ -307,8 +307,8 @@ impl RoomState {
             chat: self.chat.tail(CHAT_HISTORY),
             counts: 0,
             names: 0,
-            house: 0,
-            felt: 0,
+            settings: 0,
+            reactions: 0,
         }
     }
 
@@ -318,8 +318,8 @@ impl RoomState {
             chat: old.chat,
             counts: old.counts,
             names: old.names,
-            house: old.house,
-            felt: old.felt,
+            settings: old.settings,
+            reactions: old.reactions,
             ..self.cursor(seq)
         }
     }
@@ -357,11 +357,11 @@ impl RoomState {
             self.clock.read(&mut at.clock, out);
         }
         self.names.read(&mut at.names, out);
-        self.house.read(&mut at.house, out);
+        self.settings.read(&mut at.settings, out);
         outcome.skipped = self.chat.read(&mut at.chat, READ_BATCH, out);
         outcome.more |= at.chat < self.chat.next;
         self.counts.read(&mut at.counts, out);
-        self.felt.read(&mut at.felt, out);
+        self.reactions.read(&mut at.reactions, out);
     }
 }
 
@@ -369,19 +369,19 @@ impl RoomState {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
-    use auction::{EventKind, Id, Stamp};
+    use auction::{EventKind, Id, ShardTime};
 
     fn event(seq: u64) -> (Arc<Event>, Utf8Bytes) {
         let event = Event {
             auction: Id::parse("a").unwrap(),
             seq,
-            ct: Stamp(seq),
-            ends_at: Stamp(100),
+            shard_time: ShardTime(seq),
+            ends_at: ShardTime(100),
             actor: None,
             id: None,
             price: seq,
             leader: None,
-            kind: EventKind::Raise { seal: None },
+            kind: EventKind::Raise { commitment: None },
             at_ms: None,
             hash: [0; 32],
         };
@@ -396,11 +396,11 @@ mod tests {
             clock: LatestFrame::default(),
             counts: LatestFrame::default(),
             names: LatestFrame::default(),
-            house: LatestFrame::default(),
-            felt: LatestFrame::default(),
+            settings: LatestFrame::default(),
+            reactions: LatestFrame::default(),
             chat: ChatRing::new(4),
         };
-        buffers.events.restart(Position { epoch: 7, offset: from });
+        buffers.events.restart(FeedPosition { epoch: 7, offset: from });
         push(&mut buffers, from + 1, upto);
         buffers
     }
@@ -495,15 +495,15 @@ mod tests {
     fn a_restart_at_the_same_position_needs_no_snapshot() {
         let mut buffers = buffers(8, 0, 3);
         let mut at = buffers.cursor(3);
-        buffers.events.restart(Position { epoch: 7, offset: 3 });
+        buffers.events.restart(FeedPosition { epoch: 7, offset: 3 });
         push(&mut buffers, 4, 4);
         assert_eq!(read(&buffers, &mut at).0, ["e4"]);
         // A restart at another offset forces a snapshot.
-        buffers.events.restart(Position { epoch: 7, offset: 9 });
+        buffers.events.restart(FeedPosition { epoch: 7, offset: 9 });
         assert!(read(&buffers, &mut at).1.snapshot);
         // So does another epoch, even at the same offset.
         let mut at = buffers.cursor(9);
-        buffers.events.restart(Position { epoch: 8, offset: 9 });
+        buffers.events.restart(FeedPosition { epoch: 8, offset: 9 });
         assert!(read(&buffers, &mut at).1.snapshot);
     }
 
@@ -578,7 +578,7 @@ mod tests {
                     Op::Restart(by, other) => {
                         let epoch = buffers.events.epoch + u64::from(other);
                         let offset = buffers.events.last + by;
-                        buffers.events.restart(Position { epoch, offset });
+                        buffers.events.restart(FeedPosition { epoch, offset });
                     }
                     Op::Read => {
                         let (frames, outcome) = read(&buffers, &mut at);

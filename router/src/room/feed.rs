@@ -13,10 +13,10 @@ use super::{
 use crate::{
     dto::{AuctionBody, ChatBody, ChatSettingsBody, EventBody, ServerFrame},
     metrics,
-    ports::{ChatEvent, ChatLine, Freshness, PortError},
+    ports::{ChatEvent, ChatMessage, Freshness, PortError},
     routing::RouteError,
 };
-use auction::{AuctionView, Event, EventKind, FeedItem, Id, Phase, Position, Reason};
+use auction::{AuctionView, Event, EventKind, FeedItem, FeedPosition, Id, Phase, Reason};
 use futures_util::StreamExt;
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -76,7 +76,7 @@ async fn follow(room: Arc<Room>) {
             // Changes before the first event have no sequence number, so offset 0 needs a new snapshot.
             let from = room.buffers.lock().events.position().filter(|at| at.offset > 0);
             let shards = &state.ports.shards;
-            let wait = Duration::from_millis(state.options.ask_ms);
+            let wait = Duration::from_millis(state.options.node_timeout_ms);
             let followed = time::timeout(wait, shards.follow(*node, room.shard, &room.id, from)).await;
             let end = match followed.unwrap_or(Err(PortError::Unreachable(node.0))) {
                 Ok(items) => drain(&room, items).await,
@@ -100,7 +100,7 @@ async fn follow(room: Arc<Room>) {
 
 /// Confirms at the leader that the auction does not exist, because a replica may just be behind.
 async fn confirm_missing(room: &Room) -> Option<RouteError> {
-    let read = room.state.routes.read(&room.id, Freshness::Linear).await;
+    let read = room.state.routes.read(&room.id, Freshness::Linearizable).await;
     read.err()
         .filter(|why| matches!(why, RouteError::NotFound | RouteError::Lost))
 }
@@ -141,7 +141,7 @@ async fn apply_item(room: &Arc<Room>, item: FeedItem) -> bool {
 }
 
 /// Applies a snapshot, which starts the feed or replaces a position that could not be resumed.
-async fn apply_snapshot(room: &Arc<Room>, position: Position, view: AuctionView) {
+async fn apply_snapshot(room: &Arc<Room>, position: FeedPosition, view: AuctionView) {
     let recent = history(room, position.offset).await;
     recent.iter().for_each(|(event, _)| room.queue_names_of(event));
     [Some(&view.definition.seller), view.leader.as_ref()]
@@ -187,7 +187,7 @@ async fn apply_snapshot(room: &Arc<Room>, position: Position, view: AuctionView)
 
 /// Fetches the events just before a snapshot, for display. Empty on failure.
 async fn history(room: &Room, offset: u64) -> Vec<(Arc<Event>, axum::extract::ws::Utf8Bytes)> {
-    let n = (room.state.options.recent_max as u64).min(offset);
+    let n = (room.state.options.snapshot_events_max as u64).min(offset);
     if n == 0 {
         return Vec::new();
     }
@@ -234,7 +234,7 @@ fn publish(room: &Arc<Room>, event: Arc<Event>) -> bool {
         .lock()
         .as_ref()
         .map(|v| v.view.definition.terms.clone());
-    let least = terms.map_or(event.price, |t| t.least(event.price, event.leader.is_some()));
+    let least = terms.map_or(event.price, |t| t.min_next_bid(event.price, event.leader.is_some()));
     let frame = room.encode(&ServerFrame::Event {
         a: room.id.as_str(),
         event: EventBody::from(&*event),
@@ -265,7 +265,7 @@ fn publish(room: &Arc<Room>, event: Arc<Event>) -> bool {
 /// Publishes the current clock frame and returns whether the clock is stalled.
 fn publish_clock(room: &Arc<Room>) -> bool {
     let estimate = room.state.ports.shards.clock(room.shard);
-    let stalled = estimate.is_none_or(|c| c.held);
+    let stalled = estimate.is_none_or(|c| c.stalled);
     let cached = room.cached_view.lock();
     let Some(view) = cached.as_ref().map(|v| &v.view) else {
         return stalled;
@@ -277,7 +277,7 @@ fn publish_clock(room: &Arc<Room>) -> bool {
     let message = ServerFrame::Clock {
         a: room.id.as_str(),
         // Without a clock sample, fall back to the latest event's time.
-        now: estimate.map_or(view.ct.0, |c| c.now.0),
+        now: estimate.map_or(view.shard_time.0, |c| c.now.0),
         ends_at,
         s: room.state.monotonic_ms(),
         err_ms: estimate.map_or(0, |c| c.err_ms),
@@ -315,9 +315,9 @@ async fn follow_chat(room: Arc<Room>) {
     }
 }
 
-fn publish_chat(room: &Room, line: &ChatLine) {
+fn publish_chat(room: &Room, line: &ChatMessage) {
     let position = (line.chat_epoch, line.cseq);
-    if let Some(ChatEvent::Felt([heart, clap, fire, wow])) = line.act {
+    if let Some(ChatEvent::Reactions([heart, clap, fire, wow])) = line.event {
         let a = room.id.as_str();
         let frame = room.encode(&ServerFrame::Felt {
             a,
@@ -326,16 +326,16 @@ fn publish_chat(room: &Room, line: &ChatLine) {
             fire,
             wow,
         });
-        room.buffers.lock().felt.set(frame);
+        room.buffers.lock().reactions.set(frame);
         room.fanout.wake();
         return;
     }
-    if let Some(ChatEvent::House(house)) = &line.act {
+    if let Some(ChatEvent::Settings(house)) = &line.event {
         let frame = room.encode(&ServerFrame::House {
             a: room.id.as_str(),
             house: ChatSettingsBody::from(&**house),
         });
-        room.buffers.lock().house.set(frame);
+        room.buffers.lock().settings.set(frame);
         room.fanout.wake();
         return;
     }
@@ -348,13 +348,13 @@ fn publish_chat(room: &Room, line: &ChatLine) {
     if known {
         return;
     }
-    if let Some(ChatEvent::Gone((chat_epoch, cseq))) = line.act {
+    if let Some(ChatEvent::Deleted((chat_epoch, cseq))) = line.event {
         let frame = room.encode(&ServerFrame::Gone {
             a: room.id.as_str(),
             chat_epoch,
             cseq,
         });
-        room.buffers.lock().chat.take_back(position, (chat_epoch, cseq), frame);
+        room.buffers.lock().chat.delete(position, (chat_epoch, cseq), frame);
     } else {
         let frame = room.encode(&ServerFrame::Chat {
             a: room.id.as_str(),
@@ -370,7 +370,7 @@ async fn report_presence(room: Arc<Room>) {
     let state = room.state.clone();
     let (mut counted, mut reported) = (None::<Instant>, 0);
     loop {
-        time::sleep(Duration::from_millis(state.options.counts_ms)).await;
+        time::sleep(Duration::from_millis(state.options.counts_interval_ms)).await;
         let (reactions, viewers) = (room.take_reactions(), room.viewers());
         let counts = !state.redis.is_healthy();
         // An empty room is reported only once.
@@ -381,8 +381,8 @@ async fn report_presence(room: Arc<Room>) {
         if let Some(node) = state.routes.leader(room.shard) {
             // Reactions are best effort and are not retried.
             let report = room.presence_report(reactions.unwrap_or_default());
-            let request = state.ports.chats.react(node, &room.id, report);
-            let response = time::timeout(Duration::from_millis(state.options.ask_ms), request).await;
+            let request = state.ports.chats.report_presence(node, &room.id, report);
+            let response = time::timeout(Duration::from_millis(state.options.node_timeout_ms), request).await;
             if let Ok(Ok(others)) = response
                 && counts
             {
@@ -407,7 +407,7 @@ async fn check_lag(room: Arc<Room>) {
             .ports
             .shards
             .read(node, room.shard, &room.id, Freshness::AtLeast(0));
-        if let Ok(Ok(view)) = time::timeout(Duration::from_millis(state.options.ask_ms), read).await {
+        if let Ok(Ok(view)) = time::timeout(Duration::from_millis(state.options.node_timeout_ms), read).await {
             room.expect(view.seq);
             *room.reserve_met.lock() = view.reserve_met;
         }
@@ -425,24 +425,24 @@ async fn tick(room: Arc<Room>) {
     let mut idle_since = None;
     loop {
         let estimate = room.state.ports.shards.clock(room.shard);
-        let stalled = estimate.is_none_or(|c| c.held);
+        let stalled = estimate.is_none_or(|c| c.stalled);
         // A stall may end before this edge notices it, leaving viewers' countdowns ahead. An announced clock change is
-        // passed on immediately. Unannounced drift is corrected at most eight times per `clock_ms`.
+        // passed on immediately. Unannounced drift is corrected at most eight times per `clock_interval_ms`.
         let min_interval = if clock_changed {
             MIN_CORRECTION_INTERVAL
         } else {
-            Duration::from_millis(options.clock_ms / 8)
+            Duration::from_millis(options.clock_interval_ms / 8)
         };
         let may_correct = last_sent_at.elapsed() >= min_interval;
         clock_changed &= !may_correct;
         let drifted = may_correct
             && sent.zip(estimate).is_some_and(|((now, at), c)| {
                 let predicted = now + at.elapsed().as_millis() as u64;
-                !c.held && c.now.0.abs_diff(predicted) > MAX_DRIFT_MS + u64::from(c.err_ms)
+                !c.stalled && c.now.0.abs_diff(predicted) > MAX_DRIFT_MS + u64::from(c.err_ms)
             });
         let due = drifted
             || was_stalled != Some(stalled)
-            || last_sent_at.elapsed() >= Duration::from_millis(options.clock_ms);
+            || last_sent_at.elapsed() >= Duration::from_millis(options.clock_interval_ms);
         if room.live.load(Ordering::Relaxed) && due {
             was_stalled = Some(publish_clock(&room));
             sent = estimate.map(|c| (c.now.0, Instant::now()));
@@ -450,8 +450,13 @@ async fn tick(room: Arc<Room>) {
             room.fanout.wake_now();
         }
         let viewers = room.viewers() as u64 + room.remote_viewers.load(Ordering::Relaxed);
-        let now = (viewers, room.came.load(Ordering::Relaxed), *room.reserve_met.lock());
-        if now != reported && counted.is_none_or(|at| at.elapsed() >= Duration::from_millis(options.counts_ms)) {
+        let now = (
+            viewers,
+            room.unique_viewers.load(Ordering::Relaxed),
+            *room.reserve_met.lock(),
+        );
+        if now != reported && counted.is_none_or(|at| at.elapsed() >= Duration::from_millis(options.counts_interval_ms))
+        {
             let frame = room.encode(&ServerFrame::Counts {
                 a: room.id.as_str(),
                 viewers,
@@ -471,7 +476,7 @@ async fn tick(room: Arc<Room>) {
         }
         // Wake exactly when the clock would count as stalled, so that all edges report the stall together.
         let until_stall = estimate
-            .and_then(|c| c.held_in_ms)
+            .and_then(|c| c.stalls_in_ms)
             .map_or(TICK, |ms| Duration::from_millis(ms.into()));
         tokio::select! {
             () = time::sleep(if clock_changed { MIN_CORRECTION_INTERVAL } else { TICK.min(until_stall) }) => {}

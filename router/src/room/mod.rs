@@ -24,7 +24,7 @@ use crate::{
     ports::{Freshness, ReactionCounts},
     routing::RouteError,
 };
-use auction::{AuctionId, AuctionView, Id, Position};
+use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
 use event_buffer::{ChatRing, EventBuffer, LatestFrame, RoomState};
 pub(crate) use event_buffer::{Cursor, ReadOutcome};
@@ -105,7 +105,7 @@ pub(crate) struct Room {
     /// Viewers on other edges.
     remote_viewers: AtomicU64,
     /// Estimated unique viewers on all edges, or 0 if unknown.
-    came: AtomicU64,
+    unique_viewers: AtomicU64,
     /// The sketch behind that estimate.
     sketch: Mutex<HyperLogLog>,
     /// The leader's latest answer. No event carries it.
@@ -122,15 +122,15 @@ impl Room {
     fn new(state: Arc<AppState>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
         let options = &state.options;
         let buffers = RoomState {
-            events: EventBuffer::new(options.room_ring),
+            events: EventBuffer::new(options.event_buffer_len),
             latest: None,
             changed: LatestFrame::default(),
             clock: LatestFrame::default(),
             counts: LatestFrame::default(),
             names: LatestFrame::default(),
-            house: LatestFrame::default(),
-            felt: LatestFrame::default(),
-            chat: ChatRing::new(options.chat_ring),
+            settings: LatestFrame::default(),
+            reactions: LatestFrame::default(),
+            chat: ChatRing::new(options.chat_buffer_len),
         };
         Room {
             shard: state.routes.shard_of(&id),
@@ -149,7 +149,7 @@ impl Room {
             stop: CancellationToken::new(),
             encoded: AtomicU64::new(0),
             remote_viewers: AtomicU64::new(0),
-            came: AtomicU64::new(0),
+            unique_viewers: AtomicU64::new(0),
             sketch: Mutex::default(),
             reserve_met: Mutex::default(),
             new_viewers: Mutex::default(),
@@ -184,25 +184,25 @@ impl Room {
 
     /// Sets the counts from other edges. The local estimate is a lower bound, because the shared one may have been
     /// reset.
-    pub(crate) fn set_remote_counts(&self, viewers: u64, came: u64) {
+    pub(crate) fn set_remote_counts(&self, viewers: u64, unique_viewers: u64) {
         let known = self.sketch.lock().estimate();
         self.remote_viewers.store(viewers, Ordering::Relaxed);
-        self.came.store(came.max(known), Ordering::Relaxed);
+        self.unique_viewers.store(unique_viewers.max(known), Ordering::Relaxed);
     }
 
     /// This edge's presence report for the leader.
     fn presence_report(&self, reactions: ReactionCounts) -> PresenceReport {
         PresenceReport {
             edge: self.state.ports.map.me(),
-            felt: reactions,
+            reactions,
             viewers: self.viewers() as u64,
-            came: self.sketch.lock().clone(),
+            unique_viewers: self.sketch.lock().clone(),
         }
     }
 
     /// Merges the leader's response to a presence report.
     fn merge_presence(&self, others: &RemotePresence) {
-        self.sketch.lock().merge(&others.came);
+        self.sketch.lock().merge(&others.unique_viewers);
         self.set_remote_counts(others.viewers, 0);
     }
 
@@ -250,7 +250,7 @@ impl Room {
     }
 
     /// Resumes after `from` if possible. Otherwise starts from a snapshot that is no older than `from`.
-    pub(crate) async fn start(&self, from: Option<Position>) -> Result<StartPoint, Problem> {
+    pub(crate) async fn start(&self, from: Option<FeedPosition>) -> Result<StartPoint, Problem> {
         let mut at_least = 0;
         if let Some(from) = from {
             if let Some(start) = self.resume(from).await {
@@ -267,7 +267,7 @@ impl Room {
     }
 
     /// Resumes with all events after `from`, or returns `None`.
-    async fn resume(&self, from: Position) -> Option<StartPoint> {
+    async fn resume(&self, from: FeedPosition) -> Option<StartPoint> {
         // Changes before the first event have no sequence number, so offset 0 cannot be resumed.
         if from.offset == 0 || self.buffers.lock().events.epoch != from.epoch {
             return None;
@@ -329,7 +329,7 @@ impl Room {
             // The client may have made up a version that this node has not seen. Ask the leader instead of waiting for
             // a replica.
             let fresh = if at_least > last {
-                Freshness::Linear
+                Freshness::Linearizable
             } else {
                 Freshness::AtLeast(last)
             };
@@ -359,7 +359,7 @@ impl Room {
                 auction: AuctionBody::of(&cached.view, self.shard.0, now),
                 recent: buffers
                     .events
-                    .recent(seq, self.state.options.recent_max)
+                    .recent(seq, self.state.options.snapshot_events_max)
                     .map(EventBody::from)
                     .collect(),
             })

@@ -17,11 +17,11 @@ pub struct PresenceReport {
     /// The reporting edge.
     pub edge: NodeId,
     /// Reactions since the previous report.
-    pub felt: ReactionCounts,
+    pub reactions: ReactionCounts,
     /// Current viewers on that edge.
     pub viewers: u64,
     /// Unique viewers on all edges, as far as that edge knows.
-    pub came: HyperLogLog,
+    pub unique_viewers: HyperLogLog,
 }
 
 /// The leader's response to a report.
@@ -30,7 +30,7 @@ pub struct RemotePresence {
     /// Current viewers on the other edges.
     pub viewers: u64,
     /// Unique viewers on all edges.
-    pub came: HyperLogLog,
+    pub unique_viewers: HyperLogLog,
 }
 
 /// A HyperLogLog sketch of viewers. Either empty or `REGISTERS` bytes long.
@@ -99,7 +99,7 @@ pub(crate) fn viewer_hash(name: &str) -> u64 {
 pub(crate) struct PresenceTally {
     /// Each edge's viewer count and the time of its report.
     edges: HashMap<NodeId, (u64, u64)>,
-    came: HyperLogLog,
+    unique_viewers: HyperLogLog,
 }
 
 impl PresenceTally {
@@ -110,10 +110,10 @@ impl PresenceTally {
             .retain(|edge, (_, reported_ms)| *edge != report.edge && is_recent(*reported_ms));
         let viewers = self.edges.values().map(|(viewers, _)| viewers).sum();
         self.edges.insert(report.edge, (report.viewers, now_ms));
-        self.came.merge(&report.came);
+        self.unique_viewers.merge(&report.unique_viewers);
         RemotePresence {
             viewers,
-            came: self.came.clone(),
+            unique_viewers: self.unique_viewers.clone(),
         }
     }
 }
@@ -151,7 +151,7 @@ mod tests {
     fn reports_count_until_they_expire() {
         let mut tally = PresenceTally::default();
         // at_ms | edge | its viewers | viewers elsewhere | unique viewers
-        for (at_ms, edge, viewers, others, came) in [
+        for (at_ms, edge, viewers, others, unique_viewers) in [
             (0, 1, 5, 0, 1),
             (10, 2, 3, 5, 2),
             (20, 1, 4, 3, 2),
@@ -162,12 +162,12 @@ mod tests {
             let report = PresenceReport {
                 edge: NodeId(edge),
                 viewers,
-                came: people(edge..edge + 1),
+                unique_viewers: people(edge..edge + 1),
                 ..PresenceReport::default()
             };
             let response = tally.record(&report, at_ms);
-            let encoded = (response.viewers, response.came.estimate());
-            assert_eq!(encoded, (others, came), "{edge} at {at_ms}");
+            let encoded = (response.viewers, response.unique_viewers.estimate());
+            assert_eq!(encoded, (others, unique_viewers), "{edge} at {at_ms}");
         }
     }
 }

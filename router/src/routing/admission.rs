@@ -2,7 +2,7 @@
 //!
 //! Bids are timestamped at the leader, so a backlog on the way there would delay the timestamps of every auction in the
 //! shard. Excess bids therefore queue on the edge, in one queue per auction, and only `credit` of them are in flight.
-//! The leader grants what the shard can process in `lane_ms`, divided among the edges.
+//! The leader grants what the shard can process in `queue_ms`, divided among the edges.
 //!
 //! ```text
 //!   auction a (hot)   [||||||||||   <- full: `busy`, with a retry delay

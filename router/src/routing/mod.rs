@@ -59,14 +59,14 @@ pub(crate) enum RouteError {
 
 /// Default retry delay, long enough not to flood a node that is becoming leader.
 const RETRY_DELAY_MS: u64 = 20;
-/// First delay after `NotJudged`, doubled up to `RETRY_DELAY_MS`. A new leader is ready within a few milliseconds of
+/// First delay after `NotExecuted`, doubled up to `RETRY_DELAY_MS`. A new leader is ready within a few milliseconds of
 /// its election.
 const FIRST_DELAY_MS: u64 = 5;
 /// Retry delay once every replica has been tried.
 const ROUND_DELAY_MS: u64 = 50;
 /// How long to wait for a node while another one is the known leader.
 const STALE_LEADER_GRACE: Duration = Duration::from_millis(250);
-/// `NoRoom` replies before giving up. By then the node has transferred leadership if it can.
+/// `DiskFull` replies before giving up. By then the node has transferred leadership if it can.
 const NO_ROOM_MAX: u32 = 4;
 /// Cap on the delay that a busy node can request.
 const BUSY_MS_MAX: u64 = 250;
@@ -80,9 +80,9 @@ pub(crate) struct RetryState {
     hops: u32,
     /// Consecutive unhelpful replies, used to detect a full round over the replicas.
     failures: usize,
-    /// `NoRoom` replies.
+    /// `DiskFull` replies.
     no_room: u32,
-    /// Consecutive `NotJudged` replies.
+    /// Consecutive `NotExecuted` replies.
     not_judged: u32,
     /// Some attempt may have been applied.
     unknown: bool,
@@ -139,7 +139,7 @@ impl RetryState {
                 self.hops = 0;
                 (self.target, u64::from(retry_after_ms).clamp(1, BUSY_MS_MAX))
             }
-            Reply::NoRoom { retry_after_ms } => {
+            Reply::DiskFull { retry_after_ms } => {
                 self.no_room += 1;
                 // A command that may have been applied is retried until the deadline.
                 if self.no_room >= NO_ROOM_MAX && !self.unknown {
@@ -148,7 +148,7 @@ impl RetryState {
                 let delay = u64::from(retry_after_ms).clamp(1, BUSY_MS_MAX);
                 other_leader.map_or((self.target, delay), |node| (node, RETRY_DELAY_MS))
             }
-            Reply::NotJudged => {
+            Reply::NotExecuted => {
                 self.not_judged = not_judged + 1;
                 let delay = (FIRST_DELAY_MS << not_judged.min(8)).min(RETRY_DELAY_MS);
                 (other_leader.unwrap_or(self.target), delay)
@@ -302,8 +302,10 @@ impl ShardRouter {
                 }
             }
         }
-        self.at_leader(shard, |node| self.shards.read(node, shard, auction, Freshness::Linear))
-            .await
+        self.at_leader(shard, |node| {
+            self.shards.read(node, shard, auction, Freshness::Linearizable)
+        })
+        .await
     }
 
     /// Reads up to `limit` events after `after`, from a replica that has reached `upto`.
@@ -376,7 +378,7 @@ impl ShardRouter {
                         // A transient refusal, such as no quorum or an index not yet applied.
                         Err(PortError::Refused(why)) => {
                             tracing::debug!(node = node.0, why, "the leader refused a request");
-                            Attempt::Reply(Reply::NotJudged)
+                            Attempt::Reply(Reply::NotExecuted)
                         }
                     }
                 }
@@ -417,7 +419,7 @@ impl ShardRouter {
                     self.leaders.write().remove(&shard);
                 }
                 Reply::WrongEpoch { epoch: theirs } => self.await_map(*theirs).await,
-                Reply::Busy { .. } | Reply::NoRoom { .. } | Reply::NotJudged => {}
+                Reply::Busy { .. } | Reply::DiskFull { .. } | Reply::NotExecuted => {}
             }
             let map = self.map();
             if map.epoch != epoch {
@@ -507,8 +509,8 @@ fn metric_label(reply: &Reply) -> &'static str {
         Reply::NotLeader { .. } => "not_leader",
         Reply::WrongEpoch { .. } => "wrong_epoch",
         Reply::Busy { .. } => "busy",
-        Reply::NoRoom { .. } => "no_room",
-        Reply::NotJudged => "not_judged",
+        Reply::DiskFull { .. } => "no_room",
+        Reply::NotExecuted => "not_judged",
         Reply::Unknown => "unknown",
     }
 }
@@ -517,20 +519,20 @@ fn metric_label(reply: &Reply) -> &'static str {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
-    use auction::{Phase, Stamp};
+    use auction::{Phase, ShardTime};
 
     fn verdict() -> Verdict {
         Verdict {
             outcome: Ok(()),
             seq: 1,
             price: 1,
-            least: 2,
+            min_next_bid: 2,
             leader: None,
             phase: Phase::Live,
-            ct: Stamp(1),
+            shard_time: ShardTime(1),
             ends_at: None,
             hash: [0; 32],
-            dup: false,
+            duplicate: false,
         }
     }
 
@@ -624,17 +626,17 @@ mod tests {
         check(&[
             (Reply::Busy { retry_after_ms: 40 }, Some(1), 1, send(1, 40)),
             (Reply::Busy { retry_after_ms: 60_000 }, Some(1), 2, send(1, BUSY_MS_MAX)),
-            (Reply::NotJudged, Some(1), 3, send(1, 5)),
-            (Reply::NotJudged, Some(2), 4, send(2, 10)),
-            (Reply::NotJudged, Some(2), 5, send(2, RETRY_DELAY_MS)),
-            (Reply::NotJudged, Some(2), 5, send(2, RETRY_DELAY_MS)),
+            (Reply::NotExecuted, Some(1), 3, send(1, 5)),
+            (Reply::NotExecuted, Some(2), 4, send(2, 10)),
+            (Reply::NotExecuted, Some(2), 5, send(2, RETRY_DELAY_MS)),
+            (Reply::NotExecuted, Some(2), 5, send(2, RETRY_DELAY_MS)),
             (Reply::WrongEpoch { epoch: 9 }, Some(2), 5, send(2, RETRY_DELAY_MS)),
         ]);
     }
 
     #[test]
     fn a_full_disk_fails_after_a_few_retries() {
-        let full = || Reply::NoRoom { retry_after_ms: 1_000 };
+        let full = || Reply::DiskFull { retry_after_ms: 1_000 };
         let full_disk = Step::GiveUp(RouteError::DiskFull);
         check(&[
             (full(), Some(1), 1, send(1, BUSY_MS_MAX)),

@@ -8,7 +8,7 @@ use super::handlers::archive_unavailable;
 use crate::{
     auctions::queries::active_auctions, edge::AppState, http::problem::Problem, util::single_flight::SingleFlight,
 };
-use archive::{Archive, Entry, Place, Told};
+use archive::{Archive, Cursor, ListEntry, SearchFields};
 use auction::{AuctionView, Phase};
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
@@ -30,7 +30,7 @@ const LOOKUP_BATCH: usize = 64;
 #[derive(Default)]
 pub(crate) struct ActiveCache {
     /// Rows by list, newest first.
-    rows: SingleFlight<String, Result<Arc<Vec<Entry>>, Problem>>,
+    rows: SingleFlight<String, Result<Arc<Vec<ListEntry>>, Problem>>,
     /// Start times of live auctions, in Unix milliseconds.
     start_times: Mutex<HashMap<Arc<str>, u64>>,
     /// The initial read was attempted.
@@ -42,9 +42,9 @@ pub(crate) async fn list(
     state: &Arc<AppState>,
     archive: &Archive,
     list: &str,
-    after: Option<&Place>,
+    after: Option<&Cursor>,
     limit: usize,
-) -> Result<Vec<Entry>, Problem> {
+) -> Result<Vec<ListEntry>, Problem> {
     let ttl = Duration::from_millis(state.options.list_cache_ms);
     let fetch = Box::pin(fetch_list(state, archive, list));
     let rows = state.active_cache.rows.get(list.to_owned(), ttl, fetch).await?;
@@ -54,7 +54,7 @@ pub(crate) async fn list(
     Ok(rows[from..].iter().take(limit).cloned().collect())
 }
 
-async fn fetch_list(state: &Arc<AppState>, archive: &Archive, list: &str) -> Result<Arc<Vec<Entry>>, Problem> {
+async fn fetch_list(state: &Arc<AppState>, archive: &Archive, list: &str) -> Result<Arc<Vec<ListEntry>>, Problem> {
     let active = active_auctions(state).await?;
     let of = |phases: &[Phase]| -> Vec<&AuctionView> {
         active
@@ -63,7 +63,7 @@ async fn fetch_list(state: &Arc<AppState>, archive: &Archive, list: &str) -> Res
             .filter(|view| phases.contains(&view.phase))
             .collect()
     };
-    let mut rows: Vec<Entry> = if list == "live" {
+    let mut rows: Vec<ListEntry> = if list == "live" {
         state
             .active_cache
             .live(archive, &of(&[Phase::Live, Phase::Paused]))
@@ -78,7 +78,7 @@ async fn fetch_list(state: &Arc<AppState>, archive: &Archive, list: &str) -> Res
 
 impl ActiveCache {
     /// Rows for the live auctions whose start is already archived.
-    async fn live(&self, archive: &Archive, views: &[&AuctionView]) -> Result<Vec<Entry>, Problem> {
+    async fn live(&self, archive: &Archive, views: &[&AuctionView]) -> Result<Vec<ListEntry>, Problem> {
         // The initial read only saves lookups. It may fail on tombstones and is not retried.
         if !self.is_read.swap(true, Relaxed) {
             let rows = archive.list("live", None, INITIAL_ROWS).await.unwrap_or_default();
@@ -89,7 +89,7 @@ impl ActiveCache {
         let mut new: Vec<&str> = views.iter().map(|view| view.id.as_str()).collect();
         new.retain(|id| !self.start_times.lock().contains_key(*id));
         for batch in new.chunks(LOOKUP_BATCH) {
-            let lookups: Vec<_> = batch.iter().map(|id| archive.card(id)).collect();
+            let lookups: Vec<_> = batch.iter().map(|id| archive.summary(id)).collect();
             let cards = try_join_all(lookups)
                 .await
                 .map_err(|_| archive_unavailable())?
@@ -104,23 +104,23 @@ impl ActiveCache {
         let rows = views
             .iter()
             .filter_map(|view| row(view, *start_times.get(view.id.as_str())?));
-        let rows: Vec<Entry> = rows.collect();
+        let rows: Vec<ListEntry> = rows.collect();
         *start_times = rows.iter().map(|row| (row.auction.clone(), row.at_ms)).collect();
         Ok(rows)
     }
 }
 
 /// Builds the row that the archive would return.
-fn row(view: &AuctionView, at_ms: u64) -> Option<Entry> {
-    let fields = Told {
-        title: archive::small(&view.definition.title).into(),
+fn row(view: &AuctionView, at_ms: u64) -> Option<ListEntry> {
+    let fields = SearchFields {
+        title: archive::lowercase(&view.definition.title).into(),
         seller: view.definition.seller.as_str().into(),
         currency: view.definition.terms.currency.as_str().into(),
         price: None,
     };
-    Some(Entry {
+    Some(ListEntry {
         at_ms,
         auction: view.id.as_str().into(),
-        told: serde_json::to_string(&fields).ok()?.into(),
+        search_fields: serde_json::to_string(&fields).ok()?.into(),
     })
 }

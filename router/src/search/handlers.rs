@@ -14,7 +14,7 @@ use crate::{
     },
     util::single_flight::SingleFlight,
 };
-use archive::{Entry, Place, Sought, Told};
+use archive::{Cursor, ListEntry, SearchFields, TextQuery};
 use auction::{AuctionView, Currency, Id, Phase, money::MONEY_MAX};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
@@ -110,7 +110,7 @@ pub(crate) type SearchCache = SingleFlight<SearchQuery, Result<Bytes, Problem>>;
 struct QueryPlan<'w> {
     lists: Vec<String>,
     params: Option<&'w SearchQuery>,
-    sought: Sought,
+    sought: TextQuery,
     /// Most rows are expected to match, so reading one page of them suffices.
     mostly_matches: bool,
 }
@@ -120,14 +120,14 @@ impl<'w> QueryPlan<'w> {
         QueryPlan {
             lists: vec![list],
             params: None,
-            sought: Sought::of(""),
+            sought: TextQuery::parse(""),
             mostly_matches: true,
         }
     }
 
     /// Chooses the most selective lists.
     fn by(params: &'w SearchQuery) -> QueryPlan<'w> {
-        let sought = Sought::of(params.q.as_deref().unwrap_or_default());
+        let sought = TextQuery::parse(params.q.as_deref().unwrap_or_default());
         let term = sought.terms().into_iter().next();
         // `by_list` is true if the list alone satisfies one of the filters.
         let (lists, by_list) = match (term, &params.seller, &params.state) {
@@ -156,7 +156,7 @@ impl<'w> QueryPlan<'w> {
     }
 
     /// Whether an auction passes the filter. The time range is applied through the list position.
-    fn matches(&self, fields: &Told<'_>, phase: &str) -> bool {
+    fn matches(&self, fields: &SearchFields<'_>, phase: &str) -> bool {
         let Some(params) = self.params else { return true };
         let is = |expected: &Option<String>, is: &str| expected.as_deref().is_none_or(|expected| expected == is);
         is(&params.state, phase)
@@ -165,7 +165,7 @@ impl<'w> QueryPlan<'w> {
             && fields.price.is_none_or(|price| {
                 params.min.is_none_or(|min| price >= min) && params.max.is_none_or(|max| price <= max)
             })
-            && self.sought.is_in(&fields.title)
+            && self.sought.matches(&fields.title)
     }
 }
 
@@ -180,7 +180,7 @@ fn by_price(params: &SearchQuery) -> Option<Vec<String>> {
         Some(_) => return None,
     };
     let most = params.max.map_or(MONEY_MAX, |max| max.min(MONEY_MAX));
-    let closed = archive::priced(currency, params.min.unwrap_or(0)..=most);
+    let closed = archive::price_lists(currency, params.min.unwrap_or(0)..=most);
     Some(
         closed
             .chain(active_lists.iter().map(|list| (*list).to_owned()))
@@ -202,7 +202,7 @@ pub(crate) fn cursor(at_ms: u64, id: &str) -> String {
 }
 
 /// Decodes a cursor. `None` means the start of the list.
-pub(crate) fn after(cursor: Option<&str>) -> Result<Option<Place>, Problem> {
+pub(crate) fn after(cursor: Option<&str>) -> Result<Option<Cursor>, Problem> {
     let decode = |text: &str| {
         let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
         let (at_ms, id) = text.split_once(':')?;
@@ -292,7 +292,7 @@ async fn page(
     state: &Arc<AppState>,
     plan: &QueryPlan<'_>,
     limit: Option<u32>,
-    mut after: Option<Place>,
+    mut after: Option<Cursor>,
 ) -> Result<FoundPage, Problem> {
     let limit = limit.map_or(24, |limit| limit as usize).clamp(1, PAGE_MAX);
     let mut lists = ListReader::of(state)?;
@@ -312,7 +312,7 @@ async fn page(
             if entry.at_ms < from_ms {
                 break 'pages None;
             }
-            if !plan.sought.may_be_in(&entry.told) {
+            if !plan.sought.may_match(&entry.search_fields) {
                 continue;
             }
             let hit = hit(state, &lists, plan, &mut active, &entry).await?;
@@ -320,7 +320,7 @@ async fn page(
             let hit = hit.filter(|hit| hits.iter().all(|known| known.auction != hit.auction));
             hits.extend(hit);
             if hits.len() == limit {
-                break 'pages Some(entry.place());
+                break 'pages Some(entry.cursor());
             }
         }
         after = batch.next;
@@ -361,9 +361,9 @@ async fn hit(
     lists: &ListReader<'_>,
     plan: &QueryPlan<'_>,
     active: &mut Option<ActiveList>,
-    entry: &Entry,
+    entry: &ListEntry,
 ) -> Result<Option<Hit>, Problem> {
-    let Ok(fields) = serde_json::from_str::<Told<'_>>(&entry.told) else {
+    let Ok(fields) = serde_json::from_str::<SearchFields<'_>>(&entry.search_fields) else {
         return Ok(None);
     };
     let (is_match, body) = if fields.price.is_some() {
@@ -374,7 +374,7 @@ async fn hit(
             _ => "live",
         };
         let price = Some(view.price);
-        let is_match = plan.matches(&Told { price, ..fields }, phase);
+        let is_match = plan.matches(&SearchFields { price, ..fields }, phase);
         let body = is_match.then(|| serde_json::to_string(&body(state, view)).ok());
         (is_match, body.flatten())
     } else {
@@ -383,9 +383,9 @@ async fn hit(
         let Some(body) = ended.into_iter().next().flatten() else {
             return Ok(None);
         };
-        let is_match = |fields: Told<'_>| {
-            let title = archive::small(&fields.title).into();
-            plan.matches(&Told { title, ..fields }, "closed")
+        let is_match = |fields: SearchFields<'_>| {
+            let title = archive::lowercase(&fields.title).into();
+            plan.matches(&SearchFields { title, ..fields }, "closed")
         };
         (serde_json::from_str(&body).is_ok_and(is_match), Some(body))
     };

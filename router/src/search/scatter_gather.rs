@@ -13,7 +13,7 @@ use crate::{
     ports::Freshness,
     util::bounded::{CacheCapacity, make_room},
 };
-use archive::{Archive, Entry, Place};
+use archive::{Archive, Cursor, ListEntry};
 use auction::{Id, Phase};
 use futures_util::future::{join_all, try_join_all};
 use placement::{NodeId, ShardId};
@@ -25,9 +25,9 @@ use std::{
 
 /// A batch of list rows, newest first.
 pub(crate) struct RowBatch {
-    pub(crate) rows: Vec<Entry>,
+    pub(crate) rows: Vec<ListEntry>,
     /// The position to continue from, or `None` at the end.
-    pub(crate) next: Option<Place>,
+    pub(crate) next: Option<Cursor>,
 }
 
 impl RowBatch {
@@ -40,7 +40,7 @@ impl RowBatch {
         };
         let ends = batches.iter().filter_map(|batch| batch.next.clone());
         let next = ends.min_by_key(|(at_ms, id)| (Reverse(*at_ms), id.clone()));
-        let mut rows: Vec<Entry> = batches.into_iter().flat_map(|batch| batch.rows).collect();
+        let mut rows: Vec<ListEntry> = batches.into_iter().flat_map(|batch| batch.rows).collect();
         rows.sort_by(|one, other| (other.at_ms, &one.auction).cmp(&(one.at_ms, &other.auction)));
         if let Some((at_ms, id)) = &next {
             let known = rows.partition_point(|row| (*at_ms, &*row.auction) <= (row.at_ms, id.as_str()));
@@ -101,7 +101,7 @@ impl<'s> ListReader<'s> {
     pub(crate) async fn next_batch(
         &mut self,
         lists: &[String],
-        after: Option<&Place>,
+        after: Option<&Cursor>,
         limit: usize,
     ) -> Result<RowBatch, Problem> {
         loop {
@@ -132,7 +132,7 @@ impl<'s> ListReader<'s> {
     }
 
     /// Reads a list from this node.
-    async fn read_local(&self, list: &str, after: Option<&Place>, limit: usize) -> Result<Vec<Entry>, Problem> {
+    async fn read_local(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<ListEntry>, Problem> {
         if self.archive.is_shared() && active_cache::LISTS.contains(&list) {
             return active_cache::list(self.state, self.archive, list, after, limit).await;
         }
@@ -143,18 +143,24 @@ impl<'s> ListReader<'s> {
     }
 
     /// Reads the lists from one node and keeps the rows of its assigned shards. `None` if it does not respond.
-    async fn read_from(&self, node: NodeId, lists: &[String], after: Option<&Place>, limit: usize) -> Option<RowBatch> {
+    async fn read_from(
+        &self,
+        node: NodeId,
+        lists: &[String],
+        after: Option<&Cursor>,
+        limit: usize,
+    ) -> Option<RowBatch> {
         let found = if node == self.me() {
             let reads: Vec<_> = lists.iter().map(|list| self.read_local(list, after, limit)).collect();
             try_join_all(reads).await.ok()?
         } else {
             let chats = &self.state.ports.chats;
-            chats.listed(node, lists, after.cloned(), limit).await.ok()?
+            chats.archive_lists(node, lists, after.cloned(), limit).await.ok()?
         };
         let map = self.state.routes.map();
-        let batch = |mut rows: Vec<Entry>| {
+        let batch = |mut rows: Vec<ListEntry>| {
             let last = rows.last().filter(|_| rows.len() >= limit);
-            let next = last.map(Entry::place);
+            let next = last.map(ListEntry::cursor);
             if !self.archive.is_shared() {
                 rows.retain(|row| self.sources.get(&map.shard_of(&row.auction)) == Some(&node));
             }
@@ -209,10 +215,10 @@ mod tests {
     use super::*;
 
     fn piece(rows: &[(u64, &str)], is_all: bool) -> RowBatch {
-        let entry = |(at_ms, auction): &(u64, &str)| Entry {
+        let entry = |(at_ms, auction): &(u64, &str)| ListEntry {
             at_ms: *at_ms,
             auction: (*auction).into(),
-            told: "".into(),
+            search_fields: "".into(),
         };
         let last = rows.last().filter(|_| !is_all);
         RowBatch {

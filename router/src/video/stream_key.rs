@@ -9,7 +9,7 @@ use crate::{
     },
     ports::Freshness,
 };
-use auction::phase::Door;
+use auction::phase::Access;
 use axum::extract::State;
 use serde::Serialize;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(crate) async fn create(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<StreamKeyBody>, Problem> {
     state.limit_command(&user)?;
-    let publish = |view: &_| authorize(view, Some(&user), Door::Publish);
+    let publish = |view: &_| authorize(view, Some(&user), Access::Publish);
     state.authorize_read(&auction, Freshness::AtLeast(0), publish).await?;
     let key = state.tokens.mint_stream_key(&user, &auction);
     let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;

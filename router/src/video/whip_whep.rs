@@ -12,11 +12,11 @@ use crate::{
         extract::{body, has_content_type},
         problem::{EdgeCode, Problem},
     },
-    ports::{Freshness, MediaAnswer, MediaChoice, PortError},
+    ports::{Freshness, LayerLimit, MediaAnswer, PortError},
 };
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
-    phase::{Door, enter},
+    phase::{Access, check_access},
 };
 use axum::{
     extract::{Path, Request, State},
@@ -27,11 +27,11 @@ use placement::NodeId;
 use std::{net::IpAddr, sync::Arc};
 
 /// Checks that the caller may watch or publish.
-pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Door) -> Result<(), Problem> {
+pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access) -> Result<(), Problem> {
     let own = user.is_some_and(|u| u.id == view.definition.seller && u.rights.has(Rights::SELLER));
-    let access = if own { Door::Publish } else { action };
-    enter(view.phase, access).map_err(Problem::reason)?;
-    if action == Door::Publish && !own {
+    let access = if own { Access::Publish } else { action };
+    check_access(view.phase, access).map_err(Problem::reason)?;
+    if action == Access::Publish && !own {
         return Err(Problem::reason(Reason::Auth).with_detail("only the auction's seller publishes"));
     }
     Ok(())
@@ -43,7 +43,7 @@ async fn offer(
     auction: &AuctionId,
     user: Option<&User>,
     peer: IpAddr,
-    (action, request): (Door, Request),
+    (action, request): (Access, Request),
 ) -> Result<Response, Problem> {
     state.limit_offer(peer)?;
     let sdp = text(state, request, "application/sdp").await?;
@@ -51,7 +51,7 @@ async fn offer(
     let view = state.authorize_read(auction, Freshness::AtLeast(0), check).await?;
     let tag = ice_session::tag(&sdp);
     let streams = &state.ports.streams;
-    let result = if action == Door::Publish {
+    let result = if action == Access::Publish {
         streams.publish(auction, sdp).await
     } else {
         let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
@@ -125,7 +125,7 @@ pub(crate) async fn publish(
     Peer(peer): Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    offer(&state, &auction, Some(&user), peer, (Door::Publish, request)).await
+    offer(&state, &auction, Some(&user), peer, (Access::Publish, request)).await
 }
 
 /// Watch a stream (WHEP).
@@ -140,7 +140,7 @@ pub(crate) async fn watch(
     Peer(peer): Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    offer(&state, &auction, user.as_ref(), peer, (Door::Watch, request)).await
+    offer(&state, &auction, user.as_ref(), peer, (Access::Watch, request)).await
 }
 
 /// Validates a session id, which is also the credential for its session. A malformed id is a 404.
@@ -204,13 +204,13 @@ pub(crate) async fn select_layer(
     Json(action): Json<LayerChoice>,
 ) -> Result<StatusCode, Problem> {
     let choice = match (action.rows, action.name) {
-        (None, None) => MediaChoice::Best,
-        (Some(rows), None) => MediaChoice::Rows(rows),
-        (None, Some(name)) => MediaChoice::Layer(name),
+        (None, None) => LayerLimit::Best,
+        (Some(rows), None) => LayerLimit::MaxHeight(rows),
+        (None, Some(name)) => LayerLimit::Layer(name),
         (Some(_), Some(_)) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("rows or name, not both")),
     };
     let streams = &state.ports.streams;
-    streams.choose(session(&id)?, choice).await.map_err(to_problem)?;
+    streams.select_layer(session(&id)?, choice).await.map_err(to_problem)?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -12,11 +12,12 @@ use crate::{
     dto::{Amount, REACTIONS, ServerFrame, VerdictBody},
     edge::{AppState, authorize_view},
     http::problem::{EdgeCode, Problem},
-    ports::{ChatLine, Freshness},
+    ports::{ChatMessage, Freshness},
     room::{RoomGuard, encode, presence},
 };
 use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, Id, Money, Position, Reason, Rights, Stamp, money::MONEY_MAX,
+    Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime,
+    money::MONEY_MAX,
 };
 use axum::extract::ws::Utf8Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -119,7 +120,7 @@ impl Session {
             return self.strike("join needs an auction id a");
         };
         let from = match (optional_u64(fields, "epoch"), optional_u64(fields, "offset")) {
-            (Ok(Some(epoch)), Ok(Some(offset))) => Some(Position { epoch, offset }),
+            (Ok(Some(epoch)), Ok(Some(offset))) => Some(FeedPosition { epoch, offset }),
             (Ok(_), Ok(_)) => None,
             _ => return self.strike("epoch and offset must be unsigned integers"),
         };
@@ -202,10 +203,10 @@ impl Session {
             Some(Value::Bool(true)) => amount.map(crate::edge::max_bid),
             Some(_) => Err(Problem::reason(Reason::Invalid).with_detail("max must be true or false")),
         };
-        self.bid(a, id, action, sent.unwrap_or_default().map(Stamp))
+        self.bid(a, id, action, sent.unwrap_or_default().map(ShardTime))
     }
 
-    fn bid(&mut self, a: AuctionId, id: Id, action: Result<Action, Problem>, first_sent: Option<Stamp>) -> Flow {
+    fn bid(&mut self, a: AuctionId, id: Id, action: Result<Action, Problem>, first_sent: Option<ShardTime>) -> Flow {
         let admitted = action.and_then(|action| Ok((action, self.admit_bid()?)));
         let (action, (actor, in_flight)) = match admitted {
             Ok(admitted) => admitted,
@@ -295,15 +296,15 @@ impl Session {
             );
             return Flow::Continue;
         }
-        let line = ChatLine {
+        let line = ChatMessage {
             chat_epoch: 0,
             cseq: 0,
             from: user.id.clone(),
             name: user.name.clone(),
             id: id.clone(),
             text: text.to_owned(),
-            act: None,
-            loud: false,
+            event: None,
+            is_announcement: false,
             at_ms: 0,
         };
         let (state, replies) = (&self.state, &self.replies);
@@ -348,8 +349,8 @@ async fn submit_bid(state: &Arc<AppState>, id: Id, command: Command, in_flight: 
 }
 
 /// Spawns the task that posts a session's chat messages one at a time, to keep their order. It ends with the session.
-fn spawn_chat_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(AuctionId, ChatLine)> {
-    let (lines, mut waiting) = mpsc::channel::<(AuctionId, ChatLine)>(state.options.socket_chats_max.max(1));
+fn spawn_chat_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(AuctionId, ChatMessage)> {
+    let (lines, mut waiting) = mpsc::channel::<(AuctionId, ChatMessage)>(state.options.socket_chats_max.max(1));
     tokio::spawn(async move {
         while let Some((a, line)) = waiting.recv().await {
             let id = line.id.clone();
@@ -370,7 +371,7 @@ async fn enter(
     state: &Arc<AppState>,
     a: &AuctionId,
     (user, who): (Option<(Id, Rights)>, u64),
-    from: Option<Position>,
+    from: Option<FeedPosition>,
     replies: &ReplyQueue,
 ) -> Result<(Box<super::Subscription>, Vec<Utf8Bytes>), Problem> {
     let guard: RoomGuard = state.rooms.enter(state, a).await?;
@@ -379,7 +380,7 @@ async fn enter(
         // The room's view may be stale, so confirm at the leader.
         guard
             .room()
-            .cache_view(state.authorize_read(a, Freshness::Linear, check).await?);
+            .cache_view(state.authorize_read(a, Freshness::Linearizable, check).await?);
     }
     let start = guard.room().start(from).await?;
     Ok((
@@ -402,7 +403,7 @@ fn verdict(a: &AuctionId, id: &Id, outcome: Result<VerdictBody, Problem>) -> Utf
 }
 
 /// The zero-copy fast path for ordinary bids, which dominate under load. `None` selects the slow path.
-fn parse_plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<Stamp>)> {
+fn parse_plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<ShardTime>)> {
     #[derive(serde::Deserialize)]
     struct Frame<'a> {
         t: &'a str,
@@ -416,7 +417,7 @@ fn parse_plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<Stamp>)> 
     let frame: Frame<'_> = serde_json::from_str(text).ok()?;
     let valid = frame.t == "bid" && frame.amount <= MONEY_MAX && frame.max.is_none();
     let (a, id) = (Id::parse(frame.a)?, Id::parse(frame.id)?);
-    valid.then_some((a, id, frame.amount, frame.sent.map(Stamp)))
+    valid.then_some((a, id, frame.amount, frame.sent.map(ShardTime)))
 }
 
 fn id(fields: &Fields, key: &str) -> Option<Id> {

@@ -34,12 +34,21 @@ impl Session {
         let Some(media) = media.filter(|media| (1..=128).contains(&media.len())) else {
             return self.strike("capture needs the name of a media session");
         };
-        let line = self.state.ports.streams.captured(media).map(|captured| CaptureBody {
-            rtp: captured.rtp,
-            rate: captured.rate,
-            s: self.state.monotonic_ms(),
-            legs_ms: captured.legs_us.iter().map(|us| f64::from(*us) / 1_000.0).collect(),
-        });
+        let line = self
+            .state
+            .ports
+            .streams
+            .capture_mapping(media)
+            .map(|captured| CaptureBody {
+                rtp: captured.rtp,
+                rate: captured.rate,
+                s: self.state.monotonic_ms(),
+                legs_ms: captured
+                    .hop_delays_us
+                    .iter()
+                    .map(|us| f64::from(*us) / 1_000.0)
+                    .collect(),
+            });
         self.send(&ServerFrame::Capture { media, line });
         Flow::Continue
     }

@@ -24,7 +24,7 @@ use crate::{
     edge::AppState,
     http::problem::{EdgeCode, Problem},
     metrics,
-    ports::ChatLine,
+    ports::ChatMessage,
     room::{StartPoint, Subscription, encode},
     util::rate_limit::TokenBuckets,
 };
@@ -204,7 +204,7 @@ struct Session {
     joined: Vec<Joined>,
     joins: u64,
     /// Queue of the chat task, which is spawned on first use.
-    chat_sender: Option<mpsc::Sender<(AuctionId, ChatLine)>>,
+    chat_sender: Option<mpsc::Sender<(AuctionId, ChatMessage)>>,
     /// Queue of the bid task, which is spawned on first use.
     bid_sender: Option<mpsc::Sender<(Id, Command, InFlightGuard)>>,
     strikes: u32,
@@ -300,12 +300,12 @@ impl Session {
     }
 
     /// Applies backpressure to a pipelining client, so that shard tasks and other clients run first. It measures the
-    /// scheduler lag with a yield and sleeps for the excess over `line_ms`, once per message. TCP flow control then
+    /// scheduler lag with a yield and sleeps for the excess over `scheduler_lag_ms`, once per message. TCP flow control then
     /// slows the client down.
     async fn throttle(&self, messages: usize) {
         let began = Instant::now();
         tokio::task::yield_now().await;
-        let threshold = Duration::from_millis(self.state.options.line_ms);
+        let threshold = Duration::from_millis(self.state.options.scheduler_lag_ms);
         if let Some(pause) = throttle_delay(began.elapsed(), threshold, messages) {
             metrics::socket_throttled();
             time::sleep(pause).await;
@@ -363,9 +363,9 @@ impl Session {
     fn next_deadline(&self) -> Instant {
         let options = &self.state.options;
         let idle_ms = if self.pinged {
-            options.silence_ms
+            options.idle_timeout_ms
         } else {
-            options.ping_ms
+            options.ping_interval_ms
         };
         let mut at = self.last_received + Duration::from_millis(idle_ms);
         if let Some(user) = &self.user {
@@ -387,10 +387,10 @@ impl Session {
             return Flow::Close(Close::Token);
         }
         let idle_ms = self.last_received.elapsed().as_millis() as u64;
-        if idle_ms >= self.state.options.silence_ms {
+        if idle_ms >= self.state.options.idle_timeout_ms {
             return Flow::Close(Close::Slow);
         }
-        if !self.pinged && idle_ms >= self.state.options.ping_ms {
+        if !self.pinged && idle_ms >= self.state.options.ping_interval_ms {
             self.pinged = true;
             self.replies.ping();
         }
@@ -424,7 +424,7 @@ impl Session {
         out.extend(frames.into_iter().map(Message::Text));
         metrics::sent(out.len() as u64);
         if !out.is_empty() {
-            let timeout = Duration::from_millis(self.state.options.send_ms);
+            let timeout = Duration::from_millis(self.state.options.write_timeout_ms);
             match time::timeout(timeout, write(socket, out)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Flow::Gone,

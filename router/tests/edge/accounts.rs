@@ -2,37 +2,37 @@
 
 use auction::{
     Id,
-    people::{Ask, People, Person, Told, Wish},
+    people::{Account, AccountCommand, AccountOp, AccountResult, Accounts},
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 /// A login that creates the session `s`.
-pub(crate) fn sign_in(name: &str) -> Wish {
-    Wish::SignIn {
+pub(crate) fn sign_in(name: &str) -> AccountOp {
+    AccountOp::SignIn {
         issuer: "https://id.example".into(),
         subject: name.into(),
         name: name.into(),
         session: Id::parse("s").unwrap(),
         device: String::new(),
-        lasts_ms: u64::MAX,
+        idle_timeout_ms: u64::MAX,
     }
 }
 
 #[derive(Default)]
-pub(crate) struct Accounts {
-    people: Mutex<People>,
+pub(crate) struct FakeAccounts {
+    people: Mutex<Accounts>,
     /// Every command received.
-    commands: watch::Sender<Vec<Wish>>,
+    commands: watch::Sender<Vec<AccountOp>>,
 }
 
-impl Accounts {
-    pub(crate) fn apply(&self, person: &Id, command: Wish) -> Told {
-        let ask = Ask {
-            person: person.clone(),
+impl FakeAccounts {
+    pub(crate) fn apply(&self, person: &Id, command: AccountOp) -> AccountResult {
+        let ask = AccountCommand {
+            account: person.clone(),
             now_ms: 1,
-            wish: command.clone(),
+            op: command.clone(),
         };
         let response = self.people.lock().apply(&ask);
         self.commands.send_modify(|commands| commands.push(command));
@@ -40,7 +40,7 @@ impl Accounts {
     }
 
     /// Waits until some account has received this command.
-    pub(crate) async fn wait_for_command(&self, command: &Wish) {
+    pub(crate) async fn wait_for_command(&self, command: &AccountOp) {
         let mut commands = self.commands.subscribe();
         commands.wait_for(|commands| commands.contains(command)).await.unwrap();
     }
@@ -49,7 +49,7 @@ impl Accounts {
         self.commands.borrow().len()
     }
 
-    pub(crate) fn listening(&self) -> Vec<Arc<Person>> {
-        self.people.lock().listening().cloned().collect()
+    pub(crate) fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.people.lock().push_subscribers().cloned().collect()
     }
 }

@@ -11,8 +11,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 async fn open() -> TestEdge {
     TestEdge::with(Options {
         admin: true,
-        image_max: 64,
-        request_ms: timing::window_ms(300),
+        backup_bytes_max: 64,
+        request_timeout_ms: timing::window_ms(300),
         ..options()
     })
     .await

@@ -161,8 +161,8 @@ fn bid() -> Vec<u8> {
 #[tokio::test]
 async fn a_socket_that_stops_in_the_middle_of_a_frame_is_closed() {
     let kit = TestEdge::with(Options {
-        ping_ms: 50,
-        silence_ms: 200,
+        ping_interval_ms: 50,
+        idle_timeout_ms: 200,
         ..options()
     })
     .await;
@@ -181,8 +181,8 @@ async fn a_socket_that_stops_in_the_middle_of_a_frame_is_closed() {
 #[tokio::test]
 async fn a_socket_that_never_reads_is_closed() {
     let kit = TestEdge::with(Options {
-        send_ms: 100,
-        line_ms: 0,
+        write_timeout_ms: 100,
+        scheduler_lag_ms: 0,
         frames_per_s: 1_000_000,
         ..options()
     })

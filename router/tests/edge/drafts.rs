@@ -1,7 +1,7 @@
 //! Drafts: audited deletion, relisting and scheduling.
 
 use crate::harness::{TestEdge, item, options, send_json};
-use archive::{Archive, Journal};
+use archive::{Archive, Outbox};
 use auction::{Id, Reply, Rights};
 use reqwest::Method;
 use router::{Options, Ports};
@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 async fn a_staff_deletion_is_audited_despite_a_lost_response() {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(&home.path().join("archive")).unwrap();
-    let journal = Journal::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
+    let journal = Outbox::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
     let hasty = Options {
         deadline_ms: 200,
         ..options()
@@ -42,7 +42,7 @@ async fn a_staff_deletion_is_audited_despite_a_lost_response() {
     assert_eq!(response, 204);
     let entries = async {
         loop {
-            let entries = archive.notes("audit", None, 9).await.unwrap();
+            let entries = archive.records("audit", None, 9).await.unwrap();
             if !entries.is_empty() {
                 return entries;
             }

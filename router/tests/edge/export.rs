@@ -4,18 +4,18 @@ use crate::{
     harness::{TestEdge, options},
     search::seen,
 };
-use archive::{Archive, Note, Phase, Place, Seen, fold};
+use archive::{Archive, AuctionState, Cursor, Phase, Record, project};
 use async_trait::async_trait;
 use auction::{
     Action, AuctionId, Id,
-    people::{Ties, Wish},
+    people::{AccountOp, Relations},
 };
 use futures_util::stream::BoxStream;
 use placement::NodeId;
 use reqwest::Method;
 use router::{
     Options, Ports,
-    ports::{ChatLine, Chats, PortError},
+    ports::{ChatMessage, Chats, PortError},
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -25,11 +25,11 @@ use testkit::timing;
 async fn an_export_is_complete() {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(home.path()).unwrap();
-    let pots = (0..250).map(|n| Seen {
+    let pots = (0..250).map(|n| AuctionState {
         bidders: ["m-ann".to_owned()].into(),
         ..seen(&format!("pot{n}"), Phase::Closed, "Tea pot", 100, n)
     });
-    let pots = pots.filter_map(|pot| fold(None, pot, 0)).collect();
+    let pots = pots.filter_map(|pot| project(None, pot, 0)).collect();
     archive.put(pots).await.unwrap();
     let (archive, options) = (
         Some(archive),
@@ -51,10 +51,10 @@ async fn an_export_is_complete() {
             },
         );
     }
-    let bids = Wish::Note {
+    let bids = AccountOp::Relate {
         auction: Id::parse("tea").unwrap(),
-        add: Ties::BIDS,
-        drop: Ties::default(),
+        add: Relations::BIDS,
+        drop: Relations::default(),
     };
     kit.fake.accounts.apply(&Id::parse(&ann.id).unwrap(), bids).unwrap();
 
@@ -80,7 +80,7 @@ struct PerNodeArchives {
 
 #[async_trait]
 impl Chats for PerNodeArchives {
-    async fn say(&self, node: NodeId, _: &AuctionId, _: ChatLine) -> Result<ChatLine, PortError> {
+    async fn post(&self, node: NodeId, _: &AuctionId, _: ChatMessage) -> Result<ChatMessage, PortError> {
         Err(PortError::Unreachable(node.0))
     }
 
@@ -89,11 +89,17 @@ impl Chats for PerNodeArchives {
         node: NodeId,
         _: &AuctionId,
         _: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatLine>, PortError> {
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
         Err(PortError::Unreachable(node.0))
     }
 
-    async fn notes(&self, node: NodeId, list: &str, _: Option<Place>, _: usize) -> Result<Vec<Note>, PortError> {
+    async fn archive_records(
+        &self,
+        node: NodeId,
+        list: &str,
+        _: Option<Cursor>,
+        _: usize,
+    ) -> Result<Vec<Record>, PortError> {
         if self.away == Some(node.0) {
             return Err(PortError::Unreachable(node.0));
         }
@@ -106,7 +112,7 @@ impl Chats for PerNodeArchives {
             "auction": format!("lot{}", node.0), "title": "A teapot", "seller": "sue", "to": to, "amount": 1_000, "currency": "KRW",
             "stage": "open", "offer": 1, "changed_ms": 0,
         });
-        Ok(vec![Note {
+        Ok(vec![Record {
             list: list.into(),
             at_ms: node.0,
             id: "order".into(),

@@ -5,26 +5,26 @@ pub(crate) mod media;
 mod streams;
 
 use crate::{
-    accounts::Accounts,
+    accounts::FakeAccounts,
     map::{self, NODES},
 };
 use async_trait::async_trait;
 use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, Entry, Event, FeedItem, Id, Office, Position, Reason, Reply,
-    Rights, Shard, Stamp, Stamped, Verdict,
-    goods::{self, Job, Sought},
-    order::{self, Order, Ordered, Orders},
-    people::{Person, Told, Wish},
-    phase::Door,
-    shard::{Applied, Limits},
+    Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply,
+    Rights, Shard, ShardEntry, ShardTime, TimedCommand, Verdict,
+    goods::{self, JobFilter, MediaJob},
+    order::{self, Order, OrderResult, Orders},
+    people::{Account, AccountOp, AccountResult},
+    phase::Access,
+    shard::{ApplyResult, RejectionLimits},
 };
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{
-    chat::{ChatLimits, ChatRegistry, Rules},
+    chat::{ChatLimits, ChatRegistry, SenderRules},
     ports::{
-        Admin, AdminChange, AdminStep, ChatLine, Chats, ClockEstimate, ClusterMapSource, Freshness, PortError,
+        Admin, AdminChange, AdminProgress, ChatMessage, Chats, ClockEstimate, ClusterMapSource, Freshness, PortError,
         RestoreRequest, ShardBackup, Shards,
     },
 };
@@ -38,7 +38,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 struct Inner {
     shard: Shard,
     orders: Orders,
-    now: Stamp,
+    now: ShardTime,
     leader: u64,
     /// Overrides the leader that `Shards::leader` reports.
     reported_leader: Option<u64>,
@@ -46,19 +46,19 @@ struct Inner {
     epoch: u64,
     /// Replies to return instead of verdicts. `true` applies the command first, as if the response were lost.
     scripted: VecDeque<(Reply, bool)>,
-    asked: Vec<(u64, Option<Id>)>,
+    received: Vec<(u64, Option<Id>)>,
     /// The `first_sent` of each command received.
     sent: Vec<Option<u64>>,
     followers: BTreeMap<AuctionId, Vec<(u64, mpsc::UnboundedSender<FeedItem>)>>,
     /// Feeds from these nodes stay open but deliver nothing.
     mute: BTreeSet<u64>,
-    held: bool,
+    clock_stalled: bool,
     chat_epoch: u64,
     stopped: Vec<u64>,
     /// The edge's node has a local replica.
     replica_here: bool,
     /// The leader's admission credit.
-    drains: Option<u32>,
+    admission_credit: Option<u32>,
     /// Auctions that no replica can read.
     unreadable: BTreeSet<AuctionId>,
     /// The last event that each lagging replica has.
@@ -66,22 +66,22 @@ struct Inner {
     /// The highest version requested from any replica.
     max_version_read: u64,
     /// Stale views held by partitioned nodes.
-    old: BTreeMap<(u64, AuctionId), AuctionView>,
+    stale_views: BTreeMap<(u64, AuctionId), AuctionView>,
 }
 
 #[derive(Clone)]
 pub(crate) struct Fake {
     inner: Arc<Mutex<Inner>>,
     map: watch::Sender<Arc<ClusterMap>>,
-    clock_news: watch::Sender<u64>,
-    hall: ChatRegistry,
+    clock_changes: watch::Sender<u64>,
+    chats: ChatRegistry,
     slow: Arc<tokio::sync::Mutex<()>>,
     /// The cursor of each request for closed auctions.
     closed_page_requests: watch::Sender<Vec<Option<AuctionId>>>,
     /// Requests for closed auctions with this cursor block.
     blocked_cursor: watch::Sender<Option<AuctionId>>,
-    pub(crate) accounts: Arc<Accounts>,
-    pub(crate) goods: Arc<media::FakeMedia>,
+    pub(crate) accounts: Arc<FakeAccounts>,
+    pub(crate) media: Arc<media::FakeMedia>,
 }
 
 fn id(text: &str) -> Id {
@@ -90,53 +90,53 @@ fn id(text: &str) -> Id {
 
 impl Fake {
     pub(crate) fn new() -> Fake {
-        let mut shard = Shard::new(Limits::default());
+        let mut shard = Shard::new(RejectionLimits::default());
         shard.raise_rules(auction::RULES_VERSION);
-        let office = Office { term: 1, turn: 0 };
-        shard.apply(&Entry {
-            office,
-            ..Entry::default()
+        let office = LeaderEpoch { term: 1, sub_epoch: 0 };
+        shard.apply(&ShardEntry {
+            epoch: office,
+            ..ShardEntry::default()
         });
         let inner = Inner {
             shard,
             orders: Orders::default(),
-            now: Stamp(1_000),
+            now: ShardTime(1_000),
             leader: 2,
             reported_leader: None,
             down: BTreeSet::new(),
             epoch: 7,
             scripted: VecDeque::new(),
-            asked: Vec::new(),
+            received: Vec::new(),
             sent: Vec::new(),
             followers: BTreeMap::new(),
             mute: BTreeSet::new(),
-            held: false,
+            clock_stalled: false,
             chat_epoch: 1,
             stopped: Vec::new(),
             replica_here: false,
-            drains: None,
+            admission_credit: None,
             unreadable: BTreeSet::new(),
             lags: BTreeMap::new(),
             max_version_read: 0,
-            old: BTreeMap::new(),
+            stale_views: BTreeMap::new(),
         };
         Fake {
             inner: Arc::new(Mutex::new(inner)),
             map: watch::channel(Arc::new(map::three_nodes())).0,
-            clock_news: watch::Sender::new(0),
-            hall: ChatRegistry::new(ChatLimits::default(), router::RedisState::default()),
+            clock_changes: watch::Sender::new(0),
+            chats: ChatRegistry::new(ChatLimits::default(), router::RedisState::default()),
             slow: Arc::default(),
             closed_page_requests: watch::Sender::default(),
             blocked_cursor: watch::Sender::default(),
             accounts: Arc::default(),
-            goods: Arc::default(),
+            media: Arc::default(),
         }
     }
 
     // Test controls.
 
-    pub(crate) fn script(&self, reply: Reply, after_judging: bool) {
-        self.inner.lock().scripted.push_back((reply, after_judging));
+    pub(crate) fn script(&self, reply: Reply, after_applying: bool) {
+        self.inner.lock().scripted.push_back((reply, after_applying));
     }
 
     pub(crate) fn down(&self, node: u64) {
@@ -159,8 +159,8 @@ impl Fake {
         self.inner.lock().replica_here = true;
     }
 
-    pub(crate) fn drains(&self, commands: u32) {
-        self.inner.lock().drains = Some(commands);
+    pub(crate) fn set_admission_credit(&self, commands: u32) {
+        self.inner.lock().admission_credit = Some(commands);
     }
 
     /// Blocks all commands until the guard is dropped.
@@ -187,7 +187,7 @@ impl Fake {
     pub(crate) fn partition(&self, node: u64, auction: &str) {
         let mut inner = self.inner.lock();
         let view = inner.shard.view(&id(auction)).unwrap();
-        inner.old.insert((node, id(auction)), view);
+        inner.stale_views.insert((node, id(auction)), view);
         inner.mute.insert(node);
     }
 
@@ -215,7 +215,7 @@ impl Fake {
 
     /// Number of commands received.
     pub(crate) fn command_count(&self) -> usize {
-        self.inner.lock().asked.len()
+        self.inner.lock().received.len()
     }
 
     /// Removes or restores the cluster map.
@@ -242,9 +242,9 @@ impl Fake {
         self.inner.lock().mute.insert(node);
     }
 
-    pub(crate) fn hold(&self, held: bool) {
-        self.inner.lock().held = held;
-        self.clock_news.send_modify(|n| *n += 1);
+    pub(crate) fn stall_clock(&self, held: bool) {
+        self.inner.lock().clock_stalled = held;
+        self.clock_changes.send_modify(|n| *n += 1);
     }
 
     /// Simulates a restore: starts a new epoch and ends every feed.
@@ -270,11 +270,11 @@ impl Fake {
 
     pub(crate) fn new_chat_epoch(&self) {
         self.inner.lock().chat_epoch += 1;
-        self.hall.retain(|_| false);
+        self.chats.retain(|_| false);
     }
 
     pub(crate) fn targets(&self) -> Vec<u64> {
-        self.inner.lock().asked.iter().map(|(n, _)| *n).collect()
+        self.inner.lock().received.iter().map(|(n, _)| *n).collect()
     }
 
     /// The `first_sent` of each command received.
@@ -304,9 +304,9 @@ impl Fake {
             .and(Rights::SELLER)
             .and(Rights::MEMBER)
             .and(Rights::OPERATOR);
-        let n = inner.shard.next_n();
+        let n = inner.shard.next_entry_seq();
         let actor = Actor { id: id(who), rights };
-        inner.judge(Command {
+        inner.apply_command(Command {
             auction: id(auction),
             actor,
             id: Some(id(&format!("auto-{n}"))),
@@ -321,38 +321,38 @@ impl Fake {
 }
 
 impl Inner {
-    fn apply(&mut self, commands: Vec<Stamped>) -> Vec<auction::Verdict> {
-        let entry = Entry {
-            office: self.shard.office(),
-            n: self.shard.next_n(),
+    fn apply(&mut self, commands: Vec<TimedCommand>) -> Vec<auction::Verdict> {
+        let entry = ShardEntry {
+            epoch: self.shard.epoch(),
+            seq: self.shard.next_entry_seq(),
             at: self.now,
             commands,
-            ..Entry::default()
+            ..ShardEntry::default()
         };
-        let Applied::Done(done) = self.shard.apply(&entry) else {
+        let ApplyResult::Applied(done) = self.shard.apply(&entry) else {
             panic!("the fake's entries follow each other")
         };
         for event in done.events {
             let auction = event.auction.clone();
-            self.tell(&auction, FeedItem::Event(event));
+            self.publish(&auction, FeedItem::Event(event));
         }
         for auction in done.changed {
             if let Some(view) = self.shard.view(&auction) {
-                self.tell(&auction, FeedItem::Changed(Box::new(view)));
+                self.publish(&auction, FeedItem::Changed(Box::new(view)));
             }
         }
         done.verdicts
     }
 
-    fn tell(&mut self, auction: &AuctionId, item: FeedItem) {
+    fn publish(&mut self, auction: &AuctionId, item: FeedItem) {
         let mute = &self.mute;
         if let Some(followers) = self.followers.get_mut(auction) {
             followers.retain(|(node, f)| mute.contains(node) || f.send(item.clone()).is_ok());
         }
     }
 
-    fn judge(&mut self, command: Command) -> auction::Verdict {
-        self.apply(vec![Stamped {
+    fn apply_command(&mut self, command: Command) -> auction::Verdict {
+        self.apply(vec![TimedCommand {
             arrived: self.now,
             command,
         }])
@@ -387,18 +387,18 @@ impl Inner {
 impl Shards for Fake {
     fn local_verdict(&self, _: ShardId, command: &Command) -> Option<Verdict> {
         let inner = self.inner.lock();
-        inner.replica_here.then(|| inner.shard.settled(command))?
+        inner.replica_here.then(|| inner.shard.final_verdict(command))?
     }
 
     fn admission_credit(&self, _: ShardId) -> Option<u32> {
-        self.inner.lock().drains
+        self.inner.lock().admission_credit
     }
 
     async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: Command) -> Reply {
         // `stall` holds this lock to block commands.
         let _slow = self.slow.clone().lock_owned().await;
         let mut inner = self.inner.lock();
-        inner.asked.push((node.0, command.id.clone()));
+        inner.received.push((node.0, command.id.clone()));
         inner.sent.push(command.first_sent.map(|stamp| stamp.0));
         if inner.down.contains(&node.0) {
             return Reply::Unknown;
@@ -407,7 +407,7 @@ impl Shards for Fake {
             // A scripted reply takes time too.
             inner.now = inner.now.plus(1);
             if after {
-                inner.judge(command);
+                inner.apply_command(command);
             }
             return reply;
         }
@@ -415,7 +415,7 @@ impl Shards for Fake {
             let hint = inner.hint().map(|n| n.0);
             return Reply::NotLeader { hint, term: 1 };
         }
-        Reply::Verdict(inner.judge(command))
+        Reply::Verdict(inner.apply_command(command))
     }
 
     async fn read(
@@ -427,7 +427,7 @@ impl Shards for Fake {
     ) -> Result<AuctionView, PortError> {
         let mut inner = self.inner.lock();
         match fresh {
-            Freshness::Linear => inner.leads(node)?,
+            Freshness::Linearizable => inner.leads(node)?,
             Freshness::AtLeast(least) => {
                 inner.reach(node)?;
                 inner.max_version_read = least.max(inner.max_version_read);
@@ -436,7 +436,7 @@ impl Shards for Fake {
         if inner.unreadable.contains(auction) {
             return Err(PortError::Unreachable(node.0));
         }
-        if let (Freshness::AtLeast(least), Some(old)) = (fresh, inner.old.get(&(node.0, auction.clone())))
+        if let (Freshness::AtLeast(least), Some(old)) = (fresh, inner.stale_views.get(&(node.0, auction.clone())))
             && old.seq >= least
         {
             return Ok(old.clone());
@@ -444,16 +444,22 @@ impl Shards for Fake {
         inner.shard.view(auction).ok_or(PortError::NotFound)
     }
 
-    async fn account_command(&self, node: NodeId, _: ShardId, person: &Id, command: Wish) -> Result<Told, PortError> {
+    async fn account_command(
+        &self,
+        node: NodeId,
+        _: ShardId,
+        person: &Id,
+        command: AccountOp,
+    ) -> Result<AccountResult, PortError> {
         self.inner.lock().leads(node)?;
         Ok(self.accounts.apply(person, command))
     }
 
-    fn push_subscribers(&self) -> Vec<Arc<Person>> {
-        self.accounts.listening()
+    fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.accounts.push_subscribers()
     }
 
-    fn uncleared(&self) -> Vec<(AuctionId, Arc<Order>)> {
+    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<Order>)> {
         self.inner.lock().orders.uncleared().collect()
     }
 
@@ -462,52 +468,52 @@ impl Shards for Fake {
         node: NodeId,
         _: ShardId,
         auction: &AuctionId,
-        ask: Option<order::Ask>,
-    ) -> Result<Ordered, PortError> {
+        request: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, PortError> {
         let mut inner = self.inner.lock();
         inner.leads(node)?;
         let now_ms = inner.now.0;
         let Inner { orders, shard, .. } = &mut *inner;
-        if let Some(ask) = ask {
-            let ask = order::Ask { now_ms, ..ask };
-            return Ok(orders.apply(&ask, |auction| shard.sale(auction)));
+        if let Some(request) = ask {
+            let request = order::OrderCommand { now_ms, ..request };
+            return Ok(orders.apply(&request, |auction| shard.sale(auction)));
         }
         let known = orders.get(auction).cloned();
-        let known = known.or_else(|| shard.sale(auction).map(|sale| Arc::new(Order::of(sale))));
+        let known = known.or_else(|| shard.sale(auction).map(|sale| Arc::new(Order::from_sale(sale))));
         Ok(known.ok_or(Reason::NotFound))
     }
 
-    async fn goods(
+    async fn media_command(
         &self,
         node: NodeId,
         _: ShardId,
         auction: &AuctionId,
-        ask: Option<goods::Ask>,
-    ) -> Result<goods::Shown, PortError> {
+        request: Option<goods::MediaCommand>,
+    ) -> Result<goods::MediaResult, PortError> {
         let inner = self.inner.lock();
-        let Some(ask) = ask else {
+        let Some(request) = ask else {
             inner.reach(node)?;
-            return Ok(self.goods.of(auction));
+            return Ok(self.media.of(auction));
         };
         inner.leads(node)?;
         Ok(self
-            .goods
-            .apply(ask, |auction| inner.shard.seller(auction, Door::Goods)))
+            .media
+            .apply(request, |auction| inner.shard.seller(auction, Access::ItemMedia)))
     }
 
-    fn pending_jobs(&self) -> Vec<Job> {
+    fn pending_jobs(&self) -> Vec<MediaJob> {
         let map = self.map.borrow().clone();
-        let is_here = |job: &Job| map.replica_on(map.shard_of(job.auction.as_str()), self.me()).is_some();
-        let mut jobs = self.goods.jobs(&Sought::Free, usize::MAX);
+        let is_here = |job: &MediaJob| map.replica_on(map.shard_of(job.auction.as_str()), self.me()).is_some();
+        let mut jobs = self.media.jobs(&JobFilter::Claimable, usize::MAX);
         jobs.retain(is_here);
         jobs
     }
 
-    async fn jobs(&self, node: NodeId, sought: &Sought, limit: usize) -> Result<Vec<Job>, PortError> {
-        self.goods.record_query(node.0, sought);
+    async fn jobs(&self, node: NodeId, sought: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
+        self.media.record_query(node.0, sought);
         match self.inner.lock().leads(node) {
             Err(PortError::NotLeader { .. }) => Ok(Vec::new()),
-            leads => leads.map(|()| self.goods.jobs(sought, limit)),
+            leads => leads.map(|()| self.media.jobs(sought, limit)),
         }
     }
 
@@ -517,7 +523,7 @@ impl Shards for Fake {
         let map = self.map.borrow().clone();
         Ok(inner
             .shard
-            .going_on()
+            .unclosed_views()
             .filter(|v| map.shard_of(v.id.as_str()) == shard)
             .collect())
     }
@@ -537,7 +543,7 @@ impl Shards for Fake {
         let inner = self.inner.lock();
         inner.reach(node)?;
         let map = self.map.borrow().clone();
-        let over = inner.shard.over(after, usize::MAX).into_iter();
+        let over = inner.shard.closed_ids(after, usize::MAX).into_iter();
         Ok(over
             .filter(|id| map.shard_of(id.as_str()) == shard)
             .take(limit)
@@ -549,11 +555,11 @@ impl Shards for Fake {
         node: NodeId,
         _: ShardId,
         auction: &AuctionId,
-        from: Option<Position>,
+        from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError> {
         let mut inner = self.inner.lock();
         inner.reach(node)?;
-        let old = inner.old.get(&(node.0, auction.clone())).cloned();
+        let old = inner.stale_views.get(&(node.0, auction.clone())).cloned();
         let view = old.or_else(|| inner.shard.view(auction)).ok_or(PortError::NotFound)?;
         let epoch = inner.epoch;
         let first: Vec<FeedItem> = match from {
@@ -562,7 +568,7 @@ impl Shards for Fake {
                 events.iter().cloned().map(FeedItem::Event).collect()
             }
             _ => vec![FeedItem::Snapshot {
-                position: Position {
+                position: FeedPosition {
                     epoch,
                     offset: view.seq,
                 },
@@ -594,13 +600,13 @@ impl Shards for Fake {
         Some(ClockEstimate {
             now: inner.now,
             err_ms: 3,
-            held: inner.held,
-            held_in_ms: None,
+            stalled: inner.clock_stalled,
+            stalls_in_ms: None,
         })
     }
 
     fn clock_changes(&self) -> watch::Receiver<u64> {
-        self.clock_news.subscribe()
+        self.clock_changes.subscribe()
     }
 
     fn leader(&self, _: ShardId) -> Option<NodeId> {
@@ -621,13 +627,13 @@ impl ClusterMapSource for Fake {
 
 #[async_trait]
 impl Chats for Fake {
-    async fn say(&self, node: NodeId, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, PortError> {
+    async fn post(&self, node: NodeId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError> {
         let epoch = {
             let inner = self.inner.lock();
             inner.leads(node)?;
             inner.chat_epoch
         };
-        Ok(self.hall.post(auction, epoch, line, &Rules::default())?)
+        Ok(self.chats.post(auction, epoch, line, &SenderRules::default())?)
     }
 
     async fn follow(
@@ -635,13 +641,13 @@ impl Chats for Fake {
         node: NodeId,
         auction: &AuctionId,
         after: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatLine>, PortError> {
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
         let epoch = {
             let inner = self.inner.lock();
             inner.leads(node)?;
             inner.chat_epoch
         };
-        Ok(self.hall.follow(auction, epoch, after, None))
+        Ok(self.chats.follow(auction, epoch, after, None))
     }
 }
 
@@ -658,34 +664,34 @@ impl Admin for Fake {
         serde_json::json!({"cluster_version": 2})
     }
 
-    async fn change(&self, ask: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
-        Ok(serde_json::json!({"change": format!("{:?}", ask.change), "newest": ask.newest}))
+    async fn change(&self, request: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
+        Ok(serde_json::json!({"change": format!("{:?}", ask.change), "newest": ask.max_cluster_version}))
     }
 
-    async fn image(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
+    async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
         if shard != ShardId(3) {
             return Err(serde_json::json!({"refused": {"code": "not_leader"}}));
         }
         Ok(ShardBackup {
-            head: serde_json::json!({"shard": 3, "who": who}),
+            metadata: serde_json::json!({"shard": 3, "who": who}),
             body: (!dry_run).then(|| bytes::Bytes::from_static(b"all of it")),
         })
     }
 
     /// Echoes the request, and rejects it without `force`.
-    fn restore(&self, ask: RestoreRequest) -> BoxStream<'static, AdminStep> {
-        let image = ask
-            .image
+    fn restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
+        let image = request
+            .backup
             .as_ref()
             .map(|image| String::from_utf8_lossy(image).into_owned());
         let response = serde_json::json!({
-            "shard": ask.shard.0, "who": ask.who, "why": ask.force, "dry_run": ask.dry_run, "image": image,
+            "shard": request.shard.0, "who": request.who, "why": request.force, "dry_run": request.dry_run, "image": image,
         });
-        let last = match ask.force {
-            Some(_) => AdminStep::Done(response),
-            None => AdminStep::Refused(serde_json::json!({"refused": {"code": "gives_up"}})),
+        let last = match request.force {
+            Some(_) => AdminProgress::Done(response),
+            None => AdminProgress::Refused(serde_json::json!({"refused": {"code": "gives_up"}})),
         };
-        let first = AdminStep::Progress(serde_json::json!({"step": "weighed"}));
+        let first = AdminProgress::Running(serde_json::json!({"step": "weighed"}));
         stream::iter([first, last]).boxed()
     }
 

@@ -3,7 +3,7 @@
 use crate::harness::{TestEdge, TestUser};
 use auction::{
     Id,
-    people::{Link, Wish},
+    people::{AccountOp, LinkOp},
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -56,11 +56,11 @@ async fn an_old_unfinished_claim_does_not_block_a_handle() {
     let kit = TestEdge::new().await;
     let (ann, eve) = (kit.member("ann"), kit.member("eve"));
     let place = Id::parse("h-teapot").unwrap();
-    let lead = Link::Lead {
+    let lead = LinkOp::SetAlias {
         to: Id::parse(&ann.id),
         from: None,
     };
-    kit.fake.accounts.apply(&place, Wish::Link(lead)).unwrap();
+    kit.fake.accounts.apply(&place, AccountOp::Link(lead)).unwrap();
     assert_eq!(
         owner(&kit, "teapot").await,
         Value::Null,

@@ -54,10 +54,10 @@ impl TestEdge {
         let recordings = FakeRecordings::default();
         let ports = Ports {
             payments: Arc::new(router::payments::Fake),
-            commons: router::RedisState::default(),
+            redis: router::RedisState::default(),
             archive: None,
-            journal: archive::Journal::default(),
-            goods: None,
+            journal: archive::Outbox::default(),
+            media_store: None,
             shards: port.clone(),
             map: port.clone(),
             chats: port.clone(),

@@ -296,8 +296,8 @@ async fn a_page_that_is_slow_holds_up_no_other() {
     let hour = 3_600_000;
     let kit = TestEdge::with(Options {
         list_cache_ms: hour,
-        ask_ms: hour,
-        request_ms: hour,
+        node_timeout_ms: hour,
+        request_timeout_ms: hour,
         ..options()
     })
     .await;
@@ -646,8 +646,8 @@ async fn limits_answer_429_with_a_time_to_wait() {
 async fn a_slow_request_times_out() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let kit = TestEdge::with(Options {
-        head_ms: timing::window_ms(50),
-        request_ms: timing::window_ms(100),
+        header_timeout_ms: timing::window_ms(50),
+        request_timeout_ms: timing::window_ms(100),
         ..options()
     })
     .await;

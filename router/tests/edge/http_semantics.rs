@@ -2,7 +2,7 @@
 
 use crate::harness::{TestEdge, item, options, send_json};
 use axum::{Json, Router};
-use goods::Store;
+use goods::MediaStore;
 use object_store::{memory::InMemory, path::Path};
 use reqwest::{Client, Method, Response, redirect::Policy};
 use router::{LoginProtocol, Options, Ports, ProviderOptions, SecretString};
@@ -136,8 +136,12 @@ async fn options_advertises_tus_capabilities() {
 #[tokio::test]
 async fn tus_works_with_and_without_method_override() {
     const METADATA: &str = "filename YS5wbmc=,note";
-    let goods = Some(Store::new(Arc::new(InMemory::new()), Path::default(), None, true));
-    let kit = TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await;
+    let goods = Some(MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true));
+    let kit = TestEdge::with_ports(options(), |ports| Ports {
+        media_store: goods,
+        ..ports
+    })
+    .await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let begun = kit.http.post(kit.url("/api/v1/auctions/tea/goods"));
@@ -265,11 +269,11 @@ async fn login_cookies_are_narrowly_scoped() {
         let provider = ProviderOptions {
             id: "naver".into(),
             label: "Naver".into(),
-            speaks: LoginProtocol::Naver {
+            protocol: LoginProtocol::Naver {
                 login: naver.clone(),
                 api: naver.clone(),
             },
-            client: "us".into(),
+            client_id: "us".into(),
             secret: SecretString::default(),
         };
         let kit = TestEdge::with(Options {
@@ -340,7 +344,7 @@ async fn pages_of_other_origins_open_no_socket() {
 async fn oversized_headers_are_rejected() {
     let kit = TestEdge::new().await;
     let mut head = String::from("GET /api/v1/auctions HTTP/1.1\r\nhost: x\r\nx-pad: ");
-    head.push_str(&"x".repeat(options().head_max - head.len()));
+    head.push_str(&"x".repeat(options().header_bytes_max - head.len()));
     let mut stream = TcpStream::connect(kit.addr).await.unwrap();
     stream.write_all(head.as_bytes()).await.unwrap();
     let mut response = [0; 12];

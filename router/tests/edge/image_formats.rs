@@ -6,10 +6,10 @@ use crate::{
 };
 use auction::{
     Actor, Id, Rights,
-    goods::{Ask, Step},
+    goods::{MediaAction, MediaCommand},
 };
 use bytes::Bytes;
-use goods::Store;
+use goods::MediaStore;
 use object_store::{memory::InMemory, path::Path};
 use router::Ports;
 use serde_json::json;
@@ -26,26 +26,30 @@ async fn got(kit: &TestEdge, path: &str, accept: &str) -> (u16, String, bool) {
 
 #[tokio::test]
 async fn avif_falls_back_to_webp_until_it_exists() {
-    let store = Store::new(Arc::new(InMemory::new()), Path::default(), None, true);
+    let store = MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true);
     let goods = Some(store.clone());
-    let kit = TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await;
+    let kit = TestEdge::with_ports(options(), |ports| Ports {
+        media_store: goods,
+        ..ports
+    })
+    .await;
     let sue = kit.guest("seller").await;
     kit.live(&sue, "tea").await;
-    kit.fake.goods.add_claimed("tea", "photo", 1);
-    let ready = Ask {
+    kit.fake.media.add_claimed("tea", "photo", 1);
+    let ready = MediaCommand {
         auction: Id::parse("tea").unwrap(),
         actor: Actor {
             id: Id::parse("system").unwrap(),
             rights: Rights::SYSTEM,
         },
         now_ms: NOW_MS,
-        step: Step::Ready {
+        action: MediaAction::Complete {
             id: Id::parse("photo").unwrap(),
             node: 1,
-            said: json!({"w": 320, "h": 200, "sizes": [320], "blur": ""}).to_string(),
+            detail: json!({"w": 320, "h": 200, "sizes": [320], "blur": ""}).to_string(),
         },
     };
-    kit.fake.goods.apply(ready, |_| None).unwrap();
+    kit.fake.media.apply(ready, |_| None).unwrap();
     let both = "image/avif,image/webp,*/*;q=0.8";
     let (avif, webp) = ("image/avif", "image/webp");
     // file added | path | Accept | status, content type, immutable
@@ -79,9 +83,13 @@ async fn avif_falls_back_to_webp_until_it_exists() {
 
 #[tokio::test]
 async fn a_deleted_image_is_not_revalidated() {
-    let store = Store::new(Arc::new(InMemory::new()), Path::default(), None, true);
+    let store = MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true);
     let goods = Some(store.clone());
-    let kit = TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await;
+    let kit = TestEdge::with_ports(options(), |ports| Ports {
+        media_store: goods,
+        ..ports
+    })
+    .await;
     // Returns the status and ETag of a conditional request.
     let look = async |file: &str, tag: &str| {
         let asked = kit.http.get(kit.url(&format!("/goods/tea/photo/{file}")));
@@ -100,7 +108,7 @@ async fn a_deleted_image_is_not_revalidated() {
         assert_eq!(status, 200, "{file}");
         let tag = tag.unwrap();
         assert_eq!(look(file, &tag).await, (304, Some(tag.clone())), "{file}");
-        store.drop("tea", "photo").await.unwrap();
+        store.delete_media("tea", "photo").await.unwrap();
         assert_eq!(look(file, &tag).await, (404, None), "{file}");
     }
 }

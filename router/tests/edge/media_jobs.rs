@@ -4,16 +4,16 @@ use crate::{
     fake::media::NOW_MS,
     harness::{TestEdge, TestUser, options},
 };
-use archive::{Archive, Journal};
+use archive::{Archive, Outbox};
 use async_trait::async_trait;
 use auction::{
     Id, Rights,
-    goods::{Sought, Stage, TRIES_MAX},
+    goods::{ATTEMPTS_MAX, JobFilter, JobStatus},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use goods::{Head, Store};
+use goods::{MediaStore, UploadMeta};
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMultipartOptions,
     PutOptions, PutPayload, PutResult, local::LocalFileSystem, memory::InMemory, path::Path,
@@ -35,11 +35,11 @@ const PHOTO: &str = "iVBORw0KGgoAAAANSUhEUgAAAEAAAABACAIAAAAlC+aJAAAAS0lEQVR42u3
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A store with a photo in it for each of these uploads.
-async fn store(objects: Arc<dyn ObjectStore>, shared: bool, uploads: &[&str]) -> Store {
+async fn store(objects: Arc<dyn ObjectStore>, shared: bool, uploads: &[&str]) -> MediaStore {
     let photo = Bytes::from(STANDARD.decode(PHOTO).unwrap());
-    let store = Store::new(objects, Path::default(), None, shared);
+    let store = MediaStore::new(objects, Path::default(), None, shared);
     for upload in uploads {
-        let head = Head {
+        let head = UploadMeta {
             auction: "tea".into(),
             owner: "sue".into(),
             name: "a.png".into(),
@@ -47,17 +47,21 @@ async fn store(objects: Arc<dyn ObjectStore>, shared: bool, uploads: &[&str]) ->
             bytes: photo.len() as u64,
             since_ms: 0,
         };
-        store.begin(upload, &head).await.unwrap();
+        store.create_upload(upload, &head).await.unwrap();
         let body = stream::iter([Ok::<_, ()>(photo.clone())]);
-        store.take(upload, 0, head.bytes, body).await.unwrap();
+        store.append(upload, 0, head.bytes, body).await.unwrap();
     }
     store
 }
 
 /// An edge that uses this store.
-async fn with(store: Store) -> TestEdge {
+async fn with(store: MediaStore) -> TestEdge {
     let goods = Some(store);
-    TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await
+    TestEdge::with_ports(options(), |ports| Ports {
+        media_store: goods,
+        ..ports
+    })
+    .await
 }
 
 fn staff_user(kit: &TestEdge, name: &str, rights: Rights) -> TestUser {
@@ -83,7 +87,7 @@ async fn retry(kit: &TestEdge, who: &TestUser, of: &str) -> (u16, String) {
 /// Waits for the latest audit entry.
 async fn last_audit_entry(archive: &Archive) -> Value {
     loop {
-        match archive.notes("audit", None, 1).await.unwrap().pop() {
+        match archive.records("audit", None, 1).await.unwrap().pop() {
             Some(note) => return serde_json::from_str(&note.body).unwrap(),
             None => tokio::time::sleep(Duration::from_millis(50)).await,
         }
@@ -95,20 +99,20 @@ async fn a_failed_job_can_be_retried() {
     let store = store(Arc::new(InMemory::new()), true, &["photo"]).await;
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(&home.path().join("archive")).unwrap();
-    let journal = Journal::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
+    let journal = Outbox::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
     let goods = Some(store);
     let kit = TestEdge::with_ports(options(), |ports| Ports {
-        goods,
+        media_store: goods,
         journal,
         ..ports
     })
     .await;
     // With a shared store, the shard's leader runs the job.
     kit.fake.lead(1);
-    kit.fake.goods.add_claimed("tea", "photo", TRIES_MAX + 1);
+    kit.fake.media.add_claimed("tea", "photo", ATTEMPTS_MAX + 1);
     let olga = staff_user(&kit, "olga", Rights::OPERATOR);
     let job = json!({
-        "id": "photo", "auction": "tea", "seller": "sue", "kind": "picture", "work": "given_up", "tries": TRIES_MAX, "why": "silent", "at_ms": NOW_MS,
+        "id": "photo", "auction": "tea", "seller": "sue", "kind": "picture", "work": "given_up", "tries": ATTEMPTS_MAX, "why": "silent", "at_ms": NOW_MS,
     });
     assert_eq!(work(&kit, &olga, "").await, json!({"items": [job], "next": null}));
     for (of, status, code) in [
@@ -121,7 +125,7 @@ async fn a_failed_job_can_be_retried() {
     ] {
         assert_eq!(retry(&kit, &olga, of).await, (status, code.into()), "{of}");
     }
-    kit.fake.goods.until("tea", Stage::Ready).await;
+    kit.fake.media.until("tea", JobStatus::Ready).await;
     assert_eq!(work(&kit, &olga, "").await["items"], json!([]));
     assert_eq!(retry(&kit, &olga, "tea/photo").await, (409, "not_given_up".into()));
     // The retry is audited.
@@ -137,8 +141,8 @@ async fn a_failed_job_can_be_retried() {
 #[tokio::test]
 async fn the_job_list_is_paged_and_restricted() {
     let kit = TestEdge::new().await;
-    for (good, times) in [("a", 1), ("b", TRIES_MAX + 1), ("c", 1), ("d", TRIES_MAX + 1)] {
-        kit.fake.goods.add_claimed("tea", good, times);
+    for (good, times) in [("a", 1), ("b", ATTEMPTS_MAX + 1), ("c", 1), ("d", ATTEMPTS_MAX + 1)] {
+        kit.fake.media.add_claimed("tea", good, times);
     }
     // rights | list status | retry status
     for (rights, sees, retries) in [
@@ -177,11 +181,11 @@ async fn a_poll_queries_each_other_node_once() {
     let store = store(Arc::new(InMemory::new()), false, &["photo"]).await;
     let kit = with(store).await;
     kit.fake.elsewhere(16);
-    kit.fake.goods.add_claimed("tea", "photo", 1);
-    kit.fake.goods.until("tea", Stage::Ready).await;
-    let questions = kit.fake.goods.queries();
+    kit.fake.media.add_claimed("tea", "photo", 1);
+    kit.fake.media.until("tea", JobStatus::Ready).await;
+    let questions = kit.fake.media.queries();
     for (n, question) in questions.iter().enumerate() {
-        assert_eq!(*question, ([2, 3][n % 2], Sought::FreeAt(1)), "{questions:?}");
+        assert_eq!(*question, ([2, 3][n % 2], JobFilter::ClaimableOn(1)), "{questions:?}");
     }
     assert!(!questions.is_empty());
 }
@@ -200,7 +204,7 @@ async fn a_failed_job_keeps_its_upload() {
         file.set_modified(old).unwrap();
     }
     let kit = with(store).await;
-    kit.fake.goods.add_claimed("tea", "given-up", TRIES_MAX + 1);
+    kit.fake.media.add_claimed("tea", "given-up", ATTEMPTS_MAX + 1);
     let gone = async {
         while at("left").exists() {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -279,13 +283,13 @@ async fn a_job_completes_after_a_store_outage() {
     let kit = with(store(Arc::new(FailingStore::default()), true, &["photo"]).await).await;
     kit.fake.lead(1);
     let begun = Instant::now();
-    kit.fake.goods.add_claimed("tea", "photo", 1);
-    let ready = timeout(2 * OUTAGE, kit.fake.goods.until("tea", Stage::Ready)).await;
+    kit.fake.media.add_claimed("tea", "photo", 1);
+    let ready = timeout(2 * OUTAGE, kit.fake.media.until("tea", JobStatus::Ready)).await;
     ready.expect("nobody has to ask for it");
     assert!(begun.elapsed() > OUTAGE);
-    let goods = kit.fake.goods.of(&Id::parse("tea").unwrap()).unwrap();
+    let goods = kit.fake.media.of(&Id::parse("tea").unwrap()).unwrap();
     // The fake's attempt and the successful one.
-    assert_eq!(goods[0].tries, 2);
+    assert_eq!(goods[0].attempts, 2);
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use crate::harness::{TestEdge, options};
 use async_trait::async_trait;
 use auction::{
     AuctionId, Id,
-    house::{Ask, Houses, Ruled},
+    house::{ChatModerations, ModerationCommand, ModerationResult},
 };
 use futures_util::{
     StreamExt,
@@ -15,7 +15,7 @@ use placement::NodeId;
 use reqwest::Method;
 use router::{
     Ports,
-    ports::{ChatEvent, ChatLine, ChatOrder, Chats, PortError},
+    ports::{ChatCommand, ChatEvent, ChatMessage, Chats, PortError},
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, OnceLock};
@@ -27,22 +27,22 @@ const LATER_MS: u64 = 1 << 42;
 #[derive(Default)]
 struct EmptyChat {
     seller: OnceLock<Id>,
-    houses: Mutex<Houses>,
+    houses: Mutex<ChatModerations>,
     now_ms: Mutex<u64>,
 }
 
 #[async_trait]
 impl Chats for EmptyChat {
-    async fn say(&self, _node: NodeId, _auction: &AuctionId, _line: ChatLine) -> Result<ChatLine, PortError> {
+    async fn post(&self, _node: NodeId, _auction: &AuctionId, _line: ChatMessage) -> Result<ChatMessage, PortError> {
         Err(PortError::NotFound)
     }
 
-    async fn order(&self, _node: NodeId, order: ChatOrder) -> Result<Ruled, PortError> {
-        let ChatOrder::House(ask) = order else {
+    async fn moderate(&self, _node: NodeId, order: ChatCommand) -> Result<ModerationResult, PortError> {
+        let ChatCommand::Settings(ask) = order else {
             return Err(PortError::NotFound);
         };
         let now_ms = *self.now_ms.lock();
-        let ask = Ask { now_ms, ..ask };
+        let ask = ModerationCommand { now_ms, ..ask };
         Ok(self.houses.lock().apply(&ask, |_| self.seller.get()))
     }
 
@@ -51,18 +51,18 @@ impl Chats for EmptyChat {
         _node: NodeId,
         auction: &AuctionId,
         _after: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatLine>, PortError> {
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
         let seller = self.seller.get().ok_or(PortError::NotFound)?;
         let house = self.houses.lock().get(auction, seller);
-        let rules = ChatLine {
+        let rules = ChatMessage {
             chat_epoch: 0,
             cseq: 0,
             from: seller.clone(),
             name: String::new(),
             id: seller.clone(),
             text: String::new(),
-            act: Some(ChatEvent::House(house)),
-            loud: false,
+            event: Some(ChatEvent::Settings(house)),
+            is_announcement: false,
             at_ms: 0,
         };
         Ok(stream::iter([rules]).chain(stream::pending()).boxed())

@@ -56,11 +56,11 @@ impl FlakyProvider {
 
 #[async_trait]
 impl Payments for FlakyProvider {
-    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
+    async fn authorize(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         let hold = format!("{} {} {}", owed.key, owed.buyer, owed.amount);
         self.take(&hold, None, Money::Held).map(|()| hold)
     }
-    async fn settle(&self, hold: &str) -> Result<(), PaymentError> {
+    async fn capture(&self, hold: &str) -> Result<(), PaymentError> {
         self.take(hold, Some(Money::Held), Money::PaidOut)
     }
     async fn release(&self, hold: &str) -> Result<(), PaymentError> {
@@ -173,7 +173,7 @@ async fn until(what: &str, is: impl Fn() -> bool) {
 async fn settlement_retries_in_the_background() {
     for (asked, money) in [("settle", Money::PaidOut), ("release", Money::Refunded)] {
         let often = Options {
-            clearing_ms: 10,
+            settlement_retry_ms: 10,
             ..options()
         };
         let (provider, kit, [seller, _, bob]) = sold(false, often).await;
@@ -185,7 +185,10 @@ async fn settlement_retries_in_the_background() {
         let is_warned = || kit.edge.warnings().concat().contains("payment provider: 1");
         until("operators are told", is_warned).await;
         provider.is_down.store(false, Relaxed);
-        until("it is cleared", || kit.fake.uncleared().is_empty() && !is_warned()).await;
+        until("it is cleared", || {
+            kit.fake.uncleared_orders().is_empty() && !is_warned()
+        })
+        .await;
         let expect = [(format!("lot.1 {} 1100", bob.id), money)];
         assert_eq!(*provider.holds.lock(), expect.into());
     }
@@ -201,12 +204,12 @@ struct GatedProvider {
 
 #[async_trait]
 impl Payments for GatedProvider {
-    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
+    async fn authorize(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         self.asked.notify_one();
         self.go.notified().await;
         Ok(owed.key.into())
     }
-    async fn settle(&self, _hold: &str) -> Result<(), PaymentError> {
+    async fn capture(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
     async fn release(&self, hold: &str) -> Result<(), PaymentError> {

@@ -3,7 +3,7 @@
 use crate::harness::{TestEdge, options};
 use auction::{
     Id,
-    people::{Ties, Wish},
+    people::{AccountOp, Relations},
 };
 use router::{Ports, RedisState};
 use serde_json::json;
@@ -63,10 +63,10 @@ async fn a_registered_users_bid_costs_one_shard_request() {
     let first = ws.bid("tea", "first", 1_000).await;
     assert_eq!(first["verdict"]["ok"], true, "{first}");
     // The auction is added to the bidder's index once, asynchronously.
-    let (auction, add, drop) = (Id::parse("tea").unwrap(), Ties::BIDS, Ties::default());
+    let (auction, add, drop) = (Id::parse("tea").unwrap(), Relations::BIDS, Relations::default());
     kit.fake
         .accounts
-        .wait_for_command(&Wish::Note { auction, add, drop })
+        .wait_for_command(&AccountOp::Relate { auction, add, drop })
         .await;
     let before = (kit.fake.command_count(), kit.fake.accounts.command_count());
     for n in 1..=20 {
@@ -95,7 +95,7 @@ async fn excess_bids_are_shed_with_a_retry_delay() {
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     // Three edges get a credit of eight each.
-    kit.fake.drains(24);
+    kit.fake.set_admission_credit(24);
     let stalled = kit.fake.stall().await;
     let mut ws = kit.authed_socket(&bidder).await;
     for n in 0..64 {
@@ -128,7 +128,11 @@ async fn the_unique_viewer_count_survives_a_redis_flush() {
     let home = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", home.path(), &[]);
     let commons = RedisState::open(redis.says("REDIS")).unwrap();
-    let kit = TestEdge::with_ports(options(), |ports| Ports { commons, ..ports }).await;
+    let kit = TestEdge::with_ports(options(), |ports| Ports {
+        redis: commons,
+        ..ports
+    })
+    .await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
     let mut ann = kit.authed_socket(&kit.member("ann")).await;

@@ -3,7 +3,7 @@
 use crate::harness::{TestEdge, TestUser, send_json};
 use auction::{
     Id, Rights,
-    people::{USUAL, Wish},
+    people::{AccountOp, DEFAULT_RIGHTS},
 };
 use reqwest::Method;
 use serde_json::json;
@@ -108,7 +108,7 @@ async fn a_stream_key_opens_one_auctions_stream_and_nothing_else() {
 async fn a_banned_or_demoted_seller_cannot_publish() {
     let kit = TestEdge::new().await;
     let id = Id::parse(&kit.member("sue").id).unwrap();
-    let (token, _) = kit.edge.tokens().mint(&id, "sue", USUAL).unwrap();
+    let (token, _) = kit.edge.tokens().mint(&id, "sue", DEFAULT_RIGHTS).unwrap();
     let sue = TestUser {
         token,
         id: (&id).into(),
@@ -116,14 +116,14 @@ async fn a_banned_or_demoted_seller_cannot_publish() {
     kit.live(&sue, "tea").await;
     let (_, body) = key(&kit, Some(&sue), "tea").await;
     let token = body["token"].as_str().unwrap();
-    let grant = |rights| Wish::Grant { rights };
+    let grant = |rights| AccountOp::SetRights { rights };
     let reason = Some("shill bids".to_owned());
     // operator's action | status, code
     for (action, status, code) in [
-        (grant(USUAL), 201, ""),
+        (grant(DEFAULT_RIGHTS), 201, ""),
         (grant(Rights::BIDDER), 403, "auth"),
-        (grant(USUAL), 201, ""),
-        (Wish::Block { reason }, 403, "blocked"),
+        (grant(DEFAULT_RIGHTS), 201, ""),
+        (AccountOp::Ban { reason }, 403, "blocked"),
     ] {
         kit.fake.accounts.apply(&id, action.clone()).unwrap();
         let offer = kit.http.post(kit.url("/whip/tea")).bearer_auth(token);

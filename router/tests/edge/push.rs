@@ -6,7 +6,7 @@ use crate::{
 };
 use auction::{
     Action, Id,
-    people::{Push, Ties, Wish},
+    people::{AccountOp, PushSubscription, Relations},
 };
 use axum::{
     body::Bytes,
@@ -60,14 +60,14 @@ struct Browser {
 
 impl Browser {
     /// The command that subscribes this browser at `path`.
-    fn subscription(&self, path: &str) -> Wish {
-        let to = Push {
+    fn subscription(&self, path: &str) -> AccountOp {
+        let to = PushSubscription {
             endpoint: format!("{}{path}", self.origin),
             key: BASE64.encode(self.key.public_key().to_encoded_point(false)),
             auth: BASE64.encode(AUTH),
-            ours: self.ours.clone(),
+            vapid_key: self.ours.clone(),
         };
-        Wish::Push {
+        AccountOp::SetPush {
             session: id("s"),
             to: Some(to),
         }
@@ -91,7 +91,7 @@ async fn setup() -> (TestEdge, Browser) {
     let (origin, received) = service().await;
     let kit = TestEdge::with(Options {
         push_services: vec![origin.clone()],
-        push_look_ms: 10,
+        push_poll_ms: 10,
         ..options()
     })
     .await;
@@ -121,10 +121,10 @@ async fn a_subscriber_is_notified_about_their_auctions() {
     let seller = kit.guest("seller").await;
     begins_soon(&kit, &seller).await;
     let (ann, session) = (id("m-ann"), id("s"));
-    let watches = Wish::Note {
+    let watches = AccountOp::Relate {
         auction: id("tea"),
-        add: Ties::WATCHES,
-        drop: Ties::default(),
+        add: Relations::WATCHES,
+        drop: Relations::default(),
     };
     for command in [sign_in("ann"), watches, browser.subscription("/ann")] {
         kit.fake.accounts.apply(&ann, command).unwrap();
@@ -152,7 +152,7 @@ async fn a_subscriber_is_notified_about_their_auctions() {
     kit.fake.advance(70_000);
     kit.fake
         .accounts
-        .wait_for_command(&Wish::Push { session, to: None })
+        .wait_for_command(&AccountOp::SetPush { session, to: None })
         .await;
     assert!(browser.received.try_recv().is_err(), "nothing was told twice");
 }

@@ -5,13 +5,13 @@
 
 use crate::harness::{TestEdge, TestUser};
 use async_trait::async_trait;
-use auction::{AuctionId, Stamp};
+use auction::{AuctionId, ShardTime};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use reqwest::{Method, Response, header};
 use router::ports::{PortError, Recordings};
-use router::recordings::{Init, Mark, Recording, Segment};
+use router::recordings::{ClockMark, InitSegment, Recording, Segment};
 use serde_json::{Value, json};
 use std::{io, ops::Range, sync::Arc};
 
@@ -26,7 +26,7 @@ pub(crate) struct FakeRecordings(Arc<Mutex<Vec<Recording>>>);
 
 #[async_trait]
 impl Recordings for FakeRecordings {
-    async fn of(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError> {
+    async fn list(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError> {
         match auction.as_str() {
             "broken" => Err(PortError::Refused("the store is away".into())),
             "tea" => Ok(self.0.lock().clone()),
@@ -46,7 +46,7 @@ impl Recordings for FakeRecordings {
         Ok(stream::iter([Ok(Bytes::from_static(bytes))]).boxed())
     }
 
-    fn shared(&self) -> bool {
+    fn is_shared(&self) -> bool {
         true
     }
 }
@@ -62,23 +62,23 @@ fn recording() -> Recording {
         sha256: format!("{n:064x}"),
         lossy: false,
         missing: false,
-        mark: (n >= 2).then(|| Mark {
+        mark: (n >= 2).then(|| ClockMark {
             at_us: start(n),
-            stamp: Stamp((4 * n - 7) * 1_000),
+            stamp: ShardTime((4 * n - 7) * 1_000),
         }),
     };
     Recording {
         stream: "s1".into(),
         node: 2,
         complete: true,
-        broken_off: false,
-        inits: vec![Init {
+        interrupted: false,
+        inits: vec![InitSegment {
             name: "init-0.mp4".into(),
             codecs: "vp09.00.40.08,opus".into(),
             bytes: BYTES.len() as u64,
             sha256: "ab".into(),
         }],
-        pieces: (0..30).map(piece).collect(),
+        segments: (0..30).map(piece).collect(),
     }
 }
 

@@ -23,7 +23,13 @@ fn bids(kit: &TestEdge, n: u64) {
         } else {
             "ann"
         };
-        let verdict = kit.fake.act("tea", who, Action::Bid { amount: view.least });
+        let verdict = kit.fake.act(
+            "tea",
+            who,
+            Action::Bid {
+                amount: view.min_next_bid,
+            },
+        );
         assert!(verdict.outcome.is_ok());
     }
 }
@@ -97,8 +103,8 @@ async fn a_viewer_resumes_without_gap_or_repeat() {
 #[tokio::test]
 async fn evicted_events_are_fetched_or_replaced_by_a_snapshot() {
     let kit = TestEdge::with(Options {
-        room_ring: 8,
-        recent_max: 4,
+        event_buffer_len: 8,
+        snapshot_events_max: 4,
         ..options()
     })
     .await;
@@ -198,8 +204,8 @@ async fn a_restore_sends_viewers_a_snapshot() {
 #[tokio::test]
 async fn a_thousand_viewers_cost_one_encoding() {
     let kit = TestEdge::with(Options {
-        counts_ms: 3_600_000,
-        clock_ms: 3_600_000,
+        counts_interval_ms: 3_600_000,
+        clock_interval_ms: 3_600_000,
         ..options()
     })
     .await;
@@ -227,7 +233,7 @@ async fn a_thousand_viewers_cost_one_encoding() {
 #[tokio::test]
 async fn a_slow_viewer_falls_to_the_newest_state_and_slows_nobody() {
     let kit = TestEdge::with(Options {
-        room_ring: 512,
+        event_buffer_len: 512,
         ..options()
     })
     .await;
@@ -287,7 +293,7 @@ async fn a_clock_stall_and_its_end_are_announced() {
     let mut ws = kit.socket().await;
     ws.join("tea").await;
     for held in [true, false] {
-        kit.fake.hold(held);
+        kit.fake.stall_clock(held);
         while ws.until(&["clock"]).await["held"] != json!(held) {}
     }
 }

@@ -56,7 +56,7 @@ async fn an_unknown_outcome_is_retried_and_applied_once() {
     kit.live(&seller, "tea").await;
     kit.fake.script(Reply::Unknown, true);
     kit.fake.script(Reply::Busy { retry_after_ms: 1 }, false);
-    kit.fake.script(Reply::NotJudged, false);
+    kit.fake.script(Reply::NotExecuted, false);
     let (status, verdict) = kit.bid("tea", &bidder, "k", 1_000).await;
     assert_eq!(
         (status.as_u16(), &verdict["ok"], &verdict["dup"]),
@@ -123,7 +123,7 @@ async fn first_sent_values(
     sent: Option<u64>,
 ) -> Vec<Option<u64>> {
     let before = kit.fake.sent().len();
-    kit.fake.script(Reply::NotJudged, false);
+    kit.fake.script(Reply::NotExecuted, false);
     kit.fake.script(Reply::Unknown, true);
     if http {
         let body = sent.map_or(json!({"amount": 1_000}), |sent| json!({"amount": 1_000, "sent": sent}));
@@ -165,17 +165,17 @@ async fn first_sent_is_the_same_in_every_retry() {
             ("as the client says, whatever the time", Some(700), true, Some(700)),
         ];
         for (n, (name, sent, held, expected)) in table.into_iter().enumerate() {
-            kit.fake.hold(held);
+            kit.fake.stall_clock(held);
             let expected = Some(expected.unwrap_or(now()));
             let id = format!("k{n}-{http}");
             let attempts = first_sent_values(&kit, &bidder, http, &id, sent).await;
             assert!(attempts.iter().all(|sent| *sent == expected), "{name}: {attempts:?}");
         }
-        kit.fake.hold(true);
+        kit.fake.stall_clock(true);
         let id = format!("nobody-{http}");
         let attempts = first_sent_values(&kit, &bidder, http, &id, None).await;
         assert!(attempts.iter().all(Option::is_none), "nobody knows: {attempts:?}");
-        kit.fake.hold(false);
+        kit.fake.stall_clock(false);
     }
 }
 

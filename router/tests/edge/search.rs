@@ -4,14 +4,14 @@ use crate::{
     harness::{TestEdge, options, send_json},
     overload::service::Service,
 };
-use archive::{Archive, Entry, Phase, Place, Seen, fold};
+use archive::{Archive, AuctionState, Cursor, ListEntry, Phase, project};
 use async_trait::async_trait;
 use auction::{Action, AuctionId};
 use futures_util::stream::BoxStream;
 use placement::NodeId;
 use router::{
     Options, Ports,
-    ports::{ChatLine, Chats, PortError},
+    ports::{ChatMessage, Chats, PortError},
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
@@ -20,8 +20,8 @@ use tokio::{
 };
 
 /// An archive record of an auction that started at `minute`.
-pub(crate) fn seen(id: &str, phase: Phase, title: &str, price: u64, minute: u64) -> Seen {
-    Seen {
+pub(crate) fn seen(id: &str, phase: Phase, title: &str, price: u64, minute: u64) -> AuctionState {
+    AuctionState {
         auction: id.into(),
         version: 1,
         seq: 2,
@@ -31,21 +31,21 @@ pub(crate) fn seen(id: &str, phase: Phase, title: &str, price: u64, minute: u64)
         currency: "KRW".into(),
         price,
         start_ms: None,
-        ct: 1_000,
-        told_ms: Some((minute * 60_000, 0)),
-        held_ms: 0,
+        shard_time_ms: 1_000,
+        started_at: Some((minute * 60_000, 0)),
+        stalled_ms: 0,
         body: format!("{{\"id\":\"{id}\"}}"),
         bidders: BTreeSet::new(),
         events: Vec::new(),
-        deal: None,
+        order: None,
     }
 }
 
 /// An edge with these auctions archived, and the archive's directory.
-async fn archived(all: impl IntoIterator<Item = Seen>) -> (TestEdge, tempfile::TempDir) {
+async fn archived(all: impl IntoIterator<Item = AuctionState>) -> (TestEdge, tempfile::TempDir) {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(home.path()).unwrap();
-    let writes = all.into_iter().filter_map(|seen| fold(None, seen, 0)).collect();
+    let writes = all.into_iter().filter_map(|seen| project(None, seen, 0)).collect();
     archive.put(writes).await.unwrap();
     let archive = Some(archive);
     (
@@ -105,7 +105,7 @@ async fn the_live_list_is_read_from_the_database_once() {
     let database = Archive::cql(&format!("cql://{}/rushroom?replicas=1", cassandra.says("CQL"))).unwrap();
     // The first client creates the schema, which may outlast one request's timeout.
     let made = async {
-        while database.offset(0).await.is_err() {
+        while database.checkpoint(0).await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
     };
@@ -126,7 +126,7 @@ async fn the_live_list_is_read_from_the_database_once() {
         ("cup", 1, false, "jar lamp cup"),
     ] {
         kit.live(&seller, id).await;
-        let mut write = fold(None, seen(id, Phase::Live, id, 0, minute), 0).unwrap();
+        let mut write = project(None, seen(id, Phase::Live, id, 0, minute), 0).unwrap();
         write.put.retain(|_| is_listed);
         database.put(vec![write]).await.unwrap();
         check(&kit, "state=live", wanted).await;
@@ -152,29 +152,29 @@ const FAR: u64 = 500;
 
 #[async_trait]
 impl Chats for RemoteArchive {
-    async fn listed(
+    async fn archive_lists(
         &self,
         _node: NodeId,
         lists: &[String],
-        after: Option<Place>,
+        after: Option<Cursor>,
         limit: usize,
-    ) -> Result<Vec<Vec<Entry>>, PortError> {
+    ) -> Result<Vec<Vec<ListEntry>>, PortError> {
         let left = after.map_or(self.many, |(at_ms, _)| at_ms);
         let behind = self.many - left;
         self.asked.send_modify(|asked| asked.push((lists.len(), behind)));
         if behind >= FAR {
             std::future::pending::<()>().await;
         }
-        let entry = |at_ms| Entry {
+        let entry = |at_ms| ListEntry {
             at_ms,
             auction: format!("pot{at_ms}").into(),
-            told: r#"{"title":"tea pot","seller":"sue","currency":"KRW","price":1000}"#.into(),
+            search_fields: r#"{"title":"tea pot","seller":"sue","currency":"KRW","price":1000}"#.into(),
         };
-        let rows: Vec<Entry> = (0..left).rev().take(limit).map(entry).collect();
+        let rows: Vec<ListEntry> = (0..left).rev().take(limit).map(entry).collect();
         Ok(vec![rows; lists.len()])
     }
 
-    async fn say(&self, _node: NodeId, _auction: &AuctionId, _line: ChatLine) -> Result<ChatLine, PortError> {
+    async fn post(&self, _node: NodeId, _auction: &AuctionId, _line: ChatMessage) -> Result<ChatMessage, PortError> {
         Err(PortError::NotFound)
     }
 
@@ -183,7 +183,7 @@ impl Chats for RemoteArchive {
         _node: NodeId,
         _auction: &AuctionId,
         _after: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatLine>, PortError> {
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
         Err(PortError::NotFound)
     }
 }

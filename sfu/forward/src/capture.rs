@@ -13,7 +13,7 @@
 //! track without a sender report is mapped by its packets' arrival times, filtered the same way.
 //!
 //! A mapping is always on the clock of the node that holds it. A relay shifts its parent's mapping by their clock
-//! offset ([`Apart`]). Times are µs on a monotonic clock supplied by the caller.
+//! offset ([`ClockOffset`]). Times are µs on a monotonic clock supplied by the caller.
 
 use alloc::vec::Vec;
 
@@ -31,7 +31,7 @@ const SECOND: i64 = 1_000_000;
 
 /// A linear mapping between a track's RTP timestamps and clock time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Line {
+pub struct RtpTimeMapping {
     /// RTP timestamp of the reference point.
     pub rtp: u32,
     /// Time of the reference point (µs).
@@ -40,7 +40,7 @@ pub struct Line {
     pub rate: u32,
 }
 
-impl Line {
+impl RtpTimeMapping {
     fn rate(&self) -> i64 {
         i64::from(self.rate.max(1))
     }
@@ -58,8 +58,8 @@ impl Line {
     }
 
     /// The same mapping on a clock that is `by` µs ahead.
-    pub fn moved(self, by: i64) -> Line {
-        Line {
+    pub fn shifted(self, by: i64) -> RtpTimeMapping {
+        RtpTimeMapping {
             at: self.at.saturating_add(by),
             ..self
         }
@@ -97,13 +97,13 @@ struct Source {
     /// Until this time the anchor comes from abs-capture-time, and sender reports do not replace it.
     abs_capture_until: i64,
     /// Fallback mapping from one packet's arrival, and the minimum delay of packets relative to it.
-    arrivals: Option<Line>,
+    arrivals: Option<RtpTimeMapping>,
     delay: MinFilter,
 }
 
 /// Estimates one publisher's clock offset and the capture time of each of its tracks.
 #[derive(Clone, Debug, Default)]
-pub struct Seller {
+pub struct SenderClock {
     sources: Vec<Source>,
     /// The first NTP time seen. Later ones are taken relative to it, so the NTP era does not matter.
     first_ntp: Option<u64>,
@@ -112,7 +112,7 @@ pub struct Seller {
     round_trip: MinFilter,
 }
 
-impl Seller {
+impl SenderClock {
     fn source(&mut self, ssrc: u32) -> Option<&mut Source> {
         let known = self.sources.iter().position(|s| s.ssrc == ssrc);
         let index = match known {
@@ -140,14 +140,14 @@ impl Seller {
     }
 
     /// The mapping derived from the source's anchor.
-    fn reported_mapping(&self, source: &Source) -> Option<Line> {
+    fn reported_mapping(&self, source: &Source) -> Option<RtpTimeMapping> {
         let ((ntp, rtp), offset) = (source.anchor?, self.offset.get()?);
         let uplink_delay = self.round_trip.get().unwrap_or(0) / 2;
         let at = self
             .ntp_to_micros(ntp)
             .saturating_add(offset)
             .saturating_sub(uplink_delay);
-        (source.rate != 0).then_some(Line {
+        (source.rate != 0).then_some(RtpTimeMapping {
             rtp,
             at,
             rate: source.rate,
@@ -158,17 +158,17 @@ impl Seller {
     pub fn packet(&mut self, ssrc: u32, rate: u32, rtp: u32, now: i64) {
         let Some(source) = self.source(ssrc) else { return };
         source.rate = rate;
-        let arrivals = source.arrivals.unwrap_or(Line { rtp, at: now, rate });
+        let arrivals = source.arrivals.unwrap_or(RtpTimeMapping { rtp, at: now, rate });
         let delay = now.saturating_sub(arrivals.at(rtp));
         let min = source.delay.get().unwrap_or(delay);
         let jumped = delay.saturating_sub(min).saturating_abs() > STALE_MAPPING_US || arrivals.rate != rate;
         let elapsed_ticks = rtp.wrapping_sub(arrivals.rtp) as i32;
         if jumped {
-            (source.arrivals, source.delay) = (Some(Line { rtp, at: now, rate }), MinFilter::default());
+            (source.arrivals, source.delay) = (Some(RtpTimeMapping { rtp, at: now, rate }), MinFilter::default());
             source.delay.update(0, now);
         } else {
             // Advance the reference point before the timestamp difference can wrap.
-            let next = Line {
+            let next = RtpTimeMapping {
                 rtp,
                 at: arrivals.at(rtp),
                 rate,
@@ -181,7 +181,7 @@ impl Seller {
             source.delay.update(delay, now);
         }
         let source = source.clone();
-        let is_stale = |line: Line| line.at(rtp).saturating_sub(now).saturating_abs() > STALE_MAPPING_US;
+        let is_stale = |line: RtpTimeMapping| line.at(rtp).saturating_sub(now).saturating_abs() > STALE_MAPPING_US;
         if self.reported_mapping(&source).is_some_and(is_stale)
             && let Some(source) = self.source(ssrc)
         {
@@ -215,7 +215,7 @@ impl Seller {
         let known = self.sources.iter().find(|s| s.ssrc == ssrc && s.rate != 0);
         let expected = known.and_then(|source| {
             let (ntp, anchor) = source.anchor?;
-            let line = Line {
+            let line = RtpTimeMapping {
                 rtp: anchor,
                 at: self.ntp_to_micros(ntp),
                 rate: source.rate,
@@ -237,23 +237,23 @@ impl Seller {
     }
 
     /// The mapping for an SSRC: from its anchor if it has one, otherwise from arrival times.
-    pub fn line(&self, ssrc: u32) -> Option<Line> {
+    pub fn mapping(&self, ssrc: u32) -> Option<RtpTimeMapping> {
         let source = self.sources.iter().find(|s| s.ssrc == ssrc)?;
-        let by_arrival = || Some(source.arrivals?.moved(source.delay.get()?));
+        let by_arrival = || Some(source.arrivals?.shifted(source.delay.get()?));
         self.reported_mapping(source).or_else(by_arrival)
     }
 }
 
 /// NTP-style estimate of another node's clock offset. Keeps the sample with the lowest RTT, allowing for drift.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Apart {
+pub struct ClockOffset {
     best: Option<(i64, i64, i64)>,
 }
 
-impl Apart {
+impl ClockOffset {
     /// Records an exchange sent at `sent_at` and answered at `now` on our clock, in which the peer's clock read
     /// `theirs`.
-    pub fn answered(&mut self, sent_at: i64, theirs: i64, now: i64) {
+    pub fn on_response(&mut self, sent_at: i64, theirs: i64, now: i64) {
         let rtt = now.saturating_sub(sent_at);
         if rtt < 0 {
             return;

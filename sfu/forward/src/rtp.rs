@@ -142,16 +142,16 @@ impl<'a> Iterator for ExtensionElements<'a> {
 
 /// Maps the publisher's header extension ids to a subscriber's. Unmapped extensions are dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Extensions {
+pub struct ExtensionMap {
     to: [u8; 16],
 }
 
-impl Extensions {
+impl ExtensionMap {
     /// Drops every extension.
-    pub const NONE: Extensions = Extensions { to: [0; 16] };
+    pub const NONE: ExtensionMap = ExtensionMap { to: [0; 16] };
 
     /// Forwards extension `from` as `to`. Does nothing unless both ids are in 1..=14.
-    pub fn map(mut self, from: u8, to: u8) -> Extensions {
+    pub fn map(mut self, from: u8, to: u8) -> ExtensionMap {
         if (1..=14).contains(&from) && (1..=14).contains(&to) {
             self.to[usize::from(from)] = to;
         }
@@ -165,7 +165,7 @@ impl Extensions {
 
 /// The header fields that replace the publisher's for one subscriber.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Stamp {
+pub struct HeaderRewrite {
     /// Outgoing payload type.
     pub payload_type: u8,
     /// Outgoing sequence number.
@@ -175,10 +175,10 @@ pub struct Stamp {
     /// Outgoing SSRC.
     pub ssrc: u32,
     /// TWCC extension id (1..=14) and transport-wide sequence number, if the subscriber negotiated TWCC.
-    pub transport: Option<(u8, u16)>,
+    pub twcc: Option<(u8, u16)>,
 }
 
-fn write_fixed_header(header: &Header, rewritten: Stamp, out: &mut Vec<u8>) {
+fn write_fixed_header(header: &Header, rewritten: HeaderRewrite, out: &mut Vec<u8>) {
     out.push(0x80);
     out.push((u8::from(header.marker) << 7) | (rewritten.payload_type & 0x7f));
     out.extend_from_slice(&rewritten.sequence.to_be_bytes());
@@ -187,8 +187,8 @@ fn write_fixed_header(header: &Header, rewritten: Stamp, out: &mut Vec<u8>) {
 }
 
 /// Appends the TWCC element, if any, to the extension block at `start`.
-fn write_twcc(rewritten: Stamp, start: usize, out: &mut Vec<u8>) {
-    if let Some((id @ 1..=14, number)) = rewritten.transport {
+fn write_twcc(rewritten: HeaderRewrite, start: usize, out: &mut Vec<u8>) {
+    if let Some((id @ 1..=14, number)) = rewritten.twcc {
         begin_extension(start, out);
         out.push((id << 4) | 1);
         out.extend_from_slice(&number.to_be_bytes());
@@ -216,7 +216,7 @@ fn end_extension(begin: usize, start: usize, out: &mut Vec<u8>) {
 
 /// Appends the packet in RTX format (RFC 4588) and returns the header length. `rewritten` holds the RTX stream's header
 /// fields, and `original` is the sequence number of the first transmission.
-pub fn rewrite_again(raw: &[u8], header: &Header, rewritten: Stamp, original: u16, out: &mut Vec<u8>) -> usize {
+pub fn rewrite_rtx(raw: &[u8], header: &Header, rewritten: HeaderRewrite, original: u16, out: &mut Vec<u8>) -> usize {
     let begin = out.len();
     write_fixed_header(header, rewritten, out);
     let start = out.len();
@@ -241,11 +241,17 @@ fn pad(begin: usize, out: &mut Vec<u8>) {
 
 /// Appends the packet to `out` with a rewritten header and the mapped extensions, and returns the header length. CSRCs
 /// and the publisher's padding are dropped.
-pub fn rewrite(raw: &[u8], header: &Header, rewritten: Stamp, extensions: &Extensions, out: &mut Vec<u8>) -> usize {
+pub fn rewrite(
+    raw: &[u8],
+    header: &Header,
+    rewritten: HeaderRewrite,
+    extensions: &ExtensionMap,
+    out: &mut Vec<u8>,
+) -> usize {
     let begin = out.len();
     write_fixed_header(header, rewritten, out);
     let start = out.len();
-    if *extensions != Extensions::NONE {
+    if *extensions != ExtensionMap::NONE {
         for (id, data) in header.elements(raw) {
             let target = extensions.target(id);
             // The one-byte form holds 1 to 16 bytes, so empty and longer elements are dropped too.
@@ -284,12 +290,12 @@ mod tests {
         raw
     }
 
-    const REWRITTEN: Stamp = Stamp {
+    const REWRITTEN: HeaderRewrite = HeaderRewrite {
         payload_type: 102,
         sequence: 65_535,
         timestamp: 4,
         ssrc: 5,
-        transport: None,
+        twcc: None,
     };
 
     #[test]
@@ -306,12 +312,12 @@ mod tests {
         let raw = packet(&[0xbe, 0xde, 0, 2, 0x31, 1, 2, 0x40, 9, 0, 0, 0], b"xyz");
         let header = Header::parse(&raw).unwrap();
         let mut out = Vec::new();
-        rewrite(&raw, &header, REWRITTEN, &Extensions::NONE.map(4, 7), &mut out);
+        rewrite(&raw, &header, REWRITTEN, &ExtensionMap::NONE.map(4, 7), &mut out);
         let parsed = Header::parse(&out).unwrap();
         assert_eq!(parsed.elements(&out).collect::<Vec<_>>(), vec![(7, &[9u8][..])]);
         assert_eq!(&out[parsed.payload], b"xyz");
         let before = out.clone();
-        let length = rewrite(&raw, &header, REWRITTEN, &Extensions::NONE, &mut out);
+        let length = rewrite(&raw, &header, REWRITTEN, &ExtensionMap::NONE, &mut out);
         assert_eq!(
             (length, out.len()),
             (FIXED_HEADER_LEN, before.len() + FIXED_HEADER_LEN + 3)
@@ -325,7 +331,7 @@ mod tests {
         let header = Header::parse(&raw).unwrap();
         let mut out = b"before".to_vec();
         assert_eq!(
-            rewrite_again(&raw, &header, REWRITTEN, 0x0102, &mut out),
+            rewrite_rtx(&raw, &header, REWRITTEN, 0x0102, &mut out),
             FIXED_HEADER_LEN
         );
         let parsed = Header::parse(&out[6..]).unwrap();
@@ -338,14 +344,14 @@ mod tests {
     fn twcc_extension_follows_the_mapped_extensions() {
         let raw = packet(&[0xbe, 0xde, 0, 1, 0x40, 9, 0, 0], b"xyz");
         let header = Header::parse(&raw).unwrap();
-        let rewritten = Stamp {
-            transport: Some((3, 0x0102)),
+        let rewritten = HeaderRewrite {
+            twcc: Some((3, 0x0102)),
             ..REWRITTEN
         };
         let number = (3, &[1u8, 2][..]);
         for (extensions, expect) in [
-            (Extensions::NONE, vec![number]),
-            (Extensions::NONE.map(4, 7), vec![(7, &[9u8][..]), number]),
+            (ExtensionMap::NONE, vec![number]),
+            (ExtensionMap::NONE.map(4, 7), vec![(7, &[9u8][..]), number]),
         ] {
             let mut out = Vec::new();
             let length = rewrite(&raw, &header, rewritten, &extensions, &mut out);
@@ -354,7 +360,7 @@ mod tests {
             assert_eq!((parsed.payload.start, &out[parsed.payload]), (length, &b"xyz"[..]));
         }
         let mut out = Vec::new();
-        let length = rewrite_again(&raw, &header, rewritten, 7, &mut out);
+        let length = rewrite_rtx(&raw, &header, rewritten, 7, &mut out);
         let parsed = Header::parse(&out).unwrap();
         assert_eq!(parsed.elements(&out).collect::<Vec<_>>(), [number]);
         assert_eq!(
@@ -380,7 +386,7 @@ mod tests {
                 &raw,
                 &Header::parse(&raw).unwrap(),
                 REWRITTEN,
-                &Extensions::NONE,
+                &ExtensionMap::NONE,
                 &mut out,
             );
             assert_eq!(out.len() - 6, expect, "payload of {payload}");
@@ -404,7 +410,7 @@ mod tests {
                 prop_assert!(header.payload.end <= raw.len());
                 header.elements(&raw).count();
                 let mut out = Vec::new();
-                rewrite(&raw, &header, REWRITTEN, &Extensions::NONE.map(1, 2).map(3, 3), &mut out);
+                rewrite(&raw, &header, REWRITTEN, &ExtensionMap::NONE.map(1, 2).map(3, 3), &mut out);
                 let parsed = Header::parse(&out);
                 prop_assert!(parsed.is_ok());
             }
@@ -417,15 +423,15 @@ mod tests {
         ) {
             let mut raw = packet(&[0xbe, 0xde, 0, 1, 0x12, 1, 2, 3], &payload);
             raw[1] = (u8::from(marker) << 7) | 96;
-            let rewritten = Stamp { payload_type, sequence, timestamp, ssrc, transport: None };
+            let rewritten = HeaderRewrite { payload_type, sequence, timestamp, ssrc, twcc: None };
             let header = Header::parse(&raw).unwrap();
             let mut out = Vec::new();
-            rewrite(&raw, &header, rewritten, &Extensions::NONE.map(1, 5), &mut out);
+            rewrite(&raw, &header, rewritten, &ExtensionMap::NONE.map(1, 5), &mut out);
             let parsed = Header::parse(&out).unwrap();
             prop_assert_eq!(&out[parsed.payload.clone()], &payload[..]);
             prop_assert_eq!(parsed.marker, marker);
-            let got = Stamp { payload_type: parsed.payload_type, sequence: parsed.sequence,
-                timestamp: parsed.timestamp, ssrc: parsed.ssrc, transport: None };
+            let got = HeaderRewrite { payload_type: parsed.payload_type, sequence: parsed.sequence,
+                timestamp: parsed.timestamp, ssrc: parsed.ssrc, twcc: None };
             prop_assert_eq!(got, rewritten);
         }
     }

@@ -2,11 +2,11 @@
 
 /// Extends 16-bit sequence numbers to 64 bits, choosing the value nearest to the highest seen so far.
 #[derive(Clone, Debug, Default)]
-pub struct Unwrap {
+pub struct SequenceUnwrapper {
     newest: Option<u64>,
 }
 
-impl Unwrap {
+impl SequenceUnwrapper {
     /// Returns the extended sequence number. Numbering starts in the second cycle, so that a reordered packet from
     /// before the first does not underflow.
     pub fn extend(&mut self, sequence: u16) -> u64 {
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn wraps_and_reorders() {
-        let mut unwrap = Unwrap::default();
+        let mut unwrap = SequenceUnwrapper::default();
         let got = [65_534u16, 65_535, 0, 65_533, 2, 1].map(|s| unwrap.extend(s) - (1 << 16));
         assert_eq!(got, [65_534, 65_535, 65_536, 65_533, 65_538, 65_537]);
     }

@@ -6,7 +6,7 @@ use super::Inner;
 use crate::MediaError;
 use crate::error::unavailable;
 use crate::stream::{HubStatus, LiveStream, Track};
-use forward::tracks::Tracks;
+use forward::tracks::TrackSet;
 use proto::relay::v1::{self, SubscribeReply, SubscribeRequest, TrunkKey};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Inner {
         let (hub, (fresh, _)) = self.hub(&request.auction, |hub| {
             hub.demand(|demand| demand.lease(request.node, until, request.depth))
         })?;
-        hub.set_child_tracks(request.node, Tracks::asked(request.tracks));
+        hub.set_child_tracks(request.node, TrackSet::from_request(request.tracks));
         if hub.status.borrow().origin.is_none() && request.origin != 0 {
             self.set_origin(&hub, Some(request.origin));
         }
@@ -68,7 +68,7 @@ impl Inner {
                 secret: secret.into(),
             }),
             trunk: self.options.announced(self.trunk).to_string(),
-            feeding: hub.demand.lock().has_asked(request.node),
+            feeding: hub.demand.lock().has_requested(request.node),
         })
     }
 }

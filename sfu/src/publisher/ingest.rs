@@ -27,7 +27,7 @@ use crate::transport::dtls_budget::BudgetedRuntime;
 use crate::{Answer, MediaError, StreamEvent};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use forward::sequence::Unwrap;
+use forward::sequence::SequenceUnwrapper;
 use forward::tracks::TRACKS_MAX;
 use parking_lot::Mutex;
 use rtc::interceptor::{NackGeneratorBuilder, Registry, Slot};
@@ -91,7 +91,7 @@ struct IncomingTrack {
     ssrc: u32,
     live: Arc<LiveStream>,
     track: Arc<Track>,
-    unwrap: Unwrap,
+    unwrap: SequenceUnwrapper,
 }
 
 struct Handler {
@@ -221,7 +221,7 @@ impl Publication {
             ssrc,
             live,
             track,
-            unwrap: Unwrap::default(),
+            unwrap: SequenceUnwrapper::default(),
         })
     }
 

@@ -8,7 +8,7 @@
 //! retried before every later segment, since they depend on it. The manifest is written after the files it lists, so
 //! readers always find them.
 
-use crate::metrics::{self, Recorded};
+use crate::metrics::{self, SegmentOutcome};
 use crate::record::backlog::Backlog;
 use crate::record::manifest::Manifest;
 use crate::record::segment::Segment;
@@ -75,14 +75,14 @@ impl Writer {
                 continue;
             }
             let outcome = if bytes.is_empty() {
-                Recorded::Dropped
+                SegmentOutcome::Dropped
             } else if self.store_inits().await && self.put(&name, bytes.into()).await {
-                Recorded::Stored
+                SegmentOutcome::Stored
             } else {
-                Recorded::Failed
+                SegmentOutcome::Failed
             };
             metrics::recorded(outcome);
-            if outcome != Recorded::Stored {
+            if outcome != SegmentOutcome::Stored {
                 self.manifest.missed(&name);
             }
         }

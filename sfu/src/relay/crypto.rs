@@ -10,8 +10,8 @@
 //! cannot collide. A restarted child resets its counter, so each process gets a new key. Datagrams with an unknown key,
 //! a bad tag or a replayed counter are dropped.
 
-use forward::parity::Need;
-use forward::trunk::{Frame, OUTER, PROTECT_MS};
+use forward::parity::FecPolicy;
+use forward::trunk::{DATAGRAM_HEADER_LEN, FEC_LEASE_MS, Frame};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -95,7 +95,7 @@ pub(crate) struct Association {
     /// Authenticated datagrams received.
     received: u64,
     /// A child uses `fec_policy` to decide when to request FEC. A parent sends FEC until `fec_until`.
-    fec_policy: Need,
+    fec_policy: FecPolicy,
     fec_until: u64,
     /// When media was last sent or received, and when anything was last sent, in media clock milliseconds.
     media_at: Option<u64>,
@@ -125,7 +125,7 @@ impl Association {
             confirmed: false,
             idle_ms: 0,
             received: 0,
-            fec_policy: Need::default(),
+            fec_policy: FecPolicy::default(),
             fec_until: 0,
             media_at: None,
             sent_at: 0,
@@ -150,12 +150,12 @@ impl Association {
 
     /// Whether round trip and loss are high enough to request FEC from the parent.
     pub(crate) fn needs_fec(&mut self) -> bool {
-        self.fec_policy.look(self.replay.newest, self.received, self.rtt_ms)
+        self.fec_policy.update(self.replay.newest, self.received, self.rtt_ms)
     }
 
     /// Handles a child's FEC request, which expires unless it is repeated.
     pub(crate) fn enable_fec(&mut self, now: u64) {
-        self.fec_until = now + PROTECT_MS;
+        self.fec_until = now + FEC_LEASE_MS;
     }
 
     pub(crate) fn is_fec_enabled(&self, now: u64) -> bool {
@@ -176,12 +176,12 @@ impl Association {
     /// Encodes and encrypts a frame.
     pub(crate) fn encrypt(&mut self, frame: &Frame<'_>) -> Option<Vec<u8>> {
         self.counter += 1;
-        let mut datagram = Vec::with_capacity(OUTER + 1500);
+        let mut datagram = Vec::with_capacity(DATAGRAM_HEADER_LEN + 1500);
         datagram.extend_from_slice(&self.key.to_be_bytes());
         datagram.extend_from_slice(&self.counter.to_be_bytes());
         frame.encode(&mut datagram);
-        let (head, body) = datagram.split_at_mut(OUTER);
-        let head: [u8; OUTER] = (&*head).try_into().ok()?;
+        let (head, body) = datagram.split_at_mut(DATAGRAM_HEADER_LEN);
+        let head: [u8; DATAGRAM_HEADER_LEN] = (&*head).try_into().ok()?;
         let tag = self
             .cipher
             .seal_in_place_separate_tag(nonce(self.role, self.counter), Aad::from(head), body)
@@ -192,8 +192,8 @@ impl Association {
 
     /// Authenticates and decrypts a datagram in place, and returns the encoded frame. Rejects replays.
     pub(crate) fn decrypt<'a>(&mut self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
-        let (head, body) = datagram.split_at_mut_checked(OUTER)?;
-        let head: [u8; OUTER] = (&*head).try_into().ok()?;
+        let (head, body) = datagram.split_at_mut_checked(DATAGRAM_HEADER_LEN)?;
+        let head: [u8; DATAGRAM_HEADER_LEN] = (&*head).try_into().ok()?;
         let counter = u64::from_be_bytes(head[8..].try_into().ok()?);
         let plain = self
             .cipher
@@ -316,7 +316,7 @@ mod tests {
     #[test]
     fn datagram_decrypts_once_and_only_at_the_peer() {
         let (mut parent, mut child) = pair();
-        let frame = Frame::Ping { stamp: 5 };
+        let frame = Frame::Ping { sent_ms: 5 };
         let mut encrypted = parent.encrypt(&frame).unwrap();
         let mut first = encrypted.clone();
         assert_eq!(Frame::decode(child.decrypt(&mut first).unwrap()), Some(frame));
@@ -327,7 +327,7 @@ mod tests {
     #[test]
     fn tampered_datagram_is_dropped() {
         let (mut parent, mut child) = pair();
-        let encrypted = parent.encrypt(&Frame::Ping { stamp: 5 }).unwrap();
+        let encrypted = parent.encrypt(&Frame::Ping { sent_ms: 5 }).unwrap();
         for at in 8..encrypted.len() {
             let mut changed = encrypted.clone();
             changed[at] ^= 1;
@@ -370,7 +370,7 @@ mod tests {
             "no media was ever received"
         );
         child.on_media_received(200);
-        let mut encrypted = parent.encrypt(&Frame::Here).unwrap();
+        let mut encrypted = parent.encrypt(&Frame::Keepalive).unwrap();
         child.decrypt(&mut encrypted).unwrap();
         let silent: Vec<u64> = (21..200)
             .map(|n| n * 10)
@@ -388,12 +388,12 @@ mod tests {
             stream: 1,
             track: 0,
             sequence: 1,
-            stamp: 0,
+            sent_ms: 0,
             rtp: b"",
         };
         parent.on_sent(&media, 1_000);
         assert!(!parent.needs_keepalive(1_019) && parent.needs_keepalive(1_020));
-        parent.on_sent(&Frame::Here, 1_020);
+        parent.on_sent(&Frame::Keepalive, 1_020);
         assert!(!parent.needs_keepalive(1_039) && parent.needs_keepalive(2_999) && !parent.needs_keepalive(3_000));
     }
 

@@ -14,7 +14,7 @@
 
 use crate::metrics;
 use crate::stream::{LiveStream, StreamHub, Track};
-use forward::gaps::{Gaps, Timing};
+use forward::gaps::{NackGenerator, NackTiming};
 use forward::sequence::nearest32;
 use forward::trunk::{Frame, NACK_MAX};
 use std::collections::HashMap;
@@ -49,7 +49,7 @@ struct PendingRequest {
 
 struct IncomingTrack {
     newest: u64,
-    gaps: Gaps,
+    gaps: NackGenerator,
 }
 
 /// The receive state of one relayed stream.
@@ -105,9 +105,9 @@ impl IncomingStream {
 
     fn want_frame(&self, stream: u64, request_id: u32) -> Frame<'static> {
         let next = |(number, track): (&u8, &IncomingTrack)| (*number, (track.newest + 1) as u32);
-        Frame::Want {
+        Frame::Subscribe {
             stream,
-            ask: request_id,
+            request_id,
             next: self.tracks.iter().map(next).collect(),
         }
     }
@@ -171,7 +171,7 @@ impl IncomingStream {
         };
         // Stop NACKing a layer that is no longer wanted. It starts afresh if it is wanted again.
         let wanted = hub.status.borrow().tracks;
-        self.tracks.retain(|track, _| wanted.has(*track));
+        self.tracks.retain(|track, _| wanted.contains(*track));
         let rtt_ms = link(node).rtt_ms;
         for (number, track) in &mut self.tracks {
             let (mut due, before) = (Vec::new(), track.gaps.lost());
@@ -243,7 +243,7 @@ impl RelayReceiver {
         }
         let wanted = hub.status.borrow().tracks;
         for track in live.tracks.load().iter() {
-            if wanted.has(track.number) && !incoming.tracks.contains_key(&track.number) {
+            if wanted.contains(track.number) && !incoming.tracks.contains_key(&track.number) {
                 track.on_gop_requested();
             }
         }
@@ -284,7 +284,7 @@ impl RelayReceiver {
         let newest = nearest32(first, start.newest);
         let incoming_track = incoming.tracks.entry(start.track).or_insert_with(|| IncomingTrack {
             newest: first - 1,
-            gaps: Gaps::new(Timing::TRUNK),
+            gaps: NackGenerator::new(NackTiming::TRUNK),
         });
         incoming_track.gaps.begin(first);
         let since = now.saturating_sub(u64::from(start.age));
@@ -308,7 +308,7 @@ impl RelayReceiver {
         incoming.on_traffic(node, false);
         let incoming_track = incoming.tracks.entry(number).or_insert_with(|| IncomingTrack {
             newest: CYCLE + u64::from(sequence),
-            gaps: Gaps::new(Timing::TRUNK),
+            gaps: NackGenerator::new(NackTiming::TRUNK),
         });
         let extended = nearest32(incoming_track.newest, sequence);
         incoming_track.newest = incoming_track.newest.max(extended);
@@ -383,9 +383,9 @@ mod tests {
     }
 
     fn want_frame(request_id: u32, next: &[(u8, u32)]) -> Frame<'static> {
-        Frame::Want {
+        Frame::Subscribe {
             stream: 1,
-            ask: request_id,
+            request_id,
             next: next.to_vec(),
         }
     }
@@ -460,7 +460,7 @@ mod tests {
             age: 400,
         };
         receiver.on_start(7, 1, start, 1_000);
-        assert!(track.read(|state| state.gop.is_coming()));
+        assert!(track.read(|state| state.gop.is_pending()));
         receiver.on_media(7, (1, 0), 51, 1_000);
         let frames = receiver.tick(1_005, |_| LinkStatus::default());
         let nack = Frame::Nack {

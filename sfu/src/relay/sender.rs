@@ -68,12 +68,12 @@ impl RelaySocket {
         is_leased.then_some((hub, live))
     }
 
-    /// Handles a child's `Frame::Want`. `next` holds the next sequence number of each track that the child already has.
+    /// Handles a child's `Frame::Subscribe`. `next` holds the next sequence number of each track that the child already has.
     pub(crate) fn on_want(&self, node: u64, stream: u64, request_id: u32, next: &[(u8, u32)]) {
         let Some((hub, live)) = self.leased_stream(node, stream) else {
             return;
         };
-        if !hub.demand.lock().ask(node, request_id) {
+        if !hub.demand.lock().request(node, request_id) {
             return;
         }
         let (tracks, wanted) = (live.tracks.load(), hub.child_tracks_of(node));
@@ -95,7 +95,7 @@ impl RelaySocket {
             live: Arc::downgrade(&live),
             cursors: tracks
                 .iter()
-                .filter(|track| wanted.has(track.number))
+                .filter(|track| wanted.contains(track.number))
                 .map(cursor)
                 .collect(),
         };
@@ -148,7 +148,7 @@ impl RelaySocket {
         if is_behind {
             return false;
         }
-        hub.demand(|demand| demand.feed(catch_up.node));
+        hub.demand(|demand| demand.start_forwarding(catch_up.node));
         // Send the packets that arrived before live forwarding took effect.
         for cursor in &mut catch_up.cursors {
             if let Some(track) = live.track(cursor.track) {

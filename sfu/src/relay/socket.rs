@@ -18,10 +18,10 @@ use crate::relay::sender::RelaySender;
 use crate::stream::capture_time::ParentClocks;
 use crate::stream::{KeyframeSource, LiveStream, MediaClock, RelaySink, StoredPacket, StreamHub};
 use bytes::{Bytes, BytesMut};
-use forward::capture::Line;
+use forward::capture::RtpTimeMapping;
 use forward::parity;
 use forward::sequence::nearest32;
-use forward::trunk::{Frame, PROTECT_MS};
+use forward::trunk::{FEC_LEASE_MS, Frame};
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -108,7 +108,7 @@ impl RelaySocket {
             stream: live.number,
             track,
             sequence: sequence as u32,
-            stamp,
+            sent_ms: stamp,
             rtp: &stored.raw,
         }
     }
@@ -163,7 +163,7 @@ impl RelaySocket {
         let recovered = track.read(|state| {
             let first = nearest32(state.ring.newest()?, first);
             let cached = |number| state.ring.get(number).map(|stored| &stored.raw);
-            parity::mend(first..first + u64::from(count), length, sum, cached)
+            parity::recover(first..first + u64::from(count), length, sum, cached)
         });
         if let Some((sequence, packet)) = recovered {
             metrics::fec_recovered();
@@ -198,8 +198,8 @@ impl RelaySocket {
         let frame = Frame::Capture {
             stream: live.number,
             track: number,
-            line,
-            legs,
+            mapping: line,
+            hop_delays_us: legs,
         };
         for node in nodes {
             self.send(*node, Role::Parent, &frame);
@@ -208,7 +208,7 @@ impl RelaySocket {
 
     /// Applies a capture time mapping from the current parent. One from a former parent would mix the delays of two
     /// paths.
-    fn on_capture_timing(&self, node: u64, (stream, track): (u64, u8), line: Line, legs: &[u32]) {
+    fn on_capture_timing(&self, node: u64, (stream, track): (u64, u8), line: RtpTimeMapping, legs: &[u32]) {
         let track = self.receiver.lock().track_from(node, stream, track);
         if let (Some(line), Some(track)) = (self.clocks.to_local(node, line), track) {
             track.capture.set(line, legs);
@@ -313,22 +313,36 @@ impl RelaySocket {
             return;
         };
         match (frame, role) {
-            (Frame::Ping { stamp }, Role::Parent) => self.send_on(association, &Frame::Pong { stamp }),
-            (Frame::AskTime { asked }, Role::Parent) => {
-                let read = self.clock.us_at(now);
-                self.send_on(association, &Frame::Time { asked, read });
+            (Frame::Ping { sent_ms: stamp }, Role::Parent) => {
+                self.send_on(association, &Frame::Pong { sent_ms: stamp })
             }
-            (Frame::Protect, Role::Parent) => {
+            (Frame::TimeRequest { sent_us: asked }, Role::Parent) => {
+                let read = self.clock.us_at(now);
+                self.send_on(
+                    association,
+                    &Frame::TimeResponse {
+                        sent_us: asked,
+                        peer_us: read,
+                    },
+                );
+            }
+            (Frame::EnableFec, Role::Parent) => {
                 let now = self.clock.ms();
                 association.enable_fec(now);
-                self.fec_until_ms.fetch_max(now + PROTECT_MS, Ordering::Relaxed);
+                self.fec_until_ms.fetch_max(now + FEC_LEASE_MS, Ordering::Relaxed);
             }
-            (Frame::Pong { stamp }, Role::Child) => {
+            (Frame::Pong { sent_ms: stamp }, Role::Child) => {
                 let took = u64::from((self.clock.ms() as u32).wrapping_sub(stamp));
                 association.add_rtt_sample(took);
                 metrics::trunk_round_trip(Duration::from_millis(took));
             }
-            (Frame::Time { asked, read }, Role::Child) => {
+            (
+                Frame::TimeResponse {
+                    sent_us: asked,
+                    peer_us: read,
+                },
+                Role::Child,
+            ) => {
                 self.clocks.add_sample(node, (asked, read, self.clock.us_at(now)));
             }
             (frame, Role::Parent) => {
@@ -347,7 +361,11 @@ impl RelaySocket {
 
     fn on_child_frame(&self, node: u64, frame: &Frame<'_>) {
         match frame {
-            Frame::Want { stream, ask, next } => self.on_want(node, *stream, *ask, next),
+            Frame::Subscribe {
+                stream,
+                request_id: ask,
+                next,
+            } => self.on_want(node, *stream, *ask, next),
             Frame::Nack {
                 stream,
                 track,
@@ -394,10 +412,10 @@ impl RelaySocket {
             Frame::Capture {
                 stream,
                 track,
-                line,
-                legs,
+                mapping: line,
+                hop_delays_us: legs,
             } => self.on_capture_timing(node, (stream, track), line, &legs),
-            Frame::Here => {}
+            Frame::Keepalive => {}
             _ => metrics::dropped("trunk_misplaced"),
         }
     }
@@ -415,14 +433,14 @@ impl RelaySocket {
             for association in associations.all() {
                 association.advance(passed);
                 if association.needs_keepalive(now) {
-                    self.send_on(association, &Frame::Here);
+                    self.send_on(association, &Frame::Keepalive);
                 }
                 if association.role == Role::Child && now >= *last_ping + PING_MS {
-                    self.send_on(association, &Frame::Ping { stamp: now as u32 });
+                    self.send_on(association, &Frame::Ping { sent_ms: now as u32 });
                     let asked = self.clock.us();
-                    self.send_on(association, &Frame::AskTime { asked });
+                    self.send_on(association, &Frame::TimeRequest { sent_us: asked });
                     if association.needs_fec() {
-                        self.send_on(association, &Frame::Protect);
+                        self.send_on(association, &Frame::EnableFec);
                     }
                 }
             }

@@ -20,7 +20,7 @@ use crate::relay::socket::{RelaySocket, TrunkSource};
 use crate::stream::{HubStatus, LiveStream, StreamHub, Track};
 use arc_swap::ArcSwap;
 use forward::Codec;
-use forward::doubt::Doubts;
+use forward::doubt::ParentBackoff;
 use forward::parent::{Member, parents, rank};
 use forward::tracks::TRACKS_MAX;
 use futures_util::future::join_all;
@@ -85,7 +85,7 @@ pub(crate) async fn run(context: Arc<UpstreamContext>, hub: Arc<StreamHub>) {
         preferred: None,
         reported: None,
         starved_since: None,
-        backoff: Doubts::default(),
+        backoff: ParentBackoff::default(),
         failures: 0,
     };
     let stop = upstream.hub.stop.clone();
@@ -112,7 +112,7 @@ struct Upstream {
     reported: Option<(u64, ReportedStream)>,
     /// Since when the preferred parent has been responding without sending packets, in media clock milliseconds.
     starved_since: Option<u64>,
-    backoff: Doubts,
+    backoff: ParentBackoff,
     /// Consecutive failed attempts.
     failures: usize,
 }
@@ -197,7 +197,7 @@ impl Upstream {
         };
         let planned = parent.is_some() && parent == self.preferred;
         if !planned {
-            self.backoff.failed(before, self.context.relay.clock.ms());
+            self.backoff.record_failure(before, self.context.relay.clock.ms());
         }
         if parent.is_some() {
             tracing::info!(auction = %self.hub.auction, before, parent, planned, "parent relay changed");
@@ -323,7 +323,7 @@ impl Upstream {
             return;
         }
         self.reported = None;
-        self.backoff.failed(peer.node, self.context.relay.clock.ms());
+        self.backoff.record_failure(peer.node, self.context.relay.clock.ms());
         self.failures += 1;
         let round = self.failures / choices;
         if self.failures.is_multiple_of(choices) {
@@ -455,7 +455,7 @@ impl Upstream {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use forward::tracks::Tracks;
+    use forward::tracks::TrackSet;
 
     #[test]
     fn stream_is_relayed_only_while_wanted_and_not_local() {
@@ -464,7 +464,7 @@ mod tests {
             origin,
             local,
             wanted,
-            tracks: Tracks::ALL,
+            tracks: TrackSet::ALL,
         };
         let table = [
             (status(Some(1), false, true), Some(1)),

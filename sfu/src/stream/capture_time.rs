@@ -12,9 +12,9 @@
 
 use crate::metrics::{self, DelayLeg};
 use crate::stream::{MediaClock, Track};
-use forward::capture::{Apart, Line, Seller, abs_capture_time};
+use forward::capture::{ClockOffset, RtpTimeMapping, SenderClock, abs_capture_time};
 use forward::rtp::Header;
-use forward::trunk::LEGS_MAX;
+use forward::trunk::HOPS_MAX;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -34,7 +34,7 @@ pub(crate) const ABS_CAPTURE_TIME_URI: &str = "http://www.webrtc.org/experiments
 /// Estimates a publisher's clock and derives its tracks' mappings from it.
 pub(crate) struct UplinkTiming {
     clock: MediaClock,
-    seller: Mutex<Seller>,
+    seller: Mutex<SenderClock>,
     /// Id of the `abs-capture-time` extension, if it was offered.
     extension_id: Option<u8>,
 }
@@ -73,7 +73,7 @@ impl UplinkTiming {
         if let Some((ntp, offset)) = capture_time {
             seller.captured(header.ssrc, ntp, offset, header.timestamp, now);
         }
-        let mapping = seller.line(header.ssrc);
+        let mapping = seller.mapping(header.ssrc);
         drop(seller);
         if let Some(mapping) = mapping {
             track.capture.set(mapping, &[]);
@@ -93,7 +93,7 @@ fn capture_time_extension_id(offer: &str) -> Option<u8> {
 
 #[derive(Default)]
 struct TimingState {
-    mapping: Option<Line>,
+    mapping: Option<RtpTimeMapping>,
     /// Delay from capture to each upstream node.
     upstream_us: Vec<u32>,
     /// Delay from capture to this node.
@@ -110,7 +110,7 @@ pub(crate) struct CaptureTiming {
 
 impl CaptureTiming {
     /// Sets the mapping and the delays of the upstream nodes.
-    pub(crate) fn set(&self, mapping: Line, upstream_us: &[u32]) {
+    pub(crate) fn set(&self, mapping: RtpTimeMapping, upstream_us: &[u32]) {
         let mut state = self.state.lock();
         state.mapping = Some(mapping);
         if state.upstream_us != upstream_us {
@@ -119,7 +119,7 @@ impl CaptureTiming {
         }
     }
 
-    pub(crate) fn mapping(&self) -> Option<Line> {
+    pub(crate) fn mapping(&self) -> Option<RtpTimeMapping> {
         self.state.lock().mapping
     }
 
@@ -138,7 +138,7 @@ impl CaptureTiming {
         if state.frames % SAMPLE_EVERY == 1 {
             let (leg, before) = match state.upstream_us.last() {
                 Some(before) => (DelayLeg::Hop, i64::from(*before)),
-                None => (DelayLeg::UplinkTiming, 0),
+                None => (DelayLeg::Uplink, 0),
             };
             metrics::delay(leg, Duration::from_micros((delay - before).max(0) as u64));
         }
@@ -150,7 +150,7 @@ impl CaptureTiming {
     }
 
     /// The mapping and delays for child relays, if an update is due.
-    pub(crate) fn due_update(&self, now_ms: u64) -> Option<(Line, Vec<u32>)> {
+    pub(crate) fn due_update(&self, now_ms: u64) -> Option<(RtpTimeMapping, Vec<u32>)> {
         let mut state = self.state.lock();
         let mapping = state.mapping?;
         if state
@@ -173,7 +173,7 @@ impl TimingState {
             .iter()
             .copied()
             .chain(local_us)
-            .take(LEGS_MAX)
+            .take(HOPS_MAX)
             .collect()
     }
 }
@@ -181,19 +181,23 @@ impl TimingState {
 /// Clock offsets of parent nodes.
 #[derive(Default)]
 pub(crate) struct ParentClocks {
-    offsets: Mutex<HashMap<u64, Apart>>,
+    offsets: Mutex<HashMap<u64, ClockOffset>>,
 }
 
 impl ParentClocks {
     /// Adds a sample: the request left at `sent`, the parent's clock read `theirs`, and the response arrived at `now`.
     pub(crate) fn add_sample(&self, node: u64, (sent, theirs, now): (i64, i64, i64)) {
-        self.offsets.lock().entry(node).or_default().answered(sent, theirs, now);
+        self.offsets
+            .lock()
+            .entry(node)
+            .or_default()
+            .on_response(sent, theirs, now);
     }
 
     /// Converts a parent's mapping to the local clock. `None` until the offset is known.
-    pub(crate) fn to_local(&self, node: u64, mapping: Line) -> Option<Line> {
+    pub(crate) fn to_local(&self, node: u64, mapping: RtpTimeMapping) -> Option<RtpTimeMapping> {
         let offset = self.offsets.lock().get(&node)?.ahead()?;
-        Some(mapping.moved(offset.saturating_neg()))
+        Some(mapping.shifted(offset.saturating_neg()))
     }
 }
 
@@ -239,7 +243,7 @@ mod tests {
     use super::*;
     use forward::Codec;
 
-    const MAPPING: Line = Line {
+    const MAPPING: RtpTimeMapping = RtpTimeMapping {
         rtp: 0,
         at: 0,
         rate: 90_000,
@@ -276,7 +280,7 @@ mod tests {
             (None, Some((MAPPING, delays.clone())))
         );
         let relay = CaptureTiming::default();
-        relay.set(mapping.moved(7), &delays);
+        relay.set(mapping.shifted(7), &delays);
         relay.frame_completed(90_000, 1_045_007);
         assert_eq!(relay.delays_us(), [5_000, 45_000]);
     }
@@ -286,7 +290,7 @@ mod tests {
         let clocks = ParentClocks::default();
         assert_eq!(clocks.to_local(7, MAPPING), None);
         clocks.add_sample(7, (100, 5_000 + 110, 120));
-        assert_eq!(clocks.to_local(7, MAPPING.moved(5_000)), Some(MAPPING));
+        assert_eq!(clocks.to_local(7, MAPPING.shifted(5_000)), Some(MAPPING));
     }
 
     #[test]

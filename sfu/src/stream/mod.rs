@@ -23,14 +23,14 @@ use crate::stream::tap::Tap;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use forward::Codec;
-use forward::keyframe::KeyframeGate;
-use forward::layers::{self, Layer, Meter};
-use forward::parity::Parity;
-use forward::replay::Group;
-use forward::ring::{Inserted, Ring};
+use forward::keyframe::KeyframeThrottle;
+use forward::layers::{self, BitrateMeter, Layer};
+use forward::parity::FecEncoder;
+use forward::replay::GopTracker;
+use forward::ring::{InsertOutcome, PacketCache};
 use forward::rtp::Header;
 use forward::subscription::Demand;
-use forward::tracks::{Tracks, Wants};
+use forward::tracks::{TrackSet, TrackSubscriptions};
 use parking_lot::Mutex;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
@@ -69,10 +69,10 @@ pub(crate) struct StoredPacket {
 
 /// The part of a track that is behind its lock.
 pub(crate) struct TrackState {
-    pub(crate) ring: Ring<Arc<StoredPacket>>,
-    pub(crate) gop: Group,
-    throttle: KeyframeGate,
-    meter: Meter,
+    pub(crate) ring: PacketCache<Arc<StoredPacket>>,
+    pub(crate) gop: GopTracker,
+    throttle: KeyframeThrottle,
+    meter: BitrateMeter,
 }
 
 /// One audio track, video track or simulcast layer.
@@ -92,7 +92,7 @@ pub(crate) struct Track {
     guards: AtomicU64,
     pub(crate) capture: CaptureTiming,
     /// FEC encoder for children behind long, lossy links.
-    pub(crate) fec: Mutex<Parity>,
+    pub(crate) fec: Mutex<FecEncoder>,
     pub(crate) packets: AtomicU64,
     pub(crate) frames: AtomicU64,
     pub(crate) lost: AtomicU64,
@@ -102,10 +102,10 @@ pub(crate) struct Track {
 impl Track {
     pub(crate) fn new(number: u8, codec: Codec, fmtp: String, ring: usize, keyframe_gap_ms: u64) -> Track {
         let state = TrackState {
-            ring: Ring::new(ring),
-            gop: Group::default(),
-            throttle: KeyframeGate::new(keyframe_gap_ms),
-            meter: Meter::default(),
+            ring: PacketCache::new(ring),
+            gop: GopTracker::default(),
+            throttle: KeyframeThrottle::new(keyframe_gap_ms),
+            meter: BitrateMeter::default(),
         };
         Track {
             number,
@@ -135,14 +135,14 @@ impl Track {
 
     /// The track's current bitrate, height and activity, for layer selection.
     pub(crate) fn layer_status(&self, now: u64) -> Layer {
-        let (rate, heard) = self.read(|state| (state.meter.rate(), state.meter.heard()));
+        let (rate, heard) = self.read(|state| (state.meter.rate(), state.meter.last_packet_at()));
         let parent_rate = self.parent_rate.load(Ordering::Relaxed);
         Layer {
             track: self.number,
             rate: if parent_rate > 0 { parent_rate } else { rate },
             height: self.height.load(Ordering::Relaxed),
             // A layer that the parent has counts as active, even if this node is not subscribed to it.
-            heard: if parent_rate > 0 { now } else { heard },
+            last_packet_at: if parent_rate > 0 { now } else { heard },
         }
     }
 
@@ -163,25 +163,25 @@ impl Track {
     fn clear_cache(&self) {
         let mut state = self.state.lock();
         state.ring.clear();
-        state.gop = Group::default();
+        state.gop = GopTracker::default();
     }
 
     /// Notes that the latest GOP has been requested from the parent.
     pub(crate) fn on_gop_requested(&self) {
         if self.codec.is_video() {
-            self.state.lock().gop.ask();
+            self.state.lock().gop.on_request();
         }
     }
 
-    /// Notes which packets the parent is sending in response (see `Group::comes`).
+    /// Notes which packets the parent is sending in response (see `GopTracker::on_begin`).
     pub(crate) fn on_gop_announced(&self, burst: Option<(u64, u64)>) {
-        self.state.lock().gop.comes(burst);
+        self.state.lock().gop.on_begin(burst);
     }
 
     /// Where a new child relay starts in this track. `None` while this node is still waiting for the GOP itself.
     pub(crate) fn start_point(&self, now: u64, age_max: u64) -> Option<StartPoint> {
         let state = self.state.lock();
-        if state.gop.is_coming() {
+        if state.gop.is_pending() {
             return None;
         }
         let newest = state.ring.newest()?;
@@ -206,7 +206,7 @@ impl Track {
         let (header, length) = (&stored.header, stored.raw.len());
         let (marker, timestamp) = (header.marker, header.timestamp);
         let mut state = self.state.lock();
-        if state.ring.insert(sequence, stored) != Inserted::Kept {
+        if state.ring.insert(sequence, stored) != InsertOutcome::Stored {
             return (false, false);
         }
         state.meter.packet(length, now);
@@ -307,14 +307,14 @@ impl LiveStream {
 
     /// The tracks needed on this node: every non-simulcast track, every layer with a viewer, and the lowest layer, on
     /// which the next viewer will start.
-    fn needed(&self, now: u64) -> Tracks {
+    fn needed(&self, now: u64) -> TrackSet {
         let lowest = self.layers(now).first().map(|layer| layer.track);
         let tracks = self.tracks.load();
         let needed = tracks.iter().filter(|track| {
             let followed = track.guards.load(Ordering::Acquire) > 0;
             track.layer.is_empty() || followed || Some(track.number) == lowest
         });
-        needed.fold(Tracks::NONE, |all, track| all.with(track.number))
+        needed.fold(TrackSet::NONE, |all, track| all.with(track.number))
     }
 
     /// Adds a track unless one with its number exists.
@@ -360,7 +360,7 @@ pub(crate) struct HubStatus {
     /// Whether a viewer or child relay wants the stream.
     pub(crate) wanted: bool,
     /// The tracks that are wanted.
-    pub(crate) tracks: Tracks,
+    pub(crate) tracks: TrackSet,
 }
 
 /// One auction's stream on this node. It outlives individual publications.
@@ -373,7 +373,7 @@ pub(crate) struct StreamHub {
     workers: Arc<Vec<WorkerWaker>>,
     children: Arc<dyn RelaySink>,
     /// The tracks that each child relay subscribes to.
-    child_tracks: Mutex<Wants>,
+    child_tracks: Mutex<TrackSubscriptions>,
     /// Child nodes indexed by track number: a lock-free snapshot for the packet path.
     children_by_track: ArcSwap<Vec<Vec<u64>>>,
     pub(crate) status: watch::Sender<HubStatus>,
@@ -500,7 +500,7 @@ impl StreamHub {
             let mut state = track.state.lock();
             // A GOP in flight from the parent satisfies the request. If it never arrives, the throttle repeats the
             // request.
-            state.throttle.ask(self.clock.ms()) && !state.gop.is_coming()
+            state.throttle.request(self.clock.ms()) && !state.gop.is_pending()
         };
         if should_request {
             live.source.request_keyframe(track.number);
@@ -512,7 +512,7 @@ impl StreamHub {
         let named = live.as_ref().map(|live| (live.id.clone(), live.tracks.load().len()));
         let id = |live: &Option<(String, usize)>| live.as_ref().map(|(id, _)| id.clone());
         if id(&self.status.borrow().live) != id(&named) {
-            self.demand(Demand::another_stream);
+            self.demand(Demand::reset_stream);
         }
         self.live.store(live);
         self.status
@@ -534,7 +534,7 @@ impl StreamHub {
     pub(crate) fn demand<R>(&self, change: impl FnOnce(&mut Demand) -> R) -> R {
         let mut demand = self.demand.lock();
         let result = change(&mut demand);
-        let nodes: Vec<u64> = demand.fed().collect();
+        let nodes: Vec<u64> = demand.forwarding_to().collect();
         let children_by_track = self.child_tracks.lock().by_track(&nodes);
         if **self.children_by_track.load() != children_by_track {
             self.children_by_track.store(Arc::new(children_by_track));
@@ -548,27 +548,27 @@ impl StreamHub {
     }
 
     /// Sets the tracks that a child relay subscribes to.
-    pub(crate) fn set_child_tracks(&self, node: u64, tracks: Tracks) {
+    pub(crate) fn set_child_tracks(&self, node: u64, tracks: TrackSet) {
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
-        self.child_tracks.lock().want(node, tracks, &nodes);
+        self.child_tracks.lock().set(node, tracks, &nodes);
         self.demand(|_| {});
     }
 
-    pub(crate) fn child_tracks_of(&self, node: u64) -> Tracks {
-        self.child_tracks.lock().of(node)
+    pub(crate) fn child_tracks_of(&self, node: u64) -> TrackSet {
+        self.child_tracks.lock().get(node)
     }
 
     /// Recomputes the tracks needed by this node and its children, and notifies the upstream task.
     pub(crate) fn update_wanted_tracks(&self) {
         let live = self.live.load();
-        let local = live.as_ref().map_or(Tracks::ALL, |live| live.needed(self.clock.ms()));
+        let local = live.as_ref().map_or(TrackSet::ALL, |live| live.needed(self.clock.ms()));
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
-        let tracks = local.and(self.child_tracks.lock().together(&nodes));
+        let tracks = local.union(self.child_tracks.lock().union(&nodes));
         self.status.send_if_modified(|status| {
             let before = std::mem::replace(&mut status.tracks, tracks);
             if let Some(relayed) = live.as_ref().filter(|live| !live.origin) {
                 let known = relayed.tracks.load();
-                let back = |track: &&Arc<Track>| tracks.has(track.number) && !before.has(track.number);
+                let back = |track: &&Arc<Track>| tracks.contains(track.number) && !before.contains(track.number);
                 known.iter().filter(back).for_each(|track| track.clear_cache());
             }
             before != tracks

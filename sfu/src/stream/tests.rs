@@ -105,7 +105,7 @@ fn each_child_gets_one_copy_and_duplicates_are_dropped() {
         "a lease alone does not start forwarding"
     );
     for node in [7, 8] {
-        hub.demand(|demand| demand.feed(node));
+        hub.demand(|demand| demand.start_forwarding(node));
     }
     for sequence in [3, 4, 4, 3] {
         hub.push(&live, &track, sequence, packet(sequence as u16, false));
@@ -114,7 +114,7 @@ fn each_child_gets_one_copy_and_duplicates_are_dropped() {
     assert_eq!(counts.copies.load(Ordering::Relaxed), 4);
     assert_eq!(track.packets.load(Ordering::Relaxed), 4);
     // One child unsubscribes from this track.
-    hub.set_child_tracks(7, Tracks::asked(0b10));
+    hub.set_child_tracks(7, TrackSet::from_request(0b10));
     hub.push(&live, &track, 5, packet(5, false));
     assert_eq!(counts.copies.load(Ordering::Relaxed), 5);
     hub.set_live(None);
@@ -146,7 +146,7 @@ fn lowest_and_watched_layers_are_wanted() {
     assert_eq!(needed(), 0b0101);
     // A child's tracks are requested on its behalf.
     hub.demand(|demand| demand.lease(7, 1_000, 1));
-    hub.set_child_tracks(7, Tracks::asked(0b0010));
+    hub.set_child_tracks(7, TrackSet::from_request(0b0010));
     assert_eq!(needed(), 0b0111);
 }
 

@@ -18,12 +18,12 @@ use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track, Trac
 use crate::subscriber::layer_allocator::LayerAllocator;
 use crate::subscriber::{ReadCache, SendOutcome};
 use crate::transport::{OutgoingPacket, ViewerTransport};
-use forward::offsets::Offsets;
-use forward::pace::Pace;
-use forward::pictures::Pictures;
-use forward::replay::Plan;
-use forward::resend::Resends;
-use forward::rtp::Stamp;
+use forward::offsets::RtpMunger;
+use forward::pace::Pacer;
+use forward::pictures::CodecMunger;
+use forward::replay::ReplayPlan;
+use forward::resend::RetransmitLimiter;
+use forward::rtp::HeaderRewrite;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -61,17 +61,17 @@ struct TargetLayer {
 /// The forwarding state of one track for one viewer.
 pub(crate) struct DownTrack {
     pub(crate) negotiated: NegotiatedMedia,
-    pub(crate) offsets: Offsets,
-    picture_ids: Pictures,
+    pub(crate) offsets: RtpMunger,
+    picture_ids: CodecMunger,
     track: Option<TrackGuard>,
     target: Option<TargetLayer>,
     payload_type: u8,
     /// Payload type of the RTX stream (RFC 4588), if negotiated, and its next extended sequence number.
     rtx_payload_type: Option<u8>,
     rtx_sequence: u64,
-    pub(crate) resend_limiter: Resends,
+    pub(crate) resend_limiter: RetransmitLimiter,
     position: Position,
-    pace: Pace,
+    pace: Pacer,
     missing: Vec<u64>,
     sent_at: Option<Instant>,
     /// Whether the last packet sent ended a frame.
@@ -92,16 +92,16 @@ impl DownTrack {
     pub(crate) fn new(negotiated: NegotiatedMedia) -> DownTrack {
         DownTrack {
             negotiated,
-            offsets: Offsets::starting_at(rand::random()),
-            picture_ids: Pictures::default(),
+            offsets: RtpMunger::starting_at(rand::random()),
+            picture_ids: CodecMunger::default(),
             track: None,
             target: None,
             payload_type: 0,
             rtx_payload_type: None,
             rtx_sequence: u64::from(rand::random::<u16>()),
-            resend_limiter: Resends::default(),
+            resend_limiter: RetransmitLimiter::default(),
             position: Position::Unbound,
-            pace: Pace::default(),
+            pace: Pacer::default(),
             missing: Vec::new(),
             sent_at: None,
             at_frame_end: true,
@@ -140,7 +140,7 @@ impl DownTrack {
             return false;
         };
         (self.payload_type, self.rtx_payload_type) = (payload_type, rtx_payload_type);
-        self.resend_limiter = Resends::default();
+        self.resend_limiter = RetransmitLimiter::default();
         self.track = Some(TrackGuard::new(hub, track));
         self.target = None;
         self.missing.clear();
@@ -177,14 +177,14 @@ impl DownTrack {
             let first = state.ring.get(start)?.clone();
             let times = (start..=newest).filter_map(|n| state.ring.get(n).map(|p| (n, p.header.timestamp)));
             let plan = if track.codec.is_video() {
-                Plan::squeeze(times, REPLAY_STEP)
+                ReplayPlan::compress(times, REPLAY_STEP)
             } else {
                 None
             };
             Some((start, newest, first, plan))
         });
         if let Some((start, newest, first, plan)) = begin {
-            self.pace = Pace::begin(newest);
+            self.pace = Pacer::begin(newest);
             let step = self.splice_step(track.codec.clock_rate(), now);
             self.picture_ids.splice(track.codec, payload(&first));
             self.offsets.splice(start, first.header.timestamp, step, plan);
@@ -253,12 +253,12 @@ impl DownTrack {
                 return None;
             }
             let times = (start..=newest).filter_map(|n| state.ring.get(n).map(|p| (n, p.header.timestamp)));
-            Some((start, newest, first, Plan::squeeze(times, REPLAY_STEP)))
+            Some((start, newest, first, ReplayPlan::compress(times, REPLAY_STEP)))
         });
         let Some((start, newest, first, plan)) = begin else {
             return false;
         };
-        self.pace = Pace::begin(newest);
+        self.pace = Pacer::begin(newest);
         let timestamp = first.header.timestamp;
         // Both layers map to the publisher's clock, which gives the timestamp offset between them.
         let shift = current
@@ -276,7 +276,7 @@ impl DownTrack {
             self.offsets.splice(start, timestamp, step, plan);
         }
         self.picture_ids.splice(target.track.codec, payload(&first));
-        self.resend_limiter = Resends::default();
+        self.resend_limiter = RetransmitLimiter::default();
         self.missing.clear();
         self.position = Position::Forwarding(start);
         self.track = self.target.take().map(|target| {
@@ -325,11 +325,11 @@ impl DownTrack {
             return true;
         }
         self.send_late_packets(&track, ctx);
-        let was_past = self.pace.is_past(cursor);
+        let was_past = self.pace.is_replay(cursor);
         let now = if was_past { ctx.clock.ms() } else { 0 };
         let (mut next, mut end) = (cursor, batch.until);
         for (number, stored) in &batch.packets {
-            if !self.pace.lets(*number, stored.raw.len(), now) {
+            if !self.pace.try_send(*number, stored.raw.len(), now) {
                 (end, outcome.has_more) = (*number, true);
                 break;
             }
@@ -365,15 +365,15 @@ impl DownTrack {
     }
 
     fn send(&mut self, track: &Track, number: u64, stored: &StoredPacket, ctx: &mut SendContext<'_>) -> bool {
-        let Some((index, timestamp)) = self.offsets.place(number, stored.header.timestamp) else {
+        let Some((index, timestamp)) = self.offsets.rewrite(number, stored.header.timestamp) else {
             return false;
         };
-        let stamp = Stamp {
+        let stamp = HeaderRewrite {
             payload_type: self.payload_type,
             sequence: index as u16,
             timestamp,
             ssrc: self.negotiated.ssrc,
-            transport: self.twcc_sequence(track, stored.raw.len(), ctx),
+            twcc: self.twcc_sequence(track, stored.raw.len(), ctx),
         };
         let packet = OutgoingPacket {
             stored,
@@ -381,7 +381,7 @@ impl DownTrack {
             index,
             rtx_sequence: None,
             codec: track.codec,
-            picture_ids: self.picture_ids.place(track.codec, payload(stored)),
+            picture_ids: self.picture_ids.on_packet(track.codec, payload(stored)),
         };
         let sent = ctx.transport.send_rtp(packet, ctx.out);
         if sent {
@@ -402,17 +402,17 @@ impl DownTrack {
         let Some(payload_type) = self.rtx_payload_type else {
             return self.send(track, number, stored, ctx);
         };
-        let Some((first, timestamp)) = self.offsets.place(number, stored.header.timestamp) else {
+        let Some((first, timestamp)) = self.offsets.rewrite(number, stored.header.timestamp) else {
             return false;
         };
         let index = self.rtx_sequence;
         self.rtx_sequence += 1;
-        let stamp = Stamp {
+        let stamp = HeaderRewrite {
             payload_type,
             sequence: index as u16,
             timestamp,
             ssrc: self.negotiated.rtx_ssrc,
-            transport: self.twcc_sequence(track, stored.raw.len(), ctx),
+            twcc: self.twcc_sequence(track, stored.raw.len(), ctx),
         };
         let packet = OutgoingPacket {
             stored,
@@ -420,7 +420,7 @@ impl DownTrack {
             index,
             rtx_sequence: Some(first as u16),
             codec: track.codec,
-            picture_ids: self.picture_ids.place(track.codec, payload(stored)),
+            picture_ids: self.picture_ids.on_packet(track.codec, payload(stored)),
         };
         ctx.transport.send_rtp(packet, ctx.out)
     }

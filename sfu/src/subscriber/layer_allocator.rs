@@ -4,9 +4,9 @@
 //! probes.
 
 use crate::stream::{LiveStream, MediaClock};
-use forward::bandwidth::{Bandwidth, Sight};
-use forward::feedback::Feedback;
-use forward::layers::{Ladder, Layer, Wish};
+use forward::bandwidth::{BandwidthEstimator, Estimate};
+use forward::feedback::TwccFeedback;
+use forward::layers::{Layer, LayerSelector, MaxLayer};
 
 /// Limits of the probe's token bucket, as fractions of a second at the probe rate. It may burst 1/10 s, because sending
 /// happens once per frame, and it remembers up to 1/5 s of excess.
@@ -29,8 +29,8 @@ pub enum LayerPreference {
 
 /// One viewer's bandwidth estimation and layer selection.
 pub(crate) struct LayerAllocator {
-    selector: Ladder,
-    bandwidth: Bandwidth,
+    selector: LayerSelector,
+    bandwidth: BandwidthEstimator,
     pub(crate) preference: LayerPreference,
     /// Layers to drop because the viewer's worker is overloaded.
     pub(crate) shed_layers: u8,
@@ -43,8 +43,8 @@ impl LayerAllocator {
     /// `has_twcc` is whether the viewer negotiated transport-wide congestion feedback.
     pub(crate) fn new(has_twcc: bool) -> LayerAllocator {
         LayerAllocator {
-            selector: Ladder::new(has_twcc),
-            bandwidth: Bandwidth::default(),
+            selector: LayerSelector::new(has_twcc),
+            bandwidth: BandwidthEstimator::default(),
             preference: LayerPreference::Best,
             shed_layers: 0,
             probe_bytes: 0,
@@ -52,49 +52,49 @@ impl LayerAllocator {
         }
     }
 
-    fn limit(&self, live: &LiveStream) -> Wish {
+    fn limit(&self, live: &LiveStream) -> MaxLayer {
         match &self.preference {
-            LayerPreference::Best => Wish::Best,
-            LayerPreference::MaxHeight(height) => Wish::Rows(*height),
+            LayerPreference::Best => MaxLayer::Unlimited,
+            LayerPreference::MaxHeight(height) => MaxLayer::Height(*height),
             LayerPreference::Layer(name) => {
                 let tracks = live.tracks.load();
                 let named = tracks.iter().find(|track| track.layer == *name);
                 // An unknown RID sets no limit.
-                named.map_or(Wish::Best, |track| Wish::Track(track.number))
+                named.map_or(MaxLayer::Unlimited, |track| MaxLayer::Track(track.number))
             }
         }
     }
 
     /// The track that the viewer should receive. `layers` are the active layers of `live`.
     pub(crate) fn target(&mut self, live: &LiveStream, layers: &[Layer], now: u64) -> Option<u8> {
-        let limit = self.limit(live).less(self.shed_layers, layers);
-        self.selector.aim(layers, limit, now)
+        let limit = self.limit(live).lowered(self.shed_layers, layers);
+        self.selector.select(layers, limit, now)
     }
 
     /// Processes TWCC feedback. Returns an estimate whenever a sample is complete.
-    pub(crate) fn on_twcc(&mut self, feedback: &Feedback) -> Option<Sight> {
-        self.bandwidth.heard(feedback.first, &feedback.arrivals)
+    pub(crate) fn on_twcc(&mut self, feedback: &TwccFeedback) -> Option<Estimate> {
+        self.bandwidth.on_feedback(feedback.first, &feedback.arrivals)
     }
 
-    pub(crate) fn on_estimate(&mut self, estimate: Sight, layers: &[Layer], now: u64) {
-        self.selector.sight(estimate, layers, now);
+    pub(crate) fn on_estimate(&mut self, estimate: Estimate, layers: &[Layer], now: u64) {
+        self.selector.on_estimate(estimate, layers, now);
     }
 
     /// Notes that a layer switch has completed.
     pub(crate) fn on_switched(&mut self, clock: MediaClock) {
-        self.selector.landed(clock.ms());
+        self.selector.on_switched(clock.ms());
     }
 
     /// Records an outgoing packet and returns its TWCC sequence number.
     pub(crate) fn on_packet_sent(&mut self, bytes: usize, clock: MediaClock) -> u16 {
         self.probe_bytes -= bytes as i64;
-        self.bandwidth.send(bytes, clock.us())
+        self.bandwidth.on_sent(bytes, clock.us())
     }
 
     /// Bytes of padding to send now. `None` if no probe is running or it has reached its rate.
     pub(crate) fn probe_budget(&mut self, clock: MediaClock) -> Option<usize> {
         let now = clock.us();
-        let Some(rate) = self.selector.tries() else {
+        let Some(rate) = self.selector.probe_bitrate() else {
             (self.probe_bytes, self.refilled_at_us) = (0, now);
             return None;
         };

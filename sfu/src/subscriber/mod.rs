@@ -16,9 +16,9 @@ use crate::subscriber::downtrack::{DownTrack, SendContext};
 use crate::subscriber::layer_allocator::{LayerAllocator, LayerPreference};
 use crate::subscriber::rtcp::{SenderInfo, sender_report};
 use crate::transport::ViewerTransport;
-use forward::feedback::Feedback;
+use forward::feedback::TwccFeedback;
 use forward::layers::Layer;
-use forward::resend::{Answer, RTT_UNKNOWN, round_trip};
+use forward::resend::{RTT_DEFAULT_MS, RetransmitDecision, round_trip};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -119,7 +119,7 @@ pub(crate) struct ViewerGuard {
 
 impl ViewerGuard {
     pub(crate) fn new(hub: &Arc<StreamHub>) -> ViewerGuard {
-        hub.demand(|demand| demand.viewer_came());
+        hub.demand(|demand| demand.add_viewer());
         metrics::viewers(1.0);
         ViewerGuard { hub: hub.clone() }
     }
@@ -127,7 +127,7 @@ impl ViewerGuard {
 
 impl Drop for ViewerGuard {
     fn drop(&mut self) {
-        self.hub.demand(|demand| demand.viewer_left());
+        self.hub.demand(|demand| demand.remove_viewer());
         metrics::viewers(-1.0);
     }
 }
@@ -150,7 +150,7 @@ impl Viewer {
             downtracks: negotiated.into_iter().map(DownTrack::new).collect(),
             allocator: LayerAllocator::new(has_twcc),
             retransmits: 0,
-            rtt_ms: RTT_UNKNOWN,
+            rtt_ms: RTT_DEFAULT_MS,
             reported_at: now,
             timeline: Arc::default(),
         }
@@ -254,12 +254,12 @@ impl Viewer {
     }
 
     /// Updates the bandwidth estimate and reconsiders the layer.
-    pub(crate) fn on_twcc(&mut self, feedback: &Feedback, clock: MediaClock) {
+    pub(crate) fn on_twcc(&mut self, feedback: &TwccFeedback, clock: MediaClock) {
         let Some(estimate) = self.allocator.on_twcc(feedback) else {
             return;
         };
         // While a downswitch is pending, overuse is caused by the old layer and must not trigger another one.
-        let is_switching_down = estimate.strained && self.downtracks.iter().any(DownTrack::is_switching_down);
+        let is_switching_down = estimate.overuse && self.downtracks.iter().any(DownTrack::is_switching_down);
         let layers = self.layers(clock);
         if !is_switching_down {
             self.allocator.on_estimate(estimate, &layers, clock.ms());
@@ -332,16 +332,16 @@ impl Viewer {
                 metrics::dropped("retransmits");
                 break;
             }
-            let Some(source) = downtrack.offsets.source_of(*number) else {
+            let Some(source) = downtrack.offsets.source_sequence(*number) else {
                 continue;
             };
             let Some(stored) = track.read(|state| state.ring.get(source).cloned()) else {
                 continue;
             };
-            match downtrack.resend_limiter.ask(source, now, *rtt_ms) {
-                Answer::Send => {}
-                Answer::UnderWay => continue,
-                Answer::GivenUp => {
+            match downtrack.resend_limiter.on_nack(source, now, *rtt_ms) {
+                RetransmitDecision::Send => {}
+                RetransmitDecision::InFlight => continue,
+                RetransmitDecision::Exhausted => {
                     metrics::dropped("resends");
                     continue;
                 }

@@ -3,7 +3,7 @@
 //! `forward::feedback` parses the body of TWCC feedback. Parsing stops at the first malformed part of a compound
 //! packet, and keeps the parts before it.
 
-use forward::feedback::Feedback;
+use forward::feedback::TwccFeedback;
 
 /// One RTCP message from a viewer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,7 +15,7 @@ pub(crate) enum RtcpMessage {
     /// A reception report block. `lsr` and `dlsr` are the last sender report's time and the delay since, in 1/65536 s.
     ReceptionReport { ssrc: u32, lsr: u32, dlsr: u32 },
     /// Transport-wide congestion control feedback.
-    Twcc(Feedback),
+    Twcc(TwccFeedback),
     /// The viewer is leaving.
     Bye,
 }
@@ -66,7 +66,7 @@ pub(crate) fn read(mut bytes: &[u8]) -> Vec<RtcpMessage> {
         }
         let message = match (body[1], body[0] & 0x1f) {
             (205, 1) => nack(body),
-            (205, 15) => body.get(12..).and_then(Feedback::parse).map(RtcpMessage::Twcc),
+            (205, 15) => body.get(12..).and_then(TwccFeedback::parse).map(RtcpMessage::Twcc),
             (206, 1) => u32_at(body, 8).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
             // A FIR names its target SSRC in the first FCI entry.
             (206, 4) => u32_at(body, 12).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
@@ -182,7 +182,7 @@ mod tests {
             recv_deltas: vec![delta(1_000), delta(1_500)],
         };
         let arrivals = vec![Some(65_000), None, Some(66_500)];
-        let expect = Feedback {
+        let expect = TwccFeedback {
             first: 65_535,
             arrivals,
         };

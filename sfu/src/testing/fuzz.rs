@@ -20,7 +20,7 @@ use crate::testing::fixtures::offer;
 use crate::transport::{IceCredentials, stun};
 use crate::worker::tcp_listener;
 use forward::Codec;
-use forward::rtp::{Extensions, Header, Stamp, rewrite};
+use forward::rtp::{ExtensionMap, Header, HeaderRewrite, rewrite};
 use forward::trunk::Frame;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -156,7 +156,7 @@ fn payloads() -> Vec<Vec<u8>> {
 }
 
 fn frames() -> Vec<Vec<u8>> {
-    let line = forward::capture::Line {
+    let line = forward::capture::RtpTimeMapping {
         rtp: 1,
         at: -2,
         rate: 90_000,
@@ -168,7 +168,7 @@ fn frames() -> Vec<Vec<u8>> {
             stream,
             track,
             sequence: 4,
-            stamp: 5,
+            sent_ms: 5,
             rtp: b"rtp",
         },
         Frame::Nack {
@@ -177,14 +177,17 @@ fn frames() -> Vec<Vec<u8>> {
             sequences: vec![1, 2, u32::MAX],
         },
         Frame::Keyframe { stream, track },
-        Frame::Ping { stamp: 9 },
+        Frame::Ping { sent_ms: 9 },
         Frame::Capture {
             stream,
             track,
-            line,
-            legs: vec![3, 4],
+            mapping: line,
+            hop_delays_us: vec![3, 4],
         },
-        Frame::Time { asked: 7, read: -8 },
+        Frame::TimeResponse {
+            sent_us: 7,
+            peer_us: -8,
+        },
     ];
     let encode = |frame: &Frame<'_>| {
         let mut out = Vec::new();
@@ -243,9 +246,9 @@ proptest! {
             prop_assert!(header.payload.end <= raw.len());
             let elements: usize = header.elements(&raw).map(|(_, data)| data.len() + 1).sum();
             prop_assert!(elements <= raw.len());
-            let stamp = Stamp { payload_type: 96, sequence: 1, timestamp: 2, ssrc: 3, transport: None };
+            let stamp = HeaderRewrite { payload_type: 96, sequence: 1, timestamp: 2, ssrc: 3, twcc: None };
             let mut out = Vec::new();
-            rewrite(&raw, &header, stamp, &Extensions::NONE.map(3, 1).map(4, 2), &mut out);
+            rewrite(&raw, &header, stamp, &ExtensionMap::NONE.map(3, 1).map(4, 2), &mut out);
             let again = Header::parse(&out).unwrap();
             prop_assert_eq!(&out[again.payload], &raw[header.payload]);
         }

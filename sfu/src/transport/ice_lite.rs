@@ -17,7 +17,7 @@ use crate::net::path::Path;
 use crate::net::send_batch::SendBatch;
 use crate::transport::dtls_budget::DtlsBudget;
 use bytes::BytesMut;
-use forward::rtp::{Extensions, rewrite, rewrite_again};
+use forward::rtp::{ExtensionMap, rewrite, rewrite_rtx};
 use rtc::crypto::RTCCryptoProvider;
 use rtc::dtls::config::{ClientAuthType, ConfigBuilder, ExtendedMasterSecretType, HandshakeConfig};
 use rtc::dtls::crypto::Certificate;
@@ -371,8 +371,8 @@ impl ViewerTransport for IceLiteTransport {
             let start = out.len();
             let (raw, read) = (&stored.raw, &stored.header);
             let header = match rtx_sequence {
-                None => rewrite(raw, read, stamp, &Extensions::NONE, out),
-                Some(first) => rewrite_again(raw, read, stamp, first, out),
+                None => rewrite(raw, read, stamp, &ExtensionMap::NONE, out),
+                Some(first) => rewrite_rtx(raw, read, stamp, first, out),
             };
             // An RTX payload starts with the original sequence number.
             let payload = start + header + if rtx_sequence.is_some() { 2 } else { 0 };

@@ -15,22 +15,22 @@ use crate::net::send_batch::SendBatch;
 use crate::stream::StoredPacket;
 use bytes::BytesMut;
 use forward::Codec;
-use forward::pictures::Shift;
-use forward::rtp::Stamp;
+use forward::pictures::PictureIdOffset;
+use forward::rtp::HeaderRewrite;
 use std::time::Instant;
 
 /// A cached packet with the rewrites to apply for one viewer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutgoingPacket<'a> {
     pub(crate) stored: &'a StoredPacket,
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: HeaderRewrite,
     /// The SRTP packet index: the outgoing sequence number, extended by its rollover counter.
     pub(crate) index: u64,
     /// For an RTX packet, the original sequence number.
     pub(crate) rtx_sequence: Option<u16>,
     pub(crate) codec: Codec,
     /// Offsets for the picture ids in the payload.
-    pub(crate) picture_ids: Shift,
+    pub(crate) picture_ids: PictureIdOffset,
 }
 
 /// An ICE agent's username fragment and password.

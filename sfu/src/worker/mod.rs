@@ -27,7 +27,7 @@ use crate::subscriber::{ReadCache, Viewer};
 use crate::transport::{IceCredentials, TransportState};
 use crate::worker::mux::ViewerMux;
 use bytes::Bytes;
-use forward::shed::Strain;
+use forward::shed::OverloadDetector;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -86,7 +86,7 @@ pub(crate) struct Worker {
     send_batch: SendBatch,
     reads: ReadCache,
     residence: ResidenceSampler,
-    overload: Strain,
+    overload: OverloadDetector,
     sent: ::metrics::Counter,
     last_tick: Instant,
 }
@@ -105,7 +105,7 @@ impl Worker {
             metrics::shed_layers(index, 0);
         }
         Worker {
-            overload: Strain::new(options.overload_latency.as_micros() as u64),
+            overload: OverloadDetector::new(options.overload_latency.as_micros() as u64),
             index,
             is_handshaker,
             inputs,
@@ -128,7 +128,7 @@ impl Worker {
     pub(crate) fn run(mut self) {
         loop {
             // An overloaded worker gets no new viewers, so it must keep ticking while empty in order to recover.
-            let first = if self.viewers.is_empty() && self.overload.steps() == 0 {
+            let first = if self.viewers.is_empty() && self.overload.shed_level() == 0 {
                 self.inputs.recv().map_err(|_| RecvTimeoutError::Disconnected)
             } else {
                 let next_tick = self.last_tick + if self.is_handshaker { HANDSHAKE_TICK } else { SEND_TICK };
@@ -244,7 +244,7 @@ impl Worker {
         }
         // The time until the last viewer was served is the overload signal.
         if let Some(arrived) = oldest {
-            self.overload.served(arrived.elapsed().as_micros() as u64);
+            self.overload.record_latency(arrived.elapsed().as_micros() as u64);
         }
         self.reads.clear();
         self.sent.increment(sent);
@@ -343,7 +343,7 @@ impl Worker {
             return;
         }
         self.last_tick = now;
-        if let (false, Some(layers)) = (self.is_handshaker, self.overload.look(self.clock.ms())) {
+        if let (false, Some(layers)) = (self.is_handshaker, self.overload.poll(self.clock.ms())) {
             tracing::warn!(
                 worker = self.index,
                 layers,
@@ -362,7 +362,7 @@ impl Worker {
             if viewer.transport.state() == TransportState::Closed || late || silent {
                 gone.push(*number);
             } else if !self.is_handshaker {
-                viewer.set_shed_layers(self.overload.steps());
+                viewer.set_shed_layers(self.overload.shed_level());
                 viewer.select_layer(self.clock);
                 viewer.send_reports(now, self.clock, &mut self.send_batch);
             }

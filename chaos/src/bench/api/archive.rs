@@ -404,7 +404,7 @@ async fn cassandra_outage(
     let missed = try_join_all((0..options.pairs).map(async |n| api.auction(&format!("bid-{n}")).await)).await?;
     for auction in missed {
         while archive
-            .card(&auction.id)
+            .summary(&auction.id)
             .await
             .ok()
             .flatten()

@@ -6,8 +6,8 @@
 
 use anyhow::{Context as _, Result, ensure};
 use auction::{
-    Action, Actor, Applied, Command, Currency, Definition, Entry, Id, Limits, Office, Rights, Shard, Stamp, Stamped,
-    Terms, TimeRule, terms::Rush,
+    Action, Actor, ApplyResult, Command, Currency, Definition, Id, LeaderEpoch, RejectionLimits, Rights, Shard,
+    ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, terms::Rush,
 };
 use client::Dice;
 use std::time::Instant;
@@ -18,7 +18,7 @@ const BATCH: usize = 64;
 
 /// Applies `commands` commands and returns the results as JSON.
 pub(crate) fn state_machine(commands: usize, seed: u64) -> Result<serde_json::Value> {
-    let mut shard = Shard::new(Limits::default());
+    let mut shard = Shard::new(RejectionLimits::default());
     let mut log = EntryBuilder { n: 0, at: 0 };
     shard.apply(&log.entry(Vec::new()));
     let auctions: Vec<Id> = (0..AUCTIONS).map(|n| id(&format!("lot-{n}"))).collect::<Result<_>>()?;
@@ -26,7 +26,7 @@ pub(crate) fn state_machine(commands: usize, seed: u64) -> Result<serde_json::Va
         let create = command(auction, "seller", "c", Action::Create(Box::new(definition()?)))?;
         let start = command(auction, "seller", "s", Action::Start { schedule_version: None })?;
         let entry = log.entry(vec![create, start]);
-        let Applied::Done(done) = shard.apply(&entry) else {
+        let ApplyResult::Applied(done) = shard.apply(&entry) else {
             anyhow::bail!("an entry out of order")
         };
         ensure!(
@@ -39,7 +39,7 @@ pub(crate) fn state_machine(commands: usize, seed: u64) -> Result<serde_json::Va
     let (mut accepted, mut refused, mut events) = (0u64, 0u64, 0u64);
     let began = Instant::now();
     for entry in &entries {
-        if let Applied::Done(done) = shard.apply(entry) {
+        if let ApplyResult::Applied(done) = shard.apply(entry) {
             let good = done.verdicts.iter().filter(|verdict| verdict.outcome.is_ok()).count() as u64;
             accepted += good;
             refused += done.verdicts.len() as u64 - good;
@@ -65,25 +65,25 @@ struct EntryBuilder {
 }
 
 impl EntryBuilder {
-    fn entry(&mut self, commands: Vec<Command>) -> Entry {
+    fn entry(&mut self, commands: Vec<Command>) -> ShardEntry {
         self.at += 1;
-        let (n, at) = (self.n, Stamp(self.at));
+        let (n, at) = (self.n, ShardTime(self.at));
         self.n += 1;
         let commands = commands
             .into_iter()
-            .map(|command| Stamped { arrived: at, command })
+            .map(|command| TimedCommand { arrived: at, command })
             .collect();
-        Entry {
-            office: Office { term: 1, turn: 0 },
-            n,
+        ShardEntry {
+            epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
+            seq: n,
             at,
             commands,
-            ..Entry::default()
+            ..ShardEntry::default()
         }
     }
 }
 
-fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut EntryBuilder) -> Result<Vec<Entry>> {
+fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut EntryBuilder) -> Result<Vec<ShardEntry>> {
     let mut rng = Dice::new(seed);
     let bidders: Vec<Id> = (0..BIDDERS)
         .map(|n| id(&format!("bidder-{n}")))
@@ -171,7 +171,7 @@ fn definition() -> Result<Definition> {
         seller: id("seller")?,
         title: "Bench".into(),
         description: String::new(),
-        again_of: None,
+        relist_of: None,
         terms,
     })
 }

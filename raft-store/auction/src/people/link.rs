@@ -11,7 +11,7 @@
 //!
 //! Only an identity without history can become an alias. Otherwise its auctions, bids and rights would be orphaned.
 
-use super::{Person, Refusal, USUAL};
+use super::{Account, AccountError, DEFAULT_RIGHTS};
 use crate::Id;
 use alloc::string::String;
 
@@ -20,7 +20,7 @@ pub const LINKS_MAX: usize = 8;
 
 /// An additional identity that can sign in to an account.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Linked {
+pub struct LinkedIdentity {
     /// The identity provider. Empty if the account was erased and the link is kept to enforce a ban or revoked rights.
     pub issuer: String,
     /// The user's id at the provider.
@@ -31,8 +31,8 @@ pub struct Linked {
 
 /// An operation on linked identities or handles.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Link {
-    /// Links another identity to this account. `Lead` updates that identity's own record.
+pub enum LinkOp {
+    /// Links another identity to this account. `SetAlias` updates that identity's own record.
     Add {
         /// The id derived from `issuer` and `subject`.
         identity: Id,
@@ -42,12 +42,12 @@ pub enum Link {
         subject: String,
     },
     /// Unlinks an identity.
-    Drop {
+    Remove {
         /// The identity to unlink.
         identity: Id,
     },
     /// Opens a session for a user who authenticated with a linked identity.
-    Enter {
+    SignIn {
         /// The linked identity.
         by: Id,
         /// The new session's id. A retry with the same id is idempotent.
@@ -55,102 +55,104 @@ pub enum Link {
         /// A human-readable description of the device.
         device: String,
         /// The session's idle timeout.
-        lasts_ms: u64,
+        idle_timeout_ms: u64,
     },
     /// Makes this record an alias of an account. A handle's record is an alias too, but cannot be used to sign in.
-    Lead {
+    SetAlias {
         /// The target account. `None` removes the alias.
         to: Option<Id>,
         /// The expected current target, for compare-and-set. Nothing changes if the alias points elsewhere.
         from: Option<Id>,
     },
     /// Sets or removes this account's handle.
-    Handle {
+    SetHandle {
         /// The id of the handle's alias record, or `None` for no handle.
         handle: Option<Id>,
     },
 }
 
-impl Link {
+impl LinkOp {
     /// Whether the operation grants access, so that a ban must reject it.
-    pub(super) fn comes_in(&self) -> bool {
-        matches!(self, Link::Enter { .. } | Link::Lead { to: Some(_), .. })
+    pub(super) fn grants_access(&self) -> bool {
+        matches!(self, LinkOp::SignIn { .. } | LinkOp::SetAlias { to: Some(_), .. })
     }
 
     pub(super) fn texts(&self) -> [&str; 4] {
         match self {
-            Link::Add { issuer, subject, .. } => [issuer, subject, "", ""],
-            Link::Enter { device, .. } => [device, "", "", ""],
-            Link::Drop { .. } | Link::Lead { .. } | Link::Handle { .. } => [""; 4],
+            LinkOp::Add { issuer, subject, .. } => [issuer, subject, "", ""],
+            LinkOp::SignIn { device, .. } => [device, "", "", ""],
+            LinkOp::Remove { .. } | LinkOp::SetAlias { .. } | LinkOp::SetHandle { .. } => [""; 4],
         }
     }
 }
 
-impl Person {
-    pub(super) fn link(&mut self, link: &Link, now: u64) -> Result<(), Refusal> {
+impl Account {
+    pub(super) fn apply_link(&mut self, link: &LinkOp, now: u64) -> Result<(), AccountError> {
         match link {
-            Link::Add {
+            LinkOp::Add {
                 identity,
                 issuer,
                 subject,
             } => {
-                let linked = Linked {
+                let linked = LinkedIdentity {
                     issuer: issuer.clone(),
                     subject: subject.clone(),
                     since_ms: now,
                 };
-                return self.add(identity, linked);
+                return self.add_identity(identity, linked);
             }
-            Link::Drop { identity } => drop(self.linked.remove(identity)),
-            Link::Enter {
+            LinkOp::Remove { identity } => drop(self.linked.remove(identity)),
+            LinkOp::SignIn {
                 by,
                 session,
                 device,
-                lasts_ms,
+                idle_timeout_ms,
             } => {
                 if !self.linked.contains_key(by) {
-                    return Err(Refusal::NoSuch);
+                    return Err(AccountError::NotFound);
                 }
                 // Only the primary identity can reactivate an erased account.
                 if self.issuer.is_empty() {
-                    return Err(Refusal::Blocked);
+                    return Err(AccountError::Banned);
                 }
-                self.open(session, device, now, *lasts_ms);
+                self.open_session(session, device, now, *idle_timeout_ms);
             }
-            Link::Lead { to: None, from } if from.is_some() && self.leads != *from => {}
-            Link::Lead { to: None, .. } => self.leads = None,
-            Link::Lead { to: Some(to), from } => {
-                self.lead(to, from.as_ref())?;
+            LinkOp::SetAlias { to: None, from } if from.is_some() && self.alias_of != *from => {}
+            LinkOp::SetAlias { to: None, .. } => self.alias_of = None,
+            LinkOp::SetAlias { to: Some(to), from } => {
+                self.set_alias(to, from.as_ref())?;
                 if from.is_some() {
-                    self.since_ms = now;
+                    self.created_ms = now;
                 }
             }
-            Link::Handle { handle } => self.handle.clone_from(handle),
+            LinkOp::SetHandle { handle } => self.handle.clone_from(handle),
         }
         Ok(())
     }
 
-    fn lead(&mut self, to: &Id, from: Option<&Id>) -> Result<(), Refusal> {
+    fn set_alias(&mut self, to: &Id, from: Option<&Id>) -> Result<(), AccountError> {
         let elsewhere = self
-            .leads
+            .alias_of
             .as_ref()
             .is_some_and(|known| known != to && Some(known) != from);
-        let has_history =
-            self.handle.is_some() || !self.lots.is_empty() || !self.linked.is_empty() || self.rights != USUAL;
+        let has_history = self.handle.is_some()
+            || !self.auctions.is_empty()
+            || !self.linked.is_empty()
+            || self.rights != DEFAULT_RIGHTS;
         if elsewhere || has_history || to == &self.id {
-            return Err(Refusal::Taken);
+            return Err(AccountError::Taken);
         }
-        *self = Person::new(&self.id, self.since_ms);
-        self.leads = Some(to.clone());
+        *self = Account::new(&self.id, self.created_ms);
+        self.alias_of = Some(to.clone());
         Ok(())
     }
 
-    fn add(&mut self, identity: &Id, linked: Linked) -> Result<(), Refusal> {
-        if self.leads.is_some() || identity == &self.id {
-            return Err(Refusal::Taken);
+    fn add_identity(&mut self, identity: &Id, linked: LinkedIdentity) -> Result<(), AccountError> {
+        if self.alias_of.is_some() || identity == &self.id {
+            return Err(AccountError::Taken);
         }
         if self.linked.len() >= LINKS_MAX && !self.linked.contains_key(identity) {
-            return Err(Refusal::TooMany);
+            return Err(AccountError::TooMany);
         }
         let known = self.linked.entry(identity.clone()).or_default();
         if known.issuer.is_empty() {
@@ -160,12 +162,12 @@ impl Person {
     }
 
     /// Erases linked identities, but keeps their ids if they could be used to evade a ban or revoked rights.
-    pub(super) fn forget_links(&mut self) {
-        if self.blocked.is_none() && self.rights.has(USUAL) {
+    pub(super) fn erase_links(&mut self) {
+        if self.ban_reason.is_none() && self.rights.has(DEFAULT_RIGHTS) {
             self.linked.clear();
         }
         for linked in self.linked.values_mut() {
-            *linked = Linked::default();
+            *linked = LinkedIdentity::default();
         }
     }
 }
@@ -176,7 +178,7 @@ mod tests {
     use super::*;
     use crate::{
         Rights,
-        people::{Ask, People, Ties, Told, Wish},
+        people::{AccountCommand, AccountOp, AccountResult, Accounts, Relations},
     };
     use alloc::{format, string::ToString as _};
 
@@ -184,151 +186,185 @@ mod tests {
         Id::parse(text).unwrap()
     }
 
-    fn ask(people: &mut People, person: &str, wish: Wish) -> Told {
-        people.apply(&Ask {
-            person: id(person),
+    fn apply(accounts: &mut Accounts, account: &str, op: AccountOp) -> AccountResult {
+        accounts.apply(&AccountCommand {
+            account: id(account),
             now_ms: 1,
-            wish,
+            op,
         })
     }
 
-    fn sign_in(subject: &str) -> Wish {
-        Wish::SignIn {
+    fn sign_in(subject: &str) -> AccountOp {
+        AccountOp::SignIn {
             issuer: "https://id.example".into(),
             subject: subject.into(),
             name: subject.into(),
             session: id("s"),
             device: String::new(),
-            lasts_ms: 100,
+            idle_timeout_ms: 100,
         }
     }
 
-    fn link(identity: &str) -> Wish {
-        Wish::Link(Link::Add {
+    fn link(identity: &str) -> AccountOp {
+        AccountOp::Link(LinkOp::Add {
             identity: id(identity),
             issuer: "https://other.example".into(),
             subject: "eve".into(),
         })
     }
 
-    fn enter(by: &str) -> Wish {
-        Wish::Link(Link::Enter {
+    fn sign_in_via(by: &str) -> AccountOp {
+        AccountOp::Link(LinkOp::SignIn {
             by: id(by),
             session: id("t"),
             device: String::new(),
-            lasts_ms: 100,
+            idle_timeout_ms: 100,
         })
     }
 
-    fn lead(to: &str) -> Wish {
-        Wish::Link(Link::Lead {
+    fn set_alias(to: &str) -> AccountOp {
+        AccountOp::Link(LinkOp::SetAlias {
             to: Some(id(to)),
             from: None,
         })
     }
 
     #[test]
-    fn an_identity_lets_in_while_its_account_lists_it() {
-        let mut people = People::default();
-        ask(&mut people, "m-ann", sign_in("ann")).unwrap();
-        ask(&mut people, "m-eve", lead("m-ann")).unwrap();
-        let eve = ask(&mut people, "m-eve", sign_in("eve")).unwrap();
+    fn linked_identity_signs_in_only_while_the_account_lists_it() {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, "m-ann", sign_in("ann")).unwrap();
+        apply(&mut accounts, "m-eve", set_alias("m-ann")).unwrap();
+        let eve = apply(&mut accounts, "m-eve", sign_in("eve")).unwrap();
         assert_eq!(
-            (eve.leads.as_ref(), eve.sessions.len()),
+            (eve.alias_of.as_ref(), eve.sessions.len()),
             (Some(&id("m-ann")), 0),
             "sent on"
         );
         assert_eq!(
-            ask(&mut people, "m-ann", enter("m-eve")),
-            Err(Refusal::NoSuch),
+            apply(&mut accounts, "m-ann", sign_in_via("m-eve")),
+            Err(AccountError::NotFound),
             "half a link"
         );
-        ask(&mut people, "m-ann", link("m-eve")).unwrap();
-        let ann = ask(&mut people, "m-ann", enter("m-eve")).unwrap();
+        apply(&mut accounts, "m-ann", link("m-eve")).unwrap();
+        let ann = apply(&mut accounts, "m-ann", sign_in_via("m-eve")).unwrap();
         assert_eq!((ann.sessions.len(), ann.subject.as_str()), (2, "ann"));
 
-        ask(&mut people, "m-ann", Wish::Link(Link::Drop { identity: id("m-eve") })).unwrap();
-        assert_eq!(ask(&mut people, "m-ann", enter("m-eve")), Err(Refusal::NoSuch));
-        ask(&mut people, "m-eve", Wish::Link(Link::Lead { to: None, from: None })).unwrap();
-        assert!(people.get(&id("m-eve")).is_none(), "nothing of it is left");
-        assert_eq!(ask(&mut people, "m-eve", sign_in("eve")).unwrap().sessions.len(), 1);
+        apply(
+            &mut accounts,
+            "m-ann",
+            AccountOp::Link(LinkOp::Remove { identity: id("m-eve") }),
+        )
+        .unwrap();
+        assert_eq!(
+            apply(&mut accounts, "m-ann", sign_in_via("m-eve")),
+            Err(AccountError::NotFound)
+        );
+        apply(
+            &mut accounts,
+            "m-eve",
+            AccountOp::Link(LinkOp::SetAlias { to: None, from: None }),
+        )
+        .unwrap();
+        assert!(accounts.get(&id("m-eve")).is_none(), "nothing of it is left");
+        assert_eq!(apply(&mut accounts, "m-eve", sign_in("eve")).unwrap().sessions.len(), 1);
     }
 
     #[test]
-    fn who_has_a_history_leads_nowhere() {
-        let note = Wish::Note {
+    fn identity_with_history_cannot_become_an_alias() {
+        let relate = AccountOp::Relate {
             auction: id("lot"),
-            add: Ties::BIDS,
-            drop: Ties::default(),
+            add: Relations::BIDS,
+            drop: Relations::default(),
         };
         let rights = Rights::MODERATOR;
         let reason = Some("shill bids".to_string());
-        for (what, wish, expect) in [
-            ("nothing", Wish::Look, Ok(())),
-            ("bids", note, Err(Refusal::Taken)),
-            ("rights", Wish::Grant { rights }, Err(Refusal::Taken)),
-            ("an identity of its own", link("m-bob"), Err(Refusal::Taken)),
-            ("another account", lead("m-bob"), Err(Refusal::Taken)),
-            ("this account already", lead("m-ann"), Ok(())),
-            ("a block", Wish::Block { reason }, Err(Refusal::Blocked)),
+        for (what, op, expect) in [
+            ("nothing", AccountOp::Read, Ok(())),
+            ("bids", relate, Err(AccountError::Taken)),
+            ("rights", AccountOp::SetRights { rights }, Err(AccountError::Taken)),
+            ("an identity of its own", link("m-bob"), Err(AccountError::Taken)),
+            ("another account", set_alias("m-bob"), Err(AccountError::Taken)),
+            ("this account already", set_alias("m-ann"), Ok(())),
+            ("a block", AccountOp::Ban { reason }, Err(AccountError::Banned)),
         ] {
-            let mut people = People::default();
-            ask(&mut people, "m-eve", sign_in("eve")).unwrap();
-            ask(&mut people, "m-eve", wish).unwrap();
-            assert_eq!(ask(&mut people, "m-eve", lead("m-ann")).map(drop), expect, "{what}");
+            let mut accounts = Accounts::default();
+            apply(&mut accounts, "m-eve", sign_in("eve")).unwrap();
+            apply(&mut accounts, "m-eve", op).unwrap();
+            assert_eq!(
+                apply(&mut accounts, "m-eve", set_alias("m-ann")).map(drop),
+                expect,
+                "{what}"
+            );
         }
-        let mut people = People::default();
-        assert_eq!(ask(&mut people, "m-eve", lead("m-eve")), Err(Refusal::Taken), "itself");
-        ask(&mut people, "m-eve", lead("m-ann")).unwrap();
+        let mut accounts = Accounts::default();
         assert_eq!(
-            ask(&mut people, "m-eve", link("m-bob")),
-            Err(Refusal::Taken),
+            apply(&mut accounts, "m-eve", set_alias("m-eve")),
+            Err(AccountError::Taken),
+            "itself"
+        );
+        apply(&mut accounts, "m-eve", set_alias("m-ann")).unwrap();
+        assert_eq!(
+            apply(&mut accounts, "m-eve", link("m-bob")),
+            Err(AccountError::Taken),
             "no chains"
         );
     }
 
     #[test]
-    fn identities_are_few_and_a_block_remembers_them() {
-        let mut people = People::default();
-        ask(&mut people, "m-ann", sign_in("ann")).unwrap();
+    fn links_are_limited_and_a_ban_keeps_them() {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, "m-ann", sign_in("ann")).unwrap();
         for n in 0..LINKS_MAX {
-            ask(&mut people, "m-ann", link(&format!("m-{n}"))).unwrap();
+            apply(&mut accounts, "m-ann", link(&format!("m-{n}"))).unwrap();
         }
-        assert_eq!(ask(&mut people, "m-ann", link("m-more")), Err(Refusal::TooMany));
-        ask(&mut people, "m-ann", link("m-0")).unwrap();
+        assert_eq!(
+            apply(&mut accounts, "m-ann", link("m-more")),
+            Err(AccountError::TooMany)
+        );
+        apply(&mut accounts, "m-ann", link("m-0")).unwrap();
         let reason = Some("shill bids".to_string());
-        ask(&mut people, "m-ann", Wish::Block { reason }).unwrap();
-        ask(&mut people, "m-ann", Wish::Erase).unwrap();
-        assert_eq!(ask(&mut people, "m-ann", enter("m-0")), Err(Refusal::Blocked));
-        assert_eq!(people.get(&id("m-ann")).unwrap().linked[&id("m-0")], Linked::default());
+        apply(&mut accounts, "m-ann", AccountOp::Ban { reason }).unwrap();
+        apply(&mut accounts, "m-ann", AccountOp::Erase).unwrap();
+        assert_eq!(
+            apply(&mut accounts, "m-ann", sign_in_via("m-0")),
+            Err(AccountError::Banned)
+        );
+        assert_eq!(
+            accounts.get(&id("m-ann")).unwrap().linked[&id("m-0")],
+            LinkedIdentity::default()
+        );
     }
 
     #[test]
-    fn no_identity_is_a_way_back_to_rights_that_were_taken_away() {
+    fn linked_identity_cannot_restore_revoked_rights() {
         let fewer = Rights::MEMBER.and(Rights::BIDDER);
         // rights when erased | sign-in by the linked identity | the same after the primary identity signs in again
         for (rights, left, back) in [
-            (USUAL, Refusal::NoSuch, Err(Refusal::NoSuch)),
-            (fewer, Refusal::Blocked, Ok(fewer)),
+            (DEFAULT_RIGHTS, AccountError::NotFound, Err(AccountError::NotFound)),
+            (fewer, AccountError::Banned, Ok(fewer)),
         ] {
-            let mut people = People::default();
-            let grant = Wish::Grant { rights };
-            for wish in [sign_in("ann"), link("m-eve"), grant, Wish::Erase] {
-                ask(&mut people, "m-ann", wish).unwrap();
+            let mut accounts = Accounts::default();
+            let grant = AccountOp::SetRights { rights };
+            for op in [sign_in("ann"), link("m-eve"), grant, AccountOp::Erase] {
+                apply(&mut accounts, "m-ann", op).unwrap();
             }
-            assert_eq!(ask(&mut people, "m-ann", enter("m-eve")), Err(left), "{rights:?}");
-            ask(&mut people, "m-ann", sign_in("ann")).unwrap();
-            let entered = ask(&mut people, "m-ann", enter("m-eve")).map(|ann| ann.rights);
+            assert_eq!(
+                apply(&mut accounts, "m-ann", sign_in_via("m-eve")),
+                Err(left),
+                "{rights:?}"
+            );
+            apply(&mut accounts, "m-ann", sign_in("ann")).unwrap();
+            let entered = apply(&mut accounts, "m-ann", sign_in_via("m-eve")).map(|ann| ann.rights);
             assert_eq!(entered, back, "{rights:?}");
         }
     }
 
     #[test]
-    fn a_handle_goes_on_only_from_whom_it_was_found_with() {
-        let mut people = People::default();
+    fn handle_changes_owner_by_compare_and_set() {
+        let mut accounts = Accounts::default();
         let claim = |to: &str, from: Option<&str>| {
             let (to, from) = (Some(id(to)), from.map(id));
-            Wish::Link(Link::Lead { to, from })
+            AccountOp::Link(LinkOp::SetAlias { to, from })
         };
         for (to, from, expected) in [
             ("m-ann", None, true),
@@ -337,17 +373,17 @@ mod tests {
             ("m-eve", Some("m-ann"), true),
             ("m-kim", Some("m-ann"), false),
         ] {
-            let told = ask(&mut people, "h-tea", claim(to, from));
-            assert_eq!(told.is_ok(), expected, "{to} from {from:?}");
+            let result = apply(&mut accounts, "h-tea", claim(to, from));
+            assert_eq!(result.is_ok(), expected, "{to} from {from:?}");
         }
         // A previous owner cannot release the handle either.
         for (from, expected) in [("m-ann", true), ("m-eve", false)] {
-            let let_go = Link::Lead {
+            let release = LinkOp::SetAlias {
                 to: None,
                 from: Some(id(from)),
             };
-            ask(&mut people, "h-tea", Wish::Link(let_go)).unwrap();
-            assert_eq!(people.get(&id("h-tea")).is_some(), expected, "{from}");
+            apply(&mut accounts, "h-tea", AccountOp::Link(release)).unwrap();
+            assert_eq!(accounts.get(&id("h-tea")).is_some(), expected, "{from}");
         }
     }
 }

@@ -3,7 +3,7 @@
 //! A subscription belongs to a session and ends with it. The sender (`router::push`) removes subscriptions that the
 //! push service no longer knows.
 
-use super::{Person, Refusal, TEXT_MAX};
+use super::{Account, AccountError, TEXT_MAX};
 use crate::Id;
 use alloc::string::String;
 
@@ -12,7 +12,7 @@ pub const ENDPOINT_MAX: usize = 2_048;
 
 /// A session's Web Push subscription.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Push {
+pub struct PushSubscription {
     /// The URL that messages are posted to.
     pub endpoint: String,
     /// The browser's public key, base64url.
@@ -20,28 +20,28 @@ pub struct Push {
     /// The browser's authentication secret, base64url.
     pub auth: String,
     /// The application server (VAPID) public key that the subscription is bound to, base64url.
-    pub ours: String,
+    pub vapid_key: String,
 }
 
-impl Push {
-    pub(super) fn fits(&self) -> bool {
+impl PushSubscription {
+    pub(super) fn is_within_limits(&self) -> bool {
         self.endpoint.len() <= ENDPOINT_MAX && self.texts()[1..].iter().all(|text| text.len() <= TEXT_MAX)
     }
 
     pub(super) fn texts(&self) -> [&str; 4] {
-        [&self.endpoint, &self.key, &self.auth, &self.ours]
+        [&self.endpoint, &self.key, &self.auth, &self.vapid_key]
     }
 }
 
-impl Person {
+impl Account {
     /// Whether any session has a push subscription.
     #[must_use]
-    pub fn listens(&self) -> bool {
+    pub fn has_push_subscription(&self) -> bool {
         self.sessions.values().any(|session| session.push.is_some())
     }
 
-    pub(super) fn hear(&mut self, session: &Id, to: Option<&Push>) -> Result<(), Refusal> {
-        let session = self.sessions.get_mut(session).ok_or(Refusal::Ended)?;
+    pub(super) fn set_push(&mut self, session: &Id, to: Option<&PushSubscription>) -> Result<(), AccountError> {
+        let session = self.sessions.get_mut(session).ok_or(AccountError::SessionEnded)?;
         session.push = to.cloned();
         Ok(())
     }
@@ -50,44 +50,47 @@ impl Person {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::super::{Ask, People, Wish};
+    use super::super::{AccountCommand, AccountOp, Accounts};
     use super::*;
 
     #[test]
-    fn who_listens_is_known_until_their_last_such_session_ends() {
+    fn subscriber_index_follows_sessions() {
         let id = |text: &str| Id::parse(text).unwrap();
-        let mut people = People::default();
-        let mut ask = |wish| {
-            let told = people.apply(&Ask {
-                person: id("m-ann"),
+        let mut accounts = Accounts::default();
+        let mut apply = |op| {
+            let result = accounts.apply(&AccountCommand {
+                account: id("m-ann"),
                 now_ms: 1,
-                wish,
+                op,
             });
-            (told.map(|_| ()), people.listening().count())
+            (result.map(|_| ()), accounts.push_subscribers().count())
         };
-        let sign_in = Wish::SignIn {
+        let sign_in = AccountOp::SignIn {
             issuer: "https://id.example".into(),
             subject: "ann".into(),
             name: "Ann".into(),
             session: id("s"),
             device: String::new(),
-            lasts_ms: 1_000,
+            idle_timeout_ms: 1_000,
         };
-        let hear = |session: &str, to| Wish::Push {
+        let set_push = |session: &str, to| AccountOp::SetPush {
             session: id(session),
             to,
         };
-        assert_eq!(ask(sign_in), (Ok(()), 0));
-        assert_eq!(ask(hear("other", Some(Push::default()))), (Err(Refusal::Ended), 0));
+        assert_eq!(apply(sign_in), (Ok(()), 0));
+        assert_eq!(
+            apply(set_push("other", Some(PushSubscription::default()))),
+            (Err(AccountError::SessionEnded), 0)
+        );
         let endpoint = "x".repeat(ENDPOINT_MAX + 1);
-        let long = Push {
+        let long = PushSubscription {
             endpoint,
-            ..Push::default()
+            ..PushSubscription::default()
         };
-        assert_eq!(ask(hear("s", Some(long))), (Err(Refusal::TooLong), 0));
-        assert_eq!(ask(hear("s", Some(Push::default()))), (Ok(()), 1));
-        assert_eq!(ask(hear("s", None)), (Ok(()), 0));
-        assert_eq!(ask(hear("s", Some(Push::default()))), (Ok(()), 1));
-        assert_eq!(ask(Wish::SignOut { session: Some(id("s")) }), (Ok(()), 0));
+        assert_eq!(apply(set_push("s", Some(long))), (Err(AccountError::TooLong), 0));
+        assert_eq!(apply(set_push("s", Some(PushSubscription::default()))), (Ok(()), 1));
+        assert_eq!(apply(set_push("s", None)), (Ok(()), 0));
+        assert_eq!(apply(set_push("s", Some(PushSubscription::default()))), (Ok(()), 1));
+        assert_eq!(apply(AccountOp::SignOut { session: Some(id("s")) }), (Ok(()), 0));
     }
 }

@@ -1,23 +1,25 @@
 //! Tests of finalized auctions: when they are finalized, their verdicts, and that paging is invisible.
 
 use super::*;
-use crate::tests::repack::{LIMITS, pack, story};
+use crate::tests::repack::{LIMITS, batch, scenario};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// A shard with the newest rules version and a live auction `a`.
-fn live() -> World {
-    let mut world = World::with(LIMITS);
-    world.shard.raise_rules(RULES_VERSION);
-    open(&mut world, "a", 0);
-    world
+fn live() -> TestShard {
+    let mut fixture = TestShard::with_limits(LIMITS);
+    fixture.shard.raise_rules(RULES_VERSION);
+    open(&mut fixture, "a", 0);
+    fixture
 }
 
-fn open(world: &mut World, auction: &str, at: u64) {
+fn open(fixture: &mut TestShard, auction: &str, at: u64) {
     let create = Action::Create(Box::new(definition(rush_terms())));
     let start = Action::Start { schedule_version: None };
     for (key, action) in [("create", create), ("start", start)] {
         assert_eq!(
-            world.one(at, command(auction, "seller", Some(key), action)).outcome,
+            fixture
+                .execute(at, command(auction, "seller", Some(key), action))
+                .outcome,
             Ok(())
         );
     }
@@ -41,43 +43,54 @@ fn streams() -> (Action, Action) {
 }
 
 #[test]
-fn an_auction_settles_when_nothing_can_change_it_any_more() {
+fn auction_is_finalized_once_nothing_can_change_it() {
     let (up, down) = streams();
-    let mut world = live();
-    world.one(1, command("a", "system", Some("up"), up.clone()));
+    let mut fixture = live();
+    fixture.execute(1, command("a", "system", Some("up"), up.clone()));
     assert_eq!(
-        world.one(2, bid("a", "ann", "low", 1)).outcome,
+        fixture.execute(2, bid("a", "ann", "low", 1)).outcome,
         Err(Reason::Low),
         "remembered until 2,002"
     );
-    assert_eq!(world.one(3, cancel("a")).outcome, Ok(()));
-    let settled = |world: &World| world.shard.settled_count();
-    assert_eq!(settled(&world), 0, "a stream is up, a refusal is remembered");
-    assert_eq!(world.one(4, command("a", "system", Some("d"), down)).outcome, Ok(()));
-    assert_eq!(settled(&world), 0, "a refusal is remembered");
+    assert_eq!(fixture.execute(3, cancel("a")).outcome, Ok(()));
+    let finalized = |fixture: &TestShard| fixture.shard.finalized_count();
+    assert_eq!(finalized(&fixture), 0, "a stream is up, a refusal is remembered");
+    assert_eq!(
+        fixture.execute(4, command("a", "system", Some("d"), down)).outcome,
+        Ok(())
+    );
+    assert_eq!(finalized(&fixture), 0, "a refusal is remembered");
     let again = command("a", "system", Some("up2"), up);
-    assert_eq!(world.one(5, again).outcome, Err(Reason::Closed), "no stream comes back");
-    let low = world.one(6, bid("a", "ann", "low", 1));
-    assert_eq!((low.outcome, low.dup), (Err(Reason::Low), true), "its first verdict");
-    world.entry(Entry {
-        at: Stamp(2_500),
-        behind: vec![(id("a"), Stamp(7))],
-        ..Entry::default()
+    assert_eq!(
+        fixture.execute(5, again).outcome,
+        Err(Reason::Closed),
+        "no stream comes back"
+    );
+    let low = fixture.execute(6, bid("a", "ann", "low", 1));
+    assert_eq!(
+        (low.outcome, low.duplicate),
+        (Err(Reason::Low), true),
+        "its first verdict"
+    );
+    fixture.apply(ShardEntry {
+        at: ShardTime(2_500),
+        backlog: vec![(id("a"), ShardTime(7))],
+        ..ShardEntry::default()
     });
-    assert_eq!(settled(&world), 0, "its watermark is behind");
-    world.beat(2_501);
-    assert_eq!(settled(&world), 1);
-    assert_eq!(world.view().phase, Phase::Closed(Outcome::Cancelled));
+    assert_eq!(finalized(&fixture), 0, "its watermark is behind");
+    fixture.tick(2_501);
+    assert_eq!(finalized(&fixture), 1);
+    assert_eq!(fixture.view().phase, Phase::Closed(Outcome::Cancelled));
 }
 
 #[test]
-fn a_settled_auction_answers_for_ever_and_remembers_no_refusal() {
+fn finalized_auction_rejects_commands_without_recording_them() {
     let (up, down) = streams();
-    let mut world = live();
-    assert_eq!(world.one(3, cancel("a")).outcome, Ok(()));
-    let view = world.view();
+    let mut fixture = live();
+    assert_eq!(fixture.execute(3, cancel("a")).outcome, Ok(()));
+    let view = fixture.view();
     // Rejections leave no record, so the state must not change.
-    let before = world.shard.parts().auctions;
+    let before = fixture.shard.snapshot().auctions;
     for (command, reason) in [
         (bid("a", "ann", "low", 1), Reason::Closed),
         (bid("a", "ann", "new", 500), Reason::Closed),
@@ -93,105 +106,113 @@ fn a_settled_auction_answers_for_ever_and_remembers_no_refusal() {
             Reason::Taken,
         ),
     ] {
-        let told = world.one(2_600, command.clone());
-        assert_eq!((told.outcome, told.dup), (Err(reason), false), "{command:?}");
+        let verdict = fixture.execute(2_600, command.clone());
         assert_eq!(
-            world.shard.early(&command).map(|v| v.outcome),
+            (verdict.outcome, verdict.duplicate),
+            (Err(reason), false),
+            "{command:?}"
+        );
+        assert_eq!(
+            fixture.shard.early_rejection(&command).map(|v| v.outcome),
             Some(Err(reason)),
             "at the door, too"
         );
         assert_eq!(
-            world.shard.settled(&command).map(|v| v.outcome),
+            fixture.shard.final_verdict(&command).map(|v| v.outcome),
             Some(Err(reason)),
             "anywhere"
         );
     }
-    let known = world.one(2_700, cancel("a"));
-    assert_eq!((known.outcome, known.dup), (Ok(()), true));
+    let known = fixture.execute(2_700, cancel("a"));
+    assert_eq!((known.outcome, known.duplicate), (Ok(()), true));
     let other = command("a", "op", Some("end"), Action::Resume);
-    assert_eq!(world.one(2_800, other).outcome, Err(Reason::DupBody));
-    assert_eq!(world.shard.parts().auctions, before);
-    assert_eq!((world.view(), world.shard.clamped()), (view, 0));
+    assert_eq!(fixture.execute(2_800, other).outcome, Err(Reason::DupBody));
+    assert_eq!(fixture.shard.snapshot().auctions, before);
+    assert_eq!((fixture.view(), fixture.shard.clamped()), (view, 0));
 }
 
 #[test]
-fn by_the_first_rules_nothing_settles_and_what_is_over_settles_when_they_are_raised() {
-    let mut world = World::with(LIMITS);
+fn closed_auctions_are_finalized_when_rules_are_raised_from_v1() {
+    let mut fixture = TestShard::with_limits(LIMITS);
     for auction in ["b", "a", "c"] {
-        open(&mut world, auction, 0);
-        world.one(1, cancel(auction));
+        open(&mut fixture, auction, 0);
+        fixture.execute(1, cancel(auction));
     }
-    open(&mut world, "d", 2);
-    world.beat(10_000);
-    assert_eq!(world.shard.settled_count(), 0);
-    world.shard.raise_rules(RULES_VERSION);
-    let order: Vec<String> = world.shard.warm().map(|settled| settled.id().to_string()).collect();
+    open(&mut fixture, "d", 2);
+    fixture.tick(10_000);
+    assert_eq!(fixture.shard.finalized_count(), 0);
+    fixture.shard.raise_rules(RULES_VERSION);
+    let order: Vec<String> = fixture
+        .shard
+        .warm()
+        .map(|finalized| finalized.id().to_string())
+        .collect();
     assert_eq!(order, ["a", "b", "c"], "in order of id");
-    assert_eq!(world.shard.count(), (4, 1));
-    assert_eq!(world.shard.views().count(), 4);
+    assert_eq!(fixture.shard.count(), (4, 1));
+    assert_eq!(fixture.shard.views().count(), 4);
 }
 
 #[test]
-fn only_the_lowest_number_goes_and_what_went_comes_as_a_guest() {
-    let mut world = live();
+fn page_out_takes_the_lowest_number_and_page_in_is_temporary() {
+    let mut fixture = live();
     for auction in ["b", "c"] {
-        open(&mut world, auction, 1);
-        world.one(2, cancel(auction));
+        open(&mut fixture, auction, 1);
+        fixture.execute(2, cancel(auction));
     }
-    let digest = world.shard.digest();
-    assert!(world.shard.page_out(1).is_none(), "not the lowest");
-    let b = world.shard.page_out(0).expect("the lowest");
-    assert!(world.shard.page_out(0).is_none(), "gone already");
-    assert!(world.shard.page_out(7).is_none(), "never was");
-    assert_eq!((world.shard.cold().count, world.shard.digest()), (1, digest));
-    assert!(!world.shard.is_here(&id("b")) && world.shard.view(&id("b")).is_none());
-    world.shard.page_in(b.clone());
-    world.shard.page_in(b);
+    let digest = fixture.shard.digest();
+    assert!(fixture.shard.page_out(1).is_none(), "not the lowest");
+    let b = fixture.shard.page_out(0).expect("the lowest");
+    assert!(fixture.shard.page_out(0).is_none(), "gone already");
+    assert!(fixture.shard.page_out(7).is_none(), "never was");
+    assert_eq!((fixture.shard.cold().count, fixture.shard.digest()), (1, digest));
+    assert!(!fixture.shard.is_in_memory(&id("b")) && fixture.shard.view(&id("b")).is_none());
+    fixture.shard.page_in(b.clone());
+    fixture.shard.page_in(b);
     assert_eq!(
-        world.shard.view(&id("b")).map(|view| view.phase),
+        fixture.shard.view(&id("b")).map(|view| view.phase),
         Some(Phase::Closed(Outcome::Cancelled))
     );
     assert_eq!(
-        world.shard.parts().auctions.len(),
+        fixture.shard.snapshot().auctions.len(),
         2,
         "a guest is no part: {:?}",
-        world.shard.cold()
+        fixture.shard.cold()
     );
-    assert_eq!(world.one(3, bid("b", "ann", "k", 9)).outcome, Err(Reason::Closed));
-    assert!(world.shard.send_away(1).is_none(), "no guest");
-    assert!(world.shard.send_away(0).is_some());
-    assert!(world.shard.send_away(0).is_none());
-    assert!(!world.shard.is_here(&id("b")));
+    assert_eq!(fixture.execute(3, bid("b", "ann", "k", 9)).outcome, Err(Reason::Closed));
+    assert!(fixture.shard.evict_paged_in(1).is_none(), "no guest");
+    assert!(fixture.shard.evict_paged_in(0).is_some());
+    assert!(fixture.shard.evict_paged_in(0).is_none());
+    assert!(!fixture.shard.is_in_memory(&id("b")));
 }
 
 #[test]
-fn parts_of_settled_auctions_that_contradict_themselves_are_refused() {
-    let mut world = live();
-    open(&mut world, "b", 1);
+fn inconsistent_finalized_snapshots_are_rejected() {
+    let mut fixture = live();
+    open(&mut fixture, "b", 1);
     for auction in ["a", "b"] {
-        world.one(2, cancel(auction));
+        fixture.execute(2, cancel(auction));
     }
-    let change = |change: fn(&mut Parts)| {
-        let mut parts = world.shard.parts();
-        change(&mut parts);
-        Shard::from_parts(LIMITS, parts).map(|shard| shard.digest() == world.shard.digest())
+    let change = |change: fn(&mut ShardSnapshot)| {
+        let mut snapshot = fixture.shard.snapshot();
+        change(&mut snapshot);
+        Shard::from_snapshot(LIMITS, snapshot).map(|shard| shard.digest() == fixture.shard.digest())
     };
     assert_eq!(change(|_| {}), Ok(true));
     assert_eq!(
         change(|p| p.auctions.swap(0, 1)),
-        Err(BadParts("settled auctions with a gap"))
+        Err(InvalidSnapshot("settled auctions with a gap"))
     );
     assert_eq!(
         change(|p| p.cold.count = 1),
-        Err(BadParts("settled auctions with a gap"))
+        Err(InvalidSnapshot("settled auctions with a gap"))
     );
     assert_eq!(
         change(|p| p.auctions[1].id = id("a")),
-        Err(BadParts("an auction twice"))
+        Err(InvalidSnapshot("an auction twice"))
     );
     assert_eq!(
         change(|p| p.auctions[1].phase = Phase::Live),
-        Err(BadParts("settled, and not over"))
+        Err(InvalidSnapshot("settled, and not over"))
     );
     assert_eq!(change(|p| p.auctions[1].price += 1), Ok(false), "the digest tells");
     assert_eq!(
@@ -202,94 +223,101 @@ fn parts_of_settled_auctions_that_contradict_themselves_are_refused() {
 }
 
 #[test]
-fn sums_carry() {
+fn digest_sums_carry() {
     let mut one = [0; 32];
     one[0] = 1;
-    let most = Sum([0xff; 32]);
-    assert_eq!(most.plus(&one), Sum([0; 32]));
+    let most = DigestSum([0xff; 32]);
+    assert_eq!(most.plus(&one), DigestSum([0; 32]));
     let mut half = [0; 32];
     half[15] = 0x80;
     let mut whole = [0; 32];
     whole[16] = 1;
-    assert_eq!(Sum(half).plus(&half), Sum(whole));
+    assert_eq!(DigestSum(half).plus(&half), DigestSum(whole));
 }
 
 /// A replica that pages auctions out at random to an in-memory store.
-struct Pager {
+struct PagingReplica {
     shard: Shard,
-    store: BTreeMap<u64, AuctionParts>,
+    store: BTreeMap<u64, AuctionSnapshot>,
 }
 
-impl Pager {
-    fn apply(&mut self, entry: &Entry, forgets: bool) -> Applied {
-        let mut guests = Vec::new();
+impl PagingReplica {
+    fn apply(&mut self, entry: &ShardEntry, skips_page_in: bool) -> ApplyResult {
+        let mut paged_in = Vec::new();
         for stamped in &entry.commands {
             let wanted = &stamped.command.auction;
-            let Some(parts) = self.store.values().find(|parts| parts.id == *wanted) else {
+            let Some(snapshot) = self.store.values().find(|snapshot| snapshot.id == *wanted) else {
                 continue;
             };
-            let number = parts.settled.unwrap();
-            if number < self.shard.cold().count && !self.shard.is_here(wanted) && !forgets {
+            let number = snapshot.finalized.unwrap();
+            if number < self.shard.cold().count && !self.shard.is_in_memory(wanted) && !skips_page_in {
                 self.shard
-                    .page_in(Arc::new(Settled::from_parts(parts.clone()).unwrap()));
-                guests.push(number);
+                    .page_in(Arc::new(FinalizedAuction::from_snapshot(snapshot.clone()).unwrap()));
+                paged_in.push(number);
             }
         }
         let applied = self.shard.apply(entry);
-        for number in guests {
-            assert!(self.shard.send_away(number).is_some());
+        for number in paged_in {
+            assert!(self.shard.evict_paged_in(number).is_some());
         }
         applied
     }
 
     /// Pages some auctions out and sometimes restores the shard from a snapshot, keeping the store.
-    fn drift(&mut self, dice: &mut Dice) {
-        let most = dice.below(3) as usize;
-        let warm: Vec<Arc<Settled>> = self.shard.warm().take(most).cloned().collect();
-        for settled in warm {
-            self.store.insert(settled.number(), settled.parts());
-            assert!(self.shard.page_out(settled.number()).is_some());
+    fn page_out_some(&mut self, rng: &mut Rng) {
+        let most = rng.below(3) as usize;
+        let warm: Vec<Arc<FinalizedAuction>> = self.shard.warm().take(most).cloned().collect();
+        for finalized in warm {
+            self.store.insert(finalized.number(), finalized.snapshot());
+            assert!(self.shard.page_out(finalized.number()).is_some());
         }
-        if dice.one_in(8) {
-            let parts = self.shard.parts();
-            let restored = Shard::from_parts(LIMITS, parts.clone()).unwrap();
-            assert_eq!((restored.parts(), restored.digest()), (parts, self.shard.digest()));
+        if rng.one_in(8) {
+            let snapshot = self.shard.snapshot();
+            let restored = Shard::from_snapshot(LIMITS, snapshot.clone()).unwrap();
+            assert_eq!(
+                (restored.snapshot(), restored.digest()),
+                (snapshot, self.shard.digest())
+            );
             self.shard = restored;
         }
     }
 }
 
 /// The first difference between a replica that never pages and one that does, and the number paged out.
-fn difference(seed: u64, forgets: bool) -> (Option<String>, u64) {
-    let dice = &mut Dice(seed ^ 0xc01d);
-    let log = pack(&story(seed), seed);
-    let raised = dice.below(1 + log.len() as u64 / 2) as usize;
-    let mut straight = Shard::new(LIMITS);
-    let mut paging = Pager {
+fn difference(seed: u64, skips_page_in: bool) -> (Option<String>, u64) {
+    let rng = &mut Rng(seed ^ 0xc01d);
+    let log = batch(&scenario(seed), seed);
+    let raised = rng.below(1 + log.len() as u64 / 2) as usize;
+    let mut reference = Shard::new(LIMITS);
+    let mut paging = PagingReplica {
         shard: Shard::new(LIMITS),
         store: BTreeMap::new(),
     };
     for (i, entry) in log.iter().enumerate() {
         if i == raised {
-            straight.raise_rules(RULES_VERSION);
+            reference.raise_rules(RULES_VERSION);
             paging.shard.raise_rules(RULES_VERSION);
         }
-        if straight.apply(entry) != paging.apply(entry, forgets) {
+        if reference.apply(entry) != paging.apply(entry, skips_page_in) {
             return (Some(format!("entry {i} was judged otherwise")), 0);
         }
-        if straight.digest() != paging.shard.digest() {
+        if reference.digest() != paging.shard.digest() {
             return (Some(format!("after entry {i} the digests differ")), 0);
         }
-        paging.drift(dice);
+        paging.page_out_some(rng);
     }
     // Merge the cold auctions back in, as a backup does.
-    let mut parts = paging.shard.parts();
-    let cold = paging.store.range(..parts.cold.count).map(|(_, parts)| parts.clone());
-    let (settled, mut going): (Vec<_>, Vec<_>) = parts.auctions.into_iter().partition(|p| p.settled.is_some());
-    going.extend(cold.chain(settled));
-    (parts.auctions, parts.cold) = (going, Cold::default());
-    let whole = Shard::from_parts(LIMITS, parts).unwrap();
-    let same = whole.digest() == straight.digest() && whole.parts() == straight.parts();
+    let mut snapshot = paging.shard.snapshot();
+    let cold = paging
+        .store
+        .range(..snapshot.cold.count)
+        .map(|(_, snapshot)| snapshot.clone());
+    let (finalized, mut unfinalized): (Vec<_>, Vec<_>) =
+        snapshot.auctions.into_iter().partition(|p| p.finalized.is_some());
+    unfinalized.extend(cold.chain(finalized));
+    (snapshot.auctions, snapshot.cold) = (unfinalized, ColdSummary::default());
+    let whole = Shard::from_snapshot(LIMITS, snapshot).unwrap();
+    let same = whole.digest() == reference.digest() && whole.snapshot() == reference.snapshot();
     (
         (!same).then(|| "all together isn't the whole".into()),
         paging.shard.cold().count,
@@ -297,11 +325,16 @@ fn difference(seed: u64, forgets: bool) -> (Option<String>, u64) {
 }
 
 #[test]
-fn where_a_settled_auction_lies_never_shows() {
+fn paging_does_not_affect_verdicts_or_digest() {
     let mut cold = 0;
     for seed in seeds(300) {
         let (difference, paged) = difference(seed, false);
-        assert_eq!(difference, None, "{}", replay(seed, "where_a_settled_auction_lies"));
+        assert_eq!(
+            difference,
+            None,
+            "{}",
+            replay_hint(seed, "where_a_settled_auction_lies")
+        );
         cold += paged;
     }
     assert!(
@@ -311,7 +344,7 @@ fn where_a_settled_auction_lies_never_shows() {
 }
 
 #[test]
-fn an_apply_that_forgets_what_was_paged_out_is_caught() {
+fn apply_without_page_in_is_detected() {
     let caught = (0..300).find(|&seed| difference(seed, true).0.is_some());
     assert!(caught.is_some(), "not in 300 stories");
 }

@@ -3,75 +3,84 @@
 //! The tests alter a line without fixing the chain, alter a line and recompute the chain (a dishonest server), or alter
 //! only the header.
 
-use super::{proof::Bowl, *};
-use crate::verify::{Broken, Head, Line, Reserved, cells, digest_of, opening, verify};
+use super::{proof::SampleAuction, *};
+use crate::verify::{
+    ExportHeader, ExportedEvent, FailedCheck, ReserveDisclosure, chain_line, details_digest, open_digest, verify,
+};
 
 /// The auction of `proof`, exported after its sale.
-fn export() -> (Head, Vec<Line>) {
-    let bowl = Bowl::sold();
-    let lines = bowl.events().iter().map(|event| Line::from(&**event)).collect();
-    (bowl.heads.last().unwrap().clone(), lines)
+fn export() -> (ExportHeader, Vec<ExportedEvent>) {
+    let bowl = SampleAuction::sold();
+    let lines = bowl
+        .events()
+        .iter()
+        .map(|event| ExportedEvent::from(&**event))
+        .collect();
+    (bowl.headers.last().unwrap().clone(), lines)
 }
 
 #[test]
-fn an_export_is_verified() {
-    let (head, lines) = export();
-    let summary = verify(&head, lines).unwrap();
+fn valid_export_verifies() {
+    let (header, lines) = export();
+    let summary = verify(&header, lines).unwrap();
     assert_eq!((summary.events, summary.bids, summary.price), (14, 3, 151));
     assert_eq!(
         (summary.outcome.as_deref(), summary.winner.as_deref()),
         (Some("sold"), Some("bob"))
     );
-    assert_eq!((summary.bound, summary.reserve), (true, Reserved::Opened(120)));
+    assert_eq!(
+        (summary.terms_committed, summary.reserve),
+        (true, ReserveDisclosure::Revealed(120))
+    );
 }
 
 #[test]
-fn an_export_of_any_moment_is_verified() {
+fn every_prefix_of_an_export_verifies() {
     let (_, lines) = export();
-    for head in Bowl::sold().heads {
-        let upto = head.shown.seq as usize;
-        let summary = verify(&head, lines[..upto].to_vec()).unwrap_or_else(|broken| panic!("{broken:?} at {upto}"));
+    for header in SampleAuction::sold().headers {
+        let upto = header.claimed.seq as usize;
+        let summary = verify(&header, lines[..upto].to_vec()).unwrap_or_else(|error| panic!("{error:?} at {upto}"));
         assert_eq!(
-            (summary.events, summary.outcome.is_some(), summary.bound),
+            (summary.events, summary.outcome.is_some(), summary.terms_committed),
             (upto as u64, upto == 14, upto > 0)
         );
         let reserve = match upto {
-            0 => Reserved::None,
-            14 => Reserved::Opened(120),
-            _ => Reserved::Sealed,
+            0 => ReserveDisclosure::None,
+            14 => ReserveDisclosure::Revealed(120),
+            _ => ReserveDisclosure::Committed,
         };
         assert_eq!(summary.reserve, reserve, "{upto}");
     }
 }
 
 /// Recomputes the digests and hash chain over altered lines, as a dishonest server would.
-fn forge(head: &Head, lines: &mut [Line]) {
+fn forge(header: &ExportHeader, lines: &mut [ExportedEvent]) {
     let mut previous = None;
     for line in lines {
         line.digest = match line.ty.as_str() {
-            "open" => Some(opening(head, line)),
-            _ => digest_of(line),
+            "open" => Some(open_digest(header, line)),
+            _ => details_digest(line),
         };
-        line.h = chain::link("bowl", previous.as_ref(), &cells(line).unwrap());
+        line.h = chain::hash_line("bowl", previous.as_ref(), &chain_line(line).unwrap());
         previous = Some(line.h);
     }
 }
 
 /// The verification error after altering the line at `index`.
-fn tampered(index: usize, forged: bool, change: fn(&mut Line)) -> Broken {
-    let (head, mut lines) = export();
+fn tampered(index: usize, forged: bool, change: fn(&mut ExportedEvent)) -> FailedCheck {
+    let (header, mut lines) = export();
     change(&mut lines[index]);
     if forged {
-        forge(&head, &mut lines);
+        forge(&header, &mut lines);
     }
-    verify(&head, lines).unwrap_err()
+    verify(&header, lines).unwrap_err()
 }
 
-type Change = fn(&mut Line);
+type Change = fn(&mut ExportedEvent);
 
 #[test]
 #[rustfmt::skip]
-fn a_tampered_line_is_found_by_what_binds_it() {
+fn tampered_event_fails_with_the_matching_code() {
     let table: &[(usize, &str, Change)] = &[
         (0, "seq", |l| l.seq = 2),
         (0, "type", |l| l.ty = "begin".into()),
@@ -131,15 +140,15 @@ fn a_tampered_line_is_found_by_what_binds_it() {
         (13, "fields", |l| l.node = Some(7)),
     ];
     for (row, (index, code, change)) in table.iter().enumerate() {
-        let broken = tampered(*index, false, *change);
-        let at = broken.seq == Some(*index as u64 + 1) || *code == "seq";
-        assert!(at && broken.code == *code, "row {row}: {broken:?}, not {code}");
+        let error = tampered(*index, false, *change);
+        let at = error.seq == Some(*index as u64 + 1) || *code == "seq";
+        assert!(at && error.code == *code, "row {row}: {error:?}, not {code}");
     }
 }
 
 #[test]
 #[rustfmt::skip]
-fn a_forged_chain_breaks_the_rules() {
+fn rehashed_forgery_fails_the_replay() {
     let table: &[(usize, &str, &str, Change)] = &[
         (0, "ends_at", "deadline", |l| l.ends_at = 99_000),
         (0, "price", "price", |l| l.price = 50),
@@ -175,16 +184,16 @@ fn a_forged_chain_breaks_the_rules() {
         (13, "actor", "cancelled by nobody", |l| (l.outcome, l.leader) = (Some("cancelled".into()), None)),
     ];
     for (row, (index, code, what, change)) in table.iter().enumerate() {
-        let broken = tampered(*index, true, *change);
-        let told = broken.seq == Some(*index as u64 + 1) && broken.what.contains(what);
-        assert!(told && broken.code == *code, "row {row}: {broken:?}, not {code}");
+        let error = tampered(*index, true, *change);
+        let matches = error.seq == Some(*index as u64 + 1) && error.detail.contains(what);
+        assert!(matches && error.code == *code, "row {row}: {error:?}, not {code}");
     }
 }
 
 #[test]
 #[rustfmt::skip]
-fn each_field_of_the_head_is_held_against_the_events() {
-    type Change = fn(&mut Head);
+fn each_header_field_is_checked_against_the_events() {
+    type Change = fn(&mut ExportHeader);
     let table: &[(Option<u64>, &str, Change)] = &[
         (Some(1), "hash", |h| h.auction = "cup".into()),
         (Some(1), "terms", |h| h.version = 2),
@@ -199,164 +208,174 @@ fn each_field_of_the_head_is_held_against_the_events() {
         (Some(1), "terms", |h| h.terms.time.rush.as_mut().unwrap().cut_per_raise_ppm = 1),
         (Some(1), "terms", |h| h.terms.time.rush.as_mut().unwrap().floor_ms = 3_000),
         (Some(1), "terms", |h| h.terms.time.rush = None),
-        (Some(1), "terms", |h| h.terms.time.soft_close = Some(soft())),
+        (Some(1), "terms", |h| h.terms.time.soft_close = Some(soft_close())),
         (Some(1), "terms", |h| h.terms.guests = true),
         (Some(1), "terms", |h| h.terms.pause_without_stream = true),
-        (Some(1), "reserve", |h| h.terms.reserve = Some(sealed(121))),
+        (Some(1), "reserve", |h| h.terms.reserve = Some(reserve_of(121))),
         (Some(1), "reserve", |h| h.terms.reserve.as_mut().unwrap().salt = [8; 32]),
         (None, "reserve", |h| h.terms.reserve = None),
         (None, "terms", |h| h.terms.increments.clear()),
-        (None, "phase", |h| h.shown.phase = "live".into()),
-        (None, "phase", |h| h.shown.phase = "over".into()),
-        (None, "outcome", |h| h.shown.outcome = Some("unsold".into())),
-        (None, "outcome", |h| h.shown.outcome = None),
-        (None, "seq", |h| h.shown.seq = 13),
-        (None, "price", |h| h.shown.price = 152),
-        (None, "least", |h| h.shown.least = 153),
-        (None, "leader", |h| h.shown.leader = Some("ann".into())),
-        (None, "leader", |h| h.shown.leader = None),
-        (None, "bids", |h| h.shown.bids = 4),
-        (None, "reserve_met", |h| h.shown.reserve_met = Some(false)),
-        (None, "reserve_met", |h| h.shown.reserve_met = None),
-        (None, "ends_at", |h| h.shown.ends_at = Some(35_921)),
-        (None, "ends_at", |h| h.shown.ends_at = None),
-        (None, "left_ms", |h| h.shown.left_ms = Some(0)),
-        (None, "start_at_ms", |h| h.shown.start_at_ms = Some(5)),
-        (None, "ct", |h| h.shown.ct = 35_919),
-        (None, "h", |h| h.shown.h[31] ^= 1),
+        (None, "phase", |h| h.claimed.phase = "live".into()),
+        (None, "phase", |h| h.claimed.phase = "over".into()),
+        (None, "outcome", |h| h.claimed.outcome = Some("unsold".into())),
+        (None, "outcome", |h| h.claimed.outcome = None),
+        (None, "seq", |h| h.claimed.seq = 13),
+        (None, "price", |h| h.claimed.price = 152),
+        (None, "least", |h| h.claimed.least = 153),
+        (None, "leader", |h| h.claimed.leader = Some("ann".into())),
+        (None, "leader", |h| h.claimed.leader = None),
+        (None, "bids", |h| h.claimed.bids = 4),
+        (None, "reserve_met", |h| h.claimed.reserve_met = Some(false)),
+        (None, "reserve_met", |h| h.claimed.reserve_met = None),
+        (None, "ends_at", |h| h.claimed.ends_at = Some(35_921)),
+        (None, "ends_at", |h| h.claimed.ends_at = None),
+        (None, "left_ms", |h| h.claimed.left_ms = Some(0)),
+        (None, "start_at_ms", |h| h.claimed.start_at_ms = Some(5)),
+        (None, "ct", |h| h.claimed.ct = 35_919),
+        (None, "h", |h| h.claimed.h[31] ^= 1),
     ];
     for (row, (seq, code, change)) in table.iter().enumerate() {
-        let (mut head, lines) = export();
-        change(&mut head);
-        let broken = verify(&head, lines).unwrap_err();
-        assert!(broken.seq == *seq && broken.code == *code, "row {row}: {broken:?}, not {code}");
+        let (mut header, lines) = export();
+        change(&mut header);
+        let error = verify(&header, lines).unwrap_err();
+        assert!(error.seq == *seq && error.code == *code, "row {row}: {error:?}, not {code}");
     }
 }
 
 /// The header is also checked for an auction that is not open yet, live or paused.
 #[test]
 #[rustfmt::skip]
-fn a_head_of_another_moment_is_held_against_its_events() {
-    type Change = fn(&mut Head);
+fn header_of_an_unfinished_auction_is_checked() {
+    type Change = fn(&mut ExportHeader);
     let table: &[(usize, &str, Change)] = &[
-        (0, "phase", |h| h.shown.phase = "live".into()),
-        (0, "start_at_ms", |h| h.shown.phase = "scheduled".into()),
-        (0, "price", |h| h.shown.price = 101),
-        (0, "bids", |h| h.shown.bids = 1),
-        (0, "ends_at", |h| h.shown.ends_at = Some(1)),
-        (1, "phase", |h| h.shown.phase = "paused".into()),
-        (1, "reserve_met", |h| h.shown.reserve_met = None),
-        (1, "reserve", |h| h.terms.reserve = Some(sealed(120))),
-        (7, "left_ms", |h| h.shown.left_ms = Some(24_921)),
-        (7, "left_ms", |h| h.shown.left_ms = None),
-        (7, "phase", |h| h.shown.phase = "live".into()),
+        (0, "phase", |h| h.claimed.phase = "live".into()),
+        (0, "start_at_ms", |h| h.claimed.phase = "scheduled".into()),
+        (0, "price", |h| h.claimed.price = 101),
+        (0, "bids", |h| h.claimed.bids = 1),
+        (0, "ends_at", |h| h.claimed.ends_at = Some(1)),
+        (1, "phase", |h| h.claimed.phase = "paused".into()),
+        (1, "reserve_met", |h| h.claimed.reserve_met = None),
+        (1, "reserve", |h| h.terms.reserve = Some(reserve_of(120))),
+        (7, "left_ms", |h| h.claimed.left_ms = Some(24_921)),
+        (7, "left_ms", |h| h.claimed.left_ms = None),
+        (7, "phase", |h| h.claimed.phase = "live".into()),
     ];
     let (_, lines) = export();
     for (row, (upto, code, change)) in table.iter().enumerate() {
-        let mut head = Bowl::sold().heads.into_iter().find(|head| head.shown.seq as usize == *upto).unwrap();
-        change(&mut head);
-        let broken = verify(&head, lines[..*upto].to_vec()).unwrap_err();
-        assert!(broken.code == *code, "row {row}: {broken:?}, not {code}");
+        let mut header = SampleAuction::sold().headers.into_iter().find(|header| header.claimed.seq as usize == *upto).unwrap();
+        change(&mut header);
+        let error = verify(&header, lines[..*upto].to_vec()).unwrap_err();
+        assert!(error.code == *code, "row {row}: {error:?}, not {code}");
     }
 }
 
 #[test]
-fn lines_that_are_missing_or_moved() {
-    let (head, lines) = export();
-    let refused = |lines: Vec<Line>| {
-        let broken = verify(&head, lines).unwrap_err();
-        (broken.seq, broken.code)
+fn missing_or_reordered_events_are_detected() {
+    let (header, lines) = export();
+    let rejected = |lines: Vec<ExportedEvent>| {
+        let error = verify(&header, lines).unwrap_err();
+        (error.seq, error.code)
     };
     for index in 0..13 {
         let next = Some(index as u64 + 2);
         let mut without = lines.clone();
         without.remove(index);
-        assert_eq!(refused(without), (next, "seq"), "without line {index}");
+        assert_eq!(rejected(without), (next, "seq"), "without line {index}");
         let mut swapped = lines.clone();
         swapped.swap(index, index + 1);
-        assert_eq!(refused(swapped), (next, "seq"), "{index} swapped with the next");
+        assert_eq!(rejected(swapped), (next, "seq"), "{index} swapped with the next");
         let mut twice = lines.clone();
         twice.insert(index, lines[index].clone());
-        assert_eq!(refused(twice), (Some(index as u64 + 1), "seq"), "{index} twice");
-        assert_eq!(refused(lines[..index].to_vec()), (None, "seq"), "cut off after {index}");
-        // Truncated, with the header's `seq`, `h` and `ct` adjusted to match: its other fields reveal it.
-        let mut back = head.clone();
-        let last = index.checked_sub(1).map(|last| &lines[last]);
-        back.shown.seq = index as u64;
-        (back.shown.h, back.shown.ct) = last.map_or(([0; 32], 0), |last| (last.h, last.ct));
-        let broken = verify(&back, lines[..index].to_vec()).unwrap_err();
-        let code = if index == 0 { "phase" } else { broken.code };
+        assert_eq!(rejected(twice), (Some(index as u64 + 1), "seq"), "{index} twice");
         assert_eq!(
-            (broken.seq, broken.code),
+            rejected(lines[..index].to_vec()),
+            (None, "seq"),
+            "cut off after {index}"
+        );
+        // Truncated, with the header's `seq`, `h` and `ct` adjusted to match: its other fields reveal it.
+        let mut back = header.clone();
+        let last = index.checked_sub(1).map(|last| &lines[last]);
+        back.claimed.seq = index as u64;
+        (back.claimed.h, back.claimed.ct) = last.map_or(([0; 32], 0), |last| (last.h, last.ct));
+        let error = verify(&back, lines[..index].to_vec()).unwrap_err();
+        let code = if index == 0 { "phase" } else { error.code };
+        assert_eq!(
+            (error.seq, error.code),
             (None, code),
             "cut off after {index}, and set back"
         );
-        assert!(["phase", "reserve"].contains(&broken.code), "{broken:?}");
+        assert!(["phase", "reserve"].contains(&error.code), "{error:?}");
     }
     let mut after = lines.clone();
-    after.push(Line {
+    after.push(ExportedEvent {
         seq: 15,
         ct: 40_000,
         amount: Some(900),
         price: 900,
         ..lines[1].clone()
     });
-    forge(&head, &mut after);
-    assert_eq!(refused(after), (Some(15), "time"), "after the close");
+    forge(&header, &mut after);
+    assert_eq!(rejected(after), (Some(15), "time"), "after the close");
 }
 
 #[test]
-fn a_sale_follows_from_the_reserve() {
+fn outcome_follows_from_the_reserve() {
     let table = [
         (None, 100, "sold"),
         (Some(150), 150, "sold"),
         (Some(150), 149, "unsold"),
     ];
     for (reserve, amount, outcome) in table {
-        let mut world = World::live(Terms {
-            reserve: reserve.map(sealed),
+        let mut fixture = TestShard::live(Terms {
+            reserve: reserve.map(reserve_of),
             ..rush_terms()
         });
-        world.one(10, command("a", "ann", Some("k"), Action::Bid { amount }));
-        world.beat(60_010);
-        let head = Head::from(&world.view());
-        let events = world.shard.events(&id("a"), 0, usize::MAX).unwrap();
-        let lines: Vec<Line> = events.iter().map(|event| Line::from(&**event)).collect();
-        let summary = verify(&head, lines).unwrap();
+        fixture.execute(10, command("a", "ann", Some("k"), Action::Bid { amount }));
+        fixture.tick(60_010);
+        let header = ExportHeader::from(&fixture.view());
+        let events = fixture.shard.events(&id("a"), 0, usize::MAX).unwrap();
+        let lines: Vec<ExportedEvent> = events.iter().map(|event| ExportedEvent::from(&**event)).collect();
+        let summary = verify(&header, lines).unwrap();
         assert_eq!(summary.outcome.as_deref(), Some(outcome), "{reserve:?} {amount}");
-        assert_eq!(summary.reserve, reserve.map_or(Reserved::None, Reserved::Opened));
+        assert_eq!(
+            summary.reserve,
+            reserve.map_or(ReserveDisclosure::None, ReserveDisclosure::Revealed)
+        );
     }
 }
 
 /// A cancelled auction keeps its reserve hidden, and the chain commits to who cancelled it.
 #[test]
-fn a_cancelled_one_is_verified() {
+fn cancelled_auction_verifies() {
     for live in [true, false] {
         let terms = Terms {
-            reserve: Some(sealed(150)),
+            reserve: Some(reserve_of(150)),
             ..rush_terms()
         };
-        let mut world = World::new();
-        world.one(
+        let mut fixture = TestShard::new();
+        fixture.execute(
             0,
             command("a", "seller", None, Action::Create(Box::new(definition(terms)))),
         );
         if live {
-            world.one(
+            fixture.execute(
                 1,
                 command("a", "seller", None, Action::Start { schedule_version: None }),
             );
         }
         let reason = String::new();
-        world.one(9, command("a", "op", Some("c"), Action::Cancel { reason }));
-        let head = Head::from(&world.view());
-        assert_eq!(head.terms.reserve, None);
-        let events = world.shard.events(&id("a"), 0, usize::MAX).unwrap();
-        let mut lines: Vec<Line> = events.iter().map(|event| Line::from(&**event)).collect();
-        let summary = verify(&head, lines.clone()).unwrap();
-        assert_eq!((summary.outcome.as_deref(), summary.bound), (Some("cancelled"), live));
-        assert_eq!(summary.reserve == Reserved::Sealed, live);
+        fixture.execute(9, command("a", "op", Some("c"), Action::Cancel { reason }));
+        let header = ExportHeader::from(&fixture.view());
+        assert_eq!(header.terms.reserve, None);
+        let events = fixture.shard.events(&id("a"), 0, usize::MAX).unwrap();
+        let mut lines: Vec<ExportedEvent> = events.iter().map(|event| ExportedEvent::from(&**event)).collect();
+        let summary = verify(&header, lines.clone()).unwrap();
+        assert_eq!(
+            (summary.outcome.as_deref(), summary.terms_committed),
+            (Some("cancelled"), live)
+        );
+        assert_eq!(summary.reserve == ReserveDisclosure::Committed, live);
         lines.last_mut().unwrap().actor = Some("seller".into());
-        assert_eq!(verify(&head, lines).unwrap_err().code, "digest");
+        assert_eq!(verify(&header, lines).unwrap_err().code, "digest");
     }
 }

@@ -1,26 +1,29 @@
 //! Tests of every cell of the phase table, of authorization, and of every field's bounds.
 
 use super::*;
-use crate::phase::{Door, Verb, enter, guard};
+use crate::phase::{Access, CommandKind, check_access, check_command};
 
 /// A shard whose auction `a` is in `phase`.
-fn in_phase(phase: Phase) -> World {
-    in_phase_by(1, phase)
+fn in_phase(phase: Phase) -> TestShard {
+    in_phase_with_rules(1, phase)
 }
 
 /// Version 3 for the commands that need it. Otherwise version 1, under which no auction is finalized.
-fn rules_of(verb: Verb) -> u32 {
-    if matches!(verb, Verb::AskIn | Verb::Stand | Verb::Freeze) {
-        terms::SINCE
+fn rules_of(kind: CommandKind) -> u32 {
+    if matches!(
+        kind,
+        CommandKind::RequestApproval | CommandKind::SetApproval | CommandKind::Freeze
+    ) {
+        terms::RULES_V3
     } else {
         1
     }
 }
 
-fn in_phase_by(rules: u32, phase: Phase) -> World {
-    let mut world = World::new();
-    world.shard.raise_rules(rules);
-    let mut seller = |action| assert_eq!(world.one(0, command("a", "seller", None, action)).outcome, Ok(()));
+fn in_phase_with_rules(rules: u32, phase: Phase) -> TestShard {
+    let mut fixture = TestShard::new();
+    fixture.shard.raise_rules(rules);
+    let mut seller = |action| assert_eq!(fixture.execute(0, command("a", "seller", None, action)).outcome, Ok(()));
     seller(Action::Create(Box::new(definition(rush_terms()))));
     match phase {
         Phase::Draft => {}
@@ -32,54 +35,54 @@ fn in_phase_by(rules: u32, phase: Phase) -> World {
         Phase::Closed(_) => seller(Action::Cancel { reason: String::new() }),
         _ => {}
     }
-    assert_eq!(world.view().phase, phase);
-    world
+    assert_eq!(fixture.view().phase, phase);
+    fixture
 }
 
 /// A sender and a command of this kind that only the phase could reject.
-fn fitting(verb: Verb, world: &World) -> (&'static str, Action) {
+fn valid_command(kind: CommandKind, fixture: &TestShard) -> (&'static str, Action) {
     let definition = Box::new(definition(rush_terms()));
-    match verb {
-        Verb::Create => ("seller", Action::Create(definition)),
-        Verb::Edit => (
+    match kind {
+        CommandKind::Create => ("seller", Action::Create(definition)),
+        CommandKind::Edit => (
             "seller",
             Action::Edit {
-                version: world.view().version,
+                version: fixture.view().version,
                 definition,
             },
         ),
-        Verb::Schedule => ("seller", Action::Schedule { start_wall_ms: 9 }),
-        Verb::Start => ("seller", Action::Start { schedule_version: None }),
-        Verb::Bid => ("ann", Action::Bid { amount: 100 }),
-        Verb::MaxBid => (
+        CommandKind::Schedule => ("seller", Action::Schedule { start_wall_ms: 9 }),
+        CommandKind::Start => ("seller", Action::Start { schedule_version: None }),
+        CommandKind::Bid => ("ann", Action::Bid { amount: 100 }),
+        CommandKind::MaxBid => (
             "ann",
             Action::MaxBid {
                 maximum: 100,
                 salt: [7; 32],
             },
         ),
-        Verb::Pause => ("seller", Action::Pause { for_ms: None }),
-        Verb::Freeze => ("op", Action::Pause { for_ms: None }),
-        Verb::Resume => ("seller", Action::Resume),
-        Verb::Extend => ("seller", Action::Extend { ms: 1 }),
-        Verb::Cancel => ("seller", Action::Cancel { reason: String::new() }),
-        Verb::StreamUp => (
+        CommandKind::Pause => ("seller", Action::Pause { for_ms: None }),
+        CommandKind::Freeze => ("op", Action::Pause { for_ms: None }),
+        CommandKind::Resume => ("seller", Action::Resume),
+        CommandKind::Extend => ("seller", Action::Extend { ms: 1 }),
+        CommandKind::Cancel => ("seller", Action::Cancel { reason: String::new() }),
+        CommandKind::StreamUp => (
             "system",
             Action::StreamUp {
                 node: 1,
                 stream: id("s"),
             },
         ),
-        Verb::StreamDown => ("system", Action::StreamDown { stream: id("s") }),
-        Verb::AskIn => ("ann", Action::AskIn),
-        Verb::Stand => (
+        CommandKind::StreamDown => ("system", Action::StreamDown { stream: id("s") }),
+        CommandKind::RequestApproval => ("ann", Action::RequestApproval),
+        CommandKind::SetApproval => (
             "seller",
-            Action::Stand {
-                who: id("ann"),
-                standing: Some(Standing::Barred { staff: false }),
+            Action::SetApproval {
+                bidder: id("ann"),
+                status: Some(ApprovalStatus::Banned { staff: false }),
             },
         ),
-        Verb::Delete => ("seller", Action::Delete { version: None }),
+        CommandKind::Delete => ("seller", Action::Delete { version: None }),
     }
 }
 
@@ -93,32 +96,32 @@ const PHASES: [Phase; 5] = [
 
 /// An independent copy of the phase table. Columns: draft, scheduled, live, paused, closed.
 #[rustfmt::skip]
-const WANT: [(Verb, [&str; 5]); 16] = [
-    (Verb::Create,     ["taken", "taken", "taken", "taken", "taken"]),
-    (Verb::Edit,       ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
-    (Verb::Schedule,   ["scheduled", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
-    (Verb::Start,      ["live", "live", "wrong_phase", "wrong_phase", "closed!"]),
-    (Verb::Bid,        ["not_open", "not_open", "live", "paused!", "closed!"]),
-    (Verb::MaxBid,     ["not_open", "not_open", "live", "paused!", "closed!"]),
-    (Verb::Pause,      ["wrong_phase", "wrong_phase", "paused", "wrong_phase", "closed!"]),
-    (Verb::Resume,     ["wrong_phase", "wrong_phase", "wrong_phase", "live", "closed!"]),
-    (Verb::Extend,     ["wrong_phase", "wrong_phase", "live", "wrong_phase", "closed!"]),
-    (Verb::Cancel,     ["closed", "closed", "closed", "closed", "closed!"]),
-    (Verb::StreamUp,   ["draft", "scheduled", "live", "paused", "closed"]),
-    (Verb::StreamDown, ["draft", "scheduled", "live", "paused", "closed"]),
-    (Verb::AskIn,      ["not_open", "scheduled", "live", "paused", "closed!"]),
-    (Verb::Stand,      ["draft", "scheduled", "live", "paused", "closed!"]),
-    (Verb::Freeze,     ["wrong_phase", "wrong_phase", "paused", "paused", "closed!"]),
-    (Verb::Delete,     ["closed", "wrong_phase", "wrong_phase", "wrong_phase", "closed!"]),
+const WANT: [(CommandKind, [&str; 5]); 16] = [
+    (CommandKind::Create,     ["taken", "taken", "taken", "taken", "taken"]),
+    (CommandKind::Edit,       ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
+    (CommandKind::Schedule,   ["scheduled", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
+    (CommandKind::Start,      ["live", "live", "wrong_phase", "wrong_phase", "closed!"]),
+    (CommandKind::Bid,        ["not_open", "not_open", "live", "paused!", "closed!"]),
+    (CommandKind::MaxBid,     ["not_open", "not_open", "live", "paused!", "closed!"]),
+    (CommandKind::Pause,      ["wrong_phase", "wrong_phase", "paused", "wrong_phase", "closed!"]),
+    (CommandKind::Resume,     ["wrong_phase", "wrong_phase", "wrong_phase", "live", "closed!"]),
+    (CommandKind::Extend,     ["wrong_phase", "wrong_phase", "live", "wrong_phase", "closed!"]),
+    (CommandKind::Cancel,     ["closed", "closed", "closed", "closed", "closed!"]),
+    (CommandKind::StreamUp,   ["draft", "scheduled", "live", "paused", "closed"]),
+    (CommandKind::StreamDown, ["draft", "scheduled", "live", "paused", "closed"]),
+    (CommandKind::RequestApproval,      ["not_open", "scheduled", "live", "paused", "closed!"]),
+    (CommandKind::SetApproval,      ["draft", "scheduled", "live", "paused", "closed!"]),
+    (CommandKind::Freeze,     ["wrong_phase", "wrong_phase", "paused", "paused", "closed!"]),
+    (CommandKind::Delete,     ["closed", "wrong_phase", "wrong_phase", "wrong_phase", "closed!"]),
 ];
 
 #[test]
-fn every_cell() {
-    for (verb, row) in WANT {
+fn every_cell_of_the_phase_table() {
+    for (kind, row) in WANT {
         for (phase, want) in PHASES.into_iter().zip(row) {
-            let mut world = in_phase_by(rules_of(verb), phase);
-            if verb == Verb::StreamDown {
-                world.one(
+            let mut fixture = in_phase_with_rules(rules_of(kind), phase);
+            if kind == CommandKind::StreamDown {
+                fixture.execute(
                     0,
                     command(
                         "a",
@@ -131,88 +134,88 @@ fn every_cell() {
                     ),
                 );
             }
-            let (before, digest) = (world.view(), world.shard.parts().auctions);
-            let (who, action) = fitting(verb, &world);
-            let verdict = world.one(0, command("a", who, None, action));
-            let after = world.view();
+            let (before, digest) = (fixture.view(), fixture.shard.snapshot().auctions);
+            let (who, action) = valid_command(kind, &fixture);
+            let verdict = fixture.execute(0, command("a", who, None, action));
+            let after = fixture.view();
             let cell = match verdict.outcome {
-                Ok(()) => after.phase.word().into(),
+                Ok(()) => after.phase.as_str().into(),
                 // `!` marks the two rejection codes that are also phase names.
-                Err(reason) if PHASES.iter().any(|p| p.word() == reason.code()) => format!("{}!", reason.code()),
+                Err(reason) if PHASES.iter().any(|p| p.as_str() == reason.code()) => format!("{}!", reason.code()),
                 Err(reason) => reason.code().to_string(),
             };
-            assert_eq!(cell, want, "{verb:?} in {phase:?}");
+            assert_eq!(cell, want, "{kind:?} in {phase:?}");
             assert_eq!(
                 verdict.outcome.is_ok(),
-                guard(phase, verb).is_ok(),
-                "{verb:?} in {phase:?}"
+                check_command(phase, kind).is_ok(),
+                "{kind:?} in {phase:?}"
             );
             if verdict.outcome.is_err() {
                 assert_eq!(
-                    (after, world.shard.parts().auctions),
+                    (after, fixture.shard.snapshot().auctions),
                     (before, digest),
                     "a refusal changes nothing"
                 );
             }
         }
     }
-    assert_eq!(WANT.map(|row| row.0), Verb::ALL);
+    assert_eq!(WANT.map(|row| row.0), CommandKind::ALL);
 }
 
 #[test]
-fn every_door() {
+fn every_cell_of_the_access_table() {
     // draft, scheduled, live, paused, closed
     let want = [
-        (Door::Publish, ["", "", "", "", "closed"]),
-        (Door::Watch, ["not_open", "", "", "", "closed"]),
-        (Door::Goods, ["", "", "", "", "closed"]),
-        (Door::House, ["", "", "", "", "closed"]),
+        (Access::Publish, ["", "", "", "", "closed"]),
+        (Access::Watch, ["not_open", "", "", "", "closed"]),
+        (Access::ItemMedia, ["", "", "", "", "closed"]),
+        (Access::Moderation, ["", "", "", "", "closed"]),
     ];
-    for (door, row) in want {
-        let got = PHASES.map(|phase| enter(phase, door).map_or_else(|reason| reason.code(), |()| ""));
-        assert_eq!(got, row, "{door:?}");
+    for (access, row) in want {
+        let got = PHASES.map(|phase| check_access(phase, access).map_or_else(|reason| reason.code(), |()| ""));
+        assert_eq!(got, row, "{access:?}");
     }
 }
 
 #[test]
-fn who_may() {
+fn commands_are_authorized_by_role() {
     // verb | seller | another seller | bidder | guest | operator | system
     #[rustfmt::skip]
     let table = [
-        (Phase::Draft, Verb::Edit,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Draft, Verb::Schedule,  ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Draft, Verb::Start,     ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Draft, Verb::Delete,    ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Live, Verb::Pause,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Paused, Verb::Resume,   ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Live, Verb::Extend,     ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Live, Verb::Cancel,     ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Live, Verb::StreamUp,   ["auth", "auth", "auth", "auth", "auth", "ok"]),
-        (Phase::Live, Verb::Bid,        ["own", "ok", "ok", "auth", "auth", "auth"]),
-        (Phase::Live, Verb::MaxBid,     ["own", "ok", "ok", "auth", "auth", "auth"]),
-        (Phase::Live, Verb::AskIn,      ["own", "ok", "ok", "auth", "auth", "auth"]),
-        (Phase::Live, Verb::Stand,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
-        (Phase::Paused, Verb::Freeze,   ["wrong_phase", "wrong_phase", "wrong_phase", "wrong_phase", "ok", "wrong_phase"]),
+        (Phase::Draft, CommandKind::Edit,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Draft, CommandKind::Schedule,  ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Draft, CommandKind::Start,     ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Draft, CommandKind::Delete,    ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Live, CommandKind::Pause,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Paused, CommandKind::Resume,   ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Live, CommandKind::Extend,     ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Live, CommandKind::Cancel,     ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Live, CommandKind::StreamUp,   ["auth", "auth", "auth", "auth", "auth", "ok"]),
+        (Phase::Live, CommandKind::Bid,        ["own", "ok", "ok", "auth", "auth", "auth"]),
+        (Phase::Live, CommandKind::MaxBid,     ["own", "ok", "ok", "auth", "auth", "auth"]),
+        (Phase::Live, CommandKind::RequestApproval,      ["own", "ok", "ok", "auth", "auth", "auth"]),
+        (Phase::Live, CommandKind::SetApproval,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
+        (Phase::Paused, CommandKind::Freeze,   ["wrong_phase", "wrong_phase", "wrong_phase", "wrong_phase", "ok", "wrong_phase"]),
     ];
-    for (phase, verb, row) in table {
+    for (phase, kind, row) in table {
         for (who, want) in ["seller", "seller2", "ann", "guest-1", "op", "system"]
             .into_iter()
             .zip(row)
         {
-            let mut world = in_phase_by(rules_of(verb), phase);
-            let (_, action) = fitting(verb, &world);
-            let verdict = world.one(0, command("a", who, None, action));
+            let mut fixture = in_phase_with_rules(rules_of(kind), phase);
+            let (_, action) = valid_command(kind, &fixture);
+            let verdict = fixture.execute(0, command("a", who, None, action));
             assert_eq!(
                 verdict.outcome.map_or_else(Reason::code, |()| "ok"),
                 want,
-                "{verb:?} by {who}"
+                "{kind:?} by {who}"
             );
         }
     }
 }
 
 #[test]
-fn who_may_create() {
+fn create_is_authorized_by_role() {
     for (who, want) in [
         ("seller", "ok"),
         ("seller2", "auth"),
@@ -222,32 +225,32 @@ fn who_may_create() {
         ("system", "ok"),
     ] {
         let create = command("a", who, None, Action::Create(Box::new(definition(rush_terms()))));
-        let verdict = World::new().one(0, create);
+        let verdict = TestShard::new().execute(0, create);
         assert_eq!(verdict.outcome.map_or_else(Reason::code, |()| "ok"), want, "{who}");
     }
 }
 
 #[test]
-fn unknown_auctions() {
-    let mut world = World::new();
-    for verb in Verb::ALL.into_iter().skip(2) {
-        let (who, action) = fitting(verb, &in_phase(Phase::Draft));
-        let verdict = world.one(7, command("nowhere", who, Some("k"), action));
+fn commands_on_unknown_auctions_are_not_found() {
+    let mut fixture = TestShard::new();
+    for kind in CommandKind::ALL.into_iter().skip(2) {
+        let (who, action) = valid_command(kind, &in_phase(Phase::Draft));
+        let verdict = fixture.execute(7, command("nowhere", who, Some("k"), action));
         assert_eq!(
-            (verdict.outcome, verdict.seq, verdict.ct),
-            (Err(Reason::NotFound), 0, Stamp(7)),
-            "{verb:?}"
+            (verdict.outcome, verdict.seq, verdict.shard_time),
+            (Err(Reason::NotFound), 0, ShardTime(7)),
+            "{kind:?}"
         );
     }
-    assert_eq!(world.shard.view(&id("nowhere")), None);
-    assert_eq!(world.shard.events(&id("nowhere"), 0, 9), None);
+    assert_eq!(fixture.shard.view(&id("nowhere")), None);
+    assert_eq!(fixture.shard.events(&id("nowhere"), 0, 9), None);
 }
 
 #[test]
 fn schedule_and_start_by_version() {
-    let mut world = in_phase(Phase::Scheduled);
-    let version = world.view().version;
-    assert_eq!(world.shard.scheduled().collect::<Vec<_>>(), [(id("a"), 5, version)]);
+    let mut fixture = in_phase(Phase::Scheduled);
+    let version = fixture.view().version;
+    assert_eq!(fixture.shard.scheduled().collect::<Vec<_>>(), [(id("a"), 5, version)]);
     let start = |version| {
         command(
             "a",
@@ -258,7 +261,7 @@ fn schedule_and_start_by_version() {
             },
         )
     };
-    assert_eq!(world.one(1, start(version - 1)).outcome, Err(Reason::Stale));
+    assert_eq!(fixture.execute(1, start(version - 1)).outcome, Err(Reason::Stale));
     // An edit keeps the schedule and makes a new version of it.
     let edit = Action::Edit {
         version,
@@ -267,46 +270,49 @@ fn schedule_and_start_by_version() {
             ..rush_terms()
         })),
     };
-    assert_eq!(world.one(1, command("a", "seller", None, edit.clone())).outcome, Ok(()));
     assert_eq!(
-        world.one(1, command("a", "seller", None, edit)).outcome,
+        fixture.execute(1, command("a", "seller", None, edit.clone())).outcome,
+        Ok(())
+    );
+    assert_eq!(
+        fixture.execute(1, command("a", "seller", None, edit)).outcome,
         Err(Reason::Stale)
     );
-    assert_eq!(world.one(1, start(version)).outcome, Err(Reason::Stale));
-    assert_eq!(world.one(2, start(version + 1)).outcome, Ok(()));
-    let view = world.view();
+    assert_eq!(fixture.execute(1, start(version)).outcome, Err(Reason::Stale));
+    assert_eq!(fixture.execute(2, start(version + 1)).outcome, Ok(()));
+    let view = fixture.view();
     assert_eq!(
-        (view.seq, view.price, view.least, view.ends_at),
-        (1, 7, 7, Some(Stamp(60_002)))
+        (view.seq, view.price, view.min_next_bid, view.ends_at),
+        (1, 7, 7, Some(ShardTime(60_002)))
     );
-    assert_eq!(world.shard.scheduled().count(), 0);
+    assert_eq!(fixture.shard.scheduled().count(), 0);
     // A duplicate from a leader that had not applied the first start yet.
-    assert_eq!(world.one(3, start(version + 1)).outcome, Err(Reason::WrongPhase));
+    assert_eq!(fixture.execute(3, start(version + 1)).outcome, Err(Reason::WrongPhase));
 }
 
 #[test]
 fn a_cancel_before_the_start_is_the_only_event() {
-    let mut world = in_phase(Phase::Scheduled);
+    let mut fixture = in_phase(Phase::Scheduled);
     assert_eq!(
-        world
-            .one(9, command("a", "seller", None, Action::Cancel { reason: "no".into() }))
+        fixture
+            .execute(9, command("a", "seller", None, Action::Cancel { reason: "no".into() }))
             .outcome,
         Ok(())
     );
-    let view = world.view();
+    let view = fixture.view();
     assert_eq!(
         (view.seq, view.ends_at, view.start_wall_ms),
-        (1, Some(Stamp(9)), Some(5))
+        (1, Some(ShardTime(9)), Some(5))
     );
     assert!(!view.is_private(), "it was announced");
-    assert_eq!(world.log(), ["close@9"]);
-    assert!(!world.shard.has_timers() && world.shard.scheduled().count() == 0);
+    assert_eq!(fixture.log(), ["close@9"]);
+    assert!(!fixture.shard.has_timers() && fixture.shard.scheduled().count() == 0);
 }
 
 /// A retried delete succeeds, any other delete gets `not_found`, and the id cannot be reused.
 #[test]
-fn a_draft_that_is_deleted_leaves_only_its_id() {
-    let mut world = in_phase_by(terms::SINCE, Phase::Draft);
+fn deleted_draft_leaves_a_tombstone() {
+    let mut fixture = in_phase_with_rules(terms::RULES_V3, Phase::Draft);
     // at | actor | command id | version seen | outcome
     for (at, who, key, version, want) in [
         (1, "ann", "k", None, "auth"),
@@ -318,30 +324,30 @@ fn a_draft_that_is_deleted_leaves_only_its_id() {
         (700_000, "seller", "k", Some(1), "ok"),
         (700_000, "op", "m", None, "not_found"),
     ] {
-        let verdict = world.one(at, command("a", who, Some(key), Action::Delete { version }));
+        let verdict = fixture.execute(at, command("a", who, Some(key), Action::Delete { version }));
         let got = verdict.outcome.map_or_else(Reason::code, |()| "ok");
         assert_eq!(got, want, "{who}, {key} at {at}");
     }
-    assert_eq!(world.shard.settled_count(), 1);
+    assert_eq!(fixture.shard.finalized_count(), 1);
     let create = Action::Create(Box::new(definition(rush_terms())));
-    let verdict = world.one(700_000, command("a", "seller", Some("n"), create));
+    let verdict = fixture.execute(700_000, command("a", "seller", Some("n"), create));
     assert_eq!(verdict.outcome, Err(Reason::Taken));
-    assert!(world.view().definition.is_deleted());
-    let kept = format!("{:?}", world.shard.parts());
+    assert!(fixture.view().definition.is_deleted());
+    let kept = format!("{:?}", fixture.shard.snapshot());
     assert!(!kept.contains("bowl"), "{kept}");
 }
 
 #[test]
 fn definitions_and_schedules_are_changes_without_events() {
-    let mut world = World::new();
+    let mut fixture = TestShard::new();
     let mut changed = |action| {
-        let commands = vec![Stamped {
-            arrived: Stamp(0),
+        let commands = vec![TimedCommand {
+            arrived: ShardTime(0),
             command: command("a", "seller", None, action),
         }];
-        let done = world.entry(Entry {
+        let done = fixture.apply(ShardEntry {
             commands,
-            ..Entry::default()
+            ..ShardEntry::default()
         });
         (done.changed.len(), done.events.len())
     };
@@ -387,12 +393,12 @@ fn every_bound_of_a_definition() {
         ("increments", |d| d.terms.increments = vec![(0, 6), (100, 4)]), // next bid: 105 at 99, 104 at 100
         ("", |d| d.terms.increments = (0..32).map(|i| (i, 1)).collect()),
         ("increments", |d| d.terms.increments = (0..33).map(|i| (i, 1)).collect()),
-        ("reserve", |d| d.terms.reserve = Some(sealed(u64::MAX))),
+        ("reserve", |d| d.terms.reserve = Some(reserve_of(u64::MAX))),
         ("", |d| d.terms.buy_now = Some(100)),
         ("buy_now", |d| d.terms.buy_now = Some(99)),
         ("buy_now", |d| d.terms.buy_now = Some(money::MONEY_MAX + 1)),
-        ("", |d| (d.terms.buy_now, d.terms.reserve) = (Some(500), Some(sealed(500)))),
-        ("buy_now", |d| (d.terms.buy_now, d.terms.reserve) = (Some(500), Some(sealed(501)))),
+        ("", |d| (d.terms.buy_now, d.terms.reserve) = (Some(500), Some(reserve_of(500)))),
+        ("buy_now", |d| (d.terms.buy_now, d.terms.reserve) = (Some(500), Some(reserve_of(501)))),
         ("buy_now", |d| (d.terms.buy_now, d.terms.start_price) = (Some(0), 0)),
         ("", |d| d.terms.approval = true),
         ("duration_ms", |d| d.terms.duration_ms = 999),
@@ -401,27 +407,27 @@ fn every_bound_of_a_definition() {
         ("rush.cut_ppm_max", |d| d.terms.time.rush.as_mut().unwrap().cut_ppm_max = 900_001),
         ("rush.cut_per_raise_ppm", |d| d.terms.time.rush.as_mut().unwrap().cut_per_raise_ppm = u64::MAX),
         ("rush.floor_ms", |d| d.terms.time.rush.as_mut().unwrap().floor_ms = 2_999),
-        ("", |d| d.terms.time = TimeRule { rush: None, soft_close: Some(soft()) }),
-        ("soft_close.window_ms", |d| d.terms.time.soft_close = Some(terms::SoftClose { window_ms: 999, ..soft() })),
-        ("soft_close.reset_to_ms", |d| d.terms.time.soft_close = Some(terms::SoftClose { reset_to_ms: 9_999, ..soft() })),
-        ("soft_close.extensions_max", |d| d.terms.time.soft_close = Some(terms::SoftClose { extensions_max: 0, ..soft() })),
+        ("", |d| d.terms.time = TimeRule { rush: None, soft_close: Some(soft_close()) }),
+        ("soft_close.window_ms", |d| d.terms.time.soft_close = Some(terms::SoftClose { window_ms: 999, ..soft_close() })),
+        ("soft_close.reset_to_ms", |d| d.terms.time.soft_close = Some(terms::SoftClose { reset_to_ms: 9_999, ..soft_close() })),
+        ("soft_close.extensions_max", |d| d.terms.time.soft_close = Some(terms::SoftClose { extensions_max: 0, ..soft_close() })),
     ];
     for (row, (field, change)) in table.iter().enumerate() {
         let mut changed = definition(rush_terms());
         change(&mut changed);
         assert_eq!(
-            changed.validate().map_or_else(|wrong| wrong.field, |()| ""),
+            changed.validate().map_or_else(|error| error.field, |()| ""),
             *field,
             "row {row}"
         );
-        let since = changed.terms.since();
+        let since = changed.terms.min_rules_version();
         let create = command("a", "seller", None, Action::Create(Box::new(changed)));
-        for rules in [1, terms::SINCE] {
-            let mut world = World::new();
-            world.shard.raise_rules(rules);
+        for rules in [1, terms::RULES_V3] {
+            let mut fixture = TestShard::new();
+            fixture.shard.raise_rules(rules);
             let fits = field.is_empty() && since <= rules;
             assert_eq!(
-                world.one(0, create.clone()).outcome.is_ok(),
+                fixture.execute(0, create.clone()).outcome.is_ok(),
                 fits,
                 "row {row} by rules {rules}"
             );
@@ -431,7 +437,7 @@ fn every_bound_of_a_definition() {
 
 /// With a valid increment table, the minimum next bid never decreases as the price rises.
 #[test]
-fn a_ladder_never_falls() {
+fn minimum_next_bid_never_decreases() {
     let terms = Terms {
         increments: vec![(0, 5), (100, 4), (110, 50), (200, 10), (260, 1)],
         ..rush_terms()
@@ -441,8 +447,8 @@ fn a_ladder_never_falls() {
         ..rush_terms()
     };
     assert!(terms.validate().is_err() && valid.validate().is_ok());
-    assert!((0..300).all(|price| valid.above(price) <= valid.above(price + 1)));
-    assert!((0..300).any(|price| terms.above(price) > terms.above(price + 1)));
+    assert!((0..300).all(|price| valid.one_increment_above(price) <= valid.one_increment_above(price + 1)));
+    assert!((0..300).any(|price| terms.one_increment_above(price) > terms.one_increment_above(price + 1)));
     assert_eq!(
         [0, 99, 100, 109, 110, u64::MAX].map(|price| valid.increment(price)),
         [5, 5, 4, 4, 50, 50]

@@ -16,7 +16,7 @@ mod table;
 mod third;
 mod watermark;
 
-use crate::shard::Done;
+use crate::shard::ApplyOutput;
 use crate::terms::{Rush, SoftClose};
 use crate::*;
 pub(crate) use std::{
@@ -69,11 +69,11 @@ pub(crate) fn rush_terms() -> Terms {
 }
 
 /// A reserve with a fixed salt.
-pub(crate) fn sealed(amount: Money) -> Reserve {
+pub(crate) fn reserve_of(amount: Money) -> Reserve {
     Reserve { amount, salt: [7; 32] }
 }
 
-pub(crate) fn soft() -> SoftClose {
+pub(crate) fn soft_close() -> SoftClose {
     SoftClose {
         window_ms: 10_000,
         reset_to_ms: 15_000,
@@ -86,7 +86,7 @@ pub(crate) fn definition(terms: Terms) -> Definition {
         seller: id("seller"),
         title: "A bowl".into(),
         description: String::new(),
-        again_of: None,
+        relist_of: None,
         terms,
     }
 }
@@ -102,75 +102,78 @@ pub(crate) fn command(auction: &str, who: &str, key: Option<&str>, action: Actio
 }
 
 /// A shard, and the last entry number of its only leader epoch.
-pub(crate) struct World {
+pub(crate) struct TestShard {
     pub(crate) shard: Shard,
-    pub(crate) n: u64,
+    pub(crate) entry_seq: u64,
 }
 
-impl World {
-    pub(crate) fn new() -> World {
-        World::with(Limits::default())
+impl TestShard {
+    pub(crate) fn new() -> TestShard {
+        TestShard::with_limits(RejectionLimits::default())
     }
 
-    pub(crate) fn with(limits: Limits) -> World {
-        World {
+    pub(crate) fn with_limits(limits: RejectionLimits) -> TestShard {
+        TestShard {
             shard: Shard::new(limits),
-            n: 0,
+            entry_seq: 0,
         }
     }
 
     /// A shard with one live auction `a` that opened at 0.
-    pub(crate) fn live(terms: Terms) -> World {
-        World::live_by(1, terms)
+    pub(crate) fn live(terms: Terms) -> TestShard {
+        TestShard::live_with_rules(1, terms)
     }
 
     /// Like `live`, with the given rules version.
-    pub(crate) fn live_by(rules: u32, terms: Terms) -> World {
-        let mut world = World::new();
-        world.shard.raise_rules(rules);
+    pub(crate) fn live_with_rules(rules: u32, terms: Terms) -> TestShard {
+        let mut fixture = TestShard::new();
+        fixture.shard.raise_rules(rules);
         let create = command("a", "seller", None, Action::Create(Box::new(definition(terms))));
-        assert_eq!(world.one(0, create).outcome, Ok(()));
+        assert_eq!(fixture.execute(0, create).outcome, Ok(()));
         assert_eq!(
-            world
-                .one(
+            fixture
+                .execute(
                     0,
                     command("a", "seller", None, Action::Start { schedule_version: None })
                 )
                 .outcome,
             Ok(())
         );
-        world
+        fixture
     }
 
     /// Applies an entry with the next number.
-    pub(crate) fn entry(&mut self, entry: Entry) -> Done {
-        self.n += 1;
-        match self.shard.apply(&Entry { n: self.n, ..entry }) {
-            Applied::Done(done) => done,
-            Applied::Void => panic!("void"),
+    pub(crate) fn apply(&mut self, entry: ShardEntry) -> ApplyOutput {
+        self.entry_seq += 1;
+        match self.shard.apply(&ShardEntry {
+            seq: self.entry_seq,
+            ..entry
+        }) {
+            ApplyResult::Applied(done) => done,
+            ApplyResult::Void => panic!("void"),
         }
     }
 
     /// Applies an entry that contains only this command.
-    pub(crate) fn one(&mut self, at: u64, command: Command) -> Verdict {
-        let commands = vec![Stamped {
-            arrived: Stamp(at),
+    pub(crate) fn execute(&mut self, at: u64, command: Command) -> Verdict {
+        let commands = vec![TimedCommand {
+            arrived: ShardTime(at),
             command,
         }];
-        self.entry(Entry {
-            at: Stamp(at),
+        self.apply(ShardEntry {
+            at: ShardTime(at),
             commands,
-            ..Entry::default()
+            ..ShardEntry::default()
         })
         .verdicts
         .remove(0)
     }
 
     /// Applies a tick entry, which only advances the clock.
-    pub(crate) fn beat(&mut self, at: u64) -> Done {
-        self.entry(Entry {
-            at: Stamp(at),
-            ..Entry::default()
+    pub(crate) fn tick(&mut self, at: u64) -> ApplyOutput {
+        self.apply(ShardEntry {
+            at: ShardTime(at),
+            ..ShardEntry::default()
         })
     }
 
@@ -183,15 +186,15 @@ impl World {
         let events = self.shard.events(&id("a"), 0, usize::MAX).expect("auction a");
         events
             .iter()
-            .map(|event| format!("{}@{}", event.kind.ty(), event.ct.0))
+            .map(|event| format!("{}@{}", event.kind.type_name(), event.shard_time.0))
             .collect()
     }
 }
 
 /// A deterministic random number generator (splitmix64).
-pub(crate) struct Dice(pub(crate) u64);
+pub(crate) struct Rng(pub(crate) u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -222,6 +225,6 @@ pub(crate) fn seeds(count: u64) -> impl Iterator<Item = u64> {
 }
 
 /// The command that replays a failing seed.
-pub(crate) fn replay(seed: u64, test: &str) -> String {
+pub(crate) fn replay_hint(seed: u64, test: &str) -> String {
     format!("replay: AUCTION_SEED={seed} cargo test -p auction {test}")
 }

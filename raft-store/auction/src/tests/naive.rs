@@ -6,9 +6,9 @@
 use super::*;
 
 #[derive(Default)]
-struct Naive {
+struct NaiveAuction {
     /// From rules version 3, a maximum that covers the reserve raises the price to it.
-    lifts: bool,
+    raises_to_reserve: bool,
     live: bool,
     paused: Option<(u128, Option<u128>)>,
     closed: bool,
@@ -20,7 +20,7 @@ struct Naive {
     log: Vec<String>,
 }
 
-impl Naive {
+impl NaiveAuction {
     fn emit(&mut self, ct: u128, ty: &str) {
         let leader = self.leader.as_deref().unwrap_or("-");
         self.log
@@ -59,7 +59,7 @@ impl Naive {
         self.emit(now, "resume");
     }
 
-    fn judge(&mut self, terms: &Terms, now: u128, who: &str, action: &Action) -> &'static str {
+    fn execute(&mut self, terms: &Terms, now: u128, who: &str, action: &Action) -> &'static str {
         if self.closed {
             return "closed";
         }
@@ -88,12 +88,12 @@ impl Naive {
         "ok"
     }
 
-    fn bid(&mut self, terms: &Terms, now_is: u128, who: &str, named: u128, proxy: bool) -> &'static str {
-        if named > u128::from(money::MONEY_MAX) {
+    fn bid(&mut self, terms: &Terms, now_is: u128, who: &str, requested: u128, proxy: bool) -> &'static str {
+        if requested > u128::from(money::MONEY_MAX) {
             return "too_big";
         }
         if let Some(now) = terms.buy_now
-            && named >= u128::from(now)
+            && requested >= u128::from(now)
         {
             (self.price, self.maximum, self.ends_at) = (now.into(), now.into(), now_is);
             self.leader = Some(who.to_string());
@@ -101,11 +101,11 @@ impl Naive {
             return "ok";
         }
         if self.leader.as_deref() == Some(who) {
-            if !proxy || named <= self.maximum {
+            if !proxy || requested <= self.maximum {
                 return "leading";
             }
-            self.maximum = named;
-            self.lift(terms);
+            self.maximum = requested;
+            self.raise_to_reserve(terms);
             self.emit(now_is, "raise");
             return "ok";
         }
@@ -113,39 +113,39 @@ impl Naive {
         let least = if first {
             u128::from(terms.start_price).max(1)
         } else {
-            Naive::step(terms, self.price)
+            NaiveAuction::step(terms, self.price)
         };
-        if named < least.min(terms.buy_now.map_or(least, u128::from)) {
+        if requested < least.min(terms.buy_now.map_or(least, u128::from)) {
             return "low";
         }
         let before = self.price;
-        if !first && named <= self.maximum {
-            self.price = self.maximum.min(Naive::step(terms, named));
+        if !first && requested <= self.maximum {
+            self.price = self.maximum.min(NaiveAuction::step(terms, requested));
         } else {
             let over = if first {
                 least
             } else {
-                least.max(Naive::step(terms, self.maximum))
+                least.max(NaiveAuction::step(terms, self.maximum))
             };
-            self.price = if proxy && over < named { over } else { named };
-            (self.leader, self.maximum) = (Some(who.to_string()), named);
+            self.price = if proxy && over < requested { over } else { requested };
+            (self.leader, self.maximum) = (Some(who.to_string()), requested);
         }
-        self.lift(terms);
-        self.move_end(terms, now_is, before);
+        self.raise_to_reserve(terms);
+        self.move_deadline(terms, now_is, before);
         self.emit(now_is, "bid");
         "ok"
     }
 
-    fn lift(&mut self, terms: &Terms) {
+    fn raise_to_reserve(&mut self, terms: &Terms) {
         if let Some(reserve) = terms.reserve
-            && self.lifts
+            && self.raises_to_reserve
             && u128::from(reserve.amount) <= self.maximum
         {
             self.price = self.price.max(reserve.amount.into());
         }
     }
 
-    fn move_end(&mut self, terms: &Terms, now: u128, before: u128) {
+    fn move_deadline(&mut self, terms: &Terms, now: u128, before: u128) {
         let mut left = self.ends_at - now;
         if let Some(rush) = terms.time.rush {
             let raise = (self.price - before) * u128::from(rush.cut_per_raise_ppm) / before.max(1);
@@ -163,62 +163,62 @@ impl Naive {
     }
 }
 
-fn terms(dice: &mut Dice) -> Terms {
+fn terms(rng: &mut Rng) -> Terms {
     let rush = Rush {
-        cut_ppm_max: dice.below(900_001),
-        cut_per_raise_ppm: *dice.pick(&[0, 300_000, 2_000_000, 8_000_000, 1_000_000_000]),
-        floor_ms: *dice.pick(&[3_000, 5_000, 20_000]),
+        cut_ppm_max: rng.below(900_001),
+        cut_per_raise_ppm: *rng.pick(&[0, 300_000, 2_000_000, 8_000_000, 1_000_000_000]),
+        floor_ms: *rng.pick(&[3_000, 5_000, 20_000]),
     };
-    let window = 1_000 + dice.below(4_000);
+    let window = 1_000 + rng.below(4_000);
     let soft = SoftClose {
         window_ms: window,
-        reset_to_ms: window + dice.below(3_000),
-        extensions_max: 1 + dice.below(4) as u32,
+        reset_to_ms: window + rng.below(3_000),
+        extensions_max: 1 + rng.below(4) as u32,
     };
     Terms {
-        start_price: *dice.pick(&[0, 1, 40, 999, money::MONEY_MAX - 500]),
-        increments: dice
+        start_price: *rng.pick(&[0, 1, 40, 999, money::MONEY_MAX - 500]),
+        increments: rng
             .pick(&[vec![(0, 1)], vec![(0, 1), (50, 5), (500, 25)], vec![(0, 100)]])
             .clone(),
-        reserve: dice.pick(&[None, Some(60), Some(5_000)]).map(sealed),
-        duration_ms: 1_000 + dice.below(30_000),
+        reserve: rng.pick(&[None, Some(60), Some(5_000)]).map(reserve_of),
+        duration_ms: 1_000 + rng.below(30_000),
         time: TimeRule {
-            rush: (!dice.one_in(3)).then_some(rush),
-            soft_close: (!dice.one_in(3)).then_some(soft),
+            rush: (!rng.one_in(3)).then_some(rush),
+            soft_close: (!rng.one_in(3)).then_some(soft),
         },
         ..rush_terms()
     }
 }
 
-fn action(dice: &mut Dice, price: u64) -> (&'static str, Action) {
-    let near = (price + dice.below(60)).saturating_sub(5);
-    let amount = *dice.pick(&[
+fn action(rng: &mut Rng, price: u64) -> (&'static str, Action) {
+    let near = (price + rng.below(60)).saturating_sub(5);
+    let amount = *rng.pick(&[
         near,
         near,
         near,
         near * 2,
-        dice.0 % 3,
+        rng.0 % 3,
         money::MONEY_MAX,
         money::MONEY_MAX + 1,
         u64::MAX,
     ]);
-    let who = *dice.pick(&["ann", "bob", "cyd"]);
-    match dice.below(30) {
+    let who = *rng.pick(&["ann", "bob", "cyd"]);
+    match rng.below(30) {
         0 => ("seller", Action::Pause { for_ms: None }),
         1 => (
             "seller",
             Action::Pause {
-                for_ms: Some(1_000 + dice.below(3_000)),
+                for_ms: Some(1_000 + rng.below(3_000)),
             },
         ),
         2..=4 => ("seller", Action::Resume),
         5 => (
             "seller",
             Action::Extend {
-                ms: 1 + dice.below(5_000),
+                ms: 1 + rng.below(5_000),
             },
         ),
-        6 if dice.one_in(8) => ("seller", Action::Cancel { reason: String::new() }),
+        6 if rng.one_in(8) => ("seller", Action::Cancel { reason: String::new() }),
         6..=15 => (
             who,
             Action::MaxBid {
@@ -231,49 +231,55 @@ fn action(dice: &mut Dice, price: u64) -> (&'static str, Action) {
 }
 
 #[test]
-fn the_same_as_the_naive_auction() {
+fn shard_matches_the_naive_model() {
     for seed in seeds(10_000) {
-        let dice = &mut Dice(seed);
+        let rng = &mut Rng(seed);
         let rules = 1 + (seed % 3) as u32;
-        let mut terms = terms(dice);
-        if rules >= crate::terms::SINCE && terms.reserve.is_none() {
-            terms.buy_now = dice.one_in(2).then(|| terms.start_price + 1 + dice.below(400));
+        let mut terms = terms(rng);
+        if rules >= crate::terms::RULES_V3 && terms.reserve.is_none() {
+            terms.buy_now = rng.one_in(2).then(|| terms.start_price + 1 + rng.below(400));
         }
-        let mut world = World::live_by(rules, terms.clone());
-        let mut naive = Naive {
-            lifts: rules >= crate::terms::SINCE,
+        let mut fixture = TestShard::live_with_rules(rules, terms.clone());
+        let mut naive = NaiveAuction {
+            raises_to_reserve: rules >= crate::terms::RULES_V3,
             live: true,
             ends_at: terms.duration_ms.into(),
-            ..Naive::default()
+            ..NaiveAuction::default()
         };
         naive.price = terms.start_price.into();
         naive.emit(0, "open");
         let mut now = 0;
         for _ in 0..60 {
-            now += *dice.pick(&[0, 0, 1, 50, 400, 1_000, 3_000]);
-            if dice.one_in(10)
-                && let Some(due) = world.shard.next_deadline()
+            now += *rng.pick(&[0, 0, 1, 50, 400, 1_000, 3_000]);
+            if rng.one_in(10)
+                && let Some(due) = fixture.shard.next_deadline()
             {
-                now = now.max(due.0 - dice.below(2));
+                now = now.max(due.0 - rng.below(2));
             }
-            let (who, action) = action(dice, world.view().price);
+            let (who, action) = action(rng, fixture.view().price);
             naive.run(&terms, now.into());
-            let want = naive.judge(&terms, now.into(), who, &action);
-            let verdict = world.one(now, command("a", who, None, action.clone()));
+            let want = naive.execute(&terms, now.into(), who, &action);
+            let verdict = fixture.execute(now, command("a", who, None, action.clone()));
             let got = verdict.outcome.map_or_else(Reason::code, |()| "ok");
-            assert_eq!(got, want, "{who} {action:?} at {now}; {}", replay(seed, "naive"));
+            assert_eq!(got, want, "{who} {action:?} at {now}; {}", replay_hint(seed, "naive"));
         }
-        world.beat(now + 500_000_000);
+        fixture.tick(now + 500_000_000);
         naive.run(&terms, (now + 500_000_000).into());
-        let events = world.shard.events(&id("a"), 0, usize::MAX).unwrap();
+        let events = fixture.shard.events(&id("a"), 0, usize::MAX).unwrap();
         let line = |e: &std::sync::Arc<Event>| {
             let leader = e.leader.as_ref().map_or("-".to_string(), Id::to_string);
-            format!("{}@{} {} {leader} {}", e.kind.ty(), e.ct.0, e.price, e.ends_at.0)
+            format!(
+                "{}@{} {} {leader} {}",
+                e.kind.type_name(),
+                e.shard_time.0,
+                e.price,
+                e.ends_at.0
+            )
         };
         let got: Vec<_> = events.iter().map(line).collect();
-        assert_eq!(got, naive.log, "{}", replay(seed, "naive"));
-        let lines = events.iter().map(|event| verify::Line::from(&**event));
-        let verified = verify::verify(&verify::Head::from(&world.view()), lines);
-        assert!(verified.is_ok(), "{verified:?}; {}", replay(seed, "naive"));
+        assert_eq!(got, naive.log, "{}", replay_hint(seed, "naive"));
+        let lines = events.iter().map(|event| verify::ExportedEvent::from(&**event));
+        let verified = verify::verify(&verify::ExportHeader::from(&fixture.view()), lines);
+        assert!(verified.is_ok(), "{verified:?}; {}", replay_hint(seed, "naive"));
     }
 }

@@ -6,32 +6,32 @@ fn bid(who: &str, key: &str, amount: u64) -> Command {
     command("a", who, Some(key), Action::Bid { amount })
 }
 
-fn small() -> Limits {
-    Limits {
-        refusals_max: 3,
-        refusals_ms: 1_000,
+fn small() -> RejectionLimits {
+    RejectionLimits {
+        per_actor_max: 3,
+        retention_ms: 1_000,
     }
 }
 
-fn live(limits: Limits) -> World {
-    let mut world = World::with(limits);
+fn live(limits: RejectionLimits) -> TestShard {
+    let mut fixture = TestShard::with_limits(limits);
     let create = command(
         "a",
         "seller",
         Some("c"),
         Action::Create(Box::new(definition(rush_terms()))),
     );
-    world.one(0, create);
-    world.one(
+    fixture.execute(0, create);
+    fixture.execute(
         0,
         command("a", "seller", Some("s"), Action::Start { schedule_version: None }),
     );
-    world
+    fixture
 }
 
 #[test]
-fn the_first_verdict_comes_again() {
-    let mut world = live(Limits::default());
+fn retry_gets_the_original_verdict() {
+    let mut fixture = live(RejectionLimits::default());
     let rows = [
         ("accepted", bid("ann", "k1", 100)),
         ("low", bid("bob", "k1", 100)),
@@ -52,46 +52,47 @@ fn the_first_verdict_comes_again() {
             ),
         ),
     ];
-    let first = rows.clone().map(|(_, command)| world.one(10, command));
+    let first = rows.clone().map(|(_, command)| fixture.execute(10, command));
     // Change the state, then retry every command, both through `known` and through the log.
-    world.one(20, bid("cyd", "k1", 500));
-    world.one(30, command("a", "op", None, Action::Cancel { reason: String::new() }));
-    let seq = world.view().seq;
+    fixture.execute(20, bid("cyd", "k1", 500));
+    fixture.execute(30, command("a", "op", None, Action::Cancel { reason: String::new() }));
+    let seq = fixture.view().seq;
     for ((name, command), first) in rows.into_iter().zip(first) {
         let body = body_hash(&command.action);
-        let known = world
-            .shard
-            .known(&command.auction, &command.actor.id, command.id.as_ref().unwrap(), body);
-        let again = world.one(40, command);
+        let known =
+            fixture
+                .shard
+                .lookup_command(&command.auction, &command.actor.id, command.id.as_ref().unwrap(), body);
+        let again = fixture.execute(40, command);
         assert_eq!(
             again,
             Verdict {
-                dup: true,
+                duplicate: true,
                 ..first.clone()
             },
             "{name}"
         );
-        assert_eq!(known, Some(Known::Verdict(again)), "{name}");
+        assert_eq!(known, Some(DedupResult::Duplicate(again)), "{name}");
     }
-    assert_eq!(world.view().seq, seq);
+    assert_eq!(fixture.view().seq, seq);
 }
 
 #[test]
-fn another_body_under_a_known_id() {
-    let mut world = live(Limits::default());
-    world.one(1, bid("ann", "k", 100));
-    world.one(1, bid("bob", "k", 100)); // rejected, not a duplicate: keys are per actor
+fn reused_id_with_another_body_is_rejected() {
+    let mut fixture = live(RejectionLimits::default());
+    fixture.execute(1, bid("ann", "k", 100));
+    fixture.execute(1, bid("bob", "k", 100)); // rejected, not a duplicate: keys are per actor
     for who in ["ann", "bob"] {
         let other = bid(who, "k", 777);
-        let verdict = world.one(2, other.clone());
+        let verdict = fixture.execute(2, other.clone());
         assert_eq!(
-            (verdict.outcome, verdict.seq, verdict.dup),
+            (verdict.outcome, verdict.seq, verdict.duplicate),
             (Err(Reason::DupBody), 2, false)
         );
-        let known = world
+        let known = fixture
             .shard
-            .known(&id("a"), &id(who), &id("k"), body_hash(&other.action));
-        assert_eq!(known, Some(Known::OtherBody(verdict)));
+            .lookup_command(&id("a"), &id(who), &id("k"), body_hash(&other.action));
+        assert_eq!(known, Some(DedupResult::BodyMismatch(verdict)));
     }
     // A proxy bid of the same amount is a different body too.
     let maximum = command(
@@ -103,45 +104,55 @@ fn another_body_under_a_known_id() {
             salt: [7; 32],
         },
     );
-    assert_eq!(world.one(2, maximum).outcome, Err(Reason::DupBody));
-    assert_eq!(world.view().bids, 1);
+    assert_eq!(fixture.execute(2, maximum).outcome, Err(Reason::DupBody));
+    assert_eq!(fixture.view().bids, 1);
 }
 
 #[test]
-fn a_refusal_is_remembered_for_its_time_and_an_accepted_id_for_ever() {
-    let mut world = live(small());
-    world.one(100, bid("ann", "yes", 100));
-    world.one(100, bid("bob", "no", 100));
-    assert_eq!(world.one(1_099, bid("bob", "no", 100)).outcome, Err(Reason::Low));
-    assert!(world.one(1_099, bid("bob", "no", 100)).dup);
-    assert!(!world.one(1_100, bid("bob", "no", 100)).dup, "judged anew at 1,100");
-    assert!(world.one(50_000, bid("ann", "yes", 100)).dup);
+fn rejections_expire_and_accepted_ids_do_not() {
+    let mut fixture = live(small());
+    fixture.execute(100, bid("ann", "yes", 100));
+    fixture.execute(100, bid("bob", "no", 100));
+    assert_eq!(fixture.execute(1_099, bid("bob", "no", 100)).outcome, Err(Reason::Low));
+    assert!(fixture.execute(1_099, bid("bob", "no", 100)).duplicate);
+    assert!(
+        !fixture.execute(1_100, bid("bob", "no", 100)).duplicate,
+        "judged anew at 1,100"
+    );
+    assert!(fixture.execute(50_000, bid("ann", "yes", 100)).duplicate);
 }
 
 #[test]
-fn with_many_refusals_alive_the_door_is_shut() {
-    let mut world = live(small());
-    world.one(0, bid("ann", "k", 100));
+fn actor_at_the_rejection_limit_is_rejected_early() {
+    let mut fixture = live(small());
+    fixture.execute(0, bid("ann", "k", 100));
     let good = bid("bob", "good", 1_000);
     for (key, at) in [("k1", 100), ("k2", 200), ("k3", 300)] {
-        assert_eq!(world.shard.early(&good), None);
-        world.one(at, bid("bob", key, 1));
+        assert_eq!(fixture.shard.early_rejection(&good), None);
+        fixture.execute(at, bid("bob", key, 1));
     }
-    let early = world.shard.early(&good).expect("the bound is used up");
+    let early = fixture.shard.early_rejection(&good).expect("the bound is used up");
     assert_eq!((early.outcome, early.seq), (Err(Reason::Rate), 2));
-    assert_eq!(world.shard.early(&bid("cyd", "good", 1_000)), None, "others go on");
+    assert_eq!(
+        fixture.shard.early_rejection(&bid("cyd", "good", 1_000)),
+        None,
+        "others go on"
+    );
     // Commands already in flight are still executed and recorded, and nothing is evicted.
-    assert_eq!(world.one(400, bid("bob", "k4", 1)).outcome, Err(Reason::Low));
-    assert!(world.one(500, bid("bob", "k1", 1)).dup);
+    assert_eq!(fixture.execute(400, bid("bob", "k4", 1)).outcome, Err(Reason::Low));
+    assert!(fixture.execute(500, bid("bob", "k1", 1)).duplicate);
     // Once two of the four rejections expire, the actor is below the limit again.
-    world.beat(1_199);
-    assert_eq!(world.shard.early(&good).map(|v| v.outcome), Some(Err(Reason::Rate)));
-    world.beat(1_200);
-    assert_eq!(world.shard.early(&good), None);
+    fixture.tick(1_199);
+    assert_eq!(
+        fixture.shard.early_rejection(&good).map(|v| v.outcome),
+        Some(Err(Reason::Rate))
+    );
+    fixture.tick(1_200);
+    assert_eq!(fixture.shard.early_rejection(&good), None);
     // Expired rejections are dropped even if no command arrives.
-    world.beat(2_000);
-    let kept: Vec<_> = world.shard.parts().auctions[0]
-        .once
+    fixture.tick(2_000);
+    let kept: Vec<_> = fixture.shard.snapshot().auctions[0]
+        .idempotency
         .iter()
         .map(|o| o.id.to_string())
         .collect();
@@ -149,10 +160,15 @@ fn with_many_refusals_alive_the_door_is_shut() {
 }
 
 #[test]
-fn early_refusals_are_of_absorbing_facts_only() {
-    let early = |world: &World, command: Command| world.shard.early(&command).map(|v| v.outcome.unwrap_err().code());
-    let mut world = live(Limits::default());
-    world.one(0, bid("ann", "k", 200));
+fn only_permanent_rejections_are_early() {
+    let early = |fixture: &TestShard, command: Command| {
+        fixture
+            .shard
+            .early_rejection(&command)
+            .map(|v| v.outcome.unwrap_err().code())
+    };
+    let mut fixture = live(RejectionLimits::default());
+    fixture.execute(0, bid("ann", "k", 200));
     let rows = [
         ("below the least", bid("bob", "e", 200), Some("low")),
         ("enough", bid("bob", "e", 201), None),
@@ -181,19 +197,19 @@ fn early_refusals_are_of_absorbing_facts_only() {
         ("not a bid", command("a", "bob", Some("e"), Action::Resume), None),
     ];
     for (name, command, want) in rows {
-        assert_eq!(early(&world, command), want, "{name}");
+        assert_eq!(early(&fixture, command), want, "{name}");
     }
-    world.one(1, command("a", "seller", None, Action::Pause { for_ms: None }));
+    fixture.execute(1, command("a", "seller", None, Action::Pause { for_ms: None }));
     assert_eq!(
-        early(&world, bid("bob", "e", 200)),
+        early(&fixture, bid("bob", "e", 200)),
         Some("low"),
         "prices don't fall in a pause"
     );
-    assert_eq!(early(&world, bid("bob", "e", 201)), None, "a pause ends");
-    world.one(
+    assert_eq!(early(&fixture, bid("bob", "e", 201)), None, "a pause ends");
+    fixture.execute(
         2,
         command("a", "seller", None, Action::Cancel { reason: String::new() }),
     );
-    assert_eq!(early(&world, bid("bob", "e", 900)), Some("closed"));
-    assert_eq!(early(&world, bid("ann", "e", 900)), Some("closed"));
+    assert_eq!(early(&fixture, bid("bob", "e", 900)), Some("closed"));
+    assert_eq!(early(&fixture, bid("ann", "e", 900)), Some("closed"));
 }

@@ -1,31 +1,31 @@
 //! Golden tests for the hash chain and for the canonical texts of its commitments.
 
 use super::*;
-use crate::{bound, verify::Head};
+use crate::{bound, verify::ExportHeader};
 use sha2::{Digest, Sha256};
 
 /// A small auction with an event of every type.
-pub(super) struct Bowl {
-    pub(super) world: World,
+pub(super) struct SampleAuction {
+    pub(super) fixture: TestShard,
     /// The export header after each step, starting with the draft.
-    pub(super) heads: Vec<Head>,
+    pub(super) headers: Vec<ExportHeader>,
 }
 
-impl Bowl {
+impl SampleAuction {
     /// Runs the auction from draft to sale.
-    pub(super) fn sold() -> Bowl {
-        let mut bowl = Bowl {
-            world: World::new(),
-            heads: Vec::new(),
+    pub(super) fn sold() -> SampleAuction {
+        let mut sample = SampleAuction {
+            fixture: TestShard::new(),
+            headers: Vec::new(),
         };
         let terms = Terms {
-            reserve: Some(sealed(120)),
+            reserve: Some(reserve_of(120)),
             ..rush_terms()
         };
-        bowl.say(0, "seller", "new", Action::Create(Box::new(definition(terms))));
-        bowl.say(1_000, "seller", "go", Action::Start { schedule_version: None });
-        bowl.say(2_000, "ann", "k1", Action::Bid { amount: 100 });
-        bowl.say(
+        sample.execute(0, "seller", "new", Action::Create(Box::new(definition(terms))));
+        sample.execute(1_000, "seller", "go", Action::Start { schedule_version: None });
+        sample.execute(2_000, "ann", "k1", Action::Bid { amount: 100 });
+        sample.execute(
             3_000,
             "bob",
             "k2",
@@ -34,8 +34,8 @@ impl Bowl {
                 salt: [7; 32],
             },
         );
-        bowl.say(4_000, "ann", "k3", Action::Bid { amount: 150 });
-        bowl.say(
+        sample.execute(4_000, "ann", "k3", Action::Bid { amount: 150 });
+        sample.execute(
             5_000,
             "bob",
             "k4",
@@ -45,46 +45,49 @@ impl Bowl {
             },
         );
         let stream = id("cam");
-        bowl.say(6_000, "system", "", Action::StreamUp { node: 7, stream });
-        bowl.say(7_000, "seller", "p", Action::Pause { for_ms: None });
-        let hold = Hold {
-            stamp: Stamp(8_000),
+        sample.execute(6_000, "system", "", Action::StreamUp { node: 7, stream });
+        sample.execute(7_000, "seller", "p", Action::Pause { for_ms: None });
+        let stall = ClockStall {
+            at: ShardTime(8_000),
             lost_ms: 80,
         };
-        bowl.pass(8_001, vec![hold]);
-        bowl.say(9_000, "seller", "r", Action::Resume);
-        bowl.say(10_000, "op", "e", Action::Extend { ms: 1_000 });
-        bowl.say(10_500, "seller", "q", Action::Pause { for_ms: Some(1_000) });
-        bowl.pass(11_600, Vec::new());
+        sample.advance(8_001, vec![stall]);
+        sample.execute(9_000, "seller", "r", Action::Resume);
+        sample.execute(10_000, "op", "e", Action::Extend { ms: 1_000 });
+        sample.execute(10_500, "seller", "q", Action::Pause { for_ms: Some(1_000) });
+        sample.advance(11_600, Vec::new());
         let stream = id("cam");
-        bowl.say(12_000, "system", "", Action::StreamDown { stream });
-        bowl.pass(40_000, Vec::new());
-        bowl
+        sample.execute(12_000, "system", "", Action::StreamDown { stream });
+        sample.advance(40_000, Vec::new());
+        sample
     }
 
-    fn say(&mut self, at: u64, who: &str, key: &str, action: Action) {
+    fn execute(&mut self, at: u64, who: &str, key: &str, action: Action) {
         let key = (!key.is_empty()).then_some(key);
-        assert_eq!(self.world.one(at, command("bowl", who, key, action)).outcome, Ok(()));
-        self.see();
+        assert_eq!(
+            self.fixture.execute(at, command("bowl", who, key, action)).outcome,
+            Ok(())
+        );
+        self.record_header();
     }
 
-    fn pass(&mut self, at: u64, holds: Vec<Hold>) {
-        let at = Stamp(at);
-        self.world.entry(Entry {
+    fn advance(&mut self, at: u64, stalls: Vec<ClockStall>) {
+        let at = ShardTime(at);
+        self.fixture.apply(ShardEntry {
             at,
-            holds,
-            ..Entry::default()
+            stalls,
+            ..ShardEntry::default()
         });
-        self.see();
+        self.record_header();
     }
 
-    fn see(&mut self) {
-        self.heads
-            .push(Head::from(&self.world.shard.view(&id("bowl")).unwrap()));
+    fn record_header(&mut self) {
+        self.headers
+            .push(ExportHeader::from(&self.fixture.shard.view(&id("bowl")).unwrap()));
     }
 
     pub(super) fn events(&self) -> Vec<std::sync::Arc<Event>> {
-        self.world.shard.events(&id("bowl"), 0, usize::MAX).unwrap().to_vec()
+        self.fixture.shard.events(&id("bowl"), 0, usize::MAX).unwrap().to_vec()
     }
 }
 
@@ -113,24 +116,26 @@ fn hex(hash: &[u8; 32]) -> String {
 }
 
 #[test]
-fn the_chain_is_golden() {
-    let bowl = Bowl::sold();
-    let events = bowl.events();
+fn chain_matches_golden_hashes() {
+    let sample = SampleAuction::sold();
+    let events = sample.events();
     assert_eq!(events.len(), GOLDEN.len());
     for (event, (line, hash)) in events.iter().zip(GOLDEN) {
         let cells = chain::line(event);
         let amt = match cells.amt {
-            chain::Amt::Empty => String::new(),
-            chain::Amt::Money(amount) => amount.to_string(),
-            chain::Amt::Answered(amount, price, leader) => format!("{amount}/{price}/{leader}"),
-            chain::Amt::Sealed(amount, price, leader, seal) => format!("{amount}/{price}/{leader}/{}", hex(seal)),
+            chain::AmountField::Empty => String::new(),
+            chain::AmountField::Money(amount) => amount.to_string(),
+            chain::AmountField::Outbid(amount, price, leader) => format!("{amount}/{price}/{leader}"),
+            chain::AmountField::Proxy(amount, price, leader, commitment) => {
+                format!("{amount}/{price}/{leader}/{}", hex(commitment))
+            }
         };
         let idem = match cells.idem {
-            chain::Idem::Empty => String::new(),
-            chain::Idem::Id(id) => id.into(),
-            chain::Idem::Digest(digest) => hex(&digest),
+            chain::IdField::Empty => String::new(),
+            chain::IdField::Id(id) => id.into(),
+            chain::IdField::Digest(digest) => hex(&digest),
         };
-        let chain::Line {
+        let chain::ChainLine {
             seq,
             ty,
             bidder,
@@ -141,22 +146,22 @@ fn the_chain_is_golden() {
         assert_eq!(format!("{seq}|{ty}|{idem}|{bidder}|{amt}|{ct}|{dl}"), line);
         assert_eq!(hex(&event.hash), hash, "{line}");
     }
-    let last = &bowl.heads.last().unwrap().shown;
+    let last = &sample.headers.last().unwrap().claimed;
     assert_eq!((last.seq, hex(&last.h).as_str()), (14, GOLDEN[13].1));
     assert_eq!(last.outcome.as_deref(), Some("sold"));
 }
 
 /// Hashes a text without using the code under test.
-fn elsewhere(text: &str) -> [u8; 32] {
+fn sha256(text: &str) -> [u8; 32] {
     Sha256::digest(text).into()
 }
 
 #[test]
-fn what_is_fixed_is_one_text() {
+fn committed_terms_hash_their_canonical_text() {
     let mut terms = rush_terms();
-    terms.time.soft_close = Some(soft());
+    terms.time.soft_close = Some(soft_close());
     (terms.guests, terms.pause_without_stream) = (true, true);
-    let full = bound::Fixed {
+    let full = bound::CommittedTerms {
         rules: 1,
         version: 3,
         seller: "seller",
@@ -165,74 +170,74 @@ fn what_is_fixed_is_one_text() {
         title: "A bowl | of clay",
         description: "two\nlines",
         terms: &terms,
-        seal: Some(&[255; 32]),
+        reserve_commitment: Some(&[255; 32]),
     };
-    let (title, text, seal) = (elsewhere("A bowl | of clay"), elsewhere("two\nlines"), "ff".repeat(32));
+    let (title, text, commitment) = (sha256("A bowl | of clay"), sha256("two\nlines"), "ff".repeat(32));
     let (title, text) = (hex(&title), hex(&text));
     let rules = "KRW|100|0:1,1000:5|60000|500000/2000000/10000|10000/15000/2|1|1";
-    let whole = format!("rushroom-open/1|3|seller|op|go|{rules}|{title}|{text}|{seal}");
-    assert_eq!(full.digest(), elsewhere(&whole));
+    let canonical = format!("rushroom-open/1|3|seller|op|go|{rules}|{title}|{text}|{commitment}");
+    assert_eq!(full.digest(), sha256(&canonical));
     let mut plain = terms.clone();
     plain.time = TimeRule::default();
-    let bare = bound::Fixed {
+    let bare = bound::CommittedTerms {
         actor: "",
         id: "",
         terms: &plain,
-        seal: None,
+        reserve_commitment: None,
         ..full
     };
-    let whole = format!("rushroom-open/1|3|seller|||KRW|100|0:1,1000:5|60000|||1|1|{title}|{text}|");
-    assert_eq!(bare.digest(), elsewhere(&whole));
+    let canonical = format!("rushroom-open/1|3|seller|||KRW|100|0:1,1000:5|60000|||1|1|{title}|{text}|");
+    assert_eq!(bare.digest(), sha256(&canonical));
     for (buy_now, approval, cells) in [(None, false, "|0|3"), (Some(900), true, "900|1|3")] {
         let terms = Terms {
             buy_now,
             approval,
             ..plain.clone()
         };
-        let newer = bound::Fixed {
-            rules: terms::SINCE,
+        let newer = bound::CommittedTerms {
+            rules: terms::RULES_V3,
             terms: &terms,
             ..bare
         };
-        let whole = format!("rushroom-open/2|3|seller|||KRW|100|0:1,1000:5|60000|||1|1|{cells}|{title}|{text}|");
-        assert_eq!(newer.digest(), elsewhere(&whole));
+        let canonical = format!("rushroom-open/2|3|seller|||KRW|100|0:1,1000:5|60000|||1|1|{cells}|{title}|{text}|");
+        assert_eq!(newer.digest(), sha256(&canonical));
     }
 }
 
 #[test]
-fn a_seal_hides_a_maximum_behind_its_salt_and_names_its_bidder() {
-    let maximum = Maximum {
+fn proxy_commitment_covers_salt_and_bidder() {
+    let maximum = ProxyBid {
         seq: 9,
         amount: 300,
         salt: [7; 32],
     };
-    let whole = format!("rushroom-maximum/1|bowl|ann|300|{}", "07".repeat(32));
-    assert_eq!(maximum.seal("bowl", "ann"), elsewhere(&whole));
+    let canonical = format!("rushroom-maximum/1|bowl|ann|300|{}", "07".repeat(32));
+    assert_eq!(maximum.commitment("bowl", "ann"), sha256(&canonical));
 }
 
 #[test]
-fn a_seal_hides_the_reserve_behind_its_salt() {
-    let seal = sealed(150).seal("bowl");
+fn reserve_commitment_covers_amount_auction_and_salt() {
+    let commitment = reserve_of(150).commitment("bowl");
     assert_eq!(
-        seal,
-        elsewhere(&format!("rushroom-reserve/1|bowl|150|{}", "07".repeat(32)))
+        commitment,
+        sha256(&format!("rushroom-reserve/1|bowl|150|{}", "07".repeat(32)))
     );
     let others = [
-        sealed(151).seal("bowl"),
-        sealed(150).seal("cup"),
+        reserve_of(151).commitment("bowl"),
+        reserve_of(150).commitment("cup"),
         Reserve {
             amount: 150,
             salt: [8; 32],
         }
-        .seal("bowl"),
+        .commitment("bowl"),
     ];
-    assert!(others.iter().all(|other| *other != seal));
-    assert_eq!(format!("{:?}", sealed(150)), "Reserve(hidden)");
+    assert!(others.iter().all(|other| *other != commitment));
+    assert_eq!(format!("{:?}", reserve_of(150)), "Reserve(hidden)");
 }
 
 /// Each retry has a new salt, so the salt is part of the state digest but not of the command's body hash.
 #[test]
-fn the_salt_is_of_the_state_but_not_of_the_command() {
+fn salt_affects_the_digest_but_not_the_body_hash() {
     let create = |salt| {
         let amount = 150;
         let reserve = Some(Reserve { amount, salt });
@@ -243,42 +248,44 @@ fn the_salt_is_of_the_state_but_not_of_the_command() {
     };
     assert_eq!(body_hash(&create([1; 32])), body_hash(&create([2; 32])));
     let digest = |salt| {
-        let mut world = World::new();
+        let mut fixture = TestShard::new();
         assert_eq!(
-            world.one(0, command("a", "seller", Some("k"), create(salt))).outcome,
+            fixture
+                .execute(0, command("a", "seller", Some("k"), create(salt)))
+                .outcome,
             Ok(())
         );
-        let again = world.one(1, command("a", "seller", Some("k"), create([9; 32])));
-        assert_eq!((again.outcome, again.dup), (Ok(()), true));
-        world.shard.digest()
+        let again = fixture.execute(1, command("a", "seller", Some("k"), create([9; 32])));
+        assert_eq!((again.outcome, again.duplicate), (Ok(()), true));
+        fixture.shard.digest()
     };
     assert_ne!(digest([1; 32]), digest([2; 32]));
 }
 
 /// The buffered hash of the longest valid line equals its plain SHA-256.
 #[test]
-fn the_longest_line_is_hashed_whole() {
+fn longest_line_is_hashed_completely() {
     let long = "x".repeat(64);
-    let line = chain::Line {
+    let line = chain::ChainLine {
         seq: u64::MAX,
         ty: "stream",
-        idem: chain::Idem::Id(&long),
+        idem: chain::IdField::Id(&long),
         bidder: &long,
-        amt: chain::Amt::Answered(u64::MAX, u64::MAX, &long),
+        amt: chain::AmountField::Outbid(u64::MAX, u64::MAX, &long),
         ct: u64::MAX,
         dl: u64::MAX,
     };
     let max = u64::MAX;
     let rest = format!("|{max}|stream|{long}|{long}|{max}/{max}/{long}|{max}|{max}");
-    let first = elsewhere(&format!("0000000000000000{long}{rest}"));
-    assert_eq!(chain::link(&long, None, &line), first);
-    let next = elsewhere(&format!("{}{rest}", hex(&first)));
-    assert_eq!(chain::link(&long, Some(&first), &line), next);
+    let first = sha256(&format!("0000000000000000{long}{rest}"));
+    assert_eq!(chain::hash_line(&long, None, &line), first);
+    let next = sha256(&format!("{}{rest}", hex(&first)));
+    assert_eq!(chain::hash_line(&long, Some(&first), &line), next);
 }
 
 /// An increment table that is larger than the hashing buffer.
 #[test]
-fn the_longest_ladder_is_hashed_whole() {
+fn longest_increment_table_is_hashed_completely() {
     let mut terms = rush_terms();
     terms.increments = (0..32)
         .map(|row| (money::MONEY_MAX - 32 + row, money::MONEY_MAX))
@@ -288,7 +295,7 @@ fn the_longest_ladder_is_hashed_whole() {
         .iter()
         .map(|(from, step)| format!("{from}:{step}"))
         .collect();
-    let fixed = bound::Fixed {
+    let fixed = bound::CommittedTerms {
         rules: 1,
         version: 1,
         seller: "s",
@@ -297,10 +304,10 @@ fn the_longest_ladder_is_hashed_whole() {
         title: "t",
         description: "",
         terms: &terms,
-        seal: None,
+        reserve_commitment: None,
     };
-    let (rows, title, text) = (rows.join(","), hex(&elsewhere("t")), hex(&elsewhere("")));
-    let whole = format!("rushroom-open/1|1|s|s|i|KRW|100|{rows}|60000|500000/2000000/10000||0|0|{title}|{text}|");
-    assert!(whole.len() > 1_000);
-    assert_eq!(fixed.digest(), elsewhere(&whole));
+    let (rows, title, text) = (rows.join(","), hex(&sha256("t")), hex(&sha256("")));
+    let canonical = format!("rushroom-open/1|1|s|s|i|KRW|100|{rows}|60000|500000/2000000/10000||0|0|{title}|{text}|");
+    assert!(canonical.len() > 1_000);
+    assert_eq!(fixed.digest(), sha256(&canonical));
 }

@@ -7,7 +7,7 @@ use super::*;
 const PROTO: &str = include_str!("../../../../proto/rushroom/common/v1/reason.proto");
 
 #[test]
-fn the_core_and_the_wire_have_the_same_reasons() {
+fn reasons_match_the_proto_file() {
     let lines = PROTO.lines().filter_map(|line| line.trim().strip_prefix("REASON_"));
     let wire: Vec<(String, u16)> = lines
         .map(|line| {
@@ -24,7 +24,7 @@ fn the_core_and_the_wire_have_the_same_reasons() {
 }
 
 #[test]
-fn numbers_and_codes_name_one_reason_each() {
+fn numbers_and_codes_are_unique() {
     for (i, reason) in Reason::ALL.iter().enumerate() {
         assert_eq!(Reason::from_number(reason.number()), Some(*reason));
         assert!(Reason::ALL[..i].iter().all(|other| other.code() != reason.code()));
@@ -34,7 +34,7 @@ fn numbers_and_codes_name_one_reason_each() {
 }
 
 #[test]
-fn every_reason_speaks_to_users_and_operators() {
+fn every_reason_has_user_and_operator_messages() {
     for reason in Reason::ALL {
         let korean = reason.korean().chars().any(|c| ('가'..='힣').contains(&c));
         assert!(

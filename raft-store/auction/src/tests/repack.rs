@@ -1,44 +1,44 @@
 //! Property tests: an auction's history does not depend on how its commands are batched into entries (guarantee G3).
 //!
-//! A `Story` is a random scenario: queues of timestamped commands, and clock stalls. `pack` batches it as a leader
+//! A `Scenario` is a random scenario: queues of timestamped commands, and clock stalls. `pack` batches it as a leader
 //! might, varying ticks, interleavings, backlogs and leader epochs. Each run also checks the invariants of any history,
-//! and each injected bug (`Plant`) must be caught by the check meant for it.
+//! and each injected bug (`Mutant`) must be caught by the check meant for it.
 
 use super::*;
-use crate::plant::{Plant, Plants};
+use crate::plant::{Mutant, Mutants};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const HORIZON: u64 = 20_000;
-pub(super) const LIMITS: Limits = Limits {
-    refusals_max: 3,
-    refusals_ms: 2_000,
+pub(super) const LIMITS: RejectionLimits = RejectionLimits {
+    per_actor_max: 3,
+    retention_ms: 2_000,
 };
 
-pub(super) struct Story {
-    lanes: BTreeMap<Id, VecDeque<Stamped>>,
-    holds: Vec<Hold>,
+pub(super) struct Scenario {
+    queues: BTreeMap<Id, VecDeque<TimedCommand>>,
+    stalls: Vec<ClockStall>,
 }
 
 /// A multiple of 50 ms, so that commands often tie with deadlines, pause ends and stalls.
-fn grid(dice: &mut Dice, upto: u64) -> u64 {
-    dice.below(upto / 50) * 50
+fn grid(rng: &mut Rng, upto: u64) -> u64 {
+    rng.below(upto / 50) * 50
 }
 
 /// Sets each id's `first_sent`, slightly late to model a client's estimate of the shard clock.
-fn say_when(dice: &mut Dice, lane: &mut [(u64, Command)]) {
+fn set_first_sent(rng: &mut Rng, queue: &mut [(u64, Command)]) {
     let mut first = BTreeMap::new();
-    for (stamp, command) in lane {
-        let sent = Stamp(*stamp + dice.below(200));
+    for (time, command) in queue {
+        let sent = ShardTime(*time + rng.below(200));
         let key = (command.actor.id.clone(), command.id.clone());
         command.first_sent = Some(*first.entry(key).or_insert(sent));
     }
 }
 
 /// Random terms for a short auction, using the features of the seed's rules version.
-fn story_terms(seed: u64, dice: &mut Dice) -> Terms {
+fn scenario_terms(seed: u64, rng: &mut Rng) -> Terms {
     let mut terms = rush_terms();
-    terms.duration_ms = 1_000 + grid(dice, 6_000);
-    terms.time.rush = dice.one_in(2).then_some(Rush {
+    terms.duration_ms = 1_000 + grid(rng, 6_000);
+    terms.time.rush = rng.one_in(2).then_some(Rush {
         floor_ms: 3_000,
         ..terms.time.rush.unwrap()
     });
@@ -47,26 +47,26 @@ fn story_terms(seed: u64, dice: &mut Dice) -> Terms {
         reset_to_ms: 1_500,
         extensions_max: 3,
     };
-    terms.time.soft_close = dice.one_in(2).then_some(soft);
-    terms.pause_without_stream = dice.one_in(2);
-    if rules_of(seed) >= terms::SINCE {
-        terms.buy_now = dice.one_in(2).then(|| 130 + dice.below(40));
-        terms.reserve = dice.one_in(2).then(|| sealed(110 + dice.below(20)));
-        terms.approval = dice.one_in(4);
+    terms.time.soft_close = rng.one_in(2).then_some(soft);
+    terms.pause_without_stream = rng.one_in(2);
+    if rules_of(seed) >= terms::RULES_V3 {
+        terms.buy_now = rng.one_in(2).then(|| 130 + rng.below(40));
+        terms.reserve = rng.one_in(2).then(|| reserve_of(110 + rng.below(20)));
+        terms.approval = rng.one_in(4);
     }
     terms
 }
 
-pub(super) fn story(seed: u64) -> Story {
-    let dice = &mut Dice(seed);
-    let mut lanes = BTreeMap::new();
-    for number in 0..1 + dice.below(5) {
+pub(super) fn scenario(seed: u64) -> Scenario {
+    let rng = &mut Rng(seed);
+    let mut queues = BTreeMap::new();
+    for number in 0..1 + rng.below(5) {
         let auction = format!("a{number}");
-        let terms = story_terms(seed, dice);
-        let created = grid(dice, 3_000);
-        let started = created + grid(dice, 2_000);
+        let terms = scenario_terms(seed, rng);
+        let created = grid(rng, 3_000);
+        let started = created + grid(rng, 2_000);
         let end = started + terms.duration_ms;
-        let mut lane = vec![
+        let mut queue = vec![
             (
                 created,
                 command(
@@ -86,68 +86,68 @@ pub(super) fn story(seed: u64) -> Story {
                 ),
             ),
         ];
-        for _ in 0..dice.below(70) {
-            let stamp = if dice.one_in(6) {
-                end - dice.below(3)
+        for _ in 0..rng.below(70) {
+            let time = if rng.one_in(6) {
+                end - rng.below(3)
             } else {
-                grid(dice, HORIZON / 2)
+                grid(rng, HORIZON / 2)
             };
-            lane.push((stamp, any(dice, &auction)));
+            queue.push((time, random_command(rng, &auction)));
         }
-        lane.sort_by_key(|(stamp, _)| *stamp);
-        say_when(dice, &mut lane);
-        let stamped = lane.into_iter().map(|(stamp, command)| Stamped {
-            arrived: Stamp(stamp),
+        queue.sort_by_key(|(time, _)| *time);
+        set_first_sent(rng, &mut queue);
+        let timed = queue.into_iter().map(|(time, command)| TimedCommand {
+            arrived: ShardTime(time),
             command,
         });
-        lanes.insert(id(&auction), stamped.collect());
+        queues.insert(id(&auction), timed.collect());
     }
-    let mut stamps: Vec<u64> = (0..dice.below(6)).map(|_| grid(dice, HORIZON / 2)).collect();
-    stamps.sort_unstable();
-    let holds = stamps
+    let mut times: Vec<u64> = (0..rng.below(6)).map(|_| grid(rng, HORIZON / 2)).collect();
+    times.sort_unstable();
+    let stalls = times
         .into_iter()
-        .map(|stamp| Hold {
-            stamp: Stamp(stamp),
-            lost_ms: 51 + stamp % 7,
+        .map(|time| ClockStall {
+            at: ShardTime(time),
+            lost_ms: 51 + time % 7,
         })
         .collect();
-    Story { lanes, holds }
+    Scenario { queues, stalls }
 }
 
 /// A random command. There are few actors and ids, so many are duplicates, some with a different body.
-fn any(dice: &mut Dice, auction: &str) -> Command {
-    let who = *dice.pick(&["ann", "bob", "cyd"]);
-    let key = format!("k{}", dice.below(12));
-    let amount = 100 + dice.below(60);
-    let stream = id(if dice.one_in(2) { "s1" } else { "s2" });
-    let (who, action) = match dice.below(24) {
+fn random_command(rng: &mut Rng, auction: &str) -> Command {
+    let who = *rng.pick(&["ann", "bob", "cyd"]);
+    let key = format!("k{}", rng.below(12));
+    let amount = 100 + rng.below(60);
+    let stream = id(if rng.one_in(2) { "s1" } else { "s2" });
+    let (who, action) = match rng.below(24) {
         0 => ("seller", Action::Pause { for_ms: None }),
         1 | 2 => (
             "seller",
             Action::Pause {
-                for_ms: Some(1_000 + grid(dice, 1_000)),
+                for_ms: Some(1_000 + grid(rng, 1_000)),
             },
         ),
         3 | 4 => ("seller", Action::Resume),
         5 => (
             "op",
             Action::Extend {
-                ms: 50 + grid(dice, 1_000),
+                ms: 50 + grid(rng, 1_000),
             },
         ),
-        6 if dice.one_in(6) => ("op", Action::Cancel { reason: String::new() }),
+        6 if rng.one_in(6) => ("op", Action::Cancel { reason: String::new() }),
         6 | 7 => ("system", Action::StreamUp { node: 1, stream }),
         8 => ("system", Action::StreamDown { stream }),
-        9 if dice.one_in(3) => (who, Action::AskIn),
-        10 if dice.one_in(2) => {
-            let (who, up_to) = (id(who), 100 + dice.below(60));
-            let standing = *dice.pick(&[
+        9 if rng.one_in(3) => (who, Action::RequestApproval),
+        10 if rng.one_in(2) => {
+            let (who, up_to) = (id(who), 100 + rng.below(60));
+            let status = *rng.pick(&[
                 None,
-                Some(Standing::Admitted { up_to }),
-                Some(Standing::Admitted { up_to }),
-                Some(Standing::Barred { staff: false }),
+                Some(ApprovalStatus::Approved { up_to }),
+                Some(ApprovalStatus::Approved { up_to }),
+                Some(ApprovalStatus::Banned { staff: false }),
             ]);
-            ("seller", Action::Stand { who, standing })
+            ("seller", Action::SetApproval { bidder: who, status })
         }
         9..=13 => (
             who,
@@ -158,68 +158,68 @@ fn any(dice: &mut Dice, auction: &str) -> Command {
         ),
         _ => (who, Action::Bid { amount }),
     };
-    command(auction, who, (!dice.one_in(8)).then_some(key.as_str()), action)
+    command(auction, who, (!rng.one_in(8)).then_some(key.as_str()), action)
 }
 
 /// Batches the scenario into one of its many possible logs.
-pub(super) fn pack(story: &Story, seed: u64) -> Vec<Entry> {
-    let dice = &mut Dice(seed.wrapping_mul(31) ^ 0xabcd);
-    let mut lanes = story.lanes.clone();
-    let (mut log, mut at, mut n, mut office) = (Vec::new(), 0, 0, Office { term: 1, turn: 0 });
-    log.push(Entry {
-        office,
-        ..Entry::default()
+pub(super) fn batch(scenario: &Scenario, seed: u64) -> Vec<ShardEntry> {
+    let rng = &mut Rng(seed.wrapping_mul(31) ^ 0xabcd);
+    let mut queues = scenario.queues.clone();
+    let (mut log, mut at, mut n, mut epoch) = (Vec::new(), 0, 0, LeaderEpoch { term: 1, sub_epoch: 0 });
+    log.push(ShardEntry {
+        epoch,
+        ..ShardEntry::default()
     });
-    let longest = *dice.pick(&[20, 900, 5_000]);
-    while at < HORIZON || lanes.values().any(|lane| !lane.is_empty()) {
+    let longest = *rng.pick(&[20, 900, 5_000]);
+    while at < HORIZON || queues.values().any(|queue| !queue.is_empty()) {
         let last = at;
-        at = HORIZON.min(at + *dice.pick(&[0, 1, 3, 20, 50, 150, longest]));
+        at = HORIZON.min(at + *rng.pick(&[0, 1, 3, 20, 50, 150, longest]));
         let mut commands = Vec::new();
-        let due = |lane: &VecDeque<Stamped>| lane.front().is_some_and(|first| first.arrived.0 <= at);
-        let mut ready: Vec<Id> = lanes
+        let due = |queue: &VecDeque<TimedCommand>| queue.front().is_some_and(|first| first.arrived.0 <= at);
+        let mut ready: Vec<Id> = queues
             .iter()
-            .filter(|(_, lane)| due(lane))
+            .filter(|(_, queue)| due(queue))
             .map(|(id, _)| id.clone())
             .collect();
-        ready.retain(|_| !dice.one_in(3));
+        ready.retain(|_| !rng.one_in(3));
         while !ready.is_empty() {
-            let which = dice.below(ready.len() as u64) as usize;
-            let lane = lanes.get_mut(&ready[which]).unwrap();
-            commands.extend(lane.pop_front());
-            if !due(lane) || dice.one_in(5) {
+            let which = rng.below(ready.len() as u64) as usize;
+            let queue = queues.get_mut(&ready[which]).unwrap();
+            commands.extend(queue.pop_front());
+            if !due(queue) || rng.one_in(5) {
                 ready.swap_remove(which);
             }
         }
-        let behind = lanes
+        let backlog = queues
             .iter()
-            .filter(|(_, lane)| due(lane))
-            .map(|(id, lane)| (id.clone(), lane[0].arrived));
-        let holds = story
-            .holds
+            .filter(|(_, queue)| due(queue))
+            .map(|(id, queue)| (id.clone(), queue[0].arrived));
+        let stalls = scenario
+            .stalls
             .iter()
-            .filter(|hold| (last..at).contains(&hold.stamp.0))
+            .filter(|stall| (last..at).contains(&stall.at.0))
             .copied()
             .collect();
-        if dice.one_in(20) {
-            (office, n) = (
-                Office {
-                    term: office.term + dice.below(2),
-                    turn: office.turn + 1,
+        if rng.one_in(20) {
+            (epoch, n) = (
+                LeaderEpoch {
+                    term: epoch.term + rng.below(2),
+                    sub_epoch: epoch.sub_epoch + 1,
                 },
                 0,
             );
-            log.push(Entry {
-                office,
-                ..Entry::default()
+            log.push(ShardEntry {
+                epoch,
+                ..ShardEntry::default()
             });
         }
         n += 1;
-        log.push(Entry {
-            office,
-            n,
-            at: Stamp(at),
-            behind: behind.collect(),
-            holds,
+        log.push(ShardEntry {
+            epoch,
+            seq: n,
+            at: ShardTime(at),
+            backlog: backlog.collect(),
+            stalls,
             commands,
             wall: None,
         });
@@ -228,33 +228,33 @@ pub(super) fn pack(story: &Story, seed: u64) -> Vec<Entry> {
 }
 
 /// Inserts entries that must be void: duplicates, entries out of sequence and entries from an old epoch.
-fn with_void(log: &[Entry], seed: u64) -> Vec<Entry> {
-    let dice = &mut Dice(seed ^ 0x0f0f);
+fn with_void(log: &[ShardEntry], seed: u64) -> Vec<ShardEntry> {
+    let rng = &mut Rng(seed ^ 0x0f0f);
     let mut out = Vec::new();
     for entry in log {
         out.push(entry.clone());
-        if entry.n > 0 && dice.one_in(3) {
-            let n = entry.n + *dice.pick(&[0, 2, 7]);
-            let late = entry.at.plus(dice.below(3_000));
+        if entry.seq > 0 && rng.one_in(3) {
+            let n = entry.seq + *rng.pick(&[0, 2, 7]);
+            let late = entry.at.plus(rng.below(3_000));
             let commands = entry
                 .commands
                 .iter()
-                .map(|s| Stamped {
+                .map(|s| TimedCommand {
                     arrived: late,
                     ..s.clone()
                 })
                 .collect();
-            out.push(Entry {
-                n,
+            out.push(ShardEntry {
+                seq: n,
                 at: late,
                 commands,
                 ..entry.clone()
             });
-            out.push(Entry {
-                office: Office { term: 0, turn: 9 },
-                n: 1,
+            out.push(ShardEntry {
+                epoch: LeaderEpoch { term: 0, sub_epoch: 9 },
+                seq: 1,
                 at: late,
-                ..Entry::default()
+                ..ShardEntry::default()
             });
         }
     }
@@ -267,18 +267,18 @@ fn rules_of(seed: u64) -> u32 {
 }
 
 /// Applies a log. Returns the shard and each auction's verdicts in queue order.
-fn run(log: &[Entry], rules: u32, plant: Option<Plant>) -> (Shard, BTreeMap<Id, Vec<(Command, Verdict)>>) {
+fn run(log: &[ShardEntry], rules: u32, mutant: Option<Mutant>) -> (Shard, BTreeMap<Id, Vec<(Command, Verdict)>>) {
     let mut shard = Shard::new(LIMITS);
-    shard.plants = Plants { one: plant };
+    shard.mutants = Mutants { enabled: mutant };
     shard.raise_rules(rules);
     let mut verdicts: BTreeMap<Id, Vec<(Command, Verdict)>> = BTreeMap::new();
     for entry in log {
-        let before = (shard.digest(), entry.n == 0);
+        let before = (shard.digest(), entry.seq == 0);
         match shard.apply(entry) {
-            Applied::Void => assert_eq!(before.0, shard.digest()),
-            Applied::Done(done) => {
-                for (stamped, verdict) in entry.commands.iter().zip(done.verdicts) {
-                    let command = stamped.command.clone();
+            ApplyResult::Void => assert_eq!(before.0, shard.digest()),
+            ApplyResult::Applied(done) => {
+                for (timed, verdict) in entry.commands.iter().zip(done.verdicts) {
+                    let command = timed.command.clone();
                     verdicts
                         .entry(command.auction.clone())
                         .or_default()
@@ -291,59 +291,62 @@ fn run(log: &[Entry], rules: u32, plant: Option<Plant>) -> (Shard, BTreeMap<Id, 
 }
 
 /// The auction state that must not depend on batching.
-fn history(shard: &Shard) -> Vec<AuctionParts> {
-    let mut auctions = shard.parts().auctions;
+fn history(shard: &Shard) -> Vec<AuctionSnapshot> {
+    let mut auctions = shard.snapshot().auctions;
     auctions.sort_by(|a, b| a.id.cmp(&b.id));
     for auction in &mut auctions {
-        auction.hold_next = 0;
+        auction.next_stall = 0;
         // The order of finalization depends on batching, as does any order across auctions.
-        auction.settled = None;
+        auction.finalized = None;
     }
     auctions
 }
 
 /// The names of the invariants that a scenario violates.
-fn broken(seed: u64, plant: Option<Plant>) -> BTreeSet<&'static str> {
-    let (story, rules) = (story(seed), rules_of(seed));
-    let first = run(&pack(&story, seed * 3), rules, plant);
-    let mut broken = BTreeSet::new();
-    let mut check = |name, holds: bool| {
-        if !holds {
-            broken.insert(name);
+fn violations(seed: u64, mutant: Option<Mutant>) -> BTreeSet<&'static str> {
+    let (scenario, rules) = (scenario(seed), rules_of(seed));
+    let first = run(&batch(&scenario, seed * 3), rules, mutant);
+    let mut violations = BTreeSet::new();
+    let mut check = |name, ok: bool| {
+        if !ok {
+            violations.insert(name);
         }
     };
     for other in [seed * 3 + 1, seed * 3 + 2] {
-        let log = pack(&story, other);
-        let again = run(&log, rules, plant);
+        let log = batch(&scenario, other);
+        let again = run(&log, rules, mutant);
         check("repack", history(&first.0) == history(&again.0) && first.1 == again.1);
-        let void = run(&with_void(&log, seed), rules, plant);
+        let void = run(&with_void(&log, seed), rules, mutant);
         check("void", history(&void.0) == history(&again.0));
     }
     check("clamped", first.0.clamped() == 0);
-    for auction in &first.0.parts().auctions {
+    for auction in &first.0.snapshot().auctions {
         let events = &auction.events;
         let pairs = || events.windows(2).map(|pair| (&pair[0], &pair[1]));
-        check("monotone", pairs().all(|(a, b)| a.ct <= b.ct && a.seq + 1 == b.seq));
+        check(
+            "monotone",
+            pairs().all(|(a, b)| a.shard_time <= b.shard_time && a.seq + 1 == b.seq),
+        );
         check("price", pairs().all(|(a, b)| a.price <= b.price));
-        check("close", pairs().all(|(a, _)| a.kind.ty() != "close"));
+        check("close", pairs().all(|(a, _)| a.kind.type_name() != "close"));
         check("open", !matches!(auction.phase, Phase::Live));
-        let head = verify::Head::from(&first.0.view(&auction.id).unwrap());
-        let lines = events.iter().map(|event| verify::Line::from(&**event));
+        let head = verify::ExportHeader::from(&first.0.view(&auction.id).unwrap());
+        let lines = events.iter().map(|event| verify::ExportedEvent::from(&**event));
         check(
             "verify",
             verify::verify(&head, lines).is_ok_and(|s| s.hash == events.last().unwrap().hash),
         );
     }
     for verdicts in first.1.values() {
-        check("once", once(verdicts, rules));
-        check("too old", rules < 2 || stays_refused(verdicts));
+        check("once", is_idempotent(verdicts, rules));
+        check("too old", rules < 2 || stays_rejected(verdicts));
     }
-    broken
+    violations
 }
 
 /// Whether no id is executed twice within the retention time of its first verdict.
-fn once(verdicts: &[(Command, Verdict)], rules: u32) -> bool {
-    let mut judged: BTreeMap<(Id, Id), (u64, Verdict)> = BTreeMap::new();
+fn is_idempotent(verdicts: &[(Command, Verdict)], rules: u32) -> bool {
+    let mut executed: BTreeMap<(Id, Id), (u64, Verdict)> = BTreeMap::new();
     verdicts.iter().all(|(command, verdict)| {
         let Some(key) = &command.id else { return true };
         if matches!(
@@ -354,23 +357,23 @@ fn once(verdicts: &[(Command, Verdict)], rules: u32) -> bool {
         }
         let key = (command.actor.id.clone(), key.clone());
         let body = body_hash(&command.action);
-        let known = judged
-            .get(&key)
-            .filter(|(_, first)| first.outcome.is_ok() || first.ct.plus(LIMITS.refusals_ms) > verdict.ct);
+        let known = executed.get(&key).filter(|(_, first)| {
+            first.outcome.is_ok() || first.shard_time.plus(LIMITS.retention_ms) > verdict.shard_time
+        });
         match known {
             Some((bound, first)) => {
                 *bound == body
                     && *verdict
                         == Verdict {
-                            dup: true,
+                            duplicate: true,
                             ..first.clone()
                         }
             }
             // A closed auction's rejections are permanent and leave no record.
-            None if rules >= 2 && verdict.outcome == Err(Reason::Closed) => !verdict.dup,
+            None if rules >= 2 && verdict.outcome == Err(Reason::Closed) => !verdict.duplicate,
             None => {
-                judged.insert(key, (body, verdict.clone()));
-                !verdict.dup
+                executed.insert(key, (body, verdict.clone()));
+                !verdict.duplicate
             }
         }
     })
@@ -378,17 +381,17 @@ fn once(verdicts: &[(Command, Verdict)], rules: u32) -> bool {
 
 /// Whether a rejected command is never accepted later, even after its rejection expires. The key includes the body,
 /// because a closed auction keeps no records and so promises nothing about another body with the same id.
-fn stays_refused(verdicts: &[(Command, Verdict)]) -> bool {
-    let mut refused = BTreeSet::new();
+fn stays_rejected(verdicts: &[(Command, Verdict)]) -> bool {
+    let mut rejected = BTreeSet::new();
     verdicts.iter().all(|(command, verdict)| {
         let Some(key) = &command.id else { return true };
         let key = (command.actor.id.clone(), key.clone(), body_hash(&command.action));
         match verdict.outcome {
-            Ok(()) => !refused.contains(&key),
+            Ok(()) => !rejected.contains(&key),
             // Neither reason is a decision on the command itself.
             Err(Reason::DupBody | Reason::NotFound) => true,
             Err(_) => {
-                refused.insert(key);
+                rejected.insert(key);
                 true
             }
         }
@@ -396,28 +399,28 @@ fn stays_refused(verdicts: &[(Command, Verdict)]) -> bool {
 }
 
 #[test]
-fn every_packing_gives_the_same_history() {
+fn every_batching_gives_the_same_history() {
     for seed in seeds(250) {
-        let broken = broken(seed, None);
-        assert!(broken.is_empty(), "{broken:?}; {}", replay(seed, "repack"));
+        let violations = violations(seed, None);
+        assert!(violations.is_empty(), "{violations:?}; {}", replay_hint(seed, "repack"));
     }
 }
 
 #[test]
-fn each_planted_mistake_is_caught() {
-    let plants = [
-        (Plant::NoVoid, "void"),
-        (Plant::CloseAtNow, "repack"),
-        (Plant::NowForAll, "clamped"),
-        (Plant::RefusalsEvict, "once"),
-        (Plant::RefusalsPerBidder, "once"),
-        (Plant::CommandFirst, "repack"),
-        (Plant::HoldFirst, "repack"),
-        (Plant::NeverTooOld, "too old"),
+fn each_mutant_is_caught() {
+    let mutants = [
+        (Mutant::AppliesVoidEntries, "void"),
+        (Mutant::CloseAtNow, "repack"),
+        (Mutant::IgnoresBacklog, "clamped"),
+        (Mutant::EvictsRejections, "once"),
+        (Mutant::RejectionLimitPerBidder, "once"),
+        (Mutant::CommandFirst, "repack"),
+        (Mutant::StallFirst, "repack"),
+        (Mutant::IgnoresFirstSent, "too old"),
     ];
-    for (plant, want) in plants {
-        let caught = (0..60).find(|&seed| broken(seed, Some(plant)).contains(want));
-        assert!(caught.is_some(), "{plant:?} was not caught by {want:?} in 60 stories");
+    for (mutant, want) in mutants {
+        let caught = (0..60).find(|&seed| violations(seed, Some(mutant)).contains(want));
+        assert!(caught.is_some(), "{mutant:?} was not caught by {want:?} in 60 stories");
     }
 }
 
@@ -425,44 +428,49 @@ fn each_planted_mistake_is_caught() {
 #[test]
 fn a_snapshot_at_any_entry_keeps_the_history() {
     for seed in seeds(60) {
-        let log = pack(&story(seed), seed);
-        let cut = Dice(seed).below(log.len() as u64) as usize;
+        let log = batch(&scenario(seed), seed);
+        let cut = Rng(seed).below(log.len() as u64) as usize;
         let (mut straight, _) = run(&log[..cut], rules_of(seed), None);
-        let mut restored = Shard::from_parts(LIMITS, straight.parts()).unwrap();
-        assert_eq!(straight.parts(), restored.parts(), "{}", replay(seed, "snapshot"));
+        let mut restored = Shard::from_snapshot(LIMITS, straight.snapshot()).unwrap();
+        assert_eq!(
+            straight.snapshot(),
+            restored.snapshot(),
+            "{}",
+            replay_hint(seed, "snapshot")
+        );
         for (i, entry) in log[cut..].iter().enumerate() {
             assert_eq!(
                 straight.digest(),
                 restored.digest(),
                 "entry {i} after {cut}; {}",
-                replay(seed, "snapshot")
+                replay_hint(seed, "snapshot")
             );
             assert_eq!(
                 straight.apply(entry),
                 restored.apply(entry),
                 "{}",
-                replay(seed, "snapshot")
+                replay_hint(seed, "snapshot")
             );
         }
-        assert_eq!(straight.parts(), restored.parts());
+        assert_eq!(straight.snapshot(), restored.snapshot());
     }
 }
 
 #[test]
-fn parts_that_contradict_each_other_are_refused() {
-    let (shard, _) = run(&pack(&story(1), 1), 1, None);
-    let change = |change: fn(&mut Parts)| {
-        let mut parts = shard.parts();
-        change(&mut parts);
-        Shard::from_parts(LIMITS, parts).map(|_| ())
+fn inconsistent_snapshots_are_rejected() {
+    let (shard, _) = run(&batch(&scenario(1), 1), 1, None);
+    let change = |change: fn(&mut ShardSnapshot)| {
+        let mut snapshot = shard.snapshot();
+        change(&mut snapshot);
+        Shard::from_snapshot(LIMITS, snapshot).map(|_| ())
     };
     assert_eq!(change(|_| {}), Ok(()));
     assert_eq!(
         change(|p| p.auctions.push(p.auctions[0].clone())),
-        Err(BadParts("an auction twice"))
+        Err(InvalidSnapshot("an auction twice"))
     );
     assert_eq!(
         change(|p| drop(p.auctions[0].events.remove(0))),
-        Err(BadParts("a log with a gap"))
+        Err(InvalidSnapshot("a log with a gap"))
     );
 }

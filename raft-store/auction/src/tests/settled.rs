@@ -1,20 +1,20 @@
-//! Tests of `Shard::settled`: the log never contradicts a replica's local verdict, however far the replica lags.
+//! Tests of `Shard::final_verdict`: the log never contradicts a replica's local verdict, however far the replica lags.
 
 use super::*;
 
-const LIMITS: Limits = Limits {
-    refusals_max: 2,
-    refusals_ms: 600_000,
+const LIMITS: RejectionLimits = RejectionLimits {
+    per_actor_max: 2,
+    retention_ms: 600_000,
 };
 
 /// A bid from a few users and ids, so that ids repeat and rejections accumulate.
-fn any_bid(dice: &mut Dice, price: Money) -> Command {
-    let who = *dice.pick(&["ann", "bob", "cho"]);
-    let key = format!("k{}", dice.below(40));
-    let amount = (price + dice.below(8)).saturating_sub(3).max(1);
-    let action = if dice.one_in(4) {
+fn any_bid(rng: &mut Rng, price: Money) -> Command {
+    let who = *rng.pick(&["ann", "bob", "cho"]);
+    let key = format!("k{}", rng.below(40));
+    let amount = (price + rng.below(8)).saturating_sub(3).max(1);
+    let action = if rng.one_in(4) {
         Action::MaxBid {
-            maximum: amount + dice.below(5),
+            maximum: amount + rng.below(5),
             salt: [7; 32],
         }
     } else {
@@ -26,52 +26,56 @@ fn any_bid(dice: &mut Dice, price: Money) -> Command {
 /// Runs a random scenario, querying lagging replicas before each command is applied. Returns the number of `settled`
 /// verdicts, how many of them the log contradicts, and how many `early` verdicts it contradicts.
 fn contradictions(seed: u64) -> (usize, usize, usize) {
-    let mut dice = Dice(seed);
+    let mut rng = Rng(seed);
     let mut terms = rush_terms();
     terms.time.rush = None;
-    let mut world = World::with(LIMITS);
+    let mut fixture = TestShard::with_limits(LIMITS);
     let create = Action::Create(Box::new(definition(terms)));
     for action in [create, Action::Start { schedule_version: None }] {
-        assert_eq!(world.one(0, command("a", "seller", None, action)).outcome, Ok(()));
+        assert_eq!(fixture.execute(0, command("a", "seller", None, action)).outcome, Ok(()));
     }
-    let mut behind = vec![world.shard.clone()];
-    let (mut answers, mut wrong, mut wrong_early) = (0, 0, 0);
+    let mut lagging = vec![fixture.shard.clone()];
+    let (mut verdicts, mut wrong, mut wrong_early) = (0, 0, 0);
     for at in 1..200 {
-        let bid = any_bid(&mut dice, world.view().price);
+        let bid = any_bid(&mut rng, fixture.view().price);
         if at == 180 {
-            world.one(
+            fixture.execute(
                 at,
                 command("a", "seller", Some("end"), Action::Cancel { reason: "over".into() }),
             );
         }
-        let early: Vec<_> = behind.iter().map(|replica| replica.early(&bid)).collect();
-        let settled: Vec<_> = behind.iter().map(|replica| replica.settled(&bid)).collect();
-        let judged = world.one(at, bid).outcome.is_ok();
-        let against = |answer: &Verdict| answer.outcome.is_ok() != judged;
-        answers += settled.iter().flatten().count();
-        wrong += settled.iter().flatten().filter(|answer| against(answer)).count();
-        wrong_early += early.iter().flatten().filter(|answer| against(answer)).count();
-        behind.push(world.shard.clone());
-        if behind.len() > 12 {
+        let early: Vec<_> = lagging.iter().map(|replica| replica.early_rejection(&bid)).collect();
+        let final_verdicts: Vec<_> = lagging.iter().map(|replica| replica.final_verdict(&bid)).collect();
+        let accepted = fixture.execute(at, bid).outcome.is_ok();
+        let against = |verdict: &Verdict| verdict.outcome.is_ok() != accepted;
+        verdicts += final_verdicts.iter().flatten().count();
+        wrong += final_verdicts
+            .iter()
+            .flatten()
+            .filter(|verdict| against(verdict))
+            .count();
+        wrong_early += early.iter().flatten().filter(|verdict| against(verdict)).count();
+        lagging.push(fixture.shard.clone());
+        if lagging.len() > 12 {
             // Drop a random replica, so that the lags vary.
-            let gone = dice.below(11) as usize;
-            behind.remove(gone);
+            let gone = rng.below(11) as usize;
+            lagging.remove(gone);
         }
     }
-    (answers, wrong, wrong_early)
+    (verdicts, wrong, wrong_early)
 }
 
 #[test]
-fn a_replica_that_is_behind_is_never_contradicted() {
-    let (mut answers, mut wrong_early) = (0, 0);
+fn lagging_replica_is_never_contradicted() {
+    let (mut verdicts, mut wrong_early) = (0, 0);
     for seed in seeds(60) {
-        let (told, wrong, early) = contradictions(seed);
-        assert_eq!(wrong, 0, "{}", replay(seed, "a_replica_that_is_behind"));
-        answers += told;
+        let (returned, wrong, early) = contradictions(seed);
+        assert_eq!(wrong, 0, "{}", replay_hint(seed, "a_replica_that_is_behind"));
+        verdicts += returned;
         wrong_early += early;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {
-        assert!(answers > 10_000, "{answers} answers: the stories are too tame");
+        assert!(verdicts > 10_000, "{verdicts} answers: the stories are too tame");
         assert!(
             wrong_early > 0,
             "the stories don't tell `settled` from what only a leader may say"
@@ -80,26 +84,26 @@ fn a_replica_that_is_behind_is_never_contradicted() {
 }
 
 #[test]
-fn an_id_that_was_judged_keeps_its_verdict_though_its_bid_would_be_too_low_by_now() {
-    let mut world = World::live(rush_terms());
+fn accepted_id_keeps_its_verdict_after_being_outbid() {
+    let mut fixture = TestShard::live(rush_terms());
     let first = command("a", "ann", Some("k"), Action::Bid { amount: 100 });
-    assert_eq!(world.shard.settled(&first), None, "it may win");
-    assert_eq!(world.one(1, first.clone()).outcome, Ok(()));
+    assert_eq!(fixture.shard.final_verdict(&first), None, "it may win");
+    assert_eq!(fixture.execute(1, first.clone()).outcome, Ok(()));
     assert_eq!(
-        world
-            .one(2, command("a", "bob", Some("k"), Action::Bid { amount: 200 }))
+        fixture
+            .execute(2, command("a", "bob", Some("k"), Action::Bid { amount: 200 }))
             .outcome,
         Ok(())
     );
-    let again = world.shard.settled(&first).expect("known");
-    assert_eq!((again.outcome, again.dup), (Ok(()), true));
+    let again = fixture.shard.final_verdict(&first).expect("known");
+    assert_eq!((again.outcome, again.duplicate), (Ok(()), true));
     let other = command("a", "ann", Some("k2"), Action::Bid { amount: 100 });
-    let refused = world.shard.settled(&other).expect("too low for good");
-    assert_eq!(refused.outcome, Err(Reason::Low));
+    let rejected = fixture.shard.final_verdict(&other).expect("too low for good");
+    assert_eq!(rejected.outcome, Err(Reason::Low));
     assert_eq!(
-        world
+        fixture
             .shard
-            .settled(&command("b", "ann", Some("k"), Action::Bid { amount: 1 })),
+            .final_verdict(&command("b", "ann", Some("k"), Action::Bid { amount: 1 })),
         None,
         "not here"
     );

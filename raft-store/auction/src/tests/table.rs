@@ -24,33 +24,33 @@ fn action(what: &str) -> Action {
             stream: id(words[2]),
         },
         "down" => Action::StreamDown { stream: id(words[1]) },
-        "ask" => Action::AskIn,
-        "let" => Action::Stand {
-            who: id(words[1]),
-            standing: Some(Standing::Admitted {
+        "ask" => Action::RequestApproval,
+        "let" => Action::SetApproval {
+            bidder: id(words[1]),
+            status: Some(ApprovalStatus::Approved {
                 up_to: words.get(2).map_or(money::MONEY_MAX, |_| number(2)),
             }),
         },
-        "bar" => Action::Stand {
-            who: id(words[1]),
-            standing: Some(Standing::Barred { staff: false }),
+        "bar" => Action::SetApproval {
+            bidder: id(words[1]),
+            status: Some(ApprovalStatus::Banned { staff: false }),
         },
-        "forget" => Action::Stand {
-            who: id(words[1]),
-            standing: None,
+        "forget" => Action::SetApproval {
+            bidder: id(words[1]),
+            status: None,
         },
         _ => Action::Bid { amount: number(0) },
     }
 }
 
 /// Runs a table on auction `a`, which opens at 0 with `terms`. `-`: no leading bidder. Empty cells are not checked.
-fn check(terms: Terms, table: &str) -> World {
-    check_by(1, terms, table)
+fn check(terms: Terms, table: &str) -> TestShard {
+    check_with_rules(1, terms, table)
 }
 
 /// Like `check`, with the given rules version.
-pub(super) fn check_by(rules: u32, terms: Terms, table: &str) -> World {
-    let mut world = World::live_by(rules, terms);
+pub(super) fn check_with_rules(rules: u32, terms: Terms, table: &str) -> TestShard {
+    let mut fixture = TestShard::live_with_rules(rules, terms);
     for row in table.trim().lines() {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let [at, who, what, outcome, price, leader, end] = cells[..] else {
@@ -58,23 +58,23 @@ pub(super) fn check_by(rules: u32, terms: Terms, table: &str) -> World {
         };
         let at: u64 = at.replace('_', "").parse().expect(row);
         if what == "beat" {
-            world.beat(at);
+            fixture.tick(at);
         } else if let Some(lost) = what.strip_prefix("hold ") {
-            let hold = Hold {
-                stamp: Stamp(at),
+            let stall = ClockStall {
+                at: ShardTime(at),
                 lost_ms: lost.parse().expect(row),
             };
-            world.entry(Entry {
-                at: Stamp(at + 1),
-                holds: vec![hold],
-                ..Entry::default()
+            fixture.apply(ShardEntry {
+                at: ShardTime(at + 1),
+                stalls: vec![stall],
+                ..ShardEntry::default()
             });
         } else {
-            let verdict = world.one(at, command("a", who, None, action(what)));
+            let verdict = fixture.execute(at, command("a", who, None, action(what)));
             let code = verdict.outcome.map_or_else(Reason::code, |()| "ok");
             assert_eq!(code, outcome, "{row}");
         }
-        let view = world.view();
+        let view = fixture.view();
         let shown = [
             ("price", price, view.price.to_string()),
             ("leader", leader, view.leader.map_or("-".into(), |id| id.to_string())),
@@ -87,8 +87,8 @@ pub(super) fn check_by(rules: u32, terms: Terms, table: &str) -> World {
             );
         }
     }
-    assert_eq!(world.shard.clamped(), 0);
-    world
+    assert_eq!(fixture.shard.clamped(), 0);
+    fixture
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn soft_close_alone() {
     let terms = Terms {
         time: TimeRule {
             rush: None,
-            soft_close: Some(soft()),
+            soft_close: Some(soft_close()),
         },
         ..rush_terms()
     };
@@ -149,7 +149,7 @@ fn soft_close_alone() {
 fn rush_into_the_soft_window() {
     let terms = Terms {
         time: TimeRule {
-            soft_close: Some(soft()),
+            soft_close: Some(soft_close()),
             ..rush_terms().time
         },
         ..rush_terms()
@@ -194,7 +194,7 @@ fn increments_change_with_the_price() {
 }
 
 #[test]
-fn maxima() {
+fn proxy_bids() {
     check(
         rush_terms(),
         "
@@ -216,7 +216,7 @@ fn maxima() {
 }
 
 #[test]
-fn a_maximum_of_less_than_the_step_leads_at_itself() {
+fn maximum_within_one_increment_leads_at_its_own_amount() {
     check(
         Terms {
             increments: vec![(0, 10)],
@@ -232,7 +232,7 @@ fn a_maximum_of_less_than_the_step_leads_at_itself() {
 #[test]
 fn reserve() {
     let terms = Terms {
-        reserve: Some(sealed(150)),
+        reserve: Some(reserve_of(150)),
         ..rush_terms()
     };
     let below = check(
@@ -247,10 +247,10 @@ fn reserve() {
     );
     assert_eq!(met.view().phase, Phase::Closed(Outcome::Sold));
     assert_eq!(met.view().reserve_met, Some(true));
-    for (world, when) in [(&below, "unsold"), (&met, "sold")] {
+    for (fixture, when) in [(&below, "unsold"), (&met, "sold")] {
         assert_eq!(
-            world.view().definition.terms.reserve,
-            Some(sealed(150)),
+            fixture.view().definition.terms.reserve,
+            Some(reserve_of(150)),
             "opened once {when}"
         );
     }
@@ -261,7 +261,7 @@ fn reserve() {
 }
 
 #[test]
-fn money_edges() {
+fn amount_boundaries() {
     check(
         Terms {
             start_price: 0,
@@ -314,7 +314,7 @@ fn who_may_bid() {
 
 #[test]
 fn pauses() {
-    let world = check(
+    let fixture = check(
         rush_terms(),
         "
         10_000 | seller | pause       | ok          |  | - | 60_000
@@ -341,7 +341,7 @@ fn pauses() {
         "bid@21000",
         "close@66000",
     ];
-    assert_eq!(world.log(), want);
+    assert_eq!(fixture.log(), want);
 }
 
 #[test]
@@ -360,7 +360,7 @@ fn extensions() {
 
 #[test]
 fn cancels() {
-    let world = check(
+    let fixture = check(
         rush_terms(),
         "
         1_000 | ann    | 100    | ok     | 100 | ann |
@@ -369,12 +369,12 @@ fn cancels() {
         3_000 | ann    | 200    | closed | 100 | -   | 60_000
         ",
     );
-    assert_eq!(world.view().phase, Phase::Closed(Outcome::Cancelled));
+    assert_eq!(fixture.view().phase, Phase::Closed(Outcome::Cancelled));
 }
 
 #[test]
-fn streams_come_and_go() {
-    let world = check(
+fn stream_loss_pauses_and_recovery_resumes() {
+    let fixture = check(
         Terms {
             pause_without_stream: true,
             ..rush_terms()
@@ -410,22 +410,22 @@ fn streams_come_and_go() {
         "resume@14000",
         "bid@15000",
     ];
-    assert_eq!(world.log(), want);
+    assert_eq!(fixture.log(), want);
 }
 
 #[test]
-fn streams_pause_nothing_where_the_terms_do_not_say_so() {
-    let world = check(
+fn stream_loss_does_not_pause_by_default() {
+    let fixture = check(
         rush_terms(),
         "0 | system | up 1 s | ok | | - | 60_000\n 1 | system | down s | ok | | - | 60_000",
     );
-    assert_eq!(world.log(), ["open@0", "stream@0", "stream@1"]);
-    assert_eq!(world.view().stream, None);
+    assert_eq!(fixture.log(), ["open@0", "stream@0", "stream@1"]);
+    assert_eq!(fixture.view().stream, None);
 }
 
 #[test]
-fn holds() {
-    let world = check(
+fn clock_stalls() {
+    let fixture = check(
         rush_terms(),
         "
          1_000 | x      | hold 300 | | | - | 60_000
@@ -437,7 +437,7 @@ fn holds() {
         ",
     );
     assert_eq!(
-        world.log(),
+        fixture.log(),
         [
             "open@0",
             "held@1000",

@@ -1,28 +1,28 @@
 //! Tests of rules version 3: buy-now, bidder approval, operator freezes and committed proxy bids.
 
-use super::{table::check_by, *};
-use crate::verify::{Head, Line, cells, verify};
+use super::{table::check_with_rules, *};
+use crate::verify::{ExportHeader, ExportedEvent, chain_line, verify};
 
-fn check(terms: Terms, table: &str) -> World {
-    let world = check_by(terms::SINCE, terms, table);
-    let (head, lines) = export(&world);
-    verify(&head, lines).unwrap_or_else(|broken| panic!("{broken:?}"));
-    world
+fn check(terms: Terms, table: &str) -> TestShard {
+    let fixture = check_with_rules(terms::RULES_V3, terms, table);
+    let (header, lines) = export(&fixture);
+    verify(&header, lines).unwrap_or_else(|error| panic!("{error:?}"));
+    fixture
 }
 
-fn export(world: &World) -> (Head, Vec<Line>) {
-    let events = world.shard.events(&id("a"), 0, usize::MAX).unwrap();
-    let lines = events.iter().map(|event| Line::from(&**event)).collect();
-    (Head::from(&world.view()), lines)
+fn export(fixture: &TestShard) -> (ExportHeader, Vec<ExportedEvent>) {
+    let events = fixture.shard.events(&id("a"), 0, usize::MAX).unwrap();
+    let lines = events.iter().map(|event| ExportedEvent::from(&**event)).collect();
+    (ExportHeader::from(&fixture.view()), lines)
 }
 
 #[test]
-fn whoever_names_its_price_has_it_at_once() {
+fn buy_now_bid_closes_the_auction() {
     let terms = Terms {
         buy_now: Some(500),
         ..rush_terms()
     };
-    let world = check(
+    let fixture = check(
         terms.clone(),
         "
         1_000 | ann | 499     | ok     | 499 | ann | 30_500
@@ -31,8 +31,8 @@ fn whoever_names_its_price_has_it_at_once() {
         2_000 | cyd | 900     | closed | 500 | bob | 2_000
         ",
     );
-    assert_eq!(world.log(), ["open@0", "bid@1000", "bid@2000", "close@2000"]);
-    assert_eq!(world.view().phase, Phase::Closed(Outcome::Sold));
+    assert_eq!(fixture.log(), ["open@0", "bid@1000", "bid@2000", "close@2000"]);
+    assert_eq!(fixture.view().phase, Phase::Closed(Outcome::Sold));
     // A proxy bid can trigger buy-now, and so can the leading bidder.
     check(terms.clone(), "5 | ann | max 9_000 | ok | 500 | ann | 5");
     check(
@@ -58,7 +58,7 @@ fn whoever_names_its_price_has_it_at_once() {
 }
 
 #[test]
-fn bidders_are_let_in_up_to_an_amount_and_shut_out() {
+fn bidders_are_approved_limited_and_banned() {
     let approval = Terms {
         approval: true,
         ..rush_terms()
@@ -115,7 +115,7 @@ fn bidders_are_let_in_up_to_an_amount_and_shut_out() {
 }
 
 #[test]
-fn a_buyer_needs_to_be_good_for_the_price_not_for_what_they_named() {
+fn bidder_limit_applies_to_the_buy_now_price() {
     let terms = Terms {
         buy_now: Some(500),
         ..rush_terms()
@@ -132,7 +132,7 @@ fn a_buyer_needs_to_be_good_for_the_price_not_for_what_they_named() {
 }
 
 #[test]
-fn what_an_operator_stopped_only_operators_resume() {
+fn only_operators_end_a_freeze() {
     check(
         rush_terms(),
         "
@@ -149,7 +149,7 @@ fn what_an_operator_stopped_only_operators_resume() {
 }
 
 #[test]
-fn an_operator_stops_what_its_seller_has_paused_already() {
+fn freeze_overrides_an_existing_pause() {
     let table = "
         1_000 | seller  | pause 5000   | ok       |     | -   | 60_000
         2_000 | op      | pause        | ok       |     | -   | 61_000
@@ -184,10 +184,10 @@ fn an_operator_stops_what_its_seller_has_paused_already() {
 #[test]
 fn a_maximum_that_covers_the_reserve_meets_it() {
     let terms = Terms {
-        reserve: Some(sealed(300)),
+        reserve: Some(reserve_of(300)),
         ..rush_terms()
     };
-    let world = check(
+    let fixture = check(
         terms.clone(),
         "
          1_000 | ann | max 299 | ok   | 100 | ann | 60_000
@@ -197,13 +197,13 @@ fn a_maximum_that_covers_the_reserve_meets_it() {
         70_000 | x   | beat    |      | 303 | ann |
         ",
     );
-    assert_eq!(world.view().phase, Phase::Closed(Outcome::Sold));
+    assert_eq!(fixture.view().phase, Phase::Closed(Outcome::Sold));
     check(terms, "1_000 | ann | max 400 | ok | 300 | ann | 30_500");
 }
 
 /// A sale with three proxy maxima (one is a raise) and one plain bid that a proxy outbid.
-fn sale() -> (Head, Vec<Line>) {
-    let world = check(
+fn sale() -> (ExportHeader, Vec<ExportedEvent>) {
+    let fixture = check(
         rush_terms(),
         "
          1_000 | ann | max 300 | ok | 100 | ann | 60_000
@@ -213,12 +213,12 @@ fn sale() -> (Head, Vec<Line>) {
         70_000 | x   | beat    |    | 401 | ann |
         ",
     );
-    export(&world)
+    export(&fixture)
 }
 
 /// Runners-up are ranked by their own maxima, not by the visible prices that their proxy bids produced.
 #[test]
-fn a_second_chance_goes_to_who_named_most_and_for_that() {
+fn runners_up_are_ranked_by_their_highest_bid() {
     let table = "
          1_000 | ann | max 500 | ok   | 100 | ann | 60_000
          2_000 | bob | 200     | ok   | 201 | ann |
@@ -227,36 +227,45 @@ fn a_second_chance_goes_to_who_named_most_and_for_that() {
          5_000 | cyd | max 900 | ok   | 602 | cyd |
         90_000 | x   | beat    |      | 602 | cyd |
         ";
-    let world = check(rush_terms(), table);
-    let sale = world.shard.sale(&world.view().id).unwrap();
-    let next: Vec<_> = sale.next.iter().map(|(who, amount)| (who.as_str(), *amount)).collect();
+    let fixture = check(rush_terms(), table);
+    let sale = fixture.shard.sale(&fixture.view().id).unwrap();
+    let next: Vec<_> = sale
+        .runners_up
+        .iter()
+        .map(|(who, amount)| (who.as_str(), *amount))
+        .collect();
     assert_eq!((sale.buyer.as_str(), next), ("cyd", vec![("bob", 601), ("ann", 500)]));
 }
 
 /// Recomputes the hash chain over altered lines, as a dishonest server would.
-fn forge(lines: &mut [Line]) {
+fn forge(lines: &mut [ExportedEvent]) {
     let mut previous = None;
     for line in lines {
-        line.h = chain::link("a", previous.as_ref(), &cells(line).unwrap());
+        line.h = chain::hash_line("a", previous.as_ref(), &chain_line(line).unwrap());
         previous = Some(line.h);
     }
 }
 
 #[test]
-fn maxima_are_opened_and_each_price_follows_from_them() {
-    let (head, lines) = sale();
-    assert_eq!(verify(&head, lines).unwrap().maxima, 3);
-    let shown: Vec<_> = head.maxima.iter().map(|m| (m.seq, m.amount)).collect();
+fn revealed_proxy_bids_determine_every_price() {
+    let (header, lines) = sale();
+    assert_eq!(verify(&header, lines).unwrap().proxy_bids, 3);
+    let shown: Vec<_> = header.proxy_bids.iter().map(|m| (m.seq, m.amount)).collect();
     assert_eq!(shown, [(2, 300), (4, 500), (5, 400)]);
     // The maxima stay hidden while the auction is live, so its prices are checked only to within an increment.
     let running = check(rush_terms(), "1_000 | ann | max 300 | ok | 100 | ann | 60_000");
-    assert_eq!(running.view().maxima, []);
-    type Change = fn(&mut Head, &mut Vec<Line>);
+    assert_eq!(running.view().proxy_bids, []);
+    type Change = fn(&mut ExportHeader, &mut Vec<ExportedEvent>);
     let table: &[(&str, Change)] = &[
-        ("maximum", |h, _| h.maxima[0].amount = 301),
-        ("maximum", |h, _| h.maxima[0].salt[0] ^= 1),
-        ("maximum", |h, _| h.maxima.truncate(1)),
-        ("maxima", |h, _| h.maxima.push(Maximum { seq: 3, ..h.maxima[0] })),
+        ("maximum", |h, _| h.proxy_bids[0].amount = 301),
+        ("maximum", |h, _| h.proxy_bids[0].salt[0] ^= 1),
+        ("maximum", |h, _| h.proxy_bids.truncate(1)),
+        ("maxima", |h, _| {
+            h.proxy_bids.push(ProxyBid {
+                seq: 3,
+                ..h.proxy_bids[0]
+            })
+        }),
         ("maximum", |_, l| l[4].seal = Some([1; 32])),
         ("terms", |h, _| h.rules = 2),
         // The proxy's response to a plain bid of 200 is recorded as 200 instead of 201.
@@ -264,10 +273,10 @@ fn maxima_are_opened_and_each_price_follows_from_them() {
         ("answer", |_, l| (l[2].price, l[2].leader) = (200, Some("bob".into()))),
     ];
     for (row, (code, change)) in table.iter().enumerate() {
-        let (mut head, mut lines) = sale();
-        change(&mut head, &mut lines);
+        let (mut header, mut lines) = sale();
+        change(&mut header, &mut lines);
         forge(&mut lines);
-        let broken = verify(&head, lines).unwrap_err();
-        assert_eq!(broken.code, *code, "row {row}: {broken:?}");
+        let error = verify(&header, lines).unwrap_err();
+        assert_eq!(error.code, *code, "row {row}: {error:?}");
     }
 }

@@ -3,58 +3,58 @@
 use super::*;
 
 /// Two live auctions, `a` and `b`, each ending at 60,000.
-fn two() -> World {
-    let mut world = World::live(rush_terms());
+fn two_auctions() -> TestShard {
+    let mut fixture = TestShard::live(rush_terms());
     for action in [
         Action::Create(Box::new(definition(rush_terms()))),
         Action::Start { schedule_version: None },
     ] {
-        assert_eq!(world.one(0, command("b", "seller", None, action)).outcome, Ok(()));
+        assert_eq!(fixture.execute(0, command("b", "seller", None, action)).outcome, Ok(()));
     }
-    world
+    fixture
 }
 
-fn behind(list: &[(&str, u64)]) -> Vec<(AuctionId, Stamp)> {
+fn backlog(list: &[(&str, u64)]) -> Vec<(AuctionId, ShardTime)> {
     list.iter()
-        .map(|&(auction, stamp)| (id(auction), Stamp(stamp)))
+        .map(|&(auction, time)| (id(auction), ShardTime(time)))
         .collect()
 }
 
-fn bid(auction: &str, arrived: u64, who: &str, amount: u64) -> Stamped {
-    Stamped {
-        arrived: Stamp(arrived),
+fn bid(auction: &str, arrived: u64, who: &str, amount: u64) -> TimedCommand {
+    TimedCommand {
+        arrived: ShardTime(arrived),
         command: command(auction, who, None, Action::Bid { amount }),
     }
 }
 
-fn types(done: &Done) -> Vec<String> {
+fn types(done: &ApplyOutput) -> Vec<String> {
     done.events
         .iter()
-        .map(|e| format!("{} {}@{}", e.auction, e.kind.ty(), e.ct.0))
+        .map(|e| format!("{} {}@{}", e.auction, e.kind.type_name(), e.shard_time.0))
         .collect()
 }
 
 #[test]
-fn a_backlog_holds_back_its_own_close_and_nobody_elses() {
-    let mut world = two();
-    let late = Entry {
-        at: Stamp(60_100),
-        behind: behind(&[("a", 59_990)]),
-        ..Entry::default()
+fn backlog_delays_only_its_own_auctions_close() {
+    let mut fixture = two_auctions();
+    let late = ShardEntry {
+        at: ShardTime(60_100),
+        backlog: backlog(&[("a", 59_990)]),
+        ..ShardEntry::default()
     };
-    assert_eq!(types(&world.entry(late)), ["b close@60000"]);
+    assert_eq!(types(&fixture.apply(late)), ["b close@60000"]);
     assert_eq!(
-        (world.shard.watermark(&id("a")), world.shard.watermark(&id("b"))),
-        (Stamp(59_990), Stamp(60_100))
+        (fixture.shard.watermark(&id("a")), fixture.shard.watermark(&id("b"))),
+        (ShardTime(59_990), ShardTime(60_100))
     );
     assert_eq!(
-        world.shard.below(Stamp(60_100)).collect::<Vec<_>>(),
-        [(id("a"), Stamp(59_990))]
+        fixture.shard.lagging_below(ShardTime(60_100)).collect::<Vec<_>>(),
+        [(id("a"), ShardTime(59_990))]
     );
-    assert_eq!(world.shard.below(Stamp(59_990)).count(), 0);
+    assert_eq!(fixture.shard.lagging_below(ShardTime(59_990)).count(), 0);
     assert_eq!(
-        world.shard.next_deadline(),
-        Some(Stamp(60_000)),
+        fixture.shard.next_deadline(),
+        Some(ShardTime(60_000)),
         "still pending, still due"
     );
     // Queued bids execute at their arrival times, so only the one that arrived at the deadline is too late.
@@ -63,10 +63,10 @@ fn a_backlog_holds_back_its_own_close_and_nobody_elses() {
         bid("a", 59_999, "bob", 101),
         bid("a", 60_000, "ann", 500),
     ];
-    let done = world.entry(Entry {
-        at: Stamp(60_200),
+    let done = fixture.apply(ShardEntry {
+        at: ShardTime(60_200),
         commands: rest,
-        ..Entry::default()
+        ..ShardEntry::default()
     });
     let outcomes: Vec<_> = done
         .verdicts
@@ -75,14 +75,14 @@ fn a_backlog_holds_back_its_own_close_and_nobody_elses() {
         .collect();
     assert_eq!(outcomes, [None, None, Some("closed")]);
     assert_eq!(types(&done), ["a bid@59990", "a bid@59999", "a close@60000"]);
-    assert_eq!(world.shard.below(Stamp(u64::MAX)).count(), 0);
-    assert_eq!(world.shard.clamped(), 0);
+    assert_eq!(fixture.shard.lagging_below(ShardTime(u64::MAX)).count(), 0);
+    assert_eq!(fixture.shard.clamped(), 0);
 }
 
 #[test]
-fn stamps_out_of_bounds_are_clamped_and_counted() {
-    let mut world = two();
-    world.beat(1_000);
+fn out_of_range_times_are_clamped_and_counted() {
+    let mut fixture = two_auctions();
+    fixture.tick(1_000);
     let rows = [
         (999, 1_000, 1),
         (1_500, 1_500, 0),
@@ -91,31 +91,35 @@ fn stamps_out_of_bounds_are_clamped_and_counted() {
         (2_000, 2_000, 0),
     ];
     let commands = rows.iter().map(|&(arrived, ..)| bid("a", arrived, "ann", 1)).collect();
-    let done = world.entry(Entry {
-        at: Stamp(2_000),
+    let done = fixture.apply(ShardEntry {
+        at: ShardTime(2_000),
         commands,
-        ..Entry::default()
+        ..ShardEntry::default()
     });
-    let judged: Vec<u64> = done.verdicts.iter().map(|v| v.ct.0).collect();
-    assert_eq!(judged, rows.map(|row| row.1));
-    assert_eq!(world.shard.clamped(), rows.iter().map(|row| row.2).sum::<u64>());
+    let executed_at: Vec<u64> = done.verdicts.iter().map(|v| v.shard_time.0).collect();
+    assert_eq!(executed_at, rows.map(|row| row.1));
+    assert_eq!(fixture.shard.clamped(), rows.iter().map(|row| row.2).sum::<u64>());
     // An entry whose time goes backwards is clamped too, and does not move the clock.
-    world.beat(500);
-    assert_eq!((world.shard.top(), world.shard.clamped()), (Stamp(2_000), 4));
+    fixture.tick(500);
+    assert_eq!((fixture.shard.time(), fixture.shard.clamped()), (ShardTime(2_000), 4));
 }
 
 #[test]
-fn entries_that_do_not_follow_are_void() {
-    let office = |term, turn| Office { term, turn };
-    let mut shard = Shard::new(Limits::default());
-    let mut apply = |office, n| {
-        let entry = Entry {
-            office,
-            n,
-            at: Stamp(n.min(99) * 10),
-            ..Entry::default()
+fn out_of_sequence_entries_are_void() {
+    let epoch = |term, sub_epoch| LeaderEpoch { term, sub_epoch };
+    let mut shard = Shard::new(RejectionLimits::default());
+    let mut apply = |epoch, n| {
+        let entry = ShardEntry {
+            epoch,
+            seq: n,
+            at: ShardTime(n.min(99) * 10),
+            ..ShardEntry::default()
         };
-        (shard.apply(&entry) != Applied::Void, shard.top().0, shard.next_n())
+        (
+            shard.apply(&entry) != ApplyResult::Void,
+            shard.time().0,
+            shard.next_entry_seq(),
+        )
     };
     #[rustfmt::skip]
     let rows = [
@@ -136,119 +140,120 @@ fn entries_that_do_not_follow_are_void() {
         (3, 0, 1, true, 20, 2),
         (3, 0, u64::MAX, false, 20, 2),
     ];
-    for (term, turn, n, applied, top, next) in rows {
+    for (term, sub_epoch, n, applied, top, next) in rows {
         assert_eq!(
-            apply(office(term, turn), n),
+            apply(epoch(term, sub_epoch), n),
             (applied, top, next),
-            "({term}, {turn}) {n}"
+            "({term}, {sub_epoch}) {n}"
         );
     }
 }
 
 #[test]
 fn a_void_entry_leaves_no_trace() {
-    let mut world = two();
-    let digest = world.shard.digest();
-    let entry = Entry {
-        n: world.n + 2,
-        at: Stamp(99_999),
+    let mut fixture = two_auctions();
+    let digest = fixture.shard.digest();
+    let entry = ShardEntry {
+        seq: fixture.entry_seq + 2,
+        at: ShardTime(99_999),
         commands: vec![bid("a", 5, "ann", 100)],
-        ..Entry::default()
+        ..ShardEntry::default()
     };
-    assert_eq!(world.shard.apply(&entry), Applied::Void);
-    assert_eq!(world.shard.digest(), digest);
+    assert_eq!(fixture.shard.apply(&entry), ApplyResult::Void);
+    assert_eq!(fixture.shard.digest(), digest);
 }
 
 #[test]
-fn a_hold_comes_after_all_else_at_its_stamp_in_each_open_auction() {
-    let mut world = two();
-    world.one(
+fn stall_is_ordered_last_among_events_at_its_time() {
+    let mut fixture = two_auctions();
+    fixture.execute(
         0,
         command("c", "seller", None, Action::Create(Box::new(definition(rush_terms())))),
     );
-    let holds = vec![Hold {
-        stamp: Stamp(500),
+    let stalls = vec![ClockStall {
+        at: ShardTime(500),
         lost_ms: 80,
     }];
     // `a` lags: its commands at 500 come in the next entry, and its stall event follows them.
-    let entry = Entry {
-        at: Stamp(600),
-        behind: behind(&[("a", 500)]),
-        holds,
-        ..Entry::default()
+    let entry = ShardEntry {
+        at: ShardTime(600),
+        backlog: backlog(&[("a", 500)]),
+        stalls,
+        ..ShardEntry::default()
     };
-    assert_eq!(types(&world.entry(entry)), ["b held@500"]);
+    assert_eq!(types(&fixture.apply(entry)), ["b held@500"]);
     let commands = vec![
         bid("a", 500, "ann", 100),
         bid("a", 500, "bob", 101),
         bid("a", 501, "ann", 102),
     ];
-    let done = world.entry(Entry {
-        at: Stamp(700),
+    let done = fixture.apply(ShardEntry {
+        at: ShardTime(700),
         commands,
-        ..Entry::default()
+        ..ShardEntry::default()
     });
     assert_eq!(types(&done), ["a bid@500", "a bid@500", "a held@500", "a bid@501"]);
-    assert_eq!(world.shard.parts().holds, [], "nobody waits for it any more");
-    assert_eq!(world.shard.clamped(), 0);
+    assert_eq!(fixture.shard.snapshot().stalls, [], "nobody waits for it any more");
+    assert_eq!(fixture.shard.clamped(), 0);
 }
 
 #[test]
-fn a_hold_at_the_top_waits_for_the_next_entry() {
-    let mut world = two();
-    let hold = Hold {
-        stamp: Stamp(500),
+fn stall_at_the_current_time_waits_for_a_later_entry() {
+    let mut fixture = two_auctions();
+    let stall = ClockStall {
+        at: ShardTime(500),
         lost_ms: 80,
     };
     assert_eq!(
-        types(&world.entry(Entry {
-            at: Stamp(500),
-            holds: vec![hold],
-            ..Entry::default()
+        types(&fixture.apply(ShardEntry {
+            at: ShardTime(500),
+            stalls: vec![stall],
+            ..ShardEntry::default()
         })),
         [""; 0]
     );
-    assert_eq!(types(&world.beat(500)), [""; 0]);
-    assert_eq!(types(&world.beat(501)), ["a held@500", "b held@500"]);
+    assert_eq!(types(&fixture.tick(500)), [""; 0]);
+    assert_eq!(types(&fixture.tick(501)), ["a held@500", "b held@500"]);
 }
 
 #[test]
-fn an_auction_that_opens_at_or_after_a_hold_does_not_declare_it() {
+fn auction_opened_at_or_after_a_stall_emits_no_stall_event() {
     // The create and start commands are still queued when the stall is logged.
     for (start, want) in [(499, 2), (500, 1), (501, 1)] {
-        let mut world = two();
-        let holds = vec![Hold {
-            stamp: Stamp(500),
+        let mut fixture = two_auctions();
+        let stalls = vec![ClockStall {
+            at: ShardTime(500),
             lost_ms: 80,
         }];
-        world.entry(Entry {
-            at: Stamp(600),
-            behind: behind(&[("c", 400)]),
-            holds,
-            ..Entry::default()
+        fixture.apply(ShardEntry {
+            at: ShardTime(600),
+            backlog: backlog(&[("c", 400)]),
+            stalls,
+            ..ShardEntry::default()
         });
         let create = Action::Create(Box::new(definition(rush_terms())));
-        let commands = [(400, create), (start, Action::Start { schedule_version: None })].map(|(at, action)| Stamped {
-            arrived: Stamp(at),
-            command: command("c", "seller", None, action),
-        });
-        world.entry(Entry {
-            at: Stamp(700),
+        let commands =
+            [(400, create), (start, Action::Start { schedule_version: None })].map(|(at, action)| TimedCommand {
+                arrived: ShardTime(at),
+                command: command("c", "seller", None, action),
+            });
+        fixture.apply(ShardEntry {
+            at: ShardTime(700),
             commands: commands.into(),
-            ..Entry::default()
+            ..ShardEntry::default()
         });
         assert_eq!(
-            world.shard.events(&id("c"), 0, 9).unwrap().len(),
+            fixture.shard.events(&id("c"), 0, 9).unwrap().len(),
             want,
             "started at {start}"
         );
-        assert_eq!(world.shard.clamped(), 0);
+        assert_eq!(fixture.shard.clamped(), 0);
     }
 }
 
 #[test]
-fn reads() {
-    let mut world = two();
+fn queries_report_timers_counts_and_events() {
+    let mut fixture = two_auctions();
     // after | upto | whether a timer is due in that range. Both auctions end at 60,000.
     for (after, upto, want) in [
         (None, 59_999, false),
@@ -258,39 +263,39 @@ fn reads() {
         (Some(u64::MAX), u64::MAX, false),
     ] {
         assert_eq!(
-            world.shard.due_within(after.map(Stamp), Stamp(upto)),
+            fixture.shard.has_timer_within(after.map(ShardTime), ShardTime(upto)),
             want,
             "({after:?}, {upto}]"
         );
     }
-    assert!(world.shard.has_timers());
+    assert!(fixture.shard.has_timers());
     assert_eq!(
-        (world.shard.due(&id("a")), world.shard.due(&id("zzz"))),
-        (Some(Stamp(60_000)), None)
+        (fixture.shard.next_timer(&id("a")), fixture.shard.next_timer(&id("zzz"))),
+        (Some(ShardTime(60_000)), None)
     );
-    world.one(1, command("a", "seller", None, Action::Pause { for_ms: None }));
+    fixture.execute(1, command("a", "seller", None, Action::Pause { for_ms: None }));
     assert_eq!(
-        (world.shard.due(&id("a")), world.shard.next_deadline()),
-        (None, Some(Stamp(60_000)))
+        (fixture.shard.next_timer(&id("a")), fixture.shard.next_deadline()),
+        (None, Some(ShardTime(60_000)))
     );
-    world.one(2, command("b", "seller", None, Action::Pause { for_ms: Some(5_000) }));
-    assert_eq!(world.shard.next_deadline(), Some(Stamp(5_002)));
-    world.one(
+    fixture.execute(2, command("b", "seller", None, Action::Pause { for_ms: Some(5_000) }));
+    assert_eq!(fixture.shard.next_deadline(), Some(ShardTime(5_002)));
+    fixture.execute(
         3,
         command("b", "seller", None, Action::Cancel { reason: String::new() }),
     );
-    assert!(!world.shard.has_timers());
-    assert_eq!(world.shard.count(), (2, 1));
-    let ids: Vec<_> = world.shard.views().map(|view| view.id.to_string()).collect();
+    assert!(!fixture.shard.has_timers());
+    assert_eq!(fixture.shard.count(), (2, 1));
+    let ids: Vec<_> = fixture.shard.views().map(|view| view.id.to_string()).collect();
     assert_eq!(ids, ["a", "b"]);
     let seqs = |after, limit| {
-        let events = world.shard.events(&id("b"), after, limit).unwrap();
+        let events = fixture.shard.events(&id("b"), after, limit).unwrap();
         events.iter().map(|e| e.seq).collect::<Vec<_>>()
     };
     assert_eq!(seqs(0, 9), [1, 2, 3]);
     assert_eq!(seqs(1, 1), [2]);
     assert_eq!(seqs(3, 9), [0; 0]);
     assert_eq!(seqs(u64::MAX, usize::MAX), [0; 0]);
-    let view = world.view();
-    assert_eq!((view.left_ms, view.ends_at), (Some(59_999), Some(Stamp(60_000))));
+    let view = fixture.view();
+    assert_eq!((view.left_ms, view.ends_at), (Some(59_999), Some(ShardTime(60_000))));
 }

@@ -1,93 +1,98 @@
 //! Compares an export's header with the final state of the replay. Each field has its own error code.
 
 use super::{
-    Check, Head, holds,
-    replay::{At, Replay},
+    CheckResult, ExportHeader,
+    replay::{Replay, ReplayPhase},
+    require,
 };
 use crate::chain;
 use alloc::{format, string::String};
 use core::fmt::Debug;
 
 /// Checks the claimed state. The fixed terms were already checked against the `open` event.
-pub(super) fn check(head: &Head, end: &Replay<'_>) -> Check {
-    let shown = &head.shown;
+pub(super) fn check(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
+    let claimed = &header.claimed;
     // Check the length first, so that a truncated export is reported as such.
-    same("seq", &shown.seq, &end.seq)?;
-    same("h", &hex(&shown.h), &hex(&end.hash.unwrap_or(chain::genesis())))?;
-    same("ct", &shown.ct, &end.ct)?;
-    phase(head, end)?;
-    same("outcome", &shown.outcome, &end.outcome)?;
-    same("price", &shown.price, &end.price)?;
-    same("leader", &shown.leader, &end.leader)?;
-    same("bids", &shown.bids, &end.bids)?;
-    same(
+    check_equal("seq", &claimed.seq, &end.seq)?;
+    check_equal("h", &hex(&claimed.h), &hex(&end.hash.unwrap_or(chain::genesis())))?;
+    check_equal("ct", &claimed.ct, &end.ct)?;
+    check_phase(header, end)?;
+    check_equal("outcome", &claimed.outcome, &end.outcome)?;
+    check_equal("price", &claimed.price, &end.price)?;
+    check_equal("leader", &claimed.leader, &end.leader)?;
+    check_equal("bids", &claimed.bids, &end.bids)?;
+    check_equal(
         "least",
-        &shown.least,
-        &head.terms.least(end.price, end.leader.is_some()),
+        &claimed.least,
+        &header.terms.min_next_bid(end.price, end.leader.is_some()),
     )?;
-    same("ends_at", &shown.ends_at, &(end.seq > 0).then_some(end.dl))?;
-    let left = match end.at {
-        At::Paused { since, .. } => Some(end.dl.saturating_sub(since)),
+    check_equal("ends_at", &claimed.ends_at, &(end.seq > 0).then_some(end.deadline))?;
+    let left = match end.phase {
+        ReplayPhase::Paused { since, .. } => Some(end.deadline.saturating_sub(since)),
         _ => None,
     };
-    same("left_ms", &shown.left_ms, &left)?;
+    check_equal("left_ms", &claimed.left_ms, &left)?;
     // An auction cancelled before its start may or may not have been scheduled.
-    let waits = match shown.phase.as_str() {
-        "closed" if !end.bound => shown.start_at_ms.is_some(),
-        phase => phase == "scheduled",
+    let has_start_time = match claimed.phase.as_str() {
+        "closed" if !end.terms_committed => claimed.start_at_ms.is_some(),
+        other => other == "scheduled",
     };
-    holds(shown.start_at_ms.is_some() == waits, "start_at_ms", || {
-        format!("a start at {:?} while {}", shown.start_at_ms, shown.phase)
+    require(claimed.start_at_ms.is_some() == has_start_time, "start_at_ms", || {
+        format!("a start at {:?} while {}", claimed.start_at_ms, claimed.phase)
     })?;
-    reserve(head, end)?;
+    check_reserve(header, end)?;
     // The replay already matched each commitment to its maximum, so only the count is left.
-    let due = if end.exact() { end.sealed } else { 0 };
-    holds(head.maxima.len() == due, "maxima", || {
-        format!("{} maxima are opened where {due} are due", head.maxima.len())
+    let due = if end.is_exact() { end.proxy_commitments } else { 0 };
+    require(header.proxy_bids.len() == due, "maxima", || {
+        format!("{} maxima are opened where {due} are due", header.proxy_bids.len())
     })
 }
 
-fn phase(head: &Head, end: &Replay<'_>) -> Check {
-    let shown = head.shown.phase.as_str();
-    let fits = match end.at {
-        At::Before => matches!(shown, "draft" | "scheduled"),
-        At::Live => shown == "live",
-        At::Paused { .. } => shown == "paused",
-        At::Closed => shown == "closed",
+fn check_phase(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
+    let claimed = header.claimed.phase.as_str();
+    let fits = match end.phase {
+        ReplayPhase::NotStarted => matches!(claimed, "draft" | "scheduled"),
+        ReplayPhase::Live => claimed == "live",
+        ReplayPhase::Paused { .. } => claimed == "paused",
+        ReplayPhase::Closed => claimed == "closed",
     };
-    holds(fits, "phase", || {
-        format!("the head says {shown:?}, but the events leave it {:?}", end.at)
+    require(fits, "phase", || {
+        format!("the head says {claimed:?}, but the events leave it {:?}", end.phase)
     })
 }
 
 /// The reserve must be revealed exactly when it decided the outcome, and `reserve_met` must be consistent with it.
-fn reserve(head: &Head, end: &Replay<'_>) -> Check {
-    let due = end.seal.is_some() && matches!(end.outcome.as_deref(), Some("sold" | "unsold"));
-    holds(head.terms.reserve.is_some() == due, "reserve", || {
+fn check_reserve(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
+    let due = end.reserve_commitment.is_some() && matches!(end.outcome.as_deref(), Some("sold" | "unsold"));
+    require(header.terms.reserve.is_some() == due, "reserve", || {
         String::from(if due {
             "there was a reserve, but it isn't opened"
         } else {
             "a reserve is shown that is not to be opened"
         })
     })?;
-    if let Some(reserve) = head.terms.reserve {
-        let met = end.bids > 0 && end.price >= reserve.amount;
-        return same("reserve_met", &head.shown.reserve_met, &Some(met));
+    if let Some(revealed) = header.terms.reserve {
+        let met = end.bids > 0 && end.price >= revealed.amount;
+        return check_equal("reserve_met", &header.claimed.reserve_met, &Some(met));
     }
     // Without an `open` event, nothing proves whether there is a reserve.
-    let told = head.shown.reserve_met.is_some();
-    holds(!end.bound || told == end.seal.is_some(), "reserve_met", || {
-        let seal = if end.seal.is_some() { "a" } else { "no" };
-        format!(
-            "the head says {:?}, but there is {seal} reserve",
-            head.shown.reserve_met
-        )
-    })
+    let is_claimed = header.claimed.reserve_met.is_some();
+    require(
+        !end.terms_committed || is_claimed == end.reserve_commitment.is_some(),
+        "reserve_met",
+        || {
+            let seal = if end.reserve_commitment.is_some() { "a" } else { "no" };
+            format!(
+                "the head says {:?}, but there is {seal} reserve",
+                header.claimed.reserve_met
+            )
+        },
+    )
 }
 
-fn same<T: PartialEq + Debug>(field: &'static str, shown: &T, replayed: &T) -> Check {
-    holds(shown == replayed, field, || {
-        format!("the head says {shown:?}, the events make it {replayed:?}")
+fn check_equal<T: PartialEq + Debug>(field: &'static str, claimed: &T, replayed: &T) -> CheckResult {
+    require(claimed == replayed, field, || {
+        format!("the head says {claimed:?}, the events make it {replayed:?}")
     })
 }
 

@@ -1,10 +1,10 @@
 //! One exported event: the fields allowed for its type, its digest, and conversion from an `Event`.
 
-use super::{Check, Fault, Head, holds};
+use super::{CheckResult, ExportHeader, Mismatch, require};
 use crate::{
     Event, EventKind, Id, Money,
-    bound::{Fixed, Particulars},
-    chain::{self, Amt, Hash, Idem},
+    bound::{CommittedTerms, EventDetails},
+    chain::{self, AmountField, Hash, IdField},
     money::MONEY_MAX,
 };
 use alloc::{format, string::String};
@@ -12,7 +12,7 @@ use alloc::{format, string::String};
 /// One exported event, as published.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[allow(missing_docs)] // the fields of `Event` in docs/openapi.json, by the same names
-pub struct Line {
+pub struct ExportedEvent {
     pub seq: u64,
     pub ty: String,
     pub ct: u64,
@@ -51,9 +51,9 @@ const FIELDS: [(&str, &[&str], &[&str]); 9] = [
 ];
 
 /// Checks that a line has exactly the fields that its type allows, and that its amounts are in range.
-pub(super) fn fields(line: &Line) -> Check {
+pub(super) fn check_fields(line: &ExportedEvent) -> CheckResult {
     let known = FIELDS.iter().find(|row| row.0 == line.ty);
-    let (ty, must, may) = known.ok_or_else(|| ("type", format!("unknown type {:?}", line.ty)))?;
+    let (ty, required, optional) = known.ok_or_else(|| ("type", format!("unknown type {:?}", line.ty)))?;
     let present = [
         ("actor", line.actor.is_some()),
         ("id", line.id.is_some()),
@@ -70,31 +70,33 @@ pub(super) fn fields(line: &Line) -> Check {
         ("node", line.node.is_some()),
         ("stream", line.stream.is_some()),
     ];
-    for (name, is) in present {
-        let (must, may) = (must.contains(&name), may.contains(&name));
-        holds(is || !must, "fields", || format!("{ty} without {name}"))?;
-        holds(!is || must || may, "fields", || format!("{ty} has no {name}"))?;
+    for (name, is_present) in present {
+        let (required, optional) = (required.contains(&name), optional.contains(&name));
+        require(is_present || !required, "fields", || format!("{ty} without {name}"))?;
+        require(!is_present || required || optional, "fields", || {
+            format!("{ty} has no {name}")
+        })?;
     }
-    let most = line.amount.unwrap_or(0).max(line.price);
-    holds(most <= MONEY_MAX, "amount", || {
-        format!("{most} is beyond every auction")
+    let largest = line.amount.unwrap_or(0).max(line.price);
+    require(largest <= MONEY_MAX, "amount", || {
+        format!("{largest} is beyond every auction")
     })
 }
 
 /// Checks a line's digest against its own details or, for `open`, against the terms in the header.
-pub(super) fn digest(head: &Head, line: &Line) -> Check {
+pub(super) fn check_digest(header: &ExportHeader, line: &ExportedEvent) -> CheckResult {
     if line.ty != "open" {
-        return holds(line.digest == digest_of(line), "digest", || {
+        return require(line.digest == details_digest(line), "digest", || {
             String::from("the digest is not that of the line's particulars")
         });
     }
-    holds(line.seller.as_ref() == Some(&head.seller), "seller", || {
+    require(line.seller.as_ref() == Some(&header.seller), "seller", || {
         format!(
             "the head names {:?}, the chain was opened for {:?}",
-            head.seller, line.seller
+            header.seller, line.seller
         )
     })?;
-    holds(line.digest == Some(opening(head, line)), "terms", || {
+    require(line.digest == Some(open_digest(header, line)), "terms", || {
         String::from(
             "version, texts or terms in the head, or who started it by which command, are not what the chain was opened with",
         )
@@ -102,27 +104,27 @@ pub(super) fn digest(head: &Head, line: &Line) -> Check {
 }
 
 /// The expected digest of an `open` line, given the header.
-pub(crate) fn opening(head: &Head, line: &Line) -> Hash {
-    Fixed {
-        rules: head.rules,
-        version: head.version,
-        seller: &head.seller,
+pub(crate) fn open_digest(header: &ExportHeader, line: &ExportedEvent) -> Hash {
+    CommittedTerms {
+        rules: header.rules,
+        version: header.version,
+        seller: &header.seller,
         actor: line.actor.as_deref().unwrap_or(""),
         id: line.id.as_deref().unwrap_or(""),
-        title: &head.title,
-        description: &head.description,
-        terms: &head.terms,
-        seal: line.seal.as_ref(),
+        title: &header.title,
+        description: &header.description,
+        terms: &header.terms,
+        reserve_commitment: line.seal.as_ref(),
     }
     .digest()
 }
 
 /// The expected digest of any line other than `open`.
-pub(crate) fn digest_of(line: &Line) -> Option<Hash> {
+pub(crate) fn details_digest(line: &ExportedEvent) -> Option<Hash> {
     if matches!(line.ty.as_str(), "bid" | "raise") {
         return None;
     }
-    let told = Particulars {
+    let details = EventDetails {
         seq: line.seq,
         ty: &line.ty,
         actor: line.actor.as_deref(),
@@ -132,11 +134,11 @@ pub(crate) fn digest_of(line: &Line) -> Option<Hash> {
         node: line.node,
         stream: line.stream.as_deref(),
     };
-    told.digest()
+    details.digest()
 }
 
 /// Converts a published line to the hash chain's canonical fields.
-pub(crate) fn cells(line: &Line) -> Result<chain::Line<'_>, Fault> {
+pub(crate) fn chain_line(line: &ExportedEvent) -> Result<chain::ChainLine<'_>, Mismatch> {
     let actor = line.actor.as_deref().unwrap_or("");
     let leader = line.leader.as_deref().unwrap_or("");
     let (bidder, amt) = match line.ty.as_str() {
@@ -148,30 +150,30 @@ pub(crate) fn cells(line: &Line) -> Result<chain::Line<'_>, Fault> {
             (
                 actor,
                 match &line.seal {
-                    Some(seal) => Amt::Sealed(amount, line.price, leader, seal),
-                    None if plain => Amt::Money(amount),
-                    None => Amt::Answered(amount, line.price, leader),
+                    Some(seal) => AmountField::Proxy(amount, line.price, leader, seal),
+                    None if plain => AmountField::Money(amount),
+                    None => AmountField::Outbid(amount, line.price, leader),
                 },
             )
         }
         "raise" => (
             actor,
             match &line.seal {
-                Some(seal) => Amt::Sealed(line.price, line.price, leader, seal),
-                None => Amt::Money(line.price),
+                Some(seal) => AmountField::Proxy(line.price, line.price, leader, seal),
+                None => AmountField::Money(line.price),
             },
         ),
-        "close" if line.outcome.as_deref() == Some("sold") => (leader, Amt::Money(line.price)),
-        "close" => ("", Amt::Money(0)),
-        "open" => (line.seller.as_deref().unwrap_or(""), Amt::Empty),
-        _ => ("", Amt::Empty),
+        "close" if line.outcome.as_deref() == Some("sold") => (leader, AmountField::Money(line.price)),
+        "close" => ("", AmountField::Money(0)),
+        "open" => (line.seller.as_deref().unwrap_or(""), AmountField::Empty),
+        _ => ("", AmountField::Empty),
     };
     let idem = match (&line.digest, &line.id) {
-        (Some(digest), _) => Idem::Digest(*digest),
-        (None, Some(id)) => Idem::Id(id),
-        (None, None) => Idem::Empty,
+        (Some(digest), _) => IdField::Digest(*digest),
+        (None, Some(id)) => IdField::Id(id),
+        (None, None) => IdField::Empty,
     };
-    Ok(chain::Line {
+    Ok(chain::ChainLine {
         seq: line.seq,
         ty: &line.ty,
         idem,
@@ -182,13 +184,13 @@ pub(crate) fn cells(line: &Line) -> Result<chain::Line<'_>, Fault> {
     })
 }
 
-impl From<&Event> for Line {
-    fn from(event: &Event) -> Line {
+impl From<&Event> for ExportedEvent {
+    fn from(event: &Event) -> ExportedEvent {
         let text = |id: &Option<Id>| id.as_ref().map(String::from);
-        let mut line = Line {
+        let mut line = ExportedEvent {
             seq: event.seq,
-            ty: event.kind.ty().into(),
-            ct: event.ct.0,
+            ty: event.kind.type_name().into(),
+            ct: event.shard_time.0,
             ends_at: event.ends_at.0,
             actor: text(&event.actor),
             id: text(&event.id),
@@ -196,19 +198,19 @@ impl From<&Event> for Line {
             leader: text(&event.leader),
             h: event.hash,
             digest: chain::digest(event),
-            ..Line::default()
+            ..ExportedEvent::default()
         };
         match &event.kind {
-            EventKind::Raise { seal } => line.seal = seal.as_deref().copied(),
-            EventKind::Open(opening) => {
-                line.seller = Some((&opening.seller).into());
-                line.seal = opening.seal;
+            EventKind::Raise { commitment: seal } => line.seal = seal.as_deref().copied(),
+            EventKind::Open(open_digest) => {
+                line.seller = Some((&open_digest.seller).into());
+                line.seal = open_digest.reserve_commitment;
             }
             EventKind::Bid {
                 amount,
                 cut_ms,
                 extended_ms,
-                seal,
+                commitment: seal,
             } => {
                 line.seal = seal.as_deref().copied();
                 line.amount = Some(*amount);
@@ -219,8 +221,10 @@ impl From<&Event> for Line {
                 line.left_ms = Some(*left_ms);
                 line.until = until.map(|until| until.0);
             }
-            EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => line.dms = Some(*dms),
-            EventKind::Close { outcome } => line.outcome = Some(outcome.word().into()),
+            EventKind::Resume { duration_ms: dms }
+            | EventKind::Extend { duration_ms: dms }
+            | EventKind::ClockStall { duration_ms: dms } => line.dms = Some(*dms),
+            EventKind::Close { outcome } => line.outcome = Some(outcome.as_str().into()),
             EventKind::Stream { node, stream } => {
                 line.node = *node;
                 line.stream = Some(stream.into());

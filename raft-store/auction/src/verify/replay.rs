@@ -1,21 +1,22 @@
 //! Replays exported events, checking that each is allowed and has the right price, leading bidder and deadline.
 
 use super::{
-    Check, Fault, Head, Line, holds,
-    line::{cells, digest, fields},
+    CheckResult, ExportHeader, ExportedEvent, Mismatch,
+    line::{chain_line, check_digest, check_fields},
+    require,
 };
 use crate::{
-    Money, Stamp,
+    Money, ShardTime,
     chain::{self, Hash},
-    cut::move_end,
-    terms::{EXTEND_MS_MAX, PAUSE_MS, SINCE},
+    cut::deadline_after_bid,
+    terms::{EXTEND_MS_MAX, PAUSE_MS, RULES_V3},
 };
 use alloc::{format, string::String};
 
 /// The auction's phase during the replay.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum At {
-    Before,
+pub(super) enum ReplayPhase {
+    NotStarted,
     Live,
     Paused { since: u64, until: Option<u64> },
     Closed,
@@ -23,11 +24,11 @@ pub(super) enum At {
 
 /// The state after the lines replayed so far.
 pub(super) struct Replay<'a> {
-    head: &'a Head,
-    pub(super) at: At,
+    header: &'a ExportHeader,
+    pub(super) phase: ReplayPhase,
     pub(super) seq: u64,
     pub(super) ct: u64,
-    pub(super) dl: u64,
+    pub(super) deadline: u64,
     pub(super) price: Money,
     pub(super) leader: Option<String>,
     extensions: u32,
@@ -35,52 +36,52 @@ pub(super) struct Replay<'a> {
     pub(super) outcome: Option<String>,
     pub(super) hash: Option<Hash>,
     /// Whether an `open` event has committed to the header's terms.
-    pub(super) bound: bool,
-    pub(super) seal: Option<Hash>,
+    pub(super) terms_committed: bool,
+    pub(super) reserve_commitment: Option<Hash>,
     /// The number of proxy bid commitments seen.
-    pub(super) sealed: usize,
+    pub(super) proxy_commitments: usize,
     /// The leading bidder's maximum, as far as it is revealed.
     maximum: Money,
     /// When a stream last came up.
-    streamed: Option<u64>,
+    stream_up_at: Option<u64>,
 }
 
 impl<'a> Replay<'a> {
-    pub(super) fn new(head: &'a Head) -> Replay<'a> {
+    pub(super) fn new(header: &'a ExportHeader) -> Replay<'a> {
         Replay {
-            head,
-            at: At::Before,
+            header,
+            phase: ReplayPhase::NotStarted,
             seq: 0,
             ct: 0,
-            dl: 0,
-            price: head.terms.start_price,
+            deadline: 0,
+            price: header.terms.start_price,
             leader: None,
             extensions: 0,
             bids: 0,
             outcome: None,
             hash: None,
-            bound: false,
-            seal: None,
-            sealed: 0,
+            terms_committed: false,
+            reserve_commitment: None,
+            proxy_commitments: 0,
             maximum: 0,
-            streamed: None,
+            stream_up_at: None,
         }
     }
 
-    pub(super) fn step(&mut self, line: &Line) -> Check {
-        holds(line.seq == self.seq + 1, "seq", || {
+    pub(super) fn step(&mut self, line: &ExportedEvent) -> CheckResult {
+        require(line.seq == self.seq + 1, "seq", || {
             format!("number {} after {}", line.seq, self.seq)
         })?;
-        fields(line)?;
-        digest(self.head, line)?;
-        let hash = chain::link(&self.head.auction, self.hash.as_ref(), &cells(line)?);
-        holds(hash == line.h, "hash", || {
+        check_fields(line)?;
+        check_digest(self.header, line)?;
+        let hash = chain::hash_line(&self.header.auction, self.hash.as_ref(), &chain_line(line)?);
+        require(hash == line.h, "hash", || {
             String::from("the hash doesn't follow from the line and the one before")
         })?;
-        holds(line.ct >= self.ct, "ct", || {
+        require(line.ct >= self.ct, "ct", || {
             format!("its stamp {} lies before {}", line.ct, self.ct)
         })?;
-        self.time(line)?;
+        self.check_timers(line)?;
         match line.ty.as_str() {
             "open" => self.open(line)?,
             "bid" => self.bid(line)?,
@@ -90,168 +91,174 @@ impl<'a> Replay<'a> {
             "extend" => self.extend(line)?,
             "stream" => self.stream(line)?,
             "close" => self.close(line)?,
-            _ => self.same(line)?,
+            _ => self.check_unchanged(line)?,
         }
         (self.seq, self.ct, self.hash) = (line.seq, line.ct, Some(line.h));
         Ok(())
     }
 
     /// Checks that no event skips a due timer.
-    fn time(&self, line: &Line) -> Check {
+    fn check_timers(&self, line: &ExportedEvent) -> CheckResult {
         let only_open = line.ty == "open" || (line.ty == "close" && line.outcome.as_deref() == Some("cancelled"));
-        match self.at {
-            At::Before => holds(only_open, "time", || String::from("it is not open yet")),
-            At::Closed => Err(("time", String::from("it was closed before"))),
-            At::Live => {
-                let last = line.ct == self.dl && matches!(line.ty.as_str(), "close" | "held");
-                holds(line.ct < self.dl || last, "time", || {
-                    format!("at {} it was over: it ended at {}", line.ct, self.dl)
+        match self.phase {
+            ReplayPhase::NotStarted => require(only_open, "time", || String::from("it is not open yet")),
+            ReplayPhase::Closed => Err(("time", String::from("it was closed before"))),
+            ReplayPhase::Live => {
+                let last = line.ct == self.deadline && matches!(line.ty.as_str(), "close" | "held");
+                require(line.ct < self.deadline || last, "time", || {
+                    format!("at {} it was over: it ended at {}", line.ct, self.deadline)
                 })
             }
-            At::Paused { until: Some(until), .. } => {
+            ReplayPhase::Paused { until: Some(until), .. } => {
                 let fits = line.ct < until || line.ct == until && line.ty == "resume";
-                holds(fits, "time", || {
+                require(fits, "time", || {
                     format!("at {} the pause was over: it ended at {until}", line.ct)
                 })
             }
-            At::Paused { .. } => Ok(()),
+            ReplayPhase::Paused { .. } => Ok(()),
         }
     }
 
-    fn live(&self) -> Check {
-        holds(self.at == At::Live, "phase", || String::from("it is not live"))
+    fn check_live(&self) -> CheckResult {
+        require(self.phase == ReplayPhase::Live, "phase", || {
+            String::from("it is not live")
+        })
     }
 
     /// Checks that the price, leading bidder and deadline are unchanged.
-    fn same(&self, line: &Line) -> Check {
-        self.same_price(line)?;
-        holds(line.leader == self.leader, "leader", || {
+    fn check_unchanged(&self, line: &ExportedEvent) -> CheckResult {
+        self.check_price_unchanged(line)?;
+        require(line.leader == self.leader, "leader", || {
             String::from("another leader without a bid")
         })?;
-        self.deadline(line, self.dl)
+        self.check_deadline(line, self.deadline)
     }
 
-    fn same_price(&self, line: &Line) -> Check {
-        holds(line.price == self.price, "price", || {
+    fn check_price_unchanged(&self, line: &ExportedEvent) -> CheckResult {
+        require(line.price == self.price, "price", || {
             format!("price {} instead of {}", line.price, self.price)
         })
     }
 
-    fn deadline(&self, line: &Line, right: u64) -> Check {
-        holds(line.ends_at == right, "ends_at", || {
-            format!("deadline {} instead of {right}", line.ends_at)
+    fn check_deadline(&self, line: &ExportedEvent, expected: u64) -> CheckResult {
+        require(line.ends_at == expected, "ends_at", || {
+            format!("deadline {} instead of {expected}", line.ends_at)
         })
     }
 
-    fn open(&mut self, line: &Line) -> Check {
-        holds(self.at == At::Before, "phase", || String::from("opened twice"))?;
-        self.at = At::Live;
-        self.dl = Stamp(line.ct).plus(self.head.terms.duration_ms).0;
-        (self.bound, self.seal) = (true, line.seal);
-        if let Some(reserve) = self.head.terms.reserve {
-            holds(line.seal == Some(reserve.seal(&self.head.auction)), "reserve", || {
-                String::from("the reserve that the head opens is not the one that was sealed")
-            })?;
+    fn open(&mut self, line: &ExportedEvent) -> CheckResult {
+        require(self.phase == ReplayPhase::NotStarted, "phase", || {
+            String::from("opened twice")
+        })?;
+        self.phase = ReplayPhase::Live;
+        self.deadline = ShardTime(line.ct).plus(self.header.terms.duration_ms).0;
+        (self.terms_committed, self.reserve_commitment) = (true, line.seal);
+        if let Some(reserve) = self.header.terms.reserve {
+            require(
+                line.seal == Some(reserve.commitment(&self.header.auction)),
+                "reserve",
+                || String::from("the reserve that the head opens is not the one that was sealed"),
+            )?;
         }
-        self.same(line)
+        self.check_unchanged(line)
     }
 
     /// Whether all hidden amounts are revealed, so that each price can be recomputed exactly.
-    pub(super) fn exact(&self) -> bool {
-        let over = matches!(self.head.shown.outcome.as_deref(), Some("sold" | "unsold"));
-        over && self.head.rules >= SINCE
+    pub(super) fn is_exact(&self) -> bool {
+        let decided = matches!(self.header.claimed.outcome.as_deref(), Some("sold" | "unsold"));
+        decided && self.header.rules >= RULES_V3
     }
 
     /// The revealed maximum for a line's commitment, after checking that the two match.
-    fn opened(&mut self, line: &Line) -> Result<Option<Money>, Fault> {
-        let Some(seal) = &line.seal else { return Ok(None) };
-        self.sealed += 1;
-        let found = self.head.maxima.iter().find(|maximum| maximum.seq == line.seq);
-        holds(found.is_some() || !self.exact(), "maximum", || {
+    fn revealed_maximum(&mut self, line: &ExportedEvent) -> Result<Option<Money>, Mismatch> {
+        let Some(commitment) = &line.seal else { return Ok(None) };
+        self.proxy_commitments += 1;
+        let found = self.header.proxy_bids.iter().find(|maximum| maximum.seq == line.seq);
+        require(found.is_some() || !self.is_exact(), "maximum", || {
             String::from("a sealed maximum that isn't opened")
         })?;
         let bidder = line.actor.as_deref().unwrap_or("");
-        let fits = found.is_none_or(|maximum| maximum.seal(&self.head.auction, bidder) == *seal);
-        holds(fits, "maximum", || {
+        let fits = found.is_none_or(|maximum| maximum.commitment(&self.header.auction, bidder) == *commitment);
+        require(fits, "maximum", || {
             String::from("the maximum that the head opens is not the one that was sealed")
         })?;
         Ok(found.map(|maximum| maximum.amount))
     }
 
-    fn bid(&mut self, line: &Line) -> Check {
-        self.live()?;
-        let terms = &self.head.terms;
+    fn bid(&mut self, line: &ExportedEvent) -> CheckResult {
+        self.check_live()?;
+        let terms = &self.header.terms;
         let amount = line.amount.unwrap_or(0);
-        let least = terms.least(self.price, self.leader.is_some());
-        let buys = terms.buy_now.is_some_and(|now| amount >= now);
-        holds(amount >= least, "amount", || {
-            format!("{amount} is below the least next bid, {least}")
+        let minimum = terms.min_next_bid(self.price, self.leader.is_some());
+        let is_buy_now = terms.buy_now.is_some_and(|now| amount >= now);
+        require(amount >= minimum, "amount", || {
+            format!("{amount} is below the least next bid, {minimum}")
         })?;
-        holds(line.actor.as_ref() != Some(&self.head.seller), "actor", || {
+        require(line.actor.as_ref() != Some(&self.header.seller), "actor", || {
             String::from("the seller bids")
         })?;
-        holds(buys || line.actor != self.leader, "actor", || {
+        require(is_buy_now || line.actor != self.leader, "actor", || {
             String::from("the leader bid on")
         })?;
         if line.leader == line.actor {
-            holds(line.price == amount, "price", || {
+            require(line.price == amount, "price", || {
                 format!("a leading bid of {amount} makes {} the price", line.price)
             })?;
         } else {
-            holds(line.leader.is_some() && line.leader == self.leader, "leader", || {
+            require(line.leader.is_some() && line.leader == self.leader, "leader", || {
                 String::from("someone leads who didn't bid")
             })?;
-            let most = terms.above(amount);
+            let most = terms.one_increment_above(amount);
             let fits = (amount..=most).contains(&line.price);
-            holds(fits, "price", || {
+            require(fits, "price", || {
                 format!("an answer of {} to {amount}, with {most} at most", line.price)
             })?;
         }
-        if buys {
-            self.bought(line)?;
+        if is_buy_now {
+            self.check_buy_now(line)?;
         } else {
-            let opened = self.opened(line)?;
-            self.answered(line, opened, least)?;
-            self.end_moves(line)?;
+            let revealed = self.revealed_maximum(line)?;
+            self.check_proxy_resolution(line, revealed, minimum)?;
+            self.check_deadline_change(line)?;
         }
         self.bids += 1;
-        (self.price, self.dl) = (line.price, line.ends_at);
+        (self.price, self.deadline) = (line.price, line.ends_at);
         self.leader.clone_from(&line.leader);
         Ok(())
     }
 
     /// Checks a buy-now bid.
-    fn bought(&mut self, line: &Line) -> Check {
-        let right = self.head.terms.buy_now.unwrap_or(0);
-        holds(line.price == right && line.leader == line.actor, "price", || {
-            format!("sold at once at {} instead of {right}", line.price)
+    fn check_buy_now(&mut self, line: &ExportedEvent) -> CheckResult {
+        let expected = self.header.terms.buy_now.unwrap_or(0);
+        require(line.price == expected && line.leader == line.actor, "price", || {
+            format!("sold at once at {} instead of {expected}", line.price)
         })?;
-        self.deadline(line, line.ct)?;
-        self.cut(line, self.dl - line.ct, 0)
+        self.check_deadline(line, line.ct)?;
+        self.check_cut(line, self.deadline - line.ct, 0)
     }
 
     /// Recomputes the price and leading bidder from the proxy maxima, if they are revealed.
-    fn answered(&mut self, line: &Line, opened: Option<Money>, least: Money) -> Check {
-        if !self.exact() {
+    fn check_proxy_resolution(&mut self, line: &ExportedEvent, revealed: Option<Money>, minimum: Money) -> CheckResult {
+        if !self.is_exact() {
             return Ok(());
         }
-        let terms = &self.head.terms;
-        let named = opened.or(line.amount).unwrap_or(0);
-        let led = self.leader.is_some();
-        let (price, leader) = if led && named <= self.maximum {
-            (self.maximum.min(terms.above(named)), &self.leader)
+        let terms = &self.header.terms;
+        let requested = revealed.or(line.amount).unwrap_or(0);
+        let has_leader = self.leader.is_some();
+        let (price, leader) = if has_leader && requested <= self.maximum {
+            (self.maximum.min(terms.one_increment_above(requested)), &self.leader)
         } else {
-            let beats = if led {
-                least.max(terms.above(self.maximum))
+            let to_beat = if has_leader {
+                minimum.max(terms.one_increment_above(self.maximum))
             } else {
-                least
+                minimum
             };
-            self.maximum = named;
-            let sealed = opened.map_or(named, |maximum| maximum.min(beats));
-            (sealed, &line.actor)
+            self.maximum = requested;
+            let visible = revealed.map_or(requested, |maximum| maximum.min(to_beat));
+            (visible, &line.actor)
         };
-        let price = terms.lifted(price, self.maximum);
-        holds(line.price == price && line.leader == *leader, "answer", || {
+        let price = terms.raised_to_reserve(price, self.maximum);
+        require(line.price == price && line.leader == *leader, "answer", || {
             format!(
                 "{} leads at {}, where the maxima make it {price}",
                 line.leader.as_deref().unwrap_or("nobody"),
@@ -260,146 +267,161 @@ impl<'a> Replay<'a> {
         })
     }
 
-    fn end_moves(&mut self, line: &Line) -> Check {
-        let (end, ct) = (Stamp(self.dl), Stamp(line.ct));
-        let moved = move_end(&self.head.terms.time, self.extensions, end, ct, self.price, line.price);
-        self.extensions += u32::from(moved.extended);
-        self.deadline(line, moved.ends_at.0)?;
-        self.cut(line, moved.cut_ms, moved.extended_ms)
+    fn check_deadline_change(&mut self, line: &ExportedEvent) -> CheckResult {
+        let (end, ct) = (ShardTime(self.deadline), ShardTime(line.ct));
+        let change = deadline_after_bid(
+            &self.header.terms.time,
+            self.extensions,
+            end,
+            ct,
+            self.price,
+            line.price,
+        );
+        self.extensions += u32::from(change.extended);
+        self.check_deadline(line, change.ends_at.0)?;
+        self.check_cut(line, change.cut_ms, change.extended_ms)
     }
 
-    fn cut(&self, line: &Line, cut_ms: u64, extended_ms: u64) -> Check {
-        let told = (line.cut_ms, line.extended_ms);
-        let right = (Some(cut_ms), Some(extended_ms));
-        holds(told == right, "cut", || {
-            format!("(cut, extension) {told:?} instead of {right:?}")
+    fn check_cut(&self, line: &ExportedEvent, cut_ms: u64, extended_ms: u64) -> CheckResult {
+        let claimed = (line.cut_ms, line.extended_ms);
+        let expected = (Some(cut_ms), Some(extended_ms));
+        require(claimed == expected, "cut", || {
+            format!("(cut, extension) {claimed:?} instead of {expected:?}")
         })
     }
 
-    fn raise(&mut self, line: &Line) -> Check {
-        self.live()?;
-        holds(self.leader.is_some() && line.actor == self.leader, "actor", || {
+    fn raise(&mut self, line: &ExportedEvent) -> CheckResult {
+        self.check_live()?;
+        require(self.leader.is_some() && line.actor == self.leader, "actor", || {
             String::from("only the leader can raise")
         })?;
-        holds(line.leader == self.leader, "leader", || {
+        require(line.leader == self.leader, "leader", || {
             String::from("another leader without a bid")
         })?;
-        self.deadline(line, self.dl)?;
-        match self.opened(line)? {
+        self.check_deadline(line, self.deadline)?;
+        match self.revealed_maximum(line)? {
             Some(maximum) => {
-                holds(maximum > self.maximum, "maximum", || {
+                require(maximum > self.maximum, "maximum", || {
                     format!("raised from {} to {maximum}", self.maximum)
                 })?;
                 self.maximum = maximum;
-                self.price = self.head.terms.lifted(self.price, maximum);
+                self.price = self.header.terms.raised_to_reserve(self.price, maximum);
             }
             // The new maximum may have met a reserve that is still hidden.
-            None if line.seal.is_some() && self.seal.is_some() && line.price > self.price => self.price = line.price,
+            None if line.seal.is_some() && self.reserve_commitment.is_some() && line.price > self.price => {
+                self.price = line.price
+            }
             None => {}
         }
-        self.same_price(line)
+        self.check_price_unchanged(line)
     }
 
-    fn pause(&mut self, line: &Line) -> Check {
-        self.live()?;
-        self.same(line)?;
-        let left = self.dl - line.ct;
-        holds(line.left_ms == Some(left), "left_ms", || {
+    fn pause(&mut self, line: &ExportedEvent) -> CheckResult {
+        self.check_live()?;
+        self.check_unchanged(line)?;
+        let left = self.deadline - line.ct;
+        require(line.left_ms == Some(left), "left_ms", || {
             format!("{:?} left instead of {left}", line.left_ms)
         })?;
-        let long = line.until.map(|until| until.saturating_sub(line.ct));
-        holds(long.is_none_or(|ms| PAUSE_MS.contains(&ms)), "until", || {
-            format!("a pause of {long:?} ms")
+        let length_ms = line.until.map(|until| until.saturating_sub(line.ct));
+        require(length_ms.is_none_or(|ms| PAUSE_MS.contains(&ms)), "until", || {
+            format!("a pause of {length_ms:?} ms")
         })?;
-        self.at = At::Paused {
+        self.phase = ReplayPhase::Paused {
             since: line.ct,
             until: line.until,
         };
         Ok(())
     }
 
-    fn resume(&mut self, line: &Line) -> Check {
-        let At::Paused { since, until } = self.at else {
+    fn resume(&mut self, line: &ExportedEvent) -> CheckResult {
+        let ReplayPhase::Paused { since, until } = self.phase else {
             return Err(("phase", String::from("it is not paused")));
         };
         // Without an actor, the cause must be the pause's timer or the stream coming back.
-        let streamed = self.streamed == Some(line.ct) && until.is_none();
-        let by_itself = until == Some(line.ct) || streamed;
-        holds(line.actor.is_some() || by_itself, "actor", || {
+        let stream_returned = self.stream_up_at == Some(line.ct) && until.is_none();
+        let by_itself = until == Some(line.ct) || stream_returned;
+        require(line.actor.is_some() || by_itself, "actor", || {
             String::from("resumed by nobody")
         })?;
         let paused = line.ct - since;
-        holds(line.dms == Some(paused), "dms", || {
+        require(line.dms == Some(paused), "dms", || {
             format!("{:?} ms paused instead of {paused}", line.dms)
         })?;
-        self.dl = Stamp(self.dl).plus(paused).0;
-        self.at = At::Live;
-        self.same(line)
+        self.deadline = ShardTime(self.deadline).plus(paused).0;
+        self.phase = ReplayPhase::Live;
+        self.check_unchanged(line)
     }
 
-    fn extend(&mut self, line: &Line) -> Check {
-        self.live()?;
-        let given = line.dms.unwrap_or(0);
-        holds((1..=EXTEND_MS_MAX).contains(&given), "dms", || {
-            format!("an extension of {given} ms")
+    fn extend(&mut self, line: &ExportedEvent) -> CheckResult {
+        self.check_live()?;
+        let extension_ms = line.dms.unwrap_or(0);
+        require((1..=EXTEND_MS_MAX).contains(&extension_ms), "dms", || {
+            format!("an extension of {extension_ms} ms")
         })?;
-        self.dl = Stamp(self.dl).plus(given).0;
-        self.same(line)
+        self.deadline = ShardTime(self.deadline).plus(extension_ms).0;
+        self.check_unchanged(line)
     }
 
-    fn stream(&mut self, line: &Line) -> Check {
-        self.streamed = line.node.map(|_| line.ct);
-        self.same(line)
+    fn stream(&mut self, line: &ExportedEvent) -> CheckResult {
+        self.stream_up_at = line.node.map(|_| line.ct);
+        self.check_unchanged(line)
     }
 
-    fn close(&mut self, line: &Line) -> Check {
+    fn close(&mut self, line: &ExportedEvent) -> CheckResult {
         let outcome = line.outcome.as_deref().unwrap_or("");
-        self.same_price(line)?;
-        let end = if self.at == At::Before { line.ct } else { self.dl };
-        self.deadline(line, end)?;
+        self.check_price_unchanged(line)?;
+        let end = if self.phase == ReplayPhase::NotStarted {
+            line.ct
+        } else {
+            self.deadline
+        };
+        self.check_deadline(line, end)?;
         match outcome {
-            "sold" => holds(line.leader.is_some() && line.leader == self.leader, "leader", || {
+            "sold" => require(line.leader.is_some() && line.leader == self.leader, "leader", || {
                 String::from("the wrong winner")
             })?,
-            "unsold" | "cancelled" => holds(line.leader.is_none(), "leader", || format!("{outcome}, with a winner"))?,
+            "unsold" | "cancelled" => require(line.leader.is_none(), "leader", || format!("{outcome}, with a winner"))?,
             other => return Err(("outcome", format!("unknown outcome {other:?}"))),
         }
         if outcome == "cancelled" {
-            holds(line.actor.is_some(), "actor", || String::from("cancelled by nobody"))?;
-            holds(self.at != At::Live || line.ct < self.dl, "time", || {
-                String::from("cancelled after its end")
-            })?;
+            require(line.actor.is_some(), "actor", || String::from("cancelled by nobody"))?;
+            require(
+                self.phase != ReplayPhase::Live || line.ct < self.deadline,
+                "time",
+                || String::from("cancelled after its end"),
+            )?;
         } else {
-            self.live()?;
-            holds(line.ct == self.dl, "ct", || {
-                format!("closed at {}, but it ends at {}", line.ct, self.dl)
+            self.check_live()?;
+            require(line.ct == self.deadline, "ct", || {
+                format!("closed at {}, but it ends at {}", line.ct, self.deadline)
             })?;
-            holds(line.actor.is_none() && line.id.is_none(), "actor", || {
+            require(line.actor.is_none() && line.id.is_none(), "actor", || {
                 String::from("a close that someone sent")
             })?;
-            self.sale(outcome)?;
+            self.check_outcome(outcome)?;
         }
-        self.dl = end;
+        self.deadline = end;
         self.leader.clone_from(&line.leader);
-        self.at = At::Closed;
+        self.phase = ReplayPhase::Closed;
         self.outcome = Some(outcome.into());
         Ok(())
     }
 
     /// Checks the outcome: the item must go to the leading bidder unless a committed reserve is not met.
-    fn sale(&self, outcome: &str) -> Check {
-        let kept = match (self.seal, self.head.terms.reserve) {
+    fn check_outcome(&self, outcome: &str) -> CheckResult {
+        let below_reserve = match (self.reserve_commitment, self.header.terms.reserve) {
             (None, _) => false,
             (Some(_), Some(reserve)) => self.price < reserve.amount,
             (Some(_), None) => return Ok(()), // The header check reports the missing reserve.
         };
-        let right = if self.leader.is_some() && !kept {
+        let expected = if self.leader.is_some() && !below_reserve {
             "sold"
         } else {
             "unsold"
         };
-        holds(outcome == right, "outcome", || {
-            format!("{outcome}, where the rules make it {right}")
+        require(outcome == expected, "outcome", || {
+            format!("{outcome}, where the rules make it {expected}")
         })
     }
 }

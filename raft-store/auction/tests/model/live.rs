@@ -10,7 +10,7 @@
 //! entries out of sequence and long-lagging watermarks. A failure is shrunk and printed as a story.
 //!
 //! To prove that the comparison can fail, the model is also run with each of its injected bugs.
-use super::tell;
+use super::replay_scenario;
 use proptest::{prelude::*, sample::select, test_runner::TestRunner};
 use std::{
     io::{BufRead, BufReader, Write},
@@ -27,40 +27,40 @@ fn python(args: &[&str]) -> Command {
 /// A long-running model process that handles one story after another.
 struct Model {
     child: Child,
-    asks: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    stdin: ChildStdin,
+    stdout: BufReader<ChildStdout>,
 }
 
 impl Model {
-    fn start(plant: Option<&str>) -> Model {
-        let args: Vec<&str> = ["apply"].into_iter().chain(plant).collect();
+    fn start(mutant: Option<&str>) -> Model {
+        let args: Vec<&str> = ["apply"].into_iter().chain(mutant).collect();
         let mut child = python(&args)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
             .expect("the clock's model needs python3 on the path");
-        let (asks, answers) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+        let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
         Model {
             child,
-            asks,
-            answers: BufReader::new(answers),
+            stdin,
+            stdout: BufReader::new(stdout),
         }
     }
 
     /// Returns the story with the model's verdicts and events added.
-    fn whole(&mut self, story: &str) -> String {
-        self.asks.write_all(story.as_bytes()).unwrap();
-        self.asks.flush().unwrap();
-        let mut whole = String::new();
+    fn annotate(&mut self, scenario: &str) -> String {
+        self.stdin.write_all(scenario.as_bytes()).unwrap();
+        self.stdin.flush().unwrap();
+        let mut annotated = String::new();
         loop {
             let mut line = String::new();
             assert!(
-                self.answers.read_line(&mut line).unwrap() > 0,
-                "the model died on\n{story}"
+                self.stdout.read_line(&mut line).unwrap() > 0,
+                "the model died on\n{scenario}"
             );
-            whole += &line;
+            annotated += &line;
             if line.starts_with("end ") {
-                return whole;
+                return annotated;
             }
         }
     }
@@ -92,7 +92,7 @@ fn auction() -> impl Strategy<Value = String> {
 
 /// A generated command. `ago` is how long before the entry's `at` it arrived (negative: after).
 #[derive(Clone, Debug)]
-struct Said {
+struct GeneratedCommand {
     ago: i64,
     auction: usize,
     what: String,
@@ -100,7 +100,7 @@ struct Said {
     id: u64,
 }
 
-fn said() -> impl Strategy<Value = Said> {
+fn command() -> impl Strategy<Value = GeneratedCommand> {
     let what = prop_oneof![
         3 => Just("start:1".to_owned()),
         1 => Just("start:2".to_owned()),
@@ -113,7 +113,7 @@ fn said() -> impl Strategy<Value = Said> {
     ];
     (-4i64..60, 0usize..4, what, 1u64..5, 1u64..40).prop_map(|(ago, auction, what, bidder, id)| {
         let own = what.starts_with("start");
-        Said {
+        GeneratedCommand {
             ago,
             auction,
             what,
@@ -125,7 +125,7 @@ fn said() -> impl Strategy<Value = Said> {
 
 /// How an entry's epoch and sequence number relate to the previous entry's.
 #[derive(Clone, Copy, Debug)]
-enum Name {
+enum Sequencing {
     Follows,
     /// Skips a sequence number.
     Skips,
@@ -136,87 +136,90 @@ enum Name {
 }
 
 #[derive(Clone, Debug)]
-struct Step {
+struct GeneratedEntry {
     dt: u64,
-    name: Name,
-    said: Vec<Said>,
-    behind: Vec<(usize, u64)>,
-    hold: Option<(u64, u64)>,
+    sequencing: Sequencing,
+    commands: Vec<GeneratedCommand>,
+    backlog: Vec<(usize, u64)>,
+    stall: Option<(u64, u64)>,
 }
 
-fn step() -> impl Strategy<Value = Step> {
-    let name =
-        prop_oneof![20 => Just(Name::Follows), 1 => Just(Name::Skips), 1 => Just(Name::Old), 1 => Just(Name::Next)];
+fn step() -> impl Strategy<Value = GeneratedEntry> {
+    let sequencing = prop_oneof![20 => Just(Sequencing::Follows), 1 => Just(Sequencing::Skips), 1 => Just(Sequencing::Old), 1 => Just(Sequencing::Next)];
     (
         select(vec![0u64, 1, 3, 20, 150, 900]),
-        name,
-        proptest::collection::vec(said(), 0..5),
+        sequencing,
+        proptest::collection::vec(command(), 0..5),
         proptest::collection::vec((0usize..4, 0u64..300), 0..3),
         proptest::option::weighted(0.2, (0u64..900, 1u64..300)),
     )
-        .prop_map(|(dt, name, said, behind, hold)| Step {
+        .prop_map(|(dt, sequencing, commands, backlog, stall)| GeneratedEntry {
             dt,
-            name,
-            said,
-            behind,
-            hold,
+            sequencing,
+            commands,
+            backlog,
+            stall,
         })
 }
 
-fn story(auctions: &[String], steps: &[Step]) -> String {
+fn scenario(auctions: &[String], steps: &[GeneratedEntry]) -> String {
     let mut out = String::new();
     for (k, auction) in auctions.iter().enumerate() {
         out += &format!("auction {k} {auction}\n");
     }
     out += "entry 1 0 0 0|||\n";
-    let (mut turn, mut n, mut at) = (0, 0, 0);
+    let (mut sub_epoch, mut n, mut at) = (0, 0, 0);
     for step in steps {
         let last = at;
         at += step.dt;
-        if matches!(step.name, Name::Next) {
-            (turn, n) = (turn + 1, 0);
-            out += &format!("entry 1 {turn} 0 {last}|||\n");
+        if matches!(step.sequencing, Sequencing::Next) {
+            (sub_epoch, n) = (sub_epoch + 1, 0);
+            out += &format!("entry 1 {sub_epoch} 0 {last}|||\n");
         }
-        let named = match step.name {
-            Name::Skips => format!("1 {turn} {}", n + 2),
-            Name::Old => format!("0 {turn} {}", n + 1),
-            Name::Follows | Name::Next => {
+        let named = match step.sequencing {
+            Sequencing::Skips => format!("1 {sub_epoch} {}", n + 2),
+            Sequencing::Old => format!("0 {sub_epoch} {}", n + 1),
+            Sequencing::Follows | Sequencing::Next => {
                 n += 1;
-                format!("1 {turn} {n}")
+                format!("1 {sub_epoch} {n}")
             }
         };
         let of = |k: usize| k % auctions.len();
-        let mut behind: Vec<_> = step
-            .behind
+        let mut backlog: Vec<_> = step
+            .backlog
             .iter()
             .map(|(k, ago)| (of(*k), at.saturating_sub(*ago)))
             .collect();
-        behind.sort_unstable();
-        behind.dedup_by_key(|b| b.0);
-        let behind: Vec<_> = behind.iter().map(|(k, stamp)| format!("{k}:{stamp}")).collect();
-        let hold = step.hold.filter(|_| step.dt > 0);
-        let hold = hold.map_or(String::new(), |(into, lost)| {
+        backlog.sort_unstable();
+        backlog.dedup_by_key(|b| b.0);
+        let backlog: Vec<_> = backlog.iter().map(|(k, stamp)| format!("{k}:{stamp}")).collect();
+        let stall = step.stall.filter(|_| step.dt > 0);
+        let stall = stall.map_or(String::new(), |(into, lost)| {
             format!("{}:{lost}", last + into % step.dt)
         });
-        let said = step.said.iter().map(|s| {
+        let commands = step.commands.iter().map(|s| {
             let arrived = at.saturating_add_signed(-s.ago);
             format!("{arrived}:{}:{}:{}:{}", of(s.auction), s.what, s.bidder, s.id)
         });
-        let said = said.collect::<Vec<_>>();
-        out += &format!("entry {named} {at}|{}|{hold}|{}\n", behind.join(","), said.join(","));
+        let commands = commands.collect::<Vec<_>>();
+        out += &format!(
+            "entry {named} {at}|{}|{stall}|{}\n",
+            backlog.join(","),
+            commands.join(",")
+        );
     }
     out + "end\n"
 }
 
-fn stories() -> impl Strategy<Value = String> {
+fn scenarios() -> impl Strategy<Value = String> {
     let auctions = proptest::collection::vec(auction(), 1..5);
     let steps = proptest::collection::vec(step(), 1..60);
-    (auctions, steps).prop_map(|(auctions, steps)| story(&auctions, &steps))
+    (auctions, steps).prop_map(|(auctions, steps)| scenario(&auctions, &steps))
 }
 
 /// The first difference, shrunk, between `Shard` and the model (with an optional injected bug) on generated stories.
-fn first_difference(plant: Option<&str>, cases: u32) -> Option<String> {
-    let model = std::cell::RefCell::new(Model::start(plant));
+fn first_difference(mutant: Option<&str>, cases: u32) -> Option<String> {
+    let model = std::cell::RefCell::new(Model::start(mutant));
     let config = ProptestConfig {
         cases,
         failure_persistence: None,
@@ -228,9 +231,9 @@ fn first_difference(plant: Option<&str>, cases: u32) -> Option<String> {
         Ok(seed) => TestRunner::new_with_rng(config, rng(seed.parse().expect("RUSHROOM_SEED is a number"))),
         Err(_) => TestRunner::new_with_rng(config, rng(0)),
     };
-    let result = runner.run(&stories(), |story| {
-        let whole = model.borrow_mut().whole(&story);
-        tell(&whole).map(drop).map_err(TestCaseError::fail)
+    let result = runner.run(&scenarios(), |scenario| {
+        let annotated = model.borrow_mut().annotate(&scenario);
+        replay_scenario(&annotated).map(drop).map_err(TestCaseError::fail)
     });
     result.err().map(|error| error.to_string())
 }
@@ -241,30 +244,30 @@ fn rng(seed: u64) -> proptest::test_runner::TestRng {
     proptest::test_runner::TestRng::from_seed(proptest::test_runner::RngAlgorithm::ChaCha, &bytes)
 }
 
-fn from_env(name: &str, default: u32) -> u32 {
-    std::env::var(name).map_or(default, |text| text.parse().expect(name))
+fn from_env(variable: &str, default: u32) -> u32 {
+    std::env::var(variable).map_or(default, |text| text.parse().expect(variable))
 }
 
 /// `RUSHROOM_SEEDS=n` sets the number of stories, and `RUSHROOM_SEED=n` selects different ones.
 #[test]
-fn generated_logs_come_out_the_same() {
+fn generated_logs_match_the_model() {
     let difference = first_difference(None, from_env("RUSHROOM_SEEDS", 400));
     assert_eq!(difference, None, "(RUSHROOM_SEED chooses the stories)");
 }
 
 /// Simulates whole clusters in the model, with other seeds than the recorded runs.
 #[test]
-fn the_models_own_clusters_come_out_the_same() {
+fn simulated_model_clusters_match() {
     let first = from_env("RUSHROOM_SEED", 20_000);
     let seeds = from_env("RUSHROOM_SEEDS", 24);
     let mut sum = [0; 4];
     for seed in first..first + seeds {
         let kind = ["faults", "faults", "calm", "hot"][seed as usize % 4];
         let run = python(&["run", &seed.to_string(), kind]).output().expect("python3");
-        let story = String::from_utf8(run.stdout).unwrap();
-        let complaint = String::from_utf8_lossy(&run.stderr);
-        assert!(run.status.success(), "RUSHROOM_SEED={seed}: {complaint}");
-        let one = tell(&story).unwrap_or_else(|difference| panic!("RUSHROOM_SEED={seed}: {difference}"));
+        let scenario = String::from_utf8(run.stdout).unwrap();
+        let stderr = String::from_utf8_lossy(&run.stderr);
+        assert!(run.status.success(), "RUSHROOM_SEED={seed}: {stderr}");
+        let one = replay_scenario(&scenario).unwrap_or_else(|difference| panic!("RUSHROOM_SEED={seed}: {difference}"));
         sum = [0, 1, 2, 3].map(|i| sum[i] + one[i]);
     }
     // One cluster may lose its quorum early and do little, so check the total.
@@ -276,15 +279,15 @@ fn the_models_own_clusters_come_out_the_same() {
 
 /// The comparison detects each bug that is injected into the model's `apply`.
 #[test]
-fn each_mistake_planted_in_the_model_is_a_difference() {
-    for plant in [
+fn each_model_mutant_is_detected() {
+    for mutant in [
         "no_void",
         "close_at_now",
         "now_for_all",
         "refusals_evict",
         "refusals_per_bidder",
     ] {
-        let difference = first_difference(Some(plant), 400);
-        assert!(difference.is_some(), "{plant} went unseen in 400 stories");
+        let difference = first_difference(Some(mutant), 400);
+        assert!(difference.is_some(), "{mutant} went unseen in 400 stories");
     }
 }

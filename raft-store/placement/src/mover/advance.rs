@@ -1,258 +1,298 @@
 //! Advances each replica move by one step, based on its recorded step and the group's observed membership.
 
-use super::{CLOSES_SOON, GroupFacts, Run, Work};
-use crate::{ClusterMap, Move, NodeId, ReplicaId, ShardId, Step};
+use super::{CLOSES_SOON, GroupOp, ObservedGroup, ReconcilePass};
+use crate::{ClusterMap, MoveStep, NodeId, ReplicaId, ReplicaMove, ShardId};
 use std::collections::BTreeSet;
 
-impl Run<'_> {
+impl ReconcilePass<'_> {
     pub(super) fn advance_moves(&mut self) {
-        let moves: Vec<(ShardId, Move)> = self.map.steering.moves.clone().into_iter().collect();
-        for (shard, one) in moves {
-            if one.step == Step::Removed {
-                self.bury(shard, &one);
+        let moves: Vec<(ShardId, ReplicaMove)> = self.map.rebalance.moves.clone().into_iter().collect();
+        for (shard, current) in moves {
+            if current.step == MoveStep::Removed {
+                self.finish_when_deleted(shard, &current);
                 continue;
             }
-            let Some(group) = self.facts.groups.get(&shard) else {
+            let Some(group) = self.observed.groups.get(&shard) else {
                 self.wait(shard, "its group has no leader that answers");
                 continue;
             };
             if group.is_changing() {
-                // `tidy_groups` completes the membership change first.
+                // `repair_memberships` completes the membership change first.
                 self.wait(shard, "a change of members is under way");
-            } else if one.back {
-                self.go_back(shard, &one, group);
+            } else if current.rolling_back {
+                self.roll_back(shard, &current, group);
             } else {
-                self.go_on(shard, &one, group);
+                self.advance(shard, &current, group);
             }
         }
     }
 
-    fn go_on(&mut self, shard: ShardId, one: &Move, group: &GroupFacts) {
-        let true_step = borne_out(one, group);
-        if true_step < one.step {
-            self.news(format!(
+    fn advance(&mut self, shard: ShardId, current: &ReplicaMove, group: &ObservedGroup) {
+        let confirmed = confirmed_step(current, group);
+        if confirmed < current.step {
+            self.note_change(format!(
                 "shard {}: move {}: the group doesn't know of it any more",
-                shard.0, one.id
+                shard.0, current.id
             ));
-            self.record(shard, true_step);
+            self.record_step(shard, confirmed);
             return;
         }
-        match (one.step, one.to) {
-            (Step::Planned, Some((node, replica))) if !group.is_member(replica) => {
-                if self.facts.seats.get(&node).and_then(|seats| seats.get(&shard)) == Some(&replica) {
-                    self.work(shard, Work::AddLearner(replica, node));
+        match (current.step, current.to) {
+            (MoveStep::Planned, Some((node, replica))) if !group.is_member(replica) => {
+                if self.observed.open_replicas.get(&node).and_then(|open| open.get(&shard)) == Some(&replica) {
+                    self.request(shard, GroupOp::AddLearner(replica, node));
                 } else {
                     self.wait(shard, format!("node {} to open its replica", node.0));
                 }
             }
-            (Step::Planned, Some(_)) => self.record(shard, Step::Learner),
+            (MoveStep::Planned, Some(_)) => self.record_step(shard, MoveStep::Learner),
             // The move only removes a replica, so skip the steps that add one.
-            (Step::Planned, None) => self.record(shard, Step::Joint),
-            (Step::Learner, Some((node, replica))) => {
+            (MoveStep::Planned, None) => self.record_step(shard, MoveStep::Promoted),
+            (MoveStep::Learner, Some((node, replica))) => {
                 let lag = group.lag.get(&replica).copied();
-                if group.votes(replica) || lag.is_some_and(|lag| lag <= self.limits.lag_max) {
-                    self.record(shard, Step::CaughtUp);
+                if group.is_voter(replica) || lag.is_some_and(|lag| lag <= self.limits.lag_max) {
+                    self.record_step(shard, MoveStep::CaughtUp);
                 } else {
                     let lag = lag.map_or("all".to_owned(), |lag| lag.to_string());
                     self.wait(shard, format!("node {} to catch up: it lacks {lag} entries", node.0));
                 }
             }
-            (Step::CaughtUp, Some((_, replica))) if group.votes(replica) => self.joined(shard, one),
-            (Step::CaughtUp, Some((_, replica))) => {
-                let mut then = group.voting();
-                then.insert(replica);
-                self.change(shard, one, &then, Work::Promote(replica));
+            (MoveStep::CaughtUp, Some((_, replica))) if group.is_voter(replica) => {
+                self.record_promotion(shard, current)
             }
-            (Step::Learner | Step::CaughtUp, None) => self.record(shard, Step::Joint),
-            (Step::Joint, _) => self.hand_over(shard, one, group),
-            (Step::HandedOver, _) => self.take_vote(shard, one, group),
-            (Step::Removed, _) => {}
+            (MoveStep::CaughtUp, Some((_, replica))) => {
+                let mut new_voters = group.all_voters();
+                new_voters.insert(replica);
+                self.change_voters(shard, current, &new_voters, GroupOp::Promote(replica));
+            }
+            (MoveStep::Learner | MoveStep::CaughtUp, None) => self.record_step(shard, MoveStep::Promoted),
+            (MoveStep::Promoted, _) => self.transfer_from_old_replica(shard, current, group),
+            (MoveStep::LeadershipTransferred, _) => self.remove_old_voter(shard, current, group),
+            (MoveStep::Removed, _) => {}
         }
     }
 
     /// Records that the new replica is a voter. This completes a move that only adds a replica.
-    fn joined(&mut self, shard: ShardId, one: &Move) {
-        if one.from.is_none() {
-            swap(&mut self.map, shard, one);
-            self.news(format!("shard {}: move {} is done: {}", shard.0, one.id, told(one)));
-            self.map.steering.end(shard, self.facts.now_ms);
-            settle_goal(&mut self.map, shard);
+    fn record_promotion(&mut self, shard: ShardId, current: &ReplicaMove) {
+        if current.from.is_none() {
+            swap_replica(&mut self.map, shard, current);
+            self.note_change(format!(
+                "shard {}: move {} is done: {}",
+                shard.0,
+                current.id,
+                describe(current)
+            ));
+            self.map.rebalance.finish_move(shard, self.observed.now_ms);
+            clear_reached_target(&mut self.map, shard);
             return;
         }
-        self.record(shard, Step::Joint);
+        self.record_step(shard, MoveStep::Promoted);
     }
 
-    fn hand_over(&mut self, shard: ShardId, one: &Move, group: &GroupFacts) {
-        let leads = one.from.is_some_and(|from| from.0 == group.leader);
+    fn transfer_from_old_replica(&mut self, shard: ShardId, current: &ReplicaMove, group: &ObservedGroup) {
+        let leads = current.from.is_some_and(|from| from.0 == group.leader);
         if !leads {
-            self.record(shard, Step::HandedOver);
+            self.record_step(shard, MoveStep::LeadershipTransferred);
             return;
         }
-        let to = one.to.map(|to| to.0).filter(|node| self.map.share(*node) > 0);
-        let goal = self.map.steering.goal.get(&shard);
-        let wished = goal.and_then(|nodes| nodes.first().copied());
+        let to = current
+            .to
+            .map(|to| to.0)
+            .filter(|node| self.map.effective_weight(*node) > 0);
+        let target = self.map.rebalance.target.get(&shard);
+        let preferred = target.and_then(|nodes| nodes.first().copied());
         let present =
-            |node: &NodeId| one.to.is_some_and(|to| to.0 == *node) || self.map.replica_on(shard, *node).is_some();
-        self.give_away(shard, one, wished.filter(present).or(to));
+            |node: &NodeId| current.to.is_some_and(|to| to.0 == *node) || self.map.replica_on(shard, *node).is_some();
+        self.transfer_leadership(shard, current, preferred.filter(present).or(to));
     }
 
     /// Transfers leadership, unless the move must wait for an imminent close.
-    fn give_away(&mut self, shard: ShardId, one: &Move, to: Option<NodeId>) {
-        if self.defers_move(shard, one.forced.is_some()) {
+    fn transfer_leadership(&mut self, shard: ShardId, current: &ReplicaMove, to: Option<NodeId>) {
+        if self.defers_move(shard, current.forced.is_some()) {
             self.wait(shard, CLOSES_SOON);
         } else {
-            self.work(shard, Work::HandOver(to));
+            self.request(shard, GroupOp::TransferLeadership(to));
         }
     }
 
-    fn take_vote(&mut self, shard: ShardId, one: &Move, group: &GroupFacts) {
-        let Some((node, replica)) = one.from else {
+    fn remove_old_voter(&mut self, shard: ShardId, current: &ReplicaMove, group: &ObservedGroup) {
+        let Some((node, replica)) = current.from else {
             // No replica to remove. This happens only if another build recorded the steps differently.
-            self.map.steering.end(shard, self.facts.now_ms);
-            self.news(format!("shard {}: move {} had nothing left to do", shard.0, one.id));
+            self.map.rebalance.finish_move(shard, self.observed.now_ms);
+            self.note_change(format!("shard {}: move {} had nothing left to do", shard.0, current.id));
             return;
         };
         // An old meta voter stays as a learner, because every node needs the map, even one that is still leaving. A
         // node that has rejoined uses its new replica for that instead.
-        let keep = shard == ShardId::META && !self.map.steering.watchers.contains_key(&node);
-        let gone = if keep {
-            !group.votes(replica)
+        let keep_as_learner = shard == ShardId::META && !self.map.rebalance.meta_learners.contains_key(&node);
+        let removed = if keep_as_learner {
+            !group.is_voter(replica)
         } else {
             !group.is_member(replica)
         };
-        if gone {
-            swap(&mut self.map, shard, one);
-            if keep {
-                self.map.steering.watchers.insert(node, replica);
+        if removed {
+            swap_replica(&mut self.map, shard, current);
+            if keep_as_learner {
+                self.map.rebalance.meta_learners.insert(node, replica);
             }
-            settle_goal(&mut self.map, shard);
-            self.record(shard, Step::Removed);
+            clear_reached_target(&mut self.map, shard);
+            self.record_step(shard, MoveStep::Removed);
             return;
         }
         if group.leader == node {
             // An election made the old replica the leader again.
-            self.give_away(shard, one, one.to.map(|to| to.0));
+            self.transfer_leadership(shard, current, current.to.map(|to| to.0));
             return;
         }
-        let mut then = group.voting();
-        then.remove(&replica);
-        self.change(shard, one, &then, Work::Remove { replica, keep });
+        let mut new_voters = group.all_voters();
+        new_voters.remove(&replica);
+        self.change_voters(
+            shard,
+            current,
+            &new_voters,
+            GroupOp::Remove {
+                replica,
+                keep_as_learner,
+            },
+        );
     }
 
     /// Requests a change of voters, if a majority of the new voters (`then`) is reachable and no close is imminent.
-    fn change(&mut self, shard: ShardId, one: &Move, then: &BTreeSet<ReplicaId>, work: Work) {
+    fn change_voters(&mut self, shard: ShardId, current: &ReplicaMove, new_voters: &BTreeSet<ReplicaId>, op: GroupOp) {
         // A voter that is down only raises the quorum, so removing it is a repair.
-        let removes_failed = matches!(work, Work::Remove { replica, .. } if !self.is_open(shard, replica));
-        if !self.majority_alive(shard, then) {
+        let removes_failed = matches!(op, GroupOp::Remove { replica, .. } if !self.is_open(shard, replica));
+        if !self.has_running_quorum(shard, new_voters) {
             self.wait(shard, "a majority of the new members to answer");
-            if one.to.is_none() && !one.back && self.has_hurt(shard, then) {
+            if current.to.is_none() && !current.rolling_back && self.has_corrupt_replica(shard, new_voters) {
                 // Avoid a deadlock: this move needs the corrupt replica replaced, and that waits for this move.
-                if let Some(kept) = self.map.steering.moves.get_mut(&shard) {
-                    kept.back = true;
+                if let Some(stored) = self.map.rebalance.moves.get_mut(&shard) {
+                    stored.rolling_back = true;
                 }
-                self.news(format!(
+                self.note_change(format!(
                     "shard {}: move {} goes back: a replica that stays is hurt",
-                    shard.0, one.id
+                    shard.0, current.id
                 ));
             }
-        } else if !removes_failed && self.defers_move(shard, one.forced.is_some()) {
+        } else if !removes_failed && self.defers_move(shard, current.forced.is_some()) {
             self.wait(shard, CLOSES_SOON);
         } else {
-            self.work(shard, work);
+            self.request(shard, op);
         }
     }
 
     /// Whether one of these replicas is corrupt: assigned to its node, which does not open it.
-    pub(super) fn has_hurt(&self, shard: ShardId, of: &BTreeSet<ReplicaId>) -> bool {
-        let version = self.map.steering.version;
+    pub(super) fn has_corrupt_replica(&self, shard: ShardId, of: &BTreeSet<ReplicaId>) -> bool {
+        let version = self.map.rebalance.version;
         let mut replicas = self.map.replicas_of(shard).iter();
-        replicas.any(|(node, replica)| of.contains(replica) && self.is_shut(shard, *node, *replica, version))
+        replicas.any(|(node, replica)| of.contains(replica) && self.is_corrupt(shard, *node, *replica, version))
     }
 
     /// Rolls back a cancelled move: removes the new replica and keeps the old one.
-    fn go_back(&mut self, shard: ShardId, one: &Move, group: &GroupFacts) {
-        let keep = shard == ShardId::META && one.to.is_some_and(|to| self.map.steering.watchers.contains_key(&to.0));
-        let there = one
-            .to
-            .filter(|to| if keep { group.votes(to.1) } else { group.is_member(to.1) });
-        let old_votes = one.from.is_none_or(|from| group.votes(from.1));
-        match there {
+    fn roll_back(&mut self, shard: ShardId, current: &ReplicaMove, group: &ObservedGroup) {
+        let keep_as_learner = shard == ShardId::META
+            && current
+                .to
+                .is_some_and(|to| self.map.rebalance.meta_learners.contains_key(&to.0));
+        let new_member = current.to.filter(|to| {
+            if keep_as_learner {
+                group.is_voter(to.1)
+            } else {
+                group.is_member(to.1)
+            }
+        });
+        let old_votes = current.from.is_none_or(|from| group.is_voter(from.1));
+        match new_member {
             // Too late: the old replica is no longer a voter, so the new one must stay.
             Some(_) if !old_votes => {
-                if let Some(kept) = self.map.steering.moves.get_mut(&shard) {
-                    kept.back = false;
+                if let Some(stored) = self.map.rebalance.moves.get_mut(&shard) {
+                    stored.rolling_back = false;
                 }
-                self.news(format!("shard {}: move {} can't go back any more", shard.0, one.id));
+                self.note_change(format!("shard {}: move {} can't go back any more", shard.0, current.id));
             }
-            Some((node, _)) if node == group.leader => self.give_away(shard, one, one.from.map(|from| from.0)),
+            Some((node, _)) if node == group.leader => {
+                self.transfer_leadership(shard, current, current.from.map(|from| from.0))
+            }
             Some((_, replica)) => {
-                let mut then = group.voting();
-                then.remove(&replica);
-                self.change(shard, one, &then, Work::Remove { replica, keep });
+                let mut new_voters = group.all_voters();
+                new_voters.remove(&replica);
+                self.change_voters(
+                    shard,
+                    current,
+                    &new_voters,
+                    GroupOp::Remove {
+                        replica,
+                        keep_as_learner,
+                    },
+                );
             }
             None => {
-                self.map.steering.end(shard, self.facts.now_ms);
-                settle_goal(&mut self.map, shard);
-                self.news(format!(
+                self.map.rebalance.finish_move(shard, self.observed.now_ms);
+                clear_reached_target(&mut self.map, shard);
+                self.note_change(format!(
                     "shard {}: move {} was taken back: {}",
                     shard.0,
-                    one.id,
-                    told(one)
+                    current.id,
+                    describe(current)
                 ));
             }
         }
     }
 
     /// Ends the move once the old replica's node has deleted it. An unreachable node deletes it when it returns.
-    fn bury(&mut self, shard: ShardId, one: &Move) {
-        let still = one.from.filter(|(node, replica)| {
-            let seats = self.facts.seats.get(node);
-            let watches = self.map.steering.watchers.get(node) == Some(replica);
-            !watches && seats.and_then(|seats| seats.get(&shard)) == Some(replica)
+    fn finish_when_deleted(&mut self, shard: ShardId, current: &ReplicaMove) {
+        let still = current.from.filter(|(node, replica)| {
+            let open = self.observed.open_replicas.get(node);
+            let is_meta_learner = self.map.rebalance.meta_learners.get(node) == Some(replica);
+            !is_meta_learner && open.and_then(|open| open.get(&shard)) == Some(replica)
         });
         if let Some((node, _)) = still {
             self.wait(shard, format!("node {} to throw its replica away", node.0));
             return;
         }
-        self.map.steering.end(shard, self.facts.now_ms);
-        self.news(format!("shard {}: move {} is done: {}", shard.0, one.id, told(one)));
+        self.map.rebalance.finish_move(shard, self.observed.now_ms);
+        self.note_change(format!(
+            "shard {}: move {} is done: {}",
+            shard.0,
+            current.id,
+            describe(current)
+        ));
     }
 
-    fn record(&mut self, shard: ShardId, step: Step) {
-        if let Some(one) = self.map.steering.moves.get_mut(&shard) {
-            one.step = step;
-            let id = one.id;
-            self.news(format!("shard {}: move {id}: {}", shard.0, step.word()));
+    fn record_step(&mut self, shard: ShardId, step: MoveStep) {
+        if let Some(current) = self.map.rebalance.moves.get_mut(&shard) {
+            current.step = step;
+            let id = current.id;
+            self.note_change(format!("shard {}: move {id}: {}", shard.0, step.as_str()));
         }
     }
 }
 
 /// The furthest step that the group's membership confirms.
-fn borne_out(one: &Move, group: &GroupFacts) -> Step {
-    match one.to {
-        Some((_, replica)) if !group.is_member(replica) => Step::Planned,
-        Some((_, replica)) if !group.votes(replica) => one.step.min(Step::CaughtUp),
-        _ => one.step,
+fn confirmed_step(current: &ReplicaMove, group: &ObservedGroup) -> MoveStep {
+    match current.to {
+        Some((_, replica)) if !group.is_member(replica) => MoveStep::Planned,
+        Some((_, replica)) if !group.is_voter(replica) => current.step.min(MoveStep::CaughtUp),
+        _ => current.step,
     }
 }
 
 /// Describes a move for the log.
-pub(super) fn told(one: &Move) -> String {
-    let from = one
+pub(super) fn describe(current: &ReplicaMove) -> String {
+    let from = current
         .from
         .map_or(String::new(), |from| format!(" from node {}", from.0.0));
-    let to = one.to.map_or(String::new(), |to| format!(" to node {}", to.0.0));
-    format!("replica{from}{to} ({})", one.reason)
+    let to = current.to.map_or(String::new(), |to| format!(" to node {}", to.0.0));
+    format!("replica{from}{to} ({})", current.reason)
 }
 
 /// Replaces the old replica with the new one in the placement, and sorts the replicas in target order.
-fn swap(map: &mut ClusterMap, shard: ShardId, one: &Move) {
-    let goal = map.steering.goal.get(&shard).cloned().unwrap_or_default();
+fn swap_replica(map: &mut ClusterMap, shard: ShardId, current: &ReplicaMove) {
+    let target = map.rebalance.target.get(&shard).cloned().unwrap_or_default();
     let Some(placement) = map.placement.get_mut(&shard) else {
         return;
     };
-    placement.replicas.retain(|replica| Some(*replica) != one.from);
-    if let Some(to) = one.to
+    placement.replicas.retain(|replica| Some(*replica) != current.from);
+    if let Some(to) = current.to
         && !placement.replicas.contains(&to)
     {
         placement.replicas.push(to);
@@ -260,24 +300,24 @@ fn swap(map: &mut ClusterMap, shard: ShardId, one: &Move) {
     // Replicas that are not in the target go last.
     placement
         .replicas
-        .sort_by_key(|replica| goal.iter().position(|node| *node == replica.0).unwrap_or(usize::MAX));
+        .sort_by_key(|replica| target.iter().position(|node| *node == replica.0).unwrap_or(usize::MAX));
     if shard == ShardId::META
-        && let Some(to) = one.to
-        && map.steering.watchers.get(&to.0) == Some(&to.1)
+        && let Some(to) = current.to
+        && map.rebalance.meta_learners.get(&to.0) == Some(&to.1)
     {
-        map.steering.watchers.remove(&to.0);
+        map.rebalance.meta_learners.remove(&to.0);
     }
     map.epoch += 1;
 }
 
 /// Clears the shard's target if it has been reached.
-fn settle_goal(map: &mut ClusterMap, shard: ShardId) {
-    let Some(goal) = map.steering.goal.get(&shard) else {
+fn clear_reached_target(map: &mut ClusterMap, shard: ShardId) {
+    let Some(target) = map.rebalance.target.get(&shard) else {
         return;
     };
-    let goal: BTreeSet<NodeId> = goal.iter().copied().collect();
+    let target: BTreeSet<NodeId> = target.iter().copied().collect();
     let has: BTreeSet<NodeId> = map.replicas_of(shard).iter().map(|replica| replica.0).collect();
-    if goal == has {
-        map.steering.goal.remove(&shard);
+    if target == has {
+        map.rebalance.target.remove(&shard);
     }
 }

@@ -1,21 +1,21 @@
-//! Starts replica moves: at most one per shard and `per_node` per node, and only when it is safe.
+//! Starts replica moves: at most one per shard and `moves_per_node` per node, and only when it is safe.
 
-use super::{CLOSES_SOON, Run, advance::told};
+use super::{CLOSES_SOON, ReconcilePass, advance::describe};
 use crate::{
-    ClusterMap, Move, NodeId, ReplicaId, ShardId, Standing, Step,
-    plan::{pairs, reason, renew_goal},
+    ClusterMap, MoveStep, NodeId, NodeState, ReplicaId, ReplicaMove, ShardId,
+    plan::{move_pairs, move_reason, recompute_target},
 };
 
-impl Run<'_> {
+impl ReconcilePass<'_> {
     pub(super) fn begin_moves(&mut self) {
-        let mut shards: Vec<ShardId> = self.map.steering.goal.keys().copied().collect();
+        let mut shards: Vec<ShardId> = self.map.rebalance.target.keys().copied().collect();
         // Repairs take the free move slots first.
         shards.sort_by_cached_key(|shard| !self.needs_repair(*shard));
         for shard in shards {
-            if self.map.steering.moves.contains_key(&shard) {
+            if self.map.rebalance.moves.contains_key(&shard) {
                 continue;
             }
-            match pairs(&self.map, shard).into_iter().next() {
+            match move_pairs(&self.map, shard).into_iter().next() {
                 Some((from, to)) => self.begin(shard, from, to),
                 // The shard already has the target's nodes, and only their order differs.
                 None => self.reorder(shard),
@@ -24,22 +24,22 @@ impl Run<'_> {
     }
 
     fn reorder(&mut self, shard: ShardId) {
-        let Some(goal) = self.map.steering.goal.remove(&shard) else {
+        let Some(target) = self.map.rebalance.target.remove(&shard) else {
             return;
         };
         if let Some(placement) = self.map.placement.get_mut(&shard) {
             let before = placement.replicas.clone();
             placement
                 .replicas
-                .sort_by_key(|replica| goal.iter().position(|node| *node == replica.0));
+                .sort_by_key(|replica| target.iter().position(|node| *node == replica.0));
             self.map.epoch += u64::from(before != placement.replicas);
         }
-        self.news(format!("shard {} is where it should be", shard.0));
+        self.note_change(format!("shard {} is where it should be", shard.0));
     }
 
     fn begin(&mut self, shard: ShardId, from: Option<NodeId>, to: Option<NodeId>) {
-        let forced = self.map.steering.forced.clone();
-        let Some(group) = self.facts.groups.get(&shard) else {
+        let forced = self.map.rebalance.forced.clone();
+        let Some(group) = self.observed.groups.get(&shard) else {
             self.wait(shard, "its group has no leader that answers");
             return;
         };
@@ -47,31 +47,34 @@ impl Run<'_> {
             self.wait(shard, "a change of members is under way");
             return;
         }
-        if to.is_some_and(|to| self.map.standing(to) != Standing::Active) {
+        if to.is_some_and(|to| self.map.node_state(to) != NodeState::Active) {
             // The target kept a replica on a draining node, but a move that could not be rolled back has removed it.
-            renew_goal(&mut self.map, shard, self.limits.rules, self.facts.now_ms);
-            self.news(format!(
+            recompute_target(&mut self.map, shard, self.limits.rules, self.observed.now_ms);
+            self.note_change(format!(
                 "shard {}: its goal was of other nodes, and is made anew",
                 shard.0
             ));
             return;
         }
         if let Some(to) = to
-            && !self.facts.alive(to)
+            && !self.observed.is_reachable(to)
         {
             self.wait(shard, format!("node {} to answer", to.0));
             return;
         }
         if to.is_none() {
-            let goes = from.and_then(|node| self.map.replica_on(shard, node));
-            let mut left = group.voting();
-            left.retain(|replica| Some(*replica) != goes);
-            if self.has_hurt(shard, &left) {
+            let leaving = from.and_then(|node| self.map.replica_on(shard, node));
+            let mut left = group.all_voters();
+            left.retain(|replica| Some(*replica) != leaving);
+            if self.has_corrupt_replica(shard, &left) {
                 self.wait(shard, "a hurt replica to be replaced");
                 return;
             }
         }
-        let busy = [from, to].into_iter().flatten().find(|node| self.loaded(shard, *node));
+        let busy = [from, to]
+            .into_iter()
+            .flatten()
+            .find(|node| self.is_at_move_limit(shard, *node));
         if let Some(node) = busy {
             self.wait(shard, format!("moves of node {}", node.0));
             return;
@@ -80,16 +83,16 @@ impl Run<'_> {
             self.wait(shard, CLOSES_SOON);
             return;
         }
-        let why = reason(&self.map, shard, from, to);
+        let why = move_reason(&self.map, shard, from, to);
         // A meta learner is promoted under its existing replica id.
-        let watcher = to.and_then(|node| self.map.steering.watchers.get(&node).copied());
-        let watcher = watcher.filter(|_| shard == ShardId::META);
-        let to = to.map(|node| (node, watcher.unwrap_or_else(|| self.map.next_replica())));
+        let learner = to.and_then(|node| self.map.rebalance.meta_learners.get(&node).copied());
+        let learner = learner.filter(|_| shard == ShardId::META);
+        let to = to.map(|node| (node, learner.unwrap_or_else(|| self.map.allocate_replica_id())));
         let from: Option<(NodeId, ReplicaId)> = from.and_then(|node| Some((node, self.map.replica_on(shard, node)?)));
-        self.insert(shard, from, to, forced, why);
+        self.insert_move(shard, from, to, forced, why);
     }
 
-    pub(super) fn insert(
+    pub(super) fn insert_move(
         &mut self,
         shard: ShardId,
         from: Option<(NodeId, ReplicaId)>,
@@ -97,67 +100,76 @@ impl Run<'_> {
         forced: Option<String>,
         reason: String,
     ) {
-        self.map.steering.move_ids += 1;
-        let one = Move {
-            id: self.map.steering.move_ids,
+        self.map.rebalance.last_move_id += 1;
+        let new_move = ReplicaMove {
+            id: self.map.rebalance.last_move_id,
             from,
             to,
-            step: Step::Planned,
-            back: false,
+            step: MoveStep::Planned,
+            rolling_back: false,
             forced,
             reason,
-            began_ms: self.facts.now_ms,
+            started_ms: self.observed.now_ms,
         };
-        self.news(format!("shard {}: move {} begins: {}", shard.0, one.id, told(&one)));
-        self.map.steering.moves.insert(shard, one);
+        self.note_change(format!(
+            "shard {}: move {} begins: {}",
+            shard.0,
+            new_move.id,
+            describe(&new_move)
+        ));
+        self.map.rebalance.moves.insert(shard, new_move);
     }
 
     /// Replaces corrupt replicas in place, under a new id. (A node does not open a replica whose log may have lost
     /// acknowledged entries.) This precedes the shard's other moves, because one that removes a healthy replica could
     /// wait forever for a quorum.
-    pub(super) fn replace_hurt(&mut self, stored: &ClusterMap) {
-        let busy = |shard: &ShardId| stored.steering.moves.contains_key(shard) || stored.is_sealed(*shard);
+    pub(super) fn replace_corrupt_replicas(&mut self, stored: &ClusterMap) {
+        let busy = |shard: &ShardId| stored.rebalance.moves.contains_key(shard) || stored.is_fenced(*shard);
         let shards = stored
             .placement
             .iter()
             .filter(|(shard, _)| **shard != ShardId::META && !busy(shard));
         for (shard, placement) in shards {
             // A replica that the target removes anyway needs no replacement.
-            let goal = stored.steering.goal.get(shard);
-            let stays = |node: NodeId| goal.is_none_or(|goal| goal.contains(&node));
-            let shut = |(node, replica): &&(NodeId, ReplicaId)| {
-                stays(*node) && self.is_shut(*shard, *node, *replica, stored.steering.version)
+            let target = stored.rebalance.target.get(shard);
+            let stays = |node: NodeId| target.is_none_or(|target| target.contains(&node));
+            let unopened = |(node, replica): &&(NodeId, ReplicaId)| {
+                stays(*node) && self.is_corrupt(*shard, *node, *replica, stored.rebalance.version)
             };
-            let Some(&hurt) = placement.replicas.iter().find(shut) else {
+            let Some(&corrupt) = placement.replicas.iter().find(unopened) else {
                 continue;
             };
-            let group = self.facts.groups.get(shard);
-            let ready = group.is_some_and(|group| !group.is_changing() && group.votes(hurt.1));
-            if ready && !self.loaded(*shard, hurt.0) && !self.map.steering.moves.contains_key(shard) {
-                let fresh = self.map.next_replica();
+            let group = self.observed.groups.get(shard);
+            let ready = group.is_some_and(|group| !group.is_changing() && group.is_voter(corrupt.1));
+            if ready && !self.is_at_move_limit(*shard, corrupt.0) && !self.map.rebalance.moves.contains_key(shard) {
+                let fresh = self.map.allocate_replica_id();
                 let why = "its replica is hurt".to_owned();
-                self.insert(*shard, Some(hurt), Some((hurt.0, fresh)), None, why);
+                self.insert_move(*shard, Some(corrupt), Some((corrupt.0, fresh)), None, why);
             }
         }
     }
 
     /// Whether a node has applied map `version`, which assigns it this replica, but does not open the replica.
-    pub(super) fn is_shut(&self, shard: ShardId, node: NodeId, replica: ReplicaId, version: u64) -> bool {
-        let told = self.facts.knows.get(&node) == Some(&version);
-        let open = self.facts.seats.get(&node).and_then(|seats| seats.get(&shard));
-        told && open != Some(&replica)
+    pub(super) fn is_corrupt(&self, shard: ShardId, node: NodeId, replica: ReplicaId, version: u64) -> bool {
+        let has_applied = self.observed.applied_versions.get(&node) == Some(&version);
+        let open = self
+            .observed
+            .open_replicas
+            .get(&node)
+            .and_then(|seats| seats.get(&shard));
+        has_applied && open != Some(&replica)
     }
 
     /// Whether the node has no free slot for a move of `shard`. A node that is down does no work for its moves, and a
     /// move that is waiting for a quiet moment does not hold its slot against a repair.
-    pub(super) fn loaded(&self, shard: ShardId, node: NodeId) -> bool {
-        let steering = &self.map.steering;
-        let mut moves = steering.moves_of(node);
+    pub(super) fn is_at_move_limit(&self, shard: ShardId, node: NodeId) -> bool {
+        let state = &self.map.rebalance;
+        let mut moves = state.moves_of(node);
         if self.needs_repair(shard) {
             let waiting = self.out.waits.iter().filter(|(_, why)| *why == CLOSES_SOON);
-            let waiting = waiting.filter_map(|(other, _)| steering.moves.get(other));
+            let waiting = waiting.filter_map(|(other, _)| state.moves.get(other));
             moves -= waiting.filter(|other| other.involves(node)).count();
         }
-        self.facts.alive(node) && moves >= self.limits.per_node
+        self.observed.is_reachable(node) && moves >= self.limits.moves_per_node
     }
 }

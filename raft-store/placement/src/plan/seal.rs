@@ -11,53 +11,57 @@
 //! Recovery cannot be undone: an interrupted one must be repeated, from the same source or another.
 //! `raft_store::refound` builds the replica's data.
 
-use super::{Scope, known};
-use crate::{ClusterMap, NodeId, Origin, Placement, Refusal, Seal, ShardId, Standing};
+use super::{Scope, existing_node_state};
+use crate::{ChangeRejection, ClusterMap, NodeId, NodeState, Placement, RecoveryFence, RecoverySource, ShardId};
 
 /// A stored reason is truncated to this many characters.
-const WHY_MAX: usize = 200;
+const REASON_MAX: usize = 200;
 
 /// Sets the fence. Even then it returns a rejection, so that recovery must always be forced.
-pub(super) fn seal(
+pub(super) fn fence(
     next: &mut ClusterMap,
     shard: ShardId,
     node: NodeId,
-    from: Origin,
+    from: RecoverySource,
     now_ms: u64,
-) -> Result<Scope, (Refusal, Scope)> {
-    let hard = |refusal| (refusal, Scope::Nothing);
+) -> Result<Scope, (ChangeRejection, Scope)> {
+    let unforceable = |refusal| (refusal, Scope::Nothing);
     if shard == ShardId::META || shard.0 > next.shards {
-        return Err(hard(Refusal::UnknownShard(shard)));
+        return Err(unforceable(ChangeRejection::UnknownShard(shard)));
     }
-    if known(next, node).map_err(hard)? == Standing::Lost {
-        return Err(hard(Refusal::TakesNone(node)));
+    if existing_node_state(next, node).map_err(unforceable)? == NodeState::Lost {
+        return Err(unforceable(ChangeRejection::AcceptsNoShards(node)));
     }
-    let before = next.steering.sealed.remove(&shard);
-    let before = before.filter(|seal| seal.node == node && seal.from == from);
-    let seal = before.unwrap_or_else(|| Seal {
+    let before = next.rebalance.fenced.remove(&shard);
+    let before = before.filter(|fence| fence.node == node && fence.source == from);
+    let fence = before.unwrap_or_else(|| RecoveryFence {
         node,
-        replica: next.next_replica(),
-        from,
-        why: String::new(),
+        replica: next.allocate_replica_id(),
+        source: from,
+        reason: String::new(),
         since_ms: now_ms,
     });
-    next.steering.sealed.insert(shard, seal);
-    next.steering.goal.remove(&shard);
-    next.steering.end(shard, now_ms);
-    Err((Refusal::GivesUp(shard), Scope::Nothing))
+    next.rebalance.fenced.insert(shard, fence);
+    next.rebalance.target.remove(&shard);
+    next.rebalance.finish_move(shard, now_ms);
+    Err((ChangeRejection::DiscardsReplicas(shard), Scope::Nothing))
 }
 
 /// Stores the operator's reason in the fence.
-pub(super) fn explain(next: &mut ClusterMap, shard: ShardId, reason: &str) {
-    if let Some(seal) = next.steering.sealed.get_mut(&shard) {
-        seal.why = reason.chars().take(WHY_MAX).collect();
+pub(super) fn record_reason(next: &mut ClusterMap, shard: ShardId, reason: &str) {
+    if let Some(fence) = next.rebalance.fenced.get_mut(&shard) {
+        fence.reason = reason.chars().take(REASON_MAX).collect();
     }
 }
 
 /// Lifts the fence, makes the restored replica the only one, and has the shard's target recomputed.
-pub(super) fn found(next: &mut ClusterMap, shard: ShardId) -> Result<Scope, Refusal> {
-    let seal = next.steering.sealed.remove(&shard).ok_or(Refusal::NotSealed(shard))?;
-    let replicas = vec![(seal.node, seal.replica)];
+pub(super) fn finish(next: &mut ClusterMap, shard: ShardId) -> Result<Scope, ChangeRejection> {
+    let fence = next
+        .rebalance
+        .fenced
+        .remove(&shard)
+        .ok_or(ChangeRejection::NotRecovering(shard))?;
+    let replicas = vec![(fence.node, fence.replica)];
     next.placement.insert(shard, Placement { replicas });
     Ok(Scope::One(shard))
 }
@@ -66,8 +70,8 @@ pub(super) fn found(next: &mut ClusterMap, shard: ShardId) -> Result<Scope, Refu
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use crate::{
-        Change, ClusterMap, Facts, Node, NodeId, Origin, Placement, Refusal, ReplicaId, Rules, ShardId, decide,
-        mover::Limits, place, plan,
+        ChangeRejection, ClusterMap, MapChange, Node, NodeId, ObservedCluster, Placement, PlacementRules,
+        RecoverySource, ReplicaId, ShardId, mover::MoveLimits, place, plan, reconcile_once,
     };
     use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,96 +92,108 @@ mod tests {
             shards: 4,
             nodes: (1..=3).map(|id| (NodeId(id), node(id))).collect(),
             placement: BTreeMap::from([(ShardId::META, Placement { replicas })]),
-            replica_ids: 3,
+            last_replica_id: 3,
             ..ClusterMap::default()
         };
-        place(&bare, Rules::default())
+        place(&bare, PlacementRules::default())
     }
 
-    fn seal(map: &ClusterMap, node: u64, force: Option<&str>) -> Result<ClusterMap, Refusal> {
-        let change = Change::Seal {
+    fn fence(map: &ClusterMap, node: u64, force: Option<&str>) -> Result<ClusterMap, ChangeRejection> {
+        let change = MapChange::BeginRecovery {
             shard: SHARD,
             node: NodeId(node),
-            from: Origin::Backup,
+            from: RecoverySource::Backup,
         };
-        plan(map, &change, Rules::default(), 1_000 + node, force).map(|plan| plan.map)
+        plan(map, &change, PlacementRules::default(), 1_000 + node, force).map(|plan| plan.map)
     }
 
-    fn found(map: &ClusterMap) -> Result<ClusterMap, Refusal> {
-        plan(map, &Change::Found(SHARD), Rules::default(), 5, None).map(|plan| plan.map)
+    fn finish(map: &ClusterMap) -> Result<ClusterMap, ChangeRejection> {
+        plan(
+            map,
+            &MapChange::FinishRecovery(SHARD),
+            PlacementRules::default(),
+            5,
+            None,
+        )
+        .map(|plan| plan.map)
     }
 
     #[test]
-    fn it_takes_a_reason_and_leaves_the_old_replicas_named_until_the_new_one_is_there() {
+    fn recovery_must_be_forced_and_keeps_old_replicas_until_it_finishes() {
         let map = map();
-        assert_eq!(seal(&map, 1, None), Err(Refusal::GivesUp(SHARD)));
-        assert_eq!(found(&map), Err(Refusal::NotSealed(SHARD)));
-        let sealed = seal(&map, 1, Some("two disks gone")).unwrap();
-        let of = &sealed.steering.sealed[&SHARD];
+        assert_eq!(fence(&map, 1, None), Err(ChangeRejection::DiscardsReplicas(SHARD)));
+        assert_eq!(finish(&map), Err(ChangeRejection::NotRecovering(SHARD)));
+        let fenced = fence(&map, 1, Some("two disks gone")).unwrap();
+        let of = &fenced.rebalance.fenced[&SHARD];
         assert_eq!(
-            (of.replica, of.since_ms, of.why.as_str()),
-            (ReplicaId(map.replica_ids + 1), 1_001, "two disks gone")
+            (of.replica, of.since_ms, of.reason.as_str()),
+            (ReplicaId(map.last_replica_id + 1), 1_001, "two disks gone")
         );
-        assert_eq!(sealed.placement, map.placement, "nothing is thrown away yet");
-        let founded = found(&sealed).unwrap();
-        assert_eq!(founded.replicas_of(SHARD), &[(NodeId(1), of.replica)]);
-        assert!(founded.epoch > sealed.epoch && !founded.is_sealed(SHARD));
-        let goal: BTreeSet<NodeId> = founded.steering.goal[&SHARD].iter().copied().collect();
-        assert_eq!(goal, (1..=3).map(NodeId).collect(), "back to three, by the mover");
+        assert_eq!(fenced.placement, map.placement, "nothing is thrown away yet");
+        let recovered = finish(&fenced).unwrap();
+        assert_eq!(recovered.replicas_of(SHARD), &[(NodeId(1), of.replica)]);
+        assert!(recovered.epoch > fenced.epoch && !recovered.is_fenced(SHARD));
+        let target: BTreeSet<NodeId> = recovered.rebalance.target[&SHARD].iter().copied().collect();
+        assert_eq!(target, (1..=3).map(NodeId).collect(), "back to three, by the mover");
     }
 
     #[test]
-    fn again_on_the_same_node_it_is_the_same_replica_and_on_another_node_another() {
-        let once = seal(&map(), 1, Some("x")).unwrap();
-        let again = seal(&once, 1, Some("y")).unwrap();
+    fn repeated_fence_reuses_the_replica_id_only_on_the_same_node() {
+        let once = fence(&map(), 1, Some("x")).unwrap();
+        let again = fence(&once, 1, Some("y")).unwrap();
         assert_eq!(
-            again.steering.sealed[&SHARD].replica,
-            once.steering.sealed[&SHARD].replica
+            again.rebalance.fenced[&SHARD].replica,
+            once.rebalance.fenced[&SHARD].replica
         );
         assert_eq!(
-            again.steering.sealed[&SHARD].since_ms,
-            once.steering.sealed[&SHARD].since_ms
+            again.rebalance.fenced[&SHARD].since_ms,
+            once.rebalance.fenced[&SHARD].since_ms
         );
-        let elsewhere = seal(&again, 2, Some("z")).unwrap();
-        assert!(elsewhere.steering.sealed[&SHARD].replica > once.steering.sealed[&SHARD].replica);
+        let elsewhere = fence(&again, 2, Some("z")).unwrap();
+        assert!(elsewhere.rebalance.fenced[&SHARD].replica > once.rebalance.fenced[&SHARD].replica);
     }
 
     #[test]
-    fn shard_0_and_strangers_are_refused_whatever_the_reason() {
+    fn meta_shard_and_unknown_targets_are_rejected_even_if_forced() {
         let map = map();
-        let ask = |shard, node| {
-            let (from, node) = (Origin::Survivor, NodeId(node));
+        let begin = |shard, node| {
+            let (from, node) = (RecoverySource::Survivor, NodeId(node));
             plan(
                 &map,
-                &Change::Seal { shard, node, from },
-                Rules::default(),
+                &MapChange::BeginRecovery { shard, node, from },
+                PlacementRules::default(),
                 1,
                 Some("x"),
             )
             .map(|_| ())
         };
-        assert_eq!(ask(ShardId::META, 1), Err(Refusal::UnknownShard(ShardId::META)));
-        assert_eq!(ask(ShardId(5), 1), Err(Refusal::UnknownShard(ShardId(5))));
-        assert_eq!(ask(SHARD, 9), Err(Refusal::UnknownNode(NodeId(9))));
+        assert_eq!(
+            begin(ShardId::META, 1),
+            Err(ChangeRejection::UnknownShard(ShardId::META))
+        );
+        assert_eq!(begin(ShardId(5), 1), Err(ChangeRejection::UnknownShard(ShardId(5))));
+        assert_eq!(begin(SHARD, 9), Err(ChangeRejection::UnknownNode(NodeId(9))));
     }
 
     #[test]
-    fn the_mover_and_other_plans_leave_a_sealed_shard_alone() {
-        let sealed = seal(&map(), 1, Some("x")).unwrap();
-        let drained = plan(&sealed, &Change::Rebalance, Rules::default(), 9, None)
+    fn reconciler_and_plans_skip_a_fenced_shard() {
+        let fenced = fence(&map(), 1, Some("x")).unwrap();
+        let drained = plan(&fenced, &MapChange::Rebalance, PlacementRules::default(), 9, None)
             .unwrap()
             .map;
-        assert!(!drained.steering.goal.contains_key(&SHARD));
-        let seats = |node: u64| {
-            let seats = sealed.seats_on(NodeId(node)).filter(|seat| seat.0 != SHARD);
-            (NodeId(node), seats.collect::<BTreeMap<_, _>>())
+        assert!(!drained.rebalance.target.contains_key(&SHARD));
+        let open = |node: u64| {
+            let open = fenced
+                .assigned_replicas(NodeId(node))
+                .filter(|replica| replica.0 != SHARD);
+            (NodeId(node), open.collect::<BTreeMap<_, _>>())
         };
-        let facts = Facts {
-            knows: (1..=3).map(|node| (NodeId(node), sealed.steering.version)).collect(),
-            seats: (1..=3).map(seats).collect(),
-            ..Facts::default()
+        let observed = ObservedCluster {
+            applied_versions: (1..=3).map(|node| (NodeId(node), fenced.rebalance.version)).collect(),
+            open_replicas: (1..=3).map(open).collect(),
+            ..ObservedCluster::default()
         };
-        let decision = decide(&sealed, &facts, &Limits::default());
-        assert_eq!(decision.map, None, "{:?}", decision.news);
+        let decision = reconcile_once(&fenced, &observed, &MoveLimits::default());
+        assert_eq!(decision.map, None, "{:?}", decision.changes);
     }
 }

@@ -5,18 +5,18 @@ use proptest::prelude::*;
 
 /// A simulated clock with a rate error, steps as (time, size), and a wall clock offset.
 #[derive(Clone, Default, Debug)]
-struct Crystal {
+struct SimClock {
     rate_ppm: i64,
     steps: Vec<(u64, i64)>,
     wall_off: i64,
 }
 
-impl Crystal {
-    fn at(&self, t: u64, boot: u64) -> Clocks {
+impl SimClock {
+    fn at(&self, t: u64, boot: u64) -> ClockPair {
         let t = signed(t);
         let jumped: i64 = self.steps.iter().filter(|s| signed(s.0) <= t).map(|s| s.1).sum();
         let mono = signed(boot) + t + t * self.rate_ppm / 1_000_000 + jumped;
-        Clocks {
+        ClockPair {
             mono: u64::try_from(mono).unwrap(),
             wall: u64::try_from(1_700_000_000_000_000 + t + self.wall_off).unwrap(),
         }
@@ -27,87 +27,90 @@ const MS: u64 = 1_000;
 
 /// A clock sample in flight.
 #[derive(Clone, Copy)]
-struct Flying {
+struct InFlightSample {
     arrives: u64,
     to: usize,
     from: usize,
     /// The sender's incarnation.
-    life: u64,
-    word: Word,
+    incarnation: u64,
+    sample: ClockSample,
 }
 
 /// A fault that is unrelated to the node's clock.
 #[derive(Clone, Copy, Debug)]
-enum Trouble {
+enum Disruption {
     /// The process restarts, so its monotonic clock gets a new origin.
     Restart,
     /// The process freezes for this many milliseconds while its clocks keep running.
     Freeze(u64),
     /// Its incoming and outgoing samples are delayed for this many milliseconds.
-    Hold(u64),
+    Delay(u64),
 }
 
 /// The simulation: nodes, samples in flight, and true time.
-struct World {
-    crystals: Vec<Crystal>,
-    nodes: Vec<Compare>,
-    lives: Vec<u64>,
+struct Simulation {
+    sim_clocks: Vec<SimClock>,
+    nodes: Vec<SkewDetector>,
+    incarnations: Vec<u64>,
     /// The origin of each node's monotonic clock.
     origins: Vec<u64>,
     /// When each node's freeze ends. `held` is when its network delay ends.
     frozen: Vec<u64>,
     held: Vec<u64>,
-    troubles: Vec<(u64, usize, Trouble)>,
-    flying: Vec<Flying>,
+    disruptions: Vec<(u64, usize, Disruption)>,
+    in_flight: Vec<InFlightSample>,
     t: u64,
-    dice: u64,
+    rng: u64,
     /// Maximum delay of a sample.
     delay: u64,
 }
 
-impl World {
-    fn new(crystals: &[Crystal], delay: u64, seed: u64) -> Self {
+impl Simulation {
+    fn new(sim_clocks: &[SimClock], delay: u64, seed: u64) -> Self {
         Self {
-            crystals: crystals.to_vec(),
-            nodes: crystals.iter().map(|_| Compare::new(Options::default(), 1)).collect(),
-            lives: vec![1; crystals.len()],
-            origins: vec![0; crystals.len()],
-            frozen: vec![0; crystals.len()],
-            held: vec![0; crystals.len()],
-            troubles: Vec::new(),
-            flying: Vec::new(),
+            sim_clocks: sim_clocks.to_vec(),
+            nodes: sim_clocks
+                .iter()
+                .map(|_| SkewDetector::new(Options::default(), 1))
+                .collect(),
+            incarnations: vec![1; sim_clocks.len()],
+            origins: vec![0; sim_clocks.len()],
+            frozen: vec![0; sim_clocks.len()],
+            held: vec![0; sim_clocks.len()],
+            disruptions: Vec::new(),
+            in_flight: Vec::new(),
             t: 0,
-            dice: seed | 1,
+            rng: seed | 1,
             delay,
         }
     }
 
-    fn trouble(&mut self) {
+    fn apply_disruptions(&mut self) {
         let due: Vec<_> = self
-            .troubles
-            .extract_if(.., |trouble| trouble.0 * MS <= self.t)
+            .disruptions
+            .extract_if(.., |disruption| disruption.0 * MS <= self.t)
             .collect();
-        for (_, node, trouble) in due {
-            match trouble {
-                Trouble::Restart => {
-                    self.lives[node] += 1;
-                    self.nodes[node] = Compare::new(Options::default(), self.lives[node]);
+        for (_, node, disruption) in due {
+            match disruption {
+                Disruption::Restart => {
+                    self.incarnations[node] += 1;
+                    self.nodes[node] = SkewDetector::new(Options::default(), self.incarnations[node]);
                     self.origins[node] += self.now(node).mono;
                 }
-                Trouble::Freeze(ms) => self.frozen[node] = self.t + ms * MS,
-                Trouble::Hold(ms) => self.held[node] = self.t + ms * MS,
+                Disruption::Freeze(ms) => self.frozen[node] = self.t + ms * MS,
+                Disruption::Delay(ms) => self.held[node] = self.t + ms * MS,
             }
         }
     }
 
-    fn throw(&mut self, below: u64) -> u64 {
-        self.dice = self.dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (self.dice >> 33) % below.max(1)
+    fn random_below(&mut self, below: u64) -> u64 {
+        self.rng = self.rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.rng >> 33) % below.max(1)
     }
 
-    fn now(&self, node: usize) -> Clocks {
-        let clocks = self.crystals[node].at(self.t, 1_000_000_000 * (node as u64 + 1));
-        Clocks {
+    fn now(&self, node: usize) -> ClockPair {
+        let clocks = self.sim_clocks[node].at(self.t, 1_000_000_000 * (node as u64 + 1));
+        ClockPair {
             mono: clocks.mono - self.origins[node],
             ..clocks
         }
@@ -117,84 +120,95 @@ impl World {
     fn run(&mut self, ms: u64) {
         for _ in 0..ms {
             self.t += MS;
-            self.trouble();
+            self.apply_disruptions();
             let nodes = self.nodes.len();
-            let beat = self.t / MS;
+            let tick = self.t / MS;
             let awake = |node: &usize| self.frozen[*node] <= self.t;
-            let speakers: Vec<usize> = (0..nodes)
-                .filter(|n| awake(n) && (beat + *n as u64 * 7).is_multiple_of(50))
+            let senders: Vec<usize> = (0..nodes)
+                .filter(|n| awake(n) && (tick + *n as u64 * 7).is_multiple_of(50))
                 .collect();
-            for from in speakers {
-                (0..nodes).filter(|to| *to != from).for_each(|to| self.say(from, to));
+            for from in senders {
+                (0..nodes)
+                    .filter(|to| *to != from)
+                    .for_each(|to| self.send_sample(from, to));
             }
             let (t, held, frozen) = (self.t, &self.held, &self.frozen);
-            let lands = |f: &mut Flying| {
+            let is_due = |f: &mut InFlightSample| {
                 let last = [f.arrives, held[f.to], held[f.from], frozen[f.to]];
                 last.into_iter().all(|until| until <= t)
             };
-            for landed in self.flying.extract_if(.., lands).collect::<Vec<_>>() {
-                let now = self.now(landed.to);
-                self.nodes[landed.to].hear(NodeId(landed.from as u64), landed.life, now, landed.word);
+            for delivered in self.in_flight.extract_if(.., is_due).collect::<Vec<_>>() {
+                let now = self.now(delivered.to);
+                self.nodes[delivered.to].record_sample(
+                    NodeId(delivered.from as u64),
+                    delivered.incarnation,
+                    now,
+                    delivered.sample,
+                );
             }
         }
     }
 
-    fn say(&mut self, from: usize, to: usize) {
+    fn send_sample(&mut self, from: usize, to: usize) {
         let clocks = self.now(from);
         let echo = self.nodes[from].echo(NodeId(to as u64), clocks);
-        let arrives = self.t + 100 + self.throw(self.delay);
-        self.flying.push(Flying {
+        let arrives = self.t + 100 + self.random_below(self.delay);
+        self.in_flight.push(InFlightSample {
             arrives,
             to,
             from,
-            life: self.lives[from],
-            word: Word { clocks, echo },
+            incarnation: self.incarnations[from],
+            sample: ClockSample { clocks, echo },
         });
     }
 
-    fn fault(&self, node: usize) -> Option<Fault> {
+    fn fault(&self, node: usize) -> Option<ClockFault> {
         let drifts = self.nodes[node].drifts(self.now(node));
         self.nodes[node].own_fault(&drifts)
     }
 
-    fn strays(&self, node: usize) -> Vec<u64> {
+    fn faulty_peers(&self, node: usize) -> Vec<u64> {
         let drifts = self.nodes[node].drifts(self.now(node));
-        self.nodes[node].strays(&drifts).into_iter().map(|n| n.0).collect()
+        self.nodes[node]
+            .faulty_peers(&drifts)
+            .into_iter()
+            .map(|n| n.0)
+            .collect()
     }
 
-    fn wall(&self, node: usize) -> Wall {
+    fn wall(&self, node: usize) -> MedianWallTime {
         self.nodes[node].wall(self.now(node))
     }
 }
 
-fn rate(ppm: i64) -> Crystal {
-    Crystal {
+fn rate(ppm: i64) -> SimClock {
+    SimClock {
         rate_ppm: ppm,
-        ..Crystal::default()
+        ..SimClock::default()
     }
 }
 
-fn step(us: i64) -> Crystal {
-    Crystal {
+fn step(us: i64) -> SimClock {
+    SimClock {
         steps: vec![(5_000 * MS, us)],
-        ..Crystal::default()
+        ..SimClock::default()
     }
 }
 
 /// Runs 5 s, then up to 15 s until node 0 detects its own fault. Returns the extra milliseconds and the fault.
-fn found(crystals: &[Crystal], delay: u64) -> Option<(u64, Fault)> {
-    let mut world = World::new(crystals, delay, 7);
-    world.run(5_000);
+fn detect_fault(sim_clocks: &[SimClock], delay: u64) -> Option<(u64, ClockFault)> {
+    let mut sim = Simulation::new(sim_clocks, delay, 7);
+    sim.run(5_000);
     (0..150).find_map(|k| {
-        world.run(100);
-        Some(((k + 1) * 100, world.fault(0)?))
+        sim.run(100);
+        Some(((k + 1) * 100, sim.fault(0)?))
     })
 }
 
 #[test]
-fn a_clock_at_another_rate_and_one_that_steps_are_found() {
-    let good = Crystal::default();
-    for (name, crystal, within, is_step) in [
+fn rate_errors_and_steps_are_detected() {
+    let good = SimClock::default();
+    for (name, clock, within, is_step) in [
         ("10 % fast", rate(100_000), 0, false),
         ("10 % slow", rate(-100_000), 0, false),
         ("1 % fast", rate(10_000), 4_000, false),
@@ -203,12 +217,13 @@ fn a_clock_at_another_rate_and_one_that_steps_are_found() {
         ("two seconds ahead", step(2_000_000), 200, true),
         ("two seconds back", step(-2_000_000), 200, true),
     ] {
-        let (after, fault) = found(&[crystal, good.clone(), good.clone()], 2_000).unwrap_or_else(|| panic!("{name}"));
+        let (after, fault) =
+            detect_fault(&[clock, good.clone(), good.clone()], 2_000).unwrap_or_else(|| panic!("{name}"));
         assert!(after <= within.max(100), "{name}: found after {after} ms");
-        assert_eq!(matches!(fault, Fault::Step { .. }), is_step, "{name}: {fault:?}");
+        assert_eq!(matches!(fault, ClockFault::Step { .. }), is_step, "{name}: {fault:?}");
         let sign = match fault {
-            Fault::Rate { ppm } => ppm.signum(),
-            Fault::Step { ms } => ms.signum(),
+            ClockFault::Rate { ppm } => ppm.signum(),
+            ClockFault::Step { ms } => ms.signum(),
         };
         assert_eq!(
             sign > 0,
@@ -219,11 +234,11 @@ fn a_clock_at_another_rate_and_one_that_steps_are_found() {
 }
 
 #[test]
-fn a_clock_within_the_bound_is_left_alone() {
-    let good = Crystal::default();
+fn drift_within_the_bound_is_not_a_fault() {
+    let good = SimClock::default();
     for ppm in [-4_000, -500, 0, 500, 4_000] {
         assert_eq!(
-            found(&[rate(ppm), good.clone(), good.clone()], 2_000),
+            detect_fault(&[rate(ppm), good.clone(), good.clone()], 2_000),
             None,
             "{ppm} ppm"
         );
@@ -231,36 +246,36 @@ fn a_clock_within_the_bound_is_left_alone() {
 }
 
 #[test]
-fn only_the_minority_strays_and_its_peers_know_it() {
-    let good = Crystal::default();
-    let mut world = World::new(&[rate(50_000), good.clone(), good], 1_000, 3);
-    world.run(6_000);
-    assert!(matches!(world.fault(0), Some(Fault::Rate { ppm }) if (40_000..60_000).contains(&ppm)));
-    assert_eq!((world.fault(1), world.fault(2)), (None, None));
-    assert_eq!((world.strays(1), world.strays(2)), (vec![0], vec![0]));
-    assert_eq!(world.strays(0), [] as [u64; 0], "it can't accuse the majority");
+fn fault_is_attributed_to_the_minority() {
+    let good = SimClock::default();
+    let mut sim = Simulation::new(&[rate(50_000), good.clone(), good], 1_000, 3);
+    sim.run(6_000);
+    assert!(matches!(sim.fault(0), Some(ClockFault::Rate { ppm }) if (40_000..60_000).contains(&ppm)));
+    assert_eq!((sim.fault(1), sim.fault(2)), (None, None));
+    assert_eq!((sim.faulty_peers(1), sim.faulty_peers(2)), (vec![0], vec![0]));
+    assert_eq!(sim.faulty_peers(0), [] as [u64; 0], "it can't accuse the majority");
 }
 
 #[test]
-fn two_that_differ_accuse_nobody() {
-    let mut world = World::new(&[rate(50_000), Crystal::default()], 1_000, 3);
-    world.run(6_000);
-    assert_eq!((world.fault(0), world.fault(1)), (None, None));
-    assert_eq!((world.strays(0), world.strays(1)), (vec![], vec![]));
-    let drifts = world.nodes[1].drifts(world.now(1));
+fn two_nodes_cannot_attribute_a_fault() {
+    let mut sim = Simulation::new(&[rate(50_000), SimClock::default()], 1_000, 3);
+    sim.run(6_000);
+    assert_eq!((sim.fault(0), sim.fault(1)), (None, None));
+    assert_eq!((sim.faulty_peers(0), sim.faulty_peers(1)), (vec![], vec![]));
+    let drifts = sim.nodes[1].drifts(sim.now(1));
     assert!(drifts[&NodeId(0)].rate_ppm > 40_000, "but it shows");
 }
 
 #[test]
-fn of_five_a_minority_of_two_strays() {
-    let good = Crystal::default();
-    let crystals = [rate(20_000), rate(20_000), good.clone(), good.clone(), good];
-    let mut world = World::new(&crystals, 1_000, 3);
-    world.run(10_000);
+fn two_faulty_clocks_of_five_are_detected() {
+    let good = SimClock::default();
+    let sim_clocks = [rate(20_000), rate(20_000), good.clone(), good.clone(), good];
+    let mut sim = Simulation::new(&sim_clocks, 1_000, 3);
+    sim.run(10_000);
     for node in 0..5 {
-        assert_eq!(world.fault(node).is_some(), node < 2, "node {node}");
+        assert_eq!(sim.fault(node).is_some(), node < 2, "node {node}");
         assert_eq!(
-            world.strays(node),
+            sim.faulty_peers(node),
             if node < 2 { vec![] } else { vec![0, 1] },
             "node {node}"
         );
@@ -269,37 +284,37 @@ fn of_five_a_minority_of_two_strays() {
 
 #[test]
 fn a_step_is_forgotten_when_the_window_has_passed() {
-    let good = Crystal::default();
-    let mut world = World::new(&[step(2_000_000), good.clone(), good], 1_000, 3);
-    world.run(5_500);
-    assert!(world.fault(0).is_some());
-    world.run(8_000);
-    assert!(world.fault(0).is_some(), "not before the window has passed");
-    world.run(4_000);
-    assert_eq!(world.fault(0), None);
-    assert_eq!(world.strays(1), [] as [u64; 0]);
+    let good = SimClock::default();
+    let mut sim = Simulation::new(&[step(2_000_000), good.clone(), good], 1_000, 3);
+    sim.run(5_500);
+    assert!(sim.fault(0).is_some());
+    sim.run(8_000);
+    assert!(sim.fault(0).is_some(), "not before the window has passed");
+    sim.run(4_000);
+    assert_eq!(sim.fault(0), None);
+    assert_eq!(sim.faulty_peers(1), [] as [u64; 0]);
 }
 
 #[test]
-fn another_life_begins_anew() {
-    let good = Crystal::default();
-    let mut world = World::new(&[good.clone(), good.clone(), good], 1_000, 3);
-    world.run(3_000);
+fn peer_restart_discards_its_samples() {
+    let good = SimClock::default();
+    let mut sim = Simulation::new(&[good.clone(), good.clone(), good], 1_000, 3);
+    sim.run(3_000);
     // Node 1 restarted, so its clock has a new origin.
-    let word = Word {
-        clocks: Clocks { mono: 5, wall: 7 },
+    let sample = ClockSample {
+        clocks: ClockPair { mono: 5, wall: 7 },
         echo: None,
     };
-    let now = world.now(0);
-    world.nodes[0].hear(NodeId(1), 2, now, word);
-    assert!(!world.nodes[0].drifts(now).contains_key(&NodeId(1)));
+    let now = sim.now(0);
+    sim.nodes[0].record_sample(NodeId(1), 2, now, sample);
+    assert!(!sim.nodes[0].drifts(now).contains_key(&NodeId(1)));
 }
 
 /// The receiver is in incarnation 2, at 5,000 ms. Each row is (name, echoed incarnation, echoed `mono`, hold time,
 /// expected error or `None` if discarded), in milliseconds.
 #[test]
-fn an_echo_bounds_the_error_by_its_own_round_trip_or_not_at_all() {
-    for (name, life, mono, held, error) in [
+fn echo_bounds_the_error_by_its_round_trip_or_is_discarded() {
+    for (name, incarnation, mono, held, error) in [
         ("there and back in 10 ms", 2, 4_990, 0, Some(5)),
         ("the same, held for 90 ms", 2, 4_900, 90, Some(5)),
         (
@@ -322,22 +337,22 @@ fn an_echo_bounds_the_error_by_its_own_round_trip_or_not_at_all() {
         ("of our life before, held all the while", 1, 4_990, 3_000, None),
         ("by a peer that tells no lives", 0, 4_990, 0, None),
     ] {
-        let mut compare = Compare::new(Options::default(), 2);
-        let ms = |mono: u64| Clocks {
+        let mut detector = SkewDetector::new(Options::default(), 2);
+        let ms = |mono: u64| ClockPair {
             mono: mono * MS,
             wall: mono * MS,
         };
-        let echo = Echo {
-            life,
+        let echo = SampleEcho {
+            incarnation,
             mono: mono * MS,
-            held: held * MS,
+            held_us: held * MS,
         };
-        let word = Word {
+        let sample = ClockSample {
             clocks: ms(77),
             echo: Some(echo),
         };
-        compare.hear(NodeId(1), 1, ms(5_000), word);
-        let kept = compare.peers[&NodeId(1)].slots.back();
+        detector.record_sample(NodeId(1), 1, ms(5_000), sample);
+        let kept = detector.peers[&NodeId(1)].slots.back();
         assert_eq!(kept.map(|kept| kept.error / MS), error, "{name}");
     }
 }
@@ -345,27 +360,27 @@ fn an_echo_bounds_the_error_by_its_own_round_trip_or_not_at_all() {
 /// A process restarts and freezes at once. On resuming it finds echoes from its previous incarnation, whose apparent
 /// round trips are shorter than the time that they really waited.
 #[test]
-fn echoes_of_a_life_before_accuse_nobody() {
-    let good = Crystal::default();
-    let mut world = World::new(&[good.clone(), good.clone(), good], 2_000, 3);
+fn echoes_from_a_previous_incarnation_cause_no_false_positive() {
+    let good = SimClock::default();
+    let mut sim = Simulation::new(&[good.clone(), good.clone(), good], 2_000, 3);
     // Node 0's clock restarts from 0 twice.
-    world.troubles = vec![
-        (1, 0, Trouble::Restart),
-        (600, 0, Trouble::Restart),
-        (620, 0, Trouble::Freeze(1_200)),
+    sim.disruptions = vec![
+        (1, 0, Disruption::Restart),
+        (600, 0, Disruption::Restart),
+        (620, 0, Disruption::Freeze(1_200)),
     ];
     for _ in 0..60 {
-        world.run(100);
-        assert_eq!(world.fault(0), None, "at {} ms", world.t / MS);
-        assert_eq!(world.strays(0), [] as [u64; 0], "at {} ms", world.t / MS);
+        sim.run(100);
+        assert_eq!(sim.fault(0), None, "at {} ms", sim.t / MS);
+        assert_eq!(sim.faulty_peers(0), [] as [u64; 0], "at {} ms", sim.t / MS);
     }
 }
 
 #[test]
-fn wall_time_is_the_median_and_says_how_sure_it_is() {
-    let off = |seconds: i64| Crystal {
+fn wall_time_is_the_median_with_an_error_bound() {
+    let off = |seconds: i64| SimClock {
         wall_off: seconds * 1_000_000,
-        ..Crystal::default()
+        ..SimClock::default()
     };
     // (offsets in s, median in s, error in s at most, node 0 is wrong)
     for (offs, median, error, wrong) in [
@@ -377,41 +392,41 @@ fn wall_time_is_the_median_and_says_how_sure_it_is() {
         (&[20, 0, 10], 10.0, 10.01, false),
         (&[0, 0, 0, 50, 60], 0.0, 0.01, false),
     ] {
-        let crystals: Vec<_> = offs.iter().map(|s| off(*s)).collect();
-        let mut world = World::new(&crystals, 2_000, 5);
-        world.run(1_000);
-        let wall = world.wall(0);
-        let real = 1_700_000_000_000_000 + world.t as i64;
-        let says = wall.base + world.now(0).mono as i64;
-        let gap = (says - real) as f64 / 1e6 - median;
+        let sim_clocks: Vec<_> = offs.iter().map(|s| off(*s)).collect();
+        let mut sim = Simulation::new(&sim_clocks, 2_000, 5);
+        sim.run(1_000);
+        let wall = sim.wall(0);
+        let real = 1_700_000_000_000_000 + sim.t as i64;
+        let estimate = wall.base + sim.now(0).mono as i64;
+        let gap = (estimate - real) as f64 / 1e6 - median;
         assert!(
             gap.abs() <= wall.error as f64 / 1e6 + 1e-3,
             "{offs:?}: off by {gap} s, error {} us",
             wall.error
         );
         assert!(wall.error as f64 / 1e6 <= error, "{offs:?}: error {} us", wall.error);
-        assert_eq!((wall.wrong, wall.voices), (wrong, offs.len()), "{offs:?}");
+        assert_eq!((wall.is_outlier, wall.sources), (wrong, offs.len()), "{offs:?}");
     }
 }
 
 #[test]
-fn who_is_silent_has_no_say() {
-    let off = Crystal {
+fn silent_peers_are_excluded_from_the_median() {
+    let off = SimClock {
         wall_off: 9_000_000,
-        ..Crystal::default()
+        ..SimClock::default()
     };
-    let mut world = World::new(&[Crystal::default(), off.clone(), off], 1_000, 5);
-    world.run(1_000);
-    assert!(world.wall(0).off < -8_000_000);
-    world.t += 3_000 * MS;
-    assert_eq!((world.wall(0).off, world.wall(0).voices), (0, 1));
+    let mut sim = Simulation::new(&[SimClock::default(), off.clone(), off], 1_000, 5);
+    sim.run(1_000);
+    assert!(sim.wall(0).local_offset < -8_000_000);
+    sim.t += 3_000 * MS;
+    assert_eq!((sim.wall(0).local_offset, sim.wall(0).sources), (0, 1));
 }
 
-fn any_trouble() -> impl Strategy<Value = Trouble> {
+fn any_disruption() -> impl Strategy<Value = Disruption> {
     prop_oneof![
-        Just(Trouble::Restart),
-        (20u64..3_500).prop_map(Trouble::Freeze),
-        (20u64..3_500).prop_map(Trouble::Hold),
+        Just(Disruption::Restart),
+        (20u64..3_500).prop_map(Disruption::Freeze),
+        (20u64..3_500).prop_map(Disruption::Delay),
     ]
 }
 
@@ -419,44 +434,44 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
     /// No network delay or jitter makes a clock within the bound look faulty.
     #[test]
-    fn a_slow_network_accuses_nobody(seed in any::<u64>(), delay in 1u64..900_000, ppm in proptest::collection::vec(-2_000i64..2_000, 3..6)) {
-        let crystals: Vec<_> = ppm.iter().map(|p| rate(*p)).collect();
-        let mut world = World::new(&crystals, delay, seed);
+    fn network_delay_causes_no_false_positive(seed in any::<u64>(), delay in 1u64..900_000, ppm in proptest::collection::vec(-2_000i64..2_000, 3..6)) {
+        let sim_clocks: Vec<_> = ppm.iter().map(|p| rate(*p)).collect();
+        let mut sim = Simulation::new(&sim_clocks, delay, seed);
         for _ in 0..24 {
-            world.run(500);
-            for node in 0..crystals.len() {
-                prop_assert_eq!(world.fault(node), None, "node {} at {} ms", node, world.t / 1_000);
-                prop_assert_eq!(world.strays(node), Vec::<u64>::new());
+            sim.run(500);
+            for node in 0..sim_clocks.len() {
+                prop_assert_eq!(sim.fault(node), None, "node {} at {} ms", node, sim.t / 1_000);
+                prop_assert_eq!(sim.faulty_peers(node), Vec::<u64>::new());
             }
         }
     }
 
     /// No combination of restarts, freezes and delayed samples makes a correct clock look faulty.
     #[test]
-    fn restarts_freezes_and_held_words_accuse_nobody(
+    fn restarts_freezes_and_delays_cause_no_false_positive(
         seed in any::<u64>(),
         delay in 1u64..100_000,
-        troubles in proptest::collection::vec((1u64..10_000, 0usize..3, any_trouble()), 1..20),
+        disruptions in proptest::collection::vec((1u64..10_000, 0usize..3, any_disruption()), 1..20),
     ) {
-        let mut world = World::new(&vec![Crystal::default(); 3], delay, seed);
-        world.troubles = troubles;
+        let mut sim = Simulation::new(&vec![SimClock::default(); 3], delay, seed);
+        sim.disruptions = disruptions;
         for _ in 0..140 {
-            world.run(100);
+            sim.run(100);
             for node in 0..3 {
-                prop_assert_eq!(world.fault(node), None, "node {} at {} ms", node, world.t / MS);
-                prop_assert_eq!(world.strays(node), Vec::<u64>::new(), "node {} at {} ms", node, world.t / MS);
+                prop_assert_eq!(sim.fault(node), None, "node {} at {} ms", node, sim.t / MS);
+                prop_assert_eq!(sim.faulty_peers(node), Vec::<u64>::new(), "node {} at {} ms", node, sim.t / MS);
             }
         }
     }
 
     /// One faulty clock never makes another node consider its own clock faulty.
     #[test]
-    fn one_bad_clock_costs_no_good_node(seed in any::<u64>(), ppm in -200_000i64..200_000, us in -3_000_000i64..3_000_000) {
-        let bad = Crystal { rate_ppm: ppm, steps: vec![(2_000_000, us)], wall_off: 0 };
-        let mut world = World::new(&[bad, Crystal::default(), Crystal::default()], 5_000, seed);
+    fn one_faulty_clock_does_not_implicate_healthy_nodes(seed in any::<u64>(), ppm in -200_000i64..200_000, us in -3_000_000i64..3_000_000) {
+        let bad = SimClock { rate_ppm: ppm, steps: vec![(2_000_000, us)], wall_off: 0 };
+        let mut sim = Simulation::new(&[bad, SimClock::default(), SimClock::default()], 5_000, seed);
         for _ in 0..16 {
-            world.run(500);
-            prop_assert_eq!((world.fault(1), world.fault(2)), (None, None));
+            sim.run(500);
+            prop_assert_eq!((sim.fault(1), sim.fault(2)), (None, None));
         }
     }
 }

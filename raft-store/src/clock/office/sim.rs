@@ -1,4 +1,4 @@
-//! Deterministic simulation of the leader: runs the real `Office`, `Clock`, `Lanes`, `Pending` and `Shard` in virtual
+//! Deterministic simulation of the leader: runs the real `LeaderState`, `Clock`, `FairQueue`, `Pending` and `Shard` in virtual
 //! milliseconds, on an in-memory log with Raft's failure modes.
 //!
 //! ```text
@@ -14,7 +14,7 @@
 //! (`clock_model.py` in the tests of `auction`): `agree`, `repack`, `monotone`, `fast`, `in_time`, `interregnum`,
 //! `eaten`, `given`, `late`, `once`, `hang` and `declared`.
 //!
-//! The checks are mutation-tested. `Plant` injects each of the model's leader bugs, and a test shows that each is
+//! The checks are mutation-tested. `LeaderMutant` injects each of the model's leader bugs, and a test shows that each is
 //! caught. The `auction` crate's tests inject the bugs in `apply`.
 //!
 //! `tests/clock_proposer.rs` covers the proposer task, and the host's tests cover sockets and disks.
@@ -27,14 +27,15 @@ mod edges;
 mod replicas;
 mod troubles;
 
-use super::{Fate, Goes, Office, Options, Packed};
+use super::{Batch, EpochFlow, LeaderState, Options, ProposalOutcome};
 use crate::clock::{self, lanes};
 use auction::{
-    Action, Actor, Applied, AuctionId, Command, Currency, Definition, Entry, EventKind, Id, Known, Limits, Reason,
-    Reply, Reserve, Rights, Shard, Stamp, Stamped, Terms, TimeRule, Verdict, body_hash,
+    Action, Actor, ApplyResult, AuctionId, Command, Currency, DedupResult, Definition, EventKind, Id, Reason,
+    RejectionLimits, Reply, Reserve, Rights, Shard, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, Verdict,
+    body_hash,
     terms::{Rush, SoftClose},
 };
-use birth::{Dice, born};
+use birth::{Dice, initial_shard};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BinaryHeap, HashMap, VecDeque},
@@ -43,13 +44,13 @@ use std::{
 
 /// Injected bugs that the checks must catch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Plant {
+pub(crate) enum LeaderMutant {
     /// A bug in the clock.
-    Clock(clock::Plant),
+    Clock(clock::ClockMutant),
     /// The pending map replies `dup_body` to a different body.
     PendingDupBody,
     /// Queue limits are per auction instead of shared.
-    OwnBound,
+    PerAuctionLimit,
     /// A new epoch uses `top` as timestamp and watermark even for an auction that had a backlog.
     BaseForAll,
     /// A scheduled start is proposed only at the moment when it becomes due.
@@ -57,15 +58,15 @@ pub(crate) enum Plant {
     /// Queues with a due close get no priority.
     FairOnly,
     /// After a rejected proposal the epoch continues, without a new base and grace period.
-    SameOffice,
-    /// Like `SameOffice`, and entry numbers continue after the rejected one.
-    NumberGoesOn,
+    SameEpoch,
+    /// Like `SameEpoch`, and entry numbers continue after the rejected one.
+    NumberingContinues,
     /// A command is timestamped before decoding, and queued only after it.
     DecodeGap,
     /// The proposer scans the queues before it reads the clock.
-    LanesFirst,
+    QueuesScannedFirst,
     /// A new epoch measures the stall from applying the entry that set `top`, instead of from receiving it.
-    HeldFromApply,
+    StallFromApply,
     /// The client treats `Busy` and `NotJudged` as final.
     BusyVerdict,
 }
@@ -77,13 +78,13 @@ pub(crate) fn dup_body(shard: &Shard, command: &Command) -> Verdict {
         outcome: Err(Reason::DupBody),
         seq: view.seq,
         price: view.price,
-        least: view.least,
+        min_next_bid: view.min_next_bid,
         leader: view.leader,
         phase: view.phase,
-        ct: shard.top(),
+        shard_time: shard.time(),
         ends_at: view.ends_at,
         hash: view.hash,
-        dup: false,
+        duplicate: false,
     }
 }
 
@@ -94,79 +95,79 @@ const LEARN: (u64, u64) = (2, 60);
 const END: u64 = 40_000;
 
 fn options(window: usize) -> Options {
-    let lanes = lanes::Options {
-        window,
-        entry_max: 16,
+    let queue = lanes::Options {
+        max_in_flight: window,
+        max_batch: 16,
         ..lanes::Options::default()
     };
     Options {
         clock: clock::Options::default(),
-        lanes,
+        queue,
     }
 }
 
 /// The kind of schedule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Kind {
+enum ScheduleKind {
     Faults,
-    Calm,
+    FaultFree,
     Hot,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Trouble {
+enum Fault {
     Crash,
     Freeze,
-    Cut,
+    Partition,
     NoQuorum,
     Slow,
     Elect,
     Reject,
-    Forget,
+    UnknownOutcome,
 }
 
 /// A waiting sender: (request, attempt, node that replies).
 type Waiter = (usize, u32, usize);
 
-enum What {
-    Look {
+enum SimEvent {
+    Poll {
         node: usize,
-        office: usize,
+        epoch: usize,
     },
-    Pump,
+    Commit,
     Learn {
         node: usize,
-        office: usize,
+        epoch: usize,
     },
-    Trouble {
-        trouble: Trouble,
+    Fault {
+        fault: Fault,
         ms: u64,
     },
-    Aim {
-        trouble: Trouble,
+    FaultNearDeadline {
+        fault: Fault,
         ms: u64,
         tries: u32,
     },
     Heal {
-        trouble: Trouble,
+        fault: Fault,
         node: usize,
-        office: usize,
+        epoch: usize,
         since: u64,
-        reading: Stamp,
+        reading: ShardTime,
         term: u64,
     },
-    Quicken,
+    RestoreLatency,
     MaybeElect {
         node: usize,
         term: u64,
     },
-    Lose {
+    EndEpoch {
         node: usize,
-        office: usize,
+        epoch: usize,
     },
-    Landed {
+    ProposalFailed {
         node: usize,
-        office: usize,
+        epoch: usize,
         n: u64,
         unknown: bool,
     },
@@ -187,11 +188,11 @@ enum What {
         request: usize,
         attempt: u32,
     },
-    Overdue {
+    Timeout {
         request: usize,
         attempt: u32,
     },
-    Answer {
+    Response {
         request: usize,
         attempt: u32,
         reply: Box<Reply>,
@@ -205,7 +206,7 @@ enum What {
 struct Task {
     t: u64,
     k: u64,
-    what: What,
+    event: SimEvent,
 }
 
 impl PartialEq for Task {
@@ -228,58 +229,58 @@ impl Ord for Task {
 struct Node {
     shard: Shard,
     applied: usize,
-    office: Option<Office<Waiter>>,
-    /// The index of `office` in `World::offices`.
-    office_no: usize,
+    state: Option<LeaderState<Waiter>>,
+    /// The index of `office` in `Simulation::epochs`.
+    epoch_index: usize,
     up: bool,
-    cut: bool,
+    partitioned: bool,
     frozen: u64,
     /// When this replica received the entry that set `top`.
-    heard: u64,
+    top_received_at: u64,
     wake: Option<u64>,
     /// Outcomes that arrived out of order. They are delivered in entry order, like the proposer's futures.
-    landed: BTreeMap<u64, Landed>,
+    completions: BTreeMap<u64, Completion>,
 }
 
-enum Landed {
-    Applied(Arc<Applied>),
+enum Completion {
+    Applied(Arc<ApplyResult>),
     NotLogged,
     Unknown,
 }
 
 /// A leader epoch's history, for the checks.
-struct Past {
-    id: auction::Office,
-    base: Stamp,
-    took: u64,
+struct EpochHistory {
+    id: auction::LeaderEpoch,
+    base: ShardTime,
+    started_at: u64,
     /// Every clock reading, as (real time, shard time).
     samples: Vec<(u64, u64)>,
 }
 
 struct Queued {
     ready: u64,
-    entry: Arc<Entry>,
+    entry: Arc<ShardEntry>,
     sent: bool,
 }
 
 struct Outage {
-    office: usize,
+    epoch: usize,
     since: u64,
     reading: u64,
 }
 
 /// A timestamp that a leader epoch assigned to a command.
-struct Given {
-    office: usize,
-    stamp: Stamp,
+struct AssignedTimestamp {
+    epoch: usize,
+    stamp: ShardTime,
     body: u64,
 }
 
-struct World {
+struct Simulation {
     seed: u64,
-    plant: Option<Plant>,
-    kind: Kind,
-    dice: Dice,
+    mutant: Option<LeaderMutant>,
+    kind: ScheduleKind,
+    rng: Dice,
     t: u64,
     k: u64,
     tasks: BinaryHeap<Reverse<Task>>,
@@ -287,77 +288,83 @@ struct World {
     nodes: Vec<Node>,
     options: Options,
     // The log.
-    log: Vec<Arc<Entry>>,
+    log: Vec<Arc<ShardEntry>>,
     logged_at: Vec<u64>,
     queue: VecDeque<Queued>,
-    received: HashMap<(auction::Office, u64), u64>,
+    received: HashMap<(auction::LeaderEpoch, u64), u64>,
     term: u64,
     turn: u32,
     leader: usize,
     slow: u64,
     no_quorum: bool,
-    reject_next: Option<Landed>,
+    reject_next: Option<Completion>,
     // Observations for the checks.
-    offices: Vec<Past>,
-    office_now: Option<usize>,
+    epochs: Vec<EpochHistory>,
+    current_epoch: Option<usize>,
     outages: Vec<Outage>,
-    given: HashMap<auction::Key, Vec<Given>>,
+    assigned: HashMap<auction::IdempotencyKey, Vec<AssignedTimestamp>>,
     began: HashMap<(usize, AuctionId), u64>,
     live_at: HashMap<AuctionId, u64>,
-    closes: HashMap<AuctionId, (u64, Stamp)>,
+    closes: HashMap<AuctionId, (u64, ShardTime)>,
     requests: Vec<edges::Request>,
     open: usize,
-    told: BTreeMap<(auction::Key, u64), Vec<Result<(), Reason>>>,
+    outcomes: BTreeMap<(auction::IdempotencyKey, u64), Vec<Result<(), Reason>>>,
     /// The node that the edges believe to be the leader.
     known: usize,
-    known_office: usize,
+    known_epoch: usize,
     faults_end: u64,
     bursts: u64,
-    bad: Vec<(&'static str, String)>,
+    violation: Vec<(&'static str, String)>,
 }
 
 /// In half of the hot schedules, all auctions close at the same time.
-fn together(kind: Kind, seed: u64) -> bool {
-    kind == Kind::Hot && seed.is_multiple_of(2)
+fn closes_together(kind: ScheduleKind, seed: u64) -> bool {
+    kind == ScheduleKind::Hot && seed.is_multiple_of(2)
 }
 
 fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
-impl World {
-    fn new(seed: u64, plant: Option<Plant>, kind: Option<Kind>) -> Self {
-        let mut dice = Dice(seed);
-        let kinds = [Kind::Faults, Kind::Faults, Kind::Faults, Kind::Calm, Kind::Hot];
+impl Simulation {
+    fn new(seed: u64, mutant: Option<LeaderMutant>, kind: Option<ScheduleKind>) -> Self {
+        let mut rng = Dice(seed);
+        let kinds = [
+            ScheduleKind::Faults,
+            ScheduleKind::Faults,
+            ScheduleKind::Faults,
+            ScheduleKind::FaultFree,
+            ScheduleKind::Hot,
+        ];
         let kind = kind.unwrap_or(kinds[(seed % 5) as usize]);
-        let count = if kind == Kind::Hot {
-            dice.range(3, 13)
+        let count = if kind == ScheduleKind::Hot {
+            rng.range(3, 13)
         } else {
-            dice.range(1, 5)
+            rng.range(1, 5)
         };
-        let (shard, auctions) = born(count as usize, seed, together(kind, seed));
+        let (shard, auctions) = initial_shard(count as usize, seed, closes_together(kind, seed));
         let node = || Node {
             shard: shard.clone(),
             applied: 0,
-            office: None,
-            office_no: usize::MAX,
+            state: None,
+            epoch_index: usize::MAX,
             up: true,
-            cut: false,
+            partitioned: false,
             frozen: 0,
-            heard: 0,
+            top_received_at: 0,
             wake: None,
-            landed: BTreeMap::new(),
+            completions: BTreeMap::new(),
         };
-        let window = if kind == Kind::Faults {
-            dice.pick(&[3, 8, 32])
+        let window = if kind == ScheduleKind::Faults {
+            rng.pick(&[3, 8, 32])
         } else {
             32
         };
         Self {
             seed,
-            plant,
+            mutant,
             kind,
-            dice,
+            rng,
             t: 0,
             k: 0,
             tasks: BinaryHeap::new(),
@@ -374,39 +381,40 @@ impl World {
             slow: 1,
             no_quorum: false,
             reject_next: None,
-            offices: Vec::new(),
-            office_now: None,
+            epochs: Vec::new(),
+            current_epoch: None,
             outages: Vec::new(),
-            given: HashMap::new(),
+            assigned: HashMap::new(),
             began: HashMap::new(),
             live_at: HashMap::new(),
             closes: HashMap::new(),
             requests: Vec::new(),
             open: 0,
-            told: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
             known: 0,
-            known_office: 0,
+            known_epoch: 0,
             faults_end: 0,
             bursts: 0,
-            bad: Vec::new(),
+            violation: Vec::new(),
         }
     }
 
-    fn bad(&mut self, name: &'static str, text: String) {
-        self.bad.push((name, format!("t={} {:?}: {text}", self.t, self.kind)));
+    fn violation(&mut self, name: &'static str, text: String) {
+        self.violation
+            .push((name, format!("t={} {:?}: {text}", self.t, self.kind)));
     }
 
-    fn at(&mut self, t: u64, what: What) {
+    fn at(&mut self, t: u64, event: SimEvent) {
         self.k += 1;
-        self.tasks.push(Reverse(Task { t, k: self.k, what }));
+        self.tasks.push(Reverse(Task { t, k: self.k, event }));
     }
 
-    fn after(&mut self, ms: u64, what: What) {
-        self.at(self.t + ms, what);
+    fn after(&mut self, ms: u64, event: SimEvent) {
+        self.at(self.t + ms, event);
     }
 
     fn latency(&mut self) -> u64 {
-        self.dice.range(LATENCY.0, LATENCY.1 + 1) * self.slow
+        self.rng.range(LATENCY.0, LATENCY.1 + 1) * self.slow
     }
 
     /// A node's monotonic clock. Each node has its own origin.
@@ -416,105 +424,115 @@ impl World {
 
     fn run(mut self) -> Self {
         self.elect(0);
-        if self.kind == Kind::Faults {
-            self.plan_troubles();
+        if self.kind == ScheduleKind::Faults {
+            self.plan_faults();
         }
         self.plan_clients();
         while let Some(Reverse(task)) = self.tasks.pop() {
-            if task.t > END || (task.t > 6_500 && self.quiet()) {
+            if task.t > END || (task.t > 6_500 && self.is_finished()) {
                 break;
             }
             self.t = task.t;
-            self.step(task.what);
+            self.step(task.event);
         }
         self
     }
 
-    fn plan_troubles(&mut self) {
-        use Trouble::{Crash, Cut, Elect, Forget, Freeze, NoQuorum, Reject, Slow};
+    fn plan_faults(&mut self) {
+        use Fault::{Crash, Elect, Freeze, NoQuorum, Partition, Reject, Slow, UnknownOutcome};
         let all = [
-            Crash, Freeze, Freeze, Cut, Cut, NoQuorum, Slow, Elect, Reject, Reject, Forget,
+            Crash,
+            Freeze,
+            Freeze,
+            Partition,
+            Partition,
+            NoQuorum,
+            Slow,
+            Elect,
+            Reject,
+            Reject,
+            UnknownOutcome,
         ];
-        for _ in 0..self.dice.range(1, 5) {
-            let (t, trouble, ms) = (
-                self.dice.range(50, 4_000),
-                self.dice.pick(&all),
-                self.dice.range(20, 1_200),
+        for _ in 0..self.rng.range(1, 5) {
+            let (t, fault, ms) = (
+                self.rng.range(50, 4_000),
+                self.rng.pick(&all),
+                self.rng.range(20, 1_200),
             );
-            let what = if self.dice.chance(50) {
-                What::Trouble { trouble, ms }
+            let event = if self.rng.chance(50) {
+                SimEvent::Fault { fault, ms }
             } else {
-                What::Aim {
-                    trouble,
-                    ms,
-                    tries: 400,
-                }
+                SimEvent::FaultNearDeadline { fault, ms, tries: 400 }
             };
-            self.at(t, what);
+            self.at(t, event);
         }
     }
 
-    fn quiet(&self) -> bool {
+    fn is_finished(&self) -> bool {
         let leader = &self.nodes[self.leader];
-        let still = leader.office.as_ref().is_some_and(Office::is_still);
+        let idle = leader.state.as_ref().is_some_and(LeaderState::is_idle);
         self.open == 0
             && self.t > self.faults_end + 300
-            && still
+            && idle
             && leader.shard.count().1 == 0
             && leader.shard.scheduled().next().is_none()
     }
 
-    fn step(&mut self, what: What) {
-        match what {
-            What::Look { node, office } => self.look(node, office),
-            What::Pump => self.pump(),
-            What::Learn { node, office } if office >= self.known_office => {
-                (self.known, self.known_office) = (node, office);
+    fn step(&mut self, event: SimEvent) {
+        match event {
+            SimEvent::Poll { node, epoch } => self.poll(node, epoch),
+            SimEvent::Commit => self.commit_ready(),
+            SimEvent::Learn { node, epoch } if epoch >= self.known_epoch => {
+                (self.known, self.known_epoch) = (node, epoch);
             }
-            What::Learn { .. } => {}
-            What::Trouble { trouble, ms } => self.trouble(trouble, ms),
-            What::Aim { trouble, ms, tries } => self.aim(trouble, ms, tries),
-            What::Heal {
-                trouble,
+            SimEvent::Learn { .. } => {}
+            SimEvent::Fault { fault, ms } => self.inject(fault, ms),
+            SimEvent::FaultNearDeadline { fault, ms, tries } => self.inject_near_deadline(fault, ms, tries),
+            SimEvent::Heal {
+                fault,
                 node,
-                office,
+                epoch,
                 since,
                 reading,
                 term,
             } => {
-                self.heal(trouble, node, office, since, reading, term);
+                self.heal(fault, node, epoch, since, reading, term);
             }
-            What::Quicken => self.slow = 1,
-            What::MaybeElect { node, term } => self.maybe_elect(node, term),
-            What::Lose { node, office } if self.nodes[node].office_no == office => self.lose(node),
-            What::Lose { .. } => {}
-            What::Landed {
+            SimEvent::RestoreLatency => self.slow = 1,
+            SimEvent::MaybeElect { node, term } => self.maybe_elect(node, term),
+            SimEvent::EndEpoch { node, epoch } if self.nodes[node].epoch_index == epoch => self.end_epoch(node),
+            SimEvent::EndEpoch { .. } => {}
+            SimEvent::ProposalFailed {
                 node,
-                office,
+                epoch,
                 n,
                 unknown,
             } => {
-                let fate = if unknown { Landed::Unknown } else { Landed::NotLogged };
-                self.landed(node, office, n, fate);
+                let completion = if unknown {
+                    Completion::Unknown
+                } else {
+                    Completion::NotLogged
+                };
+                self.complete(node, epoch, n, completion);
             }
-            What::Client { number, auction } => self.client(number, auction),
-            What::Burst { auction, bids, ms } => self.burst(auction, bids, ms),
-            What::Send { request } => self.send(request),
-            What::Deliver { node, request, attempt } => self.deliver(node, request, attempt),
-            What::Overdue { request, attempt } => self.overdue(request, attempt),
-            What::Answer {
+            SimEvent::Client { number, auction } => self.client(number, auction),
+            SimEvent::Burst { auction, bids, ms } => self.burst(auction, bids, ms),
+            SimEvent::Send { request } => self.send(request),
+            SimEvent::Deliver { node, request, attempt } => self.deliver(node, request, attempt),
+            SimEvent::Timeout { request, attempt } => self.on_timeout(request, attempt),
+            SimEvent::Response {
                 request,
                 attempt,
                 reply,
-            } => self.answer(request, attempt, *reply),
-            What::Retry { request, attempt } => self.retry(request, attempt),
+            } => self.on_response(request, attempt, *reply),
+            SimEvent::Retry { request, attempt } => self.retry(request, attempt),
         }
     }
 }
 
 /// Runs one schedule and returns the violated invariants.
-fn broken(seed: u64, plant: Option<Plant>, kind: Option<Kind>) -> Vec<(&'static str, String)> {
-    World::new(seed, plant, kind).run().check()
+fn run_schedule(seed: u64, mutant: Option<LeaderMutant>, kind: Option<ScheduleKind>) -> Vec<(&'static str, String)> {
+    Simulation::new(seed, mutant, kind).run().check()
 }
 
 /// `RUSHROOM_SEED=n` replays one schedule, `RUSHROOM_SEEDS=n` runs more of them.
@@ -523,12 +541,12 @@ fn from_env(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn every_promise_holds_over_every_schedule() {
+fn invariants_hold_over_every_schedule() {
     let one = from_env("RUSHROOM_SEED");
     let seeds = one.map_or(0..from_env("RUSHROOM_SEEDS").unwrap_or(250), |seed| seed..seed + 1);
     let mut failed = Vec::new();
     for seed in seeds {
-        if let Some((name, text)) = broken(seed, None, None).first() {
+        if let Some((name, text)) = run_schedule(seed, None, None).first() {
             failed.push(format!(
                 "{name}: {text}\n  replay: RUSHROOM_SEED={seed} cargo test -p raft-store every_promise"
             ));
@@ -543,45 +561,65 @@ fn every_promise_holds_over_every_schedule() {
 }
 
 #[test]
-fn every_planted_mistake_is_caught() {
-    use Plant::{
-        BaseForAll, BusyVerdict, Clock, DecodeGap, FairOnly, HeldFromApply, LanesFirst, NumberGoesOn, OwnBound,
-        PendingDupBody, SameOffice, StartOnce,
+fn every_leader_mutant_is_caught() {
+    use LeaderMutant::{
+        BaseForAll, BusyVerdict, Clock, DecodeGap, FairOnly, NumberingContinues, PendingDupBody, PerAuctionLimit,
+        QueuesScannedFirst, SameEpoch, StallFromApply, StartOnce,
     };
     // The third column is the first seed to try, because few schedules expose some of the bugs.
-    for (plant, kind, from, caught_by) in [
-        (OwnBound, Kind::Hot, 0, &["late"][..]),
-        (FairOnly, Kind::Hot, 195, &["late"]),
+    for (mutant, kind, from, caught_by) in [
+        (PerAuctionLimit, ScheduleKind::Hot, 0, &["late"][..]),
+        (FairOnly, ScheduleKind::Hot, 195, &["late"]),
         (
-            Clock(clock::Plant::Clamp),
-            Kind::Faults,
+            Clock(clock::ClockMutant::Clamp),
+            ScheduleKind::Faults,
             0,
             &["eaten", "fast", "declared"],
         ),
-        (Clock(clock::Plant::LookByProposer), Kind::Faults, 0, &["eaten"]),
-        (Clock(clock::Plant::ElapsedInGrace), Kind::Faults, 0, &["fast"]),
-        (Clock(clock::Plant::HeldEach), Kind::Faults, 0, &["declared"]),
-        (PendingDupBody, Kind::Faults, 80, &["once"]),
-        (BaseForAll, Kind::Faults, 0, &["interregnum", "in_time", "monotone"]),
-        (StartOnce, Kind::Faults, 0, &["hang"]),
-        (SameOffice, Kind::Faults, 0, &["interregnum", "in_time", "hang"]),
         (
-            NumberGoesOn,
-            Kind::Faults,
+            Clock(clock::ClockMutant::UnboundedAdmissionRead),
+            ScheduleKind::Faults,
+            0,
+            &["eaten"],
+        ),
+        (
+            Clock(clock::ClockMutant::ElapsedInGrace),
+            ScheduleKind::Faults,
+            0,
+            &["fast"],
+        ),
+        (
+            Clock(clock::ClockMutant::StallsNotSummed),
+            ScheduleKind::Faults,
+            0,
+            &["declared"],
+        ),
+        (PendingDupBody, ScheduleKind::Faults, 80, &["once"]),
+        (
+            BaseForAll,
+            ScheduleKind::Faults,
+            0,
+            &["interregnum", "in_time", "monotone"],
+        ),
+        (StartOnce, ScheduleKind::Faults, 0, &["hang"]),
+        (SameEpoch, ScheduleKind::Faults, 0, &["interregnum", "in_time", "hang"]),
+        (
+            NumberingContinues,
+            ScheduleKind::Faults,
             0,
             &["interregnum", "in_time", "hang", "once"],
         ),
-        (DecodeGap, Kind::Faults, 0, &["monotone"]),
-        (LanesFirst, Kind::Faults, 0, &["monotone"]),
-        (HeldFromApply, Kind::Faults, 0, &["declared"]),
-        (BusyVerdict, Kind::Faults, 0, &["once"]),
+        (DecodeGap, ScheduleKind::Faults, 0, &["monotone"]),
+        (QueuesScannedFirst, ScheduleKind::Faults, 0, &["monotone"]),
+        (StallFromApply, ScheduleKind::Faults, 0, &["declared"]),
+        (BusyVerdict, ScheduleKind::Faults, 0, &["once"]),
     ] {
         let caught = (from..from + 600).find(|seed| {
-            broken(*seed, Some(plant), Some(kind))
+            run_schedule(*seed, Some(mutant), Some(kind))
                 .iter()
                 .any(|b| caught_by.contains(&b.0))
         });
-        eprintln!("{plant:?}: caught in schedule {caught:?}");
-        assert!(caught.is_some(), "{plant:?} went unseen by {caught_by:?}");
+        eprintln!("{mutant:?}: caught in schedule {caught:?}");
+        assert!(caught.is_some(), "{mutant:?} went unseen by {caught_by:?}");
     }
 }

@@ -9,14 +9,14 @@
 //!
 //! Only this task proposes timestamped entries, and it handles their results in proposal order.
 
-use super::{Shared, Waiter, not_leader};
+use super::{ProposerShared, Waiter, not_leader};
 use crate::{
-    clock::office::{Fate, Goes, Office, Packed},
+    clock::office::{Batch, EpochFlow, LeaderState, ProposalOutcome},
     metrics,
     port::{Leadership, ProposeError},
     types::{Payload, TraceContext},
 };
-use auction::{Applied, Entry, EventKind, Reply};
+use auction::{ApplyResult, EventKind, Reply, ShardEntry};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesOrdered};
 use opentelemetry::trace::TraceContextExt;
 use std::{
@@ -28,11 +28,11 @@ use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 /// Backoff between a failed proposal and the next epoch.
-const NEXT_TURN_AFTER: Duration = Duration::from_millis(20);
+const NEXT_EPOCH_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Why a leader epoch ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum End {
+enum EpochEnd {
     /// The proposer is shutting down.
     Stop,
     /// This replica lost leadership.
@@ -42,15 +42,15 @@ enum End {
 }
 
 /// The proposer's task: runs leader epochs whenever this replica is elected.
-pub(super) async fn run(shared: Arc<Shared>) {
+pub(super) async fn run(shared: Arc<ProposerShared>) {
     let mut leadership = shared.log.leadership();
-    let mut last = auction::Office::default();
+    let mut last = auction::LeaderEpoch::default();
     let mut after = "start";
     #[cfg(feature = "sim")]
     let mut left = None;
     loop {
         let now = *leadership.borrow_and_update();
-        shared.door.notify_waiters();
+        shared.admission_changed.notify_waiters();
         if !now.elected {
             tokio::select! {
                 () = shared.stop.cancelled() => return,
@@ -58,29 +58,29 @@ pub(super) async fn run(shared: Arc<Shared>) {
             }
             continue;
         }
-        last = next_turn(last, now.term, shared.log.state().read().shard.office());
-        let end = match open(&shared, &mut leadership, now, last).await {
+        last = next_epoch(last, now.term, shared.log.state().read().shard.epoch());
+        let end = match start_epoch(&shared, &mut leadership, now, last).await {
             Ok(()) => {
                 #[cfg(feature = "sim")]
-                return_entry(&shared, now.term, left.take());
-                let mut reign = Reign::new(&shared, now.term, after);
-                let end = reign.run(&mut leadership).await;
+                repropose_stale_entry(&shared, now.term, left.take());
+                let mut leader_loop = LeaderLoop::new(&shared, now.term, after);
+                let end = leader_loop.run(&mut leadership).await;
                 #[cfg(feature = "sim")]
                 {
-                    left = reign.newest;
+                    left = leader_loop.newest;
                 }
                 end
             }
             Err(end) => end,
         };
         match end {
-            End::Stop => return,
-            End::Deposed => after = "deposed",
-            End::Failed => {
+            EpochEnd::Stop => return,
+            EpochEnd::Deposed => after = "deposed",
+            EpochEnd::Failed => {
                 after = "failed";
                 tokio::select! {
                     () = shared.stop.cancelled() => return,
-                    () = tokio::time::sleep(NEXT_TURN_AFTER) => {}
+                    () = tokio::time::sleep(NEXT_EPOCH_BACKOFF) => {}
                 }
             }
         }
@@ -89,9 +89,9 @@ pub(super) async fn run(shared: Arc<Shared>) {
 
 /// Injected bug: proposes an entry of the previous epoch after the new epoch's marker, as a stale queue would.
 #[cfg(feature = "sim")]
-fn return_entry(shared: &Shared, term: u64, entry: Option<Entry>) {
+fn repropose_stale_entry(shared: &ProposerShared, term: u64, entry: Option<ShardEntry>) {
     if let Some(entry) = entry
-        && crate::sim::planted(crate::sim::Plant::EntriesReturn)
+        && crate::sim::is_enabled(crate::sim::Mutant::StaleEntryReplayed)
     {
         // The result is not needed.
         drop(tokio::spawn(shared.log.propose(term, Payload::entry(entry))));
@@ -99,17 +99,17 @@ fn return_entry(shared: &Shared, term: u64, entry: Option<Entry>) {
 }
 
 /// The epoch that follows `last` in `term`. It also follows `applied`, in case the replica restarted within the term.
-fn next_turn(last: auction::Office, term: u64, applied: auction::Office) -> auction::Office {
-    let after = |office: auction::Office| {
-        if office.term == term {
-            office.turn.saturating_add(1)
+fn next_epoch(last: auction::LeaderEpoch, term: u64, applied: auction::LeaderEpoch) -> auction::LeaderEpoch {
+    let after = |epoch: auction::LeaderEpoch| {
+        if epoch.term == term {
+            epoch.sub_epoch.saturating_add(1)
         } else {
             0
         }
     };
-    auction::Office {
+    auction::LeaderEpoch {
         term,
-        turn: after(last).max(after(applied)),
+        sub_epoch: after(last).max(after(applied)),
     }
 }
 
@@ -121,78 +121,78 @@ async fn deposed(leadership: &mut watch::Receiver<Leadership>, term: u64) {
 
 /// Proposes an epoch's marker and starts the epoch once it is applied. All entries of earlier leaders are applied by
 /// then, so no separate barrier is needed.
-async fn open(
-    shared: &Shared,
+async fn start_epoch(
+    shared: &ProposerShared,
     leadership: &mut watch::Receiver<Leadership>,
     now: Leadership,
-    id: auction::Office,
-) -> Result<(), End> {
-    let marker = Payload::entry(Entry {
-        office: id,
-        ..Entry::default()
+    id: auction::LeaderEpoch,
+) -> Result<(), EpochEnd> {
+    let marker = Payload::entry(ShardEntry {
+        epoch: id,
+        ..ShardEntry::default()
     });
     let proposed = shared.log.propose(now.term, marker);
     let result = tokio::select! {
         biased;
-        () = shared.stop.cancelled() => return Err(End::Stop),
+        () = shared.stop.cancelled() => return Err(EpochEnd::Stop),
         result = proposed => result,
-        () = deposed(leadership, now.term) => return Err(End::Deposed),
+        () = deposed(leadership, now.term) => return Err(EpochEnd::Deposed),
     };
     if let Err(error) = result {
         tracing::debug!(shard = shared.shard.0, term = now.term, %error, "no office");
-        return Err(End::Failed);
+        return Err(EpochEnd::Failed);
     }
-    let heard_ago = u64::try_from(shared.log.heard_top().elapsed().as_millis()).unwrap_or(u64::MAX);
+    let top_age_ms = u64::try_from(shared.log.top_received_at().elapsed().as_millis()).unwrap_or(u64::MAX);
     let state = shared.log.state().read();
-    if state.shard.office() != id || state.shard.next_n() != 1 {
-        return Err(End::Failed);
+    if state.shard.epoch() != id || state.shard.next_entry_seq() != 1 {
+        return Err(EpochEnd::Failed);
     }
-    let mut office = Office::take(shared.options, id, shared.mono(), &state.shard, heard_ago);
-    let (stood, counted) = *shared.stretch.lock();
-    if stood == state.shard.top() {
-        office.counted_before(counted);
+    let mut leader = LeaderState::start(shared.options, id, shared.mono(), &state.shard, top_age_ms);
+    let (stalled_at, counted) = *shared.counted_stall.lock();
+    if stalled_at == state.shard.time() {
+        leader.discount_stall(counted);
     }
     tracing::info!(
         shard = shared.shard.0,
         term = id.term,
-        turn = id.turn,
-        base = state.shard.top().0,
+        turn = id.sub_epoch,
+        base = state.shard.time().0,
         "in office"
     );
-    *shared.office.lock() = Some(office);
-    shared.door.notify_waiters();
+    *shared.leader.lock() = Some(leader);
+    shared.admission_changed.notify_waiters();
     Ok(())
 }
 
-type Outcome = Result<Arc<Applied>, ProposeError>;
+type ProposalResult = Result<Arc<ApplyResult>, ProposeError>;
 
 /// A completed proposal.
-struct Landed {
+struct CompletedProposal {
     n: u64,
     sent: Instant,
-    result: Outcome,
+    result: ProposalResult,
 }
 
 /// The event loop of one leader epoch.
-struct Reign<'a> {
-    shared: &'a Shared,
+struct LeaderLoop<'a> {
+    shared: &'a ProposerShared,
     term: u64,
-    flights: FuturesOrdered<BoxFuture<'static, Landed>>,
-    metrics: metrics::OfOffice,
+    in_flight: FuturesOrdered<BoxFuture<'static, CompletedProposal>>,
+    metrics: metrics::EpochMetrics,
     /// Replies to send after releasing the lock.
     out: Vec<(Waiter, Reply)>,
-    /// The entry that was proposed last, for `Plant::EntriesReturn`.
+    /// The entry that was proposed last, for `Mutant::StaleEntryReplayed`.
     #[cfg(feature = "sim")]
-    newest: Option<Entry>,
+    newest: Option<ShardEntry>,
 }
 
-impl<'a> Reign<'a> {
-    fn new(shared: &'a Shared, term: u64, after: &'static str) -> Self {
-        let metrics = metrics::OfOffice::taken(shared.shard, after);
+impl<'a> LeaderLoop<'a> {
+    fn new(shared: &'a ProposerShared, term: u64, after: &'static str) -> Self {
+        let metrics = metrics::EpochMetrics::start(shared.shard, after);
         Self {
             shared,
             term,
-            flights: FuturesOrdered::new(),
+            in_flight: FuturesOrdered::new(),
             metrics,
             out: Vec::new(),
             #[cfg(feature = "sim")]
@@ -200,16 +200,16 @@ impl<'a> Reign<'a> {
         }
     }
 
-    async fn run(&mut self, leadership: &mut watch::Receiver<Leadership>) -> End {
+    async fn run(&mut self, leadership: &mut watch::Receiver<Leadership>) -> EpochEnd {
         let end = loop {
-            let next = self.look();
+            let next = self.tick();
             tokio::select! {
                 biased;
-                () = self.shared.stop.cancelled() => break End::Stop,
-                () = deposed(leadership, self.term) => break End::Deposed,
-                Some(landed) = self.flights.next() => {
-                    if self.land(landed) == Goes::Over {
-                        break End::Failed;
+                () = self.shared.stop.cancelled() => break EpochEnd::Stop,
+                () = deposed(leadership, self.term) => break EpochEnd::Deposed,
+                Some(completed) = self.in_flight.next() => {
+                    if self.complete_ready(completed) == EpochFlow::End {
+                        break EpochEnd::Failed;
                     }
                 }
                 // Yield, so that concurrent submissions share one entry.
@@ -222,28 +222,29 @@ impl<'a> Reign<'a> {
     }
 
     /// One tick: builds and proposes all ready batches. Returns the time of the next tick.
-    fn look(&mut self) -> Option<Instant> {
+    fn tick(&mut self) -> Option<Instant> {
         let Self { shared, .. } = *self;
         let wall = (shared.wall)();
         let mono = shared.mono();
         let mut ready = Vec::new();
         let next = {
             let state = shared.log.state().read();
-            let mut office = shared.office.lock();
-            let office = office.as_mut()?;
-            office.narrow(shared.intake());
-            while let Some(packed) = office.next_entry(mono, wall, &state.shard) {
-                if let Some(ms) = packed.late_ms {
-                    self.metrics.beat_late(ms);
+            let mut leader = shared.leader.lock();
+            let leader = leader.as_mut()?;
+            leader.set_admission_level(shared.admission_level());
+            while let Some(batch) = leader.next_entry(mono, wall, &state.shard) {
+                if let Some(ms) = batch.late_ms {
+                    self.metrics.tick_delay(ms);
                 }
-                let traces = traces(office, &packed);
-                ready.push((packed.entry, traces));
+                let traces = traces(leader, &batch);
+                ready.push((batch.entry, traces));
             }
-            let load = office.load();
-            self.metrics.look(load.waiting, load.flying, state.shard.clamped());
+            let load = leader.load();
             self.metrics
-                .clock(office.clock().held_total_ms(), office.clock().is_strained());
-            office.next_look(mono, wall.ms, &state.shard)
+                .record_queue(load.queued, load.in_flight, state.shard.clamped());
+            self.metrics
+                .record_stall(leader.clock().stalled_total_ms(), leader.clock().stalls_too_often());
+            leader.next_poll(mono, wall.ms, &state.shard)
         };
         for (entry, traces) in ready {
             self.propose(entry, traces);
@@ -251,10 +252,10 @@ impl<'a> Reign<'a> {
         next.map(|at| Instant::now() + Duration::from_millis(at.saturating_sub(mono)))
     }
 
-    fn propose(&mut self, entry: Entry, traces: Traces) {
+    fn propose(&mut self, entry: ShardEntry, traces: Traces) {
         self.metrics.proposed(entry.commands.len());
-        self.metrics.holds(entry.holds.len());
-        let (n, sent) = (entry.n, Instant::now());
+        self.metrics.stalls_logged(entry.stalls.len());
+        let (n, sent) = (entry.seq, Instant::now());
         #[cfg(feature = "sim")]
         {
             self.newest = Some(entry.clone());
@@ -265,66 +266,66 @@ impl<'a> Reign<'a> {
         };
         let proposed = self.shared.log.propose(self.term, payload);
         let spans = traces.spans;
-        let flight = async move {
+        let proposal = async move {
             let result = proposed.await;
             drop(spans);
-            Landed { n, sent, result }
+            CompletedProposal { n, sent, result }
         };
-        self.flights.push_back(flight.boxed());
+        self.in_flight.push_back(proposal.boxed());
     }
 
     /// Handles a completed proposal, and any later ones that have also completed.
-    fn land(&mut self, landed: Landed) -> Goes {
-        let mut goes = self.settle(landed);
-        while goes == Goes::On {
-            match self.flights.next().now_or_never().flatten() {
-                Some(landed) => goes = self.settle(landed),
+    fn complete_ready(&mut self, completed: CompletedProposal) -> EpochFlow {
+        let mut flow = self.complete(completed);
+        while flow == EpochFlow::Continue {
+            match self.in_flight.next().now_or_never().flatten() {
+                Some(completed) => flow = self.complete(completed),
                 None => break,
             }
         }
-        self.answer();
-        goes
+        self.send_replies();
+        flow
     }
 
-    fn settle(&mut self, landed: Landed) -> Goes {
-        self.metrics.committed(landed.sent.elapsed().as_secs_f64() * 1e3);
-        if let Ok(applied) = &landed.result {
+    fn complete(&mut self, completed: CompletedProposal) -> EpochFlow {
+        self.metrics.committed(completed.sent.elapsed().as_secs_f64() * 1e3);
+        if let Ok(applied) = &completed.result {
             self.measure_closes(applied);
         }
         let mono = self.shared.mono();
-        let mut office = self.shared.office.lock();
-        let Some(office) = office.as_mut() else {
-            return Goes::Over;
+        let mut leader = self.shared.leader.lock();
+        let Some(leader) = leader.as_mut() else {
+            return EpochFlow::End;
         };
         let reply;
-        let fate = match &landed.result {
-            Ok(applied) => Fate::Applied(applied),
+        let outcome = match &completed.result {
+            Ok(applied) => ProposalOutcome::Applied(applied),
             Err(ProposeError::NotLeader { hint, term }) => {
                 reply = Reply::NotLeader {
                     hint: hint.map(|node| node.0),
                     term: *term,
                 };
-                Fate::NotLogged(&reply)
+                ProposalOutcome::NotLogged(&reply)
             }
-            Err(ProposeError::Unknown) => Fate::Unknown,
+            Err(ProposeError::Unknown) => ProposalOutcome::Unknown,
         };
-        let goes = office.settle(mono, landed.n, fate, &mut self.out);
-        if goes == Goes::Over {
+        let flow = leader.complete(mono, completed.n, outcome, &mut self.out);
+        if flow == EpochFlow::End {
             tracing::warn!(
                 shard = self.shared.shard.0,
-                n = landed.n,
-                ?fate,
+                n = completed.n,
+                ?outcome,
                 "a proposal failed: the office is over"
             );
         }
-        if office.is_still() {
-            self.shared.still.notify_waiters();
+        if leader.is_idle() {
+            self.shared.idle.notify_waiters();
         }
-        goes
+        flow
     }
 
-    fn measure_closes(&self, applied: &Applied) {
-        let Applied::Done(done) = applied else { return };
+    fn measure_closes(&self, applied: &ApplyResult) {
+        let ApplyResult::Applied(done) = applied else { return };
         let mut closes = done
             .events
             .iter()
@@ -334,49 +335,49 @@ impl<'a> Reign<'a> {
             return;
         }
         let state = self.shared.log.state().read();
-        if let Some(office) = self.shared.office.lock().as_mut() {
-            let now = office.read(self.shared.mono(), &state.shard);
-            closes.for_each(|close| self.metrics.close_late(now.since(close.ct)));
+        if let Some(leader) = self.shared.leader.lock().as_mut() {
+            let now = leader.read(self.shared.mono(), &state.shard);
+            closes.for_each(|close| self.metrics.close_late(now.since(close.shard_time)));
         }
     }
 
-    fn answer(&mut self) {
+    fn send_replies(&mut self) {
         for (waiter, reply) in self.out.drain(..) {
             // The sender may have stopped waiting.
             let _ = waiter.reply.send(reply);
         }
     }
 
-    fn end(&mut self, end: End, now: Leadership) {
-        let unproposed = if end == End::Failed {
-            Reply::NotJudged
+    fn end(&mut self, end: EpochEnd, now: Leadership) {
+        let unproposed = if end == EpochEnd::Failed {
+            Reply::NotExecuted
         } else {
             not_leader(now)
         };
-        let top = self.shared.log.state().read().shard.top();
-        let office = self.shared.office.lock().take();
-        if let Some(mut office) = office {
-            office.lose(&unproposed, &mut self.out);
-            let held = office.clock().held_total_ms();
-            self.shared.held_before.fetch_add(held, Ordering::Relaxed);
-            let mut stretch = self.shared.stretch.lock();
-            *stretch = match *stretch {
-                _ if top != office.clock().base() => (top, 0),
-                (stood, counted) if stood == top => (top, counted + held),
-                _ => (top, held),
+        let top = self.shared.log.state().read().shard.time();
+        let leader = self.shared.leader.lock().take();
+        if let Some(mut leader) = leader {
+            leader.end_epoch(&unproposed, &mut self.out);
+            let stalled = leader.clock().stalled_total_ms();
+            self.shared.past_stall_ms.fetch_add(stalled, Ordering::Relaxed);
+            let mut counted_stall = self.shared.counted_stall.lock();
+            *counted_stall = match *counted_stall {
+                _ if top != leader.clock().base() => (top, 0),
+                (stalled_at, counted) if stalled_at == top => (top, counted + stalled),
+                _ => (top, stalled),
             };
-            drop(stretch);
-            let id = office.id();
+            drop(counted_stall);
+            let id = leader.id();
             tracing::info!(
                 shard = self.shared.shard.0,
                 term = id.term,
-                turn = id.turn,
+                turn = id.sub_epoch,
                 ?end,
                 "out of office"
             );
         }
-        self.shared.still.notify_waiters();
-        self.answer();
+        self.shared.idle.notify_waiters();
+        self.send_replies();
     }
 }
 
@@ -394,10 +395,10 @@ struct Traces {
     spans: Vec<Span>,
 }
 
-fn traces(office: &Office<Waiter>, packed: &Packed) -> Traces {
+fn traces(leader: &LeaderState<Waiter>, batch: &Batch) -> Traces {
     let mut traces = Traces::default();
-    for (k, ticket) in packed.tickets.iter().enumerate() {
-        let Some(waiter) = ticket.and_then(|ticket| office.waiter(ticket)) else {
+    for (k, ticket) in batch.tickets.iter().enumerate() {
+        let Some(waiter) = ticket.and_then(|ticket| leader.waiter(ticket)) else {
             continue;
         };
         if waiter.span.is_disabled() {
@@ -420,7 +421,7 @@ fn traces(office: &Office<Waiter>, packed: &Packed) -> Traces {
         traces.contexts.push((u32::try_from(k).unwrap_or(u32::MAX), context));
         traces
             .spans
-            .push(tracing::info_span!(parent: &waiter.span, "log.commit", n = packed.entry.n));
+            .push(tracing::info_span!(parent: &waiter.span, "log.commit", n = batch.entry.seq));
     }
     traces
 }

@@ -4,145 +4,156 @@ use super::*;
 
 const A: NodeId = NodeId(1);
 
-fn said(life: u64) -> Said {
-    Said {
-        life,
+fn status(incarnation: u64) -> HeartbeatStatus {
+    HeartbeatStatus {
+        incarnation,
         leaving: false,
-        unfit: false,
-        next: 0,
+        unhealthy: false,
+        next_interval_ms: 0,
     }
 }
 
-fn lives() -> Lives {
-    Lives::new(50, 300, 1_000)
+fn detector() -> FailureDetector {
+    FailureDetector::new(50, 300, 1_000)
 }
 
 /// An event in a scenario: a heartbeat with its incarnation, or a tick.
 enum Step {
-    Pulse(u64),
-    Look,
+    Heartbeat(u64),
+    Tick,
 }
-use Step::{Look, Pulse};
+use Step::{Heartbeat, Tick};
 
 #[test]
-fn a_peer_lives_by_its_pulses() {
-    let alive = |since| Known::Alive { since };
-    let lost = |at| Known::Lost { at, surely: false };
-    for (name, steps, known) in [
-        ("never heard", vec![(1_100, Look)], Known::Unknown),
-        ("never heard, for long", vec![(1_900, Look)], lost(1_000)),
-        ("heard", vec![(1_050, Pulse(7)), (1_100, Look)], alive(1_050)),
+fn liveness_follows_heartbeats() {
+    let alive = |since| PeerLiveness::Alive { since };
+    let lost = |at| PeerLiveness::Lost { at, exited: false };
+    for (name, steps, expected) in [
+        ("never heard", vec![(1_100, Tick)], PeerLiveness::Unknown),
+        ("never heard, for long", vec![(1_900, Tick)], lost(1_000)),
+        ("heard", vec![(1_050, Heartbeat(7)), (1_100, Tick)], alive(1_050)),
         (
             "silent, not yet lost",
-            vec![(1_050, Pulse(7)), (1_150, Look), (1_250, Look), (1_349, Look)],
+            vec![(1_050, Heartbeat(7)), (1_150, Tick), (1_250, Tick), (1_349, Tick)],
             alive(1_050),
         ),
         (
             "silent, lost",
-            vec![(1_050, Pulse(7)), (1_150, Look), (1_250, Look), (1_350, Look)],
+            vec![(1_050, Heartbeat(7)), (1_150, Tick), (1_250, Tick), (1_350, Tick)],
             lost(1_350),
         ),
         (
             "back",
             vec![
-                (1_050, Pulse(7)),
-                (1_200, Look),
-                (1_350, Look),
-                (1_500, Look),
-                (1_600, Pulse(7)),
+                (1_050, Heartbeat(7)),
+                (1_200, Tick),
+                (1_350, Tick),
+                (1_500, Tick),
+                (1_600, Heartbeat(7)),
             ],
             alive(1_600),
         ),
         (
             "another life, without a gap",
-            vec![(1_050, Pulse(7)), (1_100, Pulse(8))],
+            vec![(1_050, Heartbeat(7)), (1_100, Heartbeat(8))],
             alive(1_100),
         ),
         (
             "we were frozen for two seconds",
-            vec![(1_050, Pulse(7)), (1_100, Look), (3_100, Look)],
+            vec![(1_050, Heartbeat(7)), (1_100, Tick), (3_100, Tick)],
             alive(1_050),
         ),
         (
             "we were frozen, and the peer is silent since",
             vec![
-                (1_050, Pulse(7)),
-                (1_100, Look),
-                (3_100, Look),
-                (3_250, Look),
-                (3_349, Look),
-                (3_350, Look),
+                (1_050, Heartbeat(7)),
+                (1_100, Tick),
+                (3_100, Tick),
+                (3_250, Tick),
+                (3_349, Tick),
+                (3_350, Tick),
             ],
             lost(3_350),
         ),
     ] {
-        let mut lives = lives();
+        let mut detector = detector();
         let mut now = 0;
         for (at, step) in steps {
             now = at;
             match step {
-                Pulse(life) => drop(lives.hear(at, A, said(life))),
-                Look => drop(lives.look(at, 0, true)),
+                Heartbeat(incarnation) => drop(detector.record_heartbeat(at, A, status(incarnation))),
+                Tick => drop(detector.tick(at, 0, true)),
             }
         }
-        assert_eq!(lives.known(now, A), known, "{name}");
+        assert_eq!(detector.liveness(now, A), expected, "{name}");
     }
 }
 
 #[test]
-fn a_killed_process_is_lost_at_once() {
+fn killed_process_is_detected_without_a_timeout() {
     #[derive(Clone, Copy)]
-    enum Word {
-        Pulse(u64),
-        WayEnds,
+    enum Signal {
+        Heartbeat(u64),
+        StreamCloses,
         Refused,
-        Opens,
+        StreamOpens,
     }
-    use Word::{Opens, Pulse, Refused, WayEnds};
-    let sure = |at| Known::Lost { at, surely: true };
-    let alive = |since| Known::Alive { since };
-    for (name, words, known) in [
-        ("its pulse ends", vec![WayEnds], alive(1_000)),
+    use Signal::{Heartbeat, Refused, StreamCloses, StreamOpens};
+    let exited = |at| PeerLiveness::Lost { at, exited: true };
+    let alive = |since| PeerLiveness::Alive { since };
+    for (name, signals, expected) in [
+        ("its pulse ends", vec![StreamCloses], alive(1_000)),
         ("nobody listens", vec![Refused], alive(1_000)),
-        ("both", vec![WayEnds, Refused], sure(1_003)),
-        ("both, the other way round", vec![Refused, WayEnds], sure(1_003)),
-        ("it spoke in between", vec![Refused, Pulse(7), WayEnds], alive(1_000)),
-        ("two ways, one ends", vec![Opens, Refused, WayEnds], alive(1_000)),
+        ("both", vec![StreamCloses, Refused], exited(1_003)),
+        ("both, the other way round", vec![Refused, StreamCloses], exited(1_003)),
+        (
+            "it spoke in between",
+            vec![Refused, Heartbeat(7), StreamCloses],
+            alive(1_000),
+        ),
+        (
+            "two ways, one ends",
+            vec![StreamOpens, Refused, StreamCloses],
+            alive(1_000),
+        ),
         (
             "it came back in another life",
-            vec![WayEnds, Refused, Pulse(8), Opens],
+            vec![StreamCloses, Refused, Heartbeat(8), StreamOpens],
             alive(1_004),
         ),
     ] {
-        let mut lives = lives();
-        lives.hear(1_000, A, said(7));
-        lives.way(A);
+        let mut detector = detector();
+        detector.record_heartbeat(1_000, A, status(7));
+        detector.stream_opened(A);
         let mut now = 1_001;
-        for word in words {
+        for signal in signals {
             now += 1;
-            match word {
-                Pulse(life) => drop(lives.hear(now, A, said(life))),
-                WayEnds => drop(lives.way_ended(now, A)),
-                Refused => drop(lives.refused(now, A)),
-                Opens => lives.way(A),
+            match signal {
+                Heartbeat(incarnation) => drop(detector.record_heartbeat(now, A, status(incarnation))),
+                StreamCloses => drop(detector.stream_closed(now, A)),
+                Refused => drop(detector.connection_refused(now, A)),
+                StreamOpens => detector.stream_opened(A),
             }
         }
-        assert_eq!(lives.known(now, A), known, "{name}");
+        assert_eq!(detector.liveness(now, A), expected, "{name}");
     }
     assert!(
-        !lives().refused(1_000, A),
+        !detector().connection_refused(1_000, A),
         "a peer that was never heard may still be starting"
     );
 }
 
-fn resting(next: u64) -> Said {
-    Said { next, ..said(7) }
+fn quiesced(next: u64) -> HeartbeatStatus {
+    HeartbeatStatus {
+        next_interval_ms: next,
+        ..status(7)
+    }
 }
 
 #[test]
-fn who_rests_is_waited_for_as_long_as_it_said() {
+fn quiesced_peer_times_out_by_its_announced_interval() {
     // (name, peer's announced interval, local sleep, ticks, detection time)
-    for (name, next, paused, looks, lost) in [
+    for (name, next, paused, ticks, lost) in [
         ("at the usual pace", 0, 0, vec![1_100, 1_250, 1_299, 1_300], 1_300),
         ("one that rests", 500, 0, (1_100..=2_500).step_by(100).collect(), 2_500),
         (
@@ -161,99 +172,110 @@ fn who_rests_is_waited_for_as_long_as_it_said() {
             3_300,
         ),
     ] {
-        let mut lives = lives();
-        lives.hear(1_000, A, resting(next));
-        let found = looks.into_iter().find(|at| !lives.look(*at, paused, false).is_empty());
+        let mut detector = detector();
+        detector.record_heartbeat(1_000, A, quiesced(next));
+        let found = ticks
+            .into_iter()
+            .find(|at| !detector.tick(*at, paused, false).is_empty());
         assert_eq!(found, Some(lost), "{name}");
     }
 }
 
 /// Once a node wakes, it applies the normal timeout to all peers, whatever interval they announced.
 #[test]
-fn who_is_awake_waits_for_nobody_longer_than_usual() {
+fn active_node_applies_the_normal_timeout_to_all_peers() {
     const B: NodeId = NodeId(2);
-    let rest = || {
-        let mut lives = lives();
-        lives.hear(1_000, A, resting(500));
-        lives.hear(1_000, B, resting(500));
-        assert_eq!(lives.look(1_000, 0, false), []);
-        assert!(lives.all_rest());
-        assert_eq!(lives.look(1_500, 500, false), []);
-        lives
+    let all_quiesced = || {
+        let mut detector = detector();
+        detector.record_heartbeat(1_000, A, quiesced(500));
+        detector.record_heartbeat(1_000, B, quiesced(500));
+        assert_eq!(detector.tick(1_000, 0, false), []);
+        assert!(detector.all_quiesced());
+        assert_eq!(detector.tick(1_500, 500, false), []);
+        detector
     };
-    let mut we = rest();
+    let mut local = all_quiesced();
     assert!(
-        we.is_fresh(1_749, A, 150) && !we.is_fresh(1_750, A, 150),
+        local.is_fresh(1_749, A, 150) && !local.is_fresh(1_750, A, 150),
         "as late as it said"
     );
-    assert_eq!(we.look(1_700, 0, true), [], "its time counts from our waking");
-    assert!(!we.all_rest());
+    assert_eq!(local.tick(1_700, 0, true), [], "its time counts from our waking");
+    assert!(!local.all_quiesced());
     assert_eq!(
-        we.hear(1_701, B, resting(500)),
-        Heard {
-            anew: false,
-            stirs: false
+        local.record_heartbeat(1_701, B, quiesced(500)),
+        HeartbeatEffect {
+            newly_alive: false,
+            cluster_woke: false
         }
     );
-    assert_eq!(we.look(1_850, 0, true), []);
-    assert_eq!(we.look(1_999, 0, true), []);
-    assert_eq!(we.look(2_000, 0, true), [A], "it heard that we woke, or isn't there");
-    assert_eq!(we.look(2_001, 0, true), [B], "nor may the other pause any more");
+    assert_eq!(local.tick(1_850, 0, true), []);
+    assert_eq!(local.tick(1_999, 0, true), []);
+    assert_eq!(local.tick(2_000, 0, true), [A], "it heard that we woke, or isn't there");
+    assert_eq!(local.tick(2_001, 0, true), [B], "nor may the other pause any more");
 
-    let mut frozen = rest();
-    assert_eq!(frozen.look(1_700, 0, true), []);
-    assert_eq!(frozen.look(9_000, 0, true), [], "we were away, they weren't");
-    assert_eq!(frozen.look(9_150, 0, true), []);
-    assert_eq!(frozen.look(9_299, 0, true), []);
-    assert_eq!(frozen.look(9_300, 0, true), [A, B]);
+    let mut frozen = all_quiesced();
+    assert_eq!(frozen.tick(1_700, 0, true), []);
+    assert_eq!(frozen.tick(9_000, 0, true), [], "we were away, they weren't");
+    assert_eq!(frozen.tick(9_150, 0, true), []);
+    assert_eq!(frozen.tick(9_299, 0, true), []);
+    assert_eq!(frozen.tick(9_300, 0, true), [A, B]);
 
-    let mut peer = rest();
+    let mut peer = all_quiesced();
     assert_eq!(
-        peer.hear(1_700, B, said(7)),
-        Heard {
-            anew: false,
-            stirs: true
+        peer.record_heartbeat(1_700, B, status(7)),
+        HeartbeatEffect {
+            newly_alive: false,
+            cluster_woke: true
         },
         "it expects a word"
     );
     assert_eq!(
-        peer.hear(1_750, B, said(7)),
-        Heard {
-            anew: false,
-            stirs: false
+        peer.record_heartbeat(1_750, B, status(7)),
+        HeartbeatEffect {
+            newly_alive: false,
+            cluster_woke: false
         },
         "once"
     );
-    assert!(!peer.all_rest() && peer.is_fresh(1_749, A, 150));
+    assert!(!peer.all_quiesced() && peer.is_fresh(1_749, A, 150));
     assert!(!peer.is_fresh(2_000, A, 150), "A heard of it, too");
-    assert_eq!(peer.look(1_800, 500, false), [], "we rest: A may be deaf to B only");
-    assert_eq!(peer.look(2_100, 500, false), [B]);
-    assert!(peer.all_rest(), "who is lost wakes nobody");
-    peer.hear(2_200, B, resting(500));
-    assert!(peer.all_rest());
+    assert_eq!(peer.tick(1_800, 500, false), [], "we rest: A may be deaf to B only");
+    assert_eq!(peer.tick(2_100, 500, false), [B]);
+    assert!(peer.all_quiesced(), "who is lost wakes nobody");
+    peer.record_heartbeat(2_200, B, quiesced(500));
+    assert!(peer.all_quiesced());
 }
 
 #[test]
-fn changes_are_told_once() {
-    let mut lives = lives();
-    assert!(lives.hear(1_050, A, said(7)).anew, "new");
-    assert!(!lives.hear(1_100, A, said(7)).anew, "the same");
-    let before = lives.changes();
-    assert_eq!(lives.look(1_200, 0, true), []);
-    assert_eq!(lives.look(1_399, 0, true), []);
-    assert_eq!(lives.look(1_400, 0, true), [A]);
-    assert_eq!(lives.look(1_500, 0, true), [], "told already");
-    assert_eq!((lives.changes(), lives.alive()), (before + 1, 0));
-    let leaving = Said {
+fn each_state_change_is_reported_once() {
+    let mut detector = detector();
+    assert!(detector.record_heartbeat(1_050, A, status(7)).newly_alive, "new");
+    assert!(!detector.record_heartbeat(1_100, A, status(7)).newly_alive, "the same");
+    let before = detector.changes();
+    assert_eq!(detector.tick(1_200, 0, true), []);
+    assert_eq!(detector.tick(1_399, 0, true), []);
+    assert_eq!(detector.tick(1_400, 0, true), [A]);
+    assert_eq!(detector.tick(1_500, 0, true), [], "told already");
+    assert_eq!((detector.changes(), detector.alive_count()), (before + 1, 0));
+    let leaving = HeartbeatStatus {
         leaving: true,
-        ..said(7)
+        ..status(7)
     };
-    assert!(lives.hear(1_600, A, leaving).anew, "back");
-    assert!(lives.leaves(A));
-    assert!(lives.is_fresh(1_649, A, 50) && !lives.is_fresh(1_650, A, 50));
-    let (before, unfit) = (lives.changes(), Said { unfit: true, ..said(7) });
-    assert!(!lives.hear(1_660, A, unfit).anew && lives.is_unfit(A), "no other life");
-    assert_eq!(lives.changes(), before + 1, "but another state");
-    lives.hear(1_670, A, said(7));
-    assert!(!lives.is_unfit(A));
+    assert!(detector.record_heartbeat(1_600, A, leaving).newly_alive, "back");
+    assert!(detector.is_leaving(A));
+    assert!(detector.is_fresh(1_649, A, 50) && !detector.is_fresh(1_650, A, 50));
+    let (before, unhealthy) = (
+        detector.changes(),
+        HeartbeatStatus {
+            unhealthy: true,
+            ..status(7)
+        },
+    );
+    assert!(
+        !detector.record_heartbeat(1_660, A, unhealthy).newly_alive && detector.is_unhealthy(A),
+        "no other life"
+    );
+    assert_eq!(detector.changes(), before + 1, "but another state");
+    detector.record_heartbeat(1_670, A, status(7));
+    assert!(!detector.is_unhealthy(A));
 }

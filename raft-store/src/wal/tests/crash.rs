@@ -4,12 +4,12 @@
 //! byte, a failed fsync, a full disk, a kill or a clean shutdown. The next run checks the recovered state against the
 //! model.
 
-use super::model::{Model, Script, State, say};
+use super::model::{ModelState, OpGenerator, WalModel, apply};
 use crate::wal::{
-    Op, Options, WalError, recover,
-    sim_disk::{Faults, SimDisk},
-    space::Space,
-    writer::{Work, Writer},
+    WalError, WalOptions, WriteOp, recover,
+    sim_disk::{DiskFaults, FaultyDisk},
+    space::DiskStatus,
+    writer::{Batch, WalWriter},
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -18,7 +18,7 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 pub(super) const DIR: &str = "/wal";
 
-pub(super) const TINY: Options = Options {
+pub(super) const TINY: WalOptions = WalOptions {
     segment_bytes: 8192,
     segments_soft: 2,
     queue: 16,
@@ -30,48 +30,57 @@ pub(super) const TINY: Options = Options {
 };
 
 /// Opens a writer without its thread, so that the test controls batch boundaries.
-pub(super) fn open(disk: &SimDisk) -> Result<(Writer<SimDisk>, State), WalError> {
+pub(super) fn open(disk: &FaultyDisk) -> Result<(WalWriter<FaultyDisk>, ModelState), WalError> {
     open_with(disk, TINY)
 }
 
-pub(super) fn open_with(disk: &SimDisk, options: Options) -> Result<(Writer<SimDisk>, State), WalError> {
-    let mut state = State::new();
+pub(super) fn open_with(
+    disk: &FaultyDisk,
+    options: WalOptions,
+) -> Result<(WalWriter<FaultyDisk>, ModelState), WalError> {
+    let mut state = ModelState::new();
     let mut visit = |group, kind, payload: Bytes| {
-        say(&mut state, group, kind, &payload);
+        apply(&mut state, group, kind, &payload);
         Ok(())
     };
     let recovered = recover::recover(disk, Path::new(DIR), &mut visit)?;
-    let writer = Writer::new(disk.clone(), DIR.into(), options, Arc::new(Space::new()), recovered)?;
+    let writer = WalWriter::new(
+        disk.clone(),
+        DIR.into(),
+        options,
+        Arc::new(DiskStatus::new()),
+        recovered,
+    )?;
     Ok((writer, state))
 }
 
 /// Commits one random batch. Returns false if the disk failed.
-pub(super) fn batch(
-    writer: &mut Writer<SimDisk>,
+pub(super) fn commit_random_batch(
+    writer: &mut WalWriter<FaultyDisk>,
     rng: &mut impl Rng,
-    script: &mut Script,
-    model: &mut Model,
+    generator: &mut OpGenerator,
+    model: &mut WalModel,
     groups: u32,
 ) -> bool {
-    let mut work = Work {
+    let mut batch = Batch {
         ops: Vec::new(),
-        lazy: BTreeMap::new(),
-        rests: rng.random_bool(0.1),
+        pending_commits: BTreeMap::new(),
+        tally_due: rng.random_bool(0.1),
     };
     let acked = Arc::new(Mutex::new(0));
     let count = rng.random_range(1..6);
     for _ in 0..count {
-        let (records, rewrite) = script.next(rng, groups);
-        model.say(records.iter().cloned());
+        let (records, rewrite) = generator.next(rng, groups);
+        model.submit(records.iter().cloned());
         let acked = acked.clone();
         let done = move |result: std::io::Result<()>| *acked.lock() += u32::from(result.is_ok());
-        work.ops.push(Op {
+        batch.ops.push(WriteOp {
             records,
-            rewrite,
-            done: Some(Box::new(done)),
+            rewrites_group: rewrite,
+            callback: Some(Box::new(done)),
         });
     }
-    let result = writer.commit(work);
+    let result = writer.commit(batch);
     match *acked.lock() {
         0 => {}
         n if n == count => model.ack(),
@@ -82,76 +91,76 @@ pub(super) fn batch(
 
 /// How a run ends.
 #[derive(Clone, Copy, Debug)]
-enum Death {
-    Power,
-    Sync,
-    Full,
+enum Failure {
+    PowerLoss,
+    FsyncError,
+    DiskFull,
     Kill,
-    Well,
+    CleanShutdown,
 }
 
-fn life(disk: &SimDisk, rng: &mut StdRng, model: &mut Model, what: &str) -> (SimDisk, Death) {
-    let death = [
-        Death::Power,
-        Death::Power,
-        Death::Sync,
-        Death::Full,
-        Death::Kill,
-        Death::Well,
+fn run_until_failure(disk: &FaultyDisk, rng: &mut StdRng, model: &mut WalModel, what: &str) -> (FaultyDisk, Failure) {
+    let failure = [
+        Failure::PowerLoss,
+        Failure::PowerLoss,
+        Failure::FsyncError,
+        Failure::DiskFull,
+        Failure::Kill,
+        Failure::CleanShutdown,
     ][rng.random_range(0..6)];
-    let mut faults = Faults::default();
-    match death {
-        Death::Power => faults.dies_after = Some(rng.random_range(0..30_000)),
-        Death::Sync => faults.sync_fails_at = Some(rng.random_range(1..60)),
-        Death::Full => faults.capacity = Some(rng.random_range(20_000..60_000)),
-        Death::Kill | Death::Well => {}
+    let mut faults = DiskFaults::default();
+    match failure {
+        Failure::PowerLoss => faults.power_loss_after = Some(rng.random_range(0..30_000)),
+        Failure::FsyncError => faults.sync_fails_at = Some(rng.random_range(1..60)),
+        Failure::DiskFull => faults.capacity = Some(rng.random_range(20_000..60_000)),
+        Failure::Kill | Failure::CleanShutdown => {}
     }
-    disk.set(faults);
+    disk.set_faults(faults);
     let opened = open(disk);
     let (mut writer, found) = match opened {
         Ok(opened) => opened,
         // The fault hit during recovery. The next run must still find the same data.
-        Err(WalError::Io { .. }) => return (disk.crash(rng), death),
-        Err(damaged) => panic!("{what}: {death:?}: {damaged}"),
+        Err(WalError::Io { .. }) => return (disk.after_power_loss(rng), failure),
+        Err(damaged) => panic!("{what}: {failure:?}: {damaged}"),
     };
-    model.check(&found, &format!("{what}, before {death:?}"));
-    *model = Model::from(found.clone());
-    let mut script = Script::new(found);
+    model.check(&found, &format!("{what}, before {failure:?}"));
+    *model = WalModel::from(found.clone());
+    let mut generator = OpGenerator::new(found);
     for _ in 0..rng.random_range(1..60) {
-        if !batch(&mut writer, rng, &mut script, model, 5) {
+        if !commit_random_batch(&mut writer, rng, &mut generator, model, 5) {
             break;
         }
     }
-    if let Death::Well = death {
-        let rest = Work {
+    if let Failure::CleanShutdown = failure {
+        let rest = Batch {
             ops: Vec::new(),
-            lazy: BTreeMap::new(),
-            rests: true,
+            pending_commits: BTreeMap::new(),
+            tally_due: true,
         };
         writer.commit(rest).unwrap();
     }
     drop(writer);
     assert_eq!(
-        disk.retried(),
+        disk.retried_syncs(),
         0,
         "{what}: an fsync was tried again after one had failed"
     );
-    let left = match death {
-        Death::Kill | Death::Well => disk.kill(),
-        Death::Power | Death::Sync | Death::Full => disk.crash(rng),
+    let left = match failure {
+        Failure::Kill | Failure::CleanShutdown => disk.after_process_crash(),
+        Failure::PowerLoss | Failure::FsyncError | Failure::DiskFull => disk.after_power_loss(rng),
     };
-    (left, death)
+    (left, failure)
 }
 
 pub(super) fn run(seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
-    let mut disk = SimDisk::default();
-    let mut model = Model::default();
+    let mut disk = FaultyDisk::default();
+    let mut model = WalModel::default();
     for n in 0..8 {
         let what = format!("life {n}; replay: WAL_SEED={seed} cargo test -p raft-store --lib wal::tests::crash");
-        (disk, _) = life(&disk, &mut rng, &mut model, &what);
+        (disk, _) = run_until_failure(&disk, &mut rng, &mut model, &what);
     }
-    disk.set(Faults::default());
+    disk.set_faults(DiskFaults::default());
     let (_, found) = open(&disk).unwrap();
     model.check(
         &found,
@@ -160,7 +169,7 @@ pub(super) fn run(seed: u64) {
 }
 
 #[test]
-fn what_is_acknowledged_survives_a_crash_at_any_byte() {
+fn acknowledged_writes_survive_a_crash_at_any_byte() {
     match std::env::var("WAL_SEED") {
         Ok(seed) => run(seed.parse().expect("WAL_SEED is a number")),
         Err(_) => (0..100).for_each(run),

@@ -5,14 +5,14 @@
 //! tail, it loses only records of the last batch.
 
 use super::{
-    crash::{DIR, TINY, batch, open, open_with},
-    model::{Model, Script, State},
+    crash::{DIR, TINY, commit_random_batch, open, open_with},
+    model::{ModelState, OpGenerator, WalModel},
 };
 use crate::wal::{
-    Options, WalError,
-    record::{self, Found, Header, Kind},
-    sim_disk::SimDisk,
-    writer::Work,
+    WalError, WalOptions,
+    record::{self, ParsedRecord, RecordKind, SegmentHeader},
+    sim_disk::FaultyDisk,
+    writer::Batch,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
@@ -23,47 +23,59 @@ use std::{
 pub(super) const GROUPS: u32 = 6;
 const BLOCK: usize = 4096;
 
-pub(super) struct Grown {
-    pub(super) disk: SimDisk,
-    pub(super) state: State,
+pub(super) struct TestWal {
+    pub(super) disk: FaultyDisk,
+    pub(super) state: ModelState,
     /// The acknowledged state and the segment files after each batch.
-    moments: Vec<(State, Vec<(PathBuf, Vec<u8>)>)>,
+    history: Vec<(ModelState, Vec<(PathBuf, Vec<u8>)>)>,
 }
 
 /// Builds a WAL from random batches. `well` adds the final tally of a clean shutdown.
-fn grown(seed: u64, batches: usize, well: bool) -> Grown {
-    grown_in(seed, batches, well, TINY.segment_bytes)
+fn build_wal(seed: u64, batches: usize, clean_shutdown: bool) -> TestWal {
+    build_wal_with(seed, batches, clean_shutdown, TINY.segment_bytes)
 }
 
-pub(super) fn grown_in(seed: u64, batches: usize, well: bool, segment_bytes: u64) -> Grown {
+pub(super) fn build_wal_with(seed: u64, batches: usize, clean_shutdown: bool, segment_bytes: u64) -> TestWal {
     let mut rng = StdRng::seed_from_u64(seed);
-    let disk = SimDisk::default();
-    let options = Options { segment_bytes, ..TINY };
+    let disk = FaultyDisk::default();
+    let options = WalOptions { segment_bytes, ..TINY };
     let (mut writer, found) = open_with(&disk, options).unwrap();
-    let (mut model, mut script) = (Model::from(found.clone()), Script::new(found));
-    let mut moments = Vec::new();
+    let (mut model, mut generator) = (WalModel::from(found.clone()), OpGenerator::new(found));
+    let mut history = Vec::new();
     for _ in 0..batches {
-        assert!(batch(&mut writer, &mut rng, &mut script, &mut model, GROUPS));
-        moments.push((model.acknowledged(), disk.segments()));
+        assert!(commit_random_batch(
+            &mut writer,
+            &mut rng,
+            &mut generator,
+            &mut model,
+            GROUPS
+        ));
+        history.push((model.acknowledged(), disk.segments()));
     }
-    if well {
-        let (ops, lazy) = (Vec::new(), BTreeMap::new());
-        writer.commit(Work { ops, lazy, rests: true }).unwrap();
+    if clean_shutdown {
+        let (ops, pending_commits) = (Vec::new(), BTreeMap::new());
+        writer
+            .commit(Batch {
+                ops,
+                pending_commits,
+                tally_due: true,
+            })
+            .unwrap();
     }
     drop(writer);
-    Grown {
-        disk: disk.kill(),
+    TestWal {
+        disk: disk.after_process_crash(),
         state: model.acknowledged(),
-        moments,
+        history,
     }
 }
 
 /// The records of a segment.
-pub(super) fn records(file: &[u8]) -> Vec<Found> {
-    let header = Header::read(file).unwrap();
+pub(super) fn records(file: &[u8]) -> Vec<ParsedRecord> {
+    let header = SegmentHeader::parse(file).unwrap();
     let (mut at, mut out) = (header.len(), Vec::new());
-    while let Some(found) = record::read(file, at, header.form) {
-        at = found.next();
+    while let Some(found) = record::parse(file, at, header.format) {
+        at = found.next_offset();
         out.push(found);
     }
     out
@@ -71,74 +83,78 @@ pub(super) fn records(file: &[u8]) -> Vec<Found> {
 
 /// Counts the outcomes of opening corrupted WALs.
 #[derive(Default, Debug)]
-struct Tally {
+struct Outcomes {
     refused: usize,
     /// The WAL opened and reported corrupt groups.
-    hurt: usize,
-    unharmed: usize,
+    corrupt: usize,
+    intact: usize,
 }
 
-impl Tally {
+impl Outcomes {
     /// Opens `disk`, compares the intact groups with the acknowledged `state` and returns the corrupt ones.
-    fn check(&mut self, disk: &SimDisk, state: &State, what: &str) -> BTreeSet<u32> {
+    fn check(&mut self, disk: &FaultyDisk, state: &ModelState, what: &str) -> BTreeSet<u32> {
         match open(disk) {
-            Err(WalError::Damaged { .. }) => {
+            Err(WalError::Corrupt { .. }) => {
                 self.refused += 1;
                 BTreeSet::new()
             }
             Err(other) => panic!("{what}: {other}"),
             Ok((_, found)) => {
-                let hurt: BTreeSet<u32> = found
+                let corrupt: BTreeSet<u32> = found
                     .iter()
-                    .filter(|(_, of)| of.hurt)
+                    .filter(|(_, of)| of.corrupt)
                     .map(|(group, _)| *group)
                     .collect();
-                for group in state.keys().chain(found.keys()).filter(|group| !hurt.contains(group)) {
+                for group in state
+                    .keys()
+                    .chain(found.keys())
+                    .filter(|group| !corrupt.contains(group))
+                {
                     assert_eq!(
                         state.get(group),
                         found.get(group),
                         "{what}: group {group}, not called hurt"
                     );
                 }
-                if hurt.is_empty() {
-                    self.unharmed += 1;
+                if corrupt.is_empty() {
+                    self.intact += 1;
                 } else {
-                    self.hurt += 1;
-                    if self.hurt.is_multiple_of(8) {
-                        again(disk, state, &hurt, what);
+                    self.corrupt += 1;
+                    if self.corrupt.is_multiple_of(8) {
+                        check_second_recovery(disk, state, &corrupt, what);
                     }
                 }
-                hurt
+                corrupt
             }
         }
     }
 }
 
 /// Checks that a second recovery reports the same corrupt groups and keeps the others intact.
-fn again(disk: &SimDisk, state: &State, hurt: &BTreeSet<u32>, what: &str) {
-    let (_, found) = open(&disk.kill()).unwrap_or_else(|error| panic!("{what}, again: {error}"));
+fn check_second_recovery(disk: &FaultyDisk, state: &ModelState, corrupt: &BTreeSet<u32>, what: &str) {
+    let (_, found) = open(&disk.after_process_crash()).unwrap_or_else(|error| panic!("{what}, again: {error}"));
     for (group, of) in &found {
-        assert_eq!(of.hurt, hurt.contains(group), "{what}, again: group {group}");
-        if !of.hurt {
+        assert_eq!(of.corrupt, corrupt.contains(group), "{what}, again: group {group}");
+        if !of.corrupt {
             assert_eq!(state.get(group), Some(of), "{what}, again: group {group}");
         }
     }
 }
 
 #[test]
-fn a_torn_tail_is_cut_at_every_byte() {
+fn torn_tail_is_truncated_at_every_byte() {
     for seed in 0..4 {
-        let log = grown(seed, 6, false);
+        let log = build_wal(seed, 6, false);
         let (path, file) = log.disk.segments().pop().unwrap();
         let all = records(&file);
-        let last = all.last().unwrap().mark.batch;
-        let from = all.iter().find(|found| found.mark.batch == last).unwrap().at;
-        let to = all.last().unwrap().next();
+        let last = all.last().unwrap().meta.batch;
+        let from = all.iter().find(|found| found.meta.batch == last).unwrap().offset;
+        let to = all.last().unwrap().next_offset();
         // A batch with only a tally changes no group's state.
-        let said = all
+        let changes_state = all
             .iter()
-            .any(|found| found.mark.batch == last && found.kind.is_of_group());
-        let before = &log.moments[log.moments.len() - 1 - usize::from(said)].0;
+            .any(|found| found.meta.batch == last && found.kind.belongs_to_group());
+        let before = &log.history[log.history.len() - 1 - usize::from(changes_state)].0;
         for torn in ["shorter", "zeros", "garbage", "hole"] {
             for at in from..to {
                 let mut torn_file = file.clone();
@@ -150,28 +166,34 @@ fn a_torn_tail_is_cut_at_every_byte() {
                         .for_each(|byte| *byte = byte.wrapping_add(1)),
                     _ => torn_file[from..at].fill(0),
                 }
-                let disk = log.disk.kill();
-                disk.spoil(&path, torn_file);
+                let disk = log.disk.after_process_crash();
+                disk.overwrite(&path, torn_file);
                 let what = format!("seed {seed}, {torn} at {at} of {from}..{to}");
                 let (mut writer, found) = open(&disk).unwrap_or_else(|error| panic!("{what}: {error}"));
                 // Any prefix of the last batch may survive. All earlier batches must.
                 let mut kept = before.clone();
                 let mut states = vec![kept.clone()];
-                for found in all.iter().filter(|found| found.mark.batch == last) {
-                    super::model::say(&mut kept, found.group, found.kind, &file[found.from..found.to]);
+                for found in all.iter().filter(|found| found.meta.batch == last) {
+                    super::model::apply(
+                        &mut kept,
+                        found.group,
+                        found.kind,
+                        &file[found.payload_start..found.payload_end],
+                    );
                     states.push(kept.clone());
                 }
                 assert!(states.contains(&found), "{what}: {found:?}");
                 // Writes after the truncation must survive the next recovery too.
-                let (mut model, mut script) = (Model::from(found.clone()), Script::new(found));
-                assert!(batch(
+                let (mut model, mut generator) = (WalModel::from(found.clone()), OpGenerator::new(found));
+                assert!(commit_random_batch(
                     &mut writer,
                     &mut StdRng::seed_from_u64(seed),
-                    &mut script,
+                    &mut generator,
                     &mut model,
                     GROUPS
                 ));
-                let (_, found) = open(&disk.kill()).unwrap_or_else(|error| panic!("{what}, again: {error}"));
+                let (_, found) =
+                    open(&disk.after_process_crash()).unwrap_or_else(|error| panic!("{what}, again: {error}"));
                 model.check(&found, &what);
             }
         }
@@ -181,51 +203,51 @@ fn a_torn_tail_is_cut_at_every_byte() {
 /// Flips one bit in each byte of each segment. A corrupt record affects at most its own group, and a record without a
 /// group affects none.
 #[test]
-fn a_flip_in_any_byte_hurts_the_group_that_it_touches_and_no_other() {
-    let log = grown_in(11, 7, true, 1800);
+fn bit_flip_corrupts_only_the_group_that_owns_the_record() {
+    let log = build_wal_with(11, 7, true, 1800);
     let files = log.disk.segments();
     assert!(files.len() >= 3, "{} segments", files.len());
-    let mut tally = Tally::default();
+    let mut outcomes = Outcomes::default();
     for (path, file) in &files {
         let all = records(file);
-        let end = all.last().unwrap().next();
+        let end = all.last().unwrap().next_offset();
         for at in 0..(end + 64).min(file.len()) {
-            let disk = log.disk.kill();
+            let disk = log.disk.after_process_crash();
             let mut flipped = file.clone();
             flipped[at] ^= 1 << (at % 8);
-            disk.spoil(path, flipped);
+            disk.overwrite(path, flipped);
             let what = format!("{} byte {at}", path.display());
-            let hurt = tally.check(&disk, &log.state, &what);
-            let touched = all.iter().find(|found| (found.at..found.to).contains(&at));
+            let corrupt = outcomes.check(&disk, &log.state, &what);
+            let touched = all.iter().find(|found| (found.offset..found.payload_end).contains(&at));
             let owner = touched
-                .filter(|found| found.kind.is_of_group())
+                .filter(|found| found.kind.belongs_to_group())
                 .map(|found| found.group);
-            if at >= all[0].at {
+            if at >= all[0].offset {
                 assert!(
-                    hurt.iter().all(|group| Some(*group) == owner),
-                    "{what} of {owner:?} hurt {hurt:?}"
+                    corrupt.iter().all(|group| Some(*group) == owner),
+                    "{what} of {owner:?} hurt {corrupt:?}"
                 );
             }
         }
     }
-    let Tally {
+    let Outcomes {
         refused,
-        hurt,
-        unharmed,
-    } = tally;
+        corrupt,
+        intact,
+    } = outcomes;
     assert!(
-        hurt > 1000 && unharmed > 100,
-        "{hurt} hurt, {refused} refused, {unharmed} unharmed"
+        corrupt > 1000 && intact > 100,
+        "{corrupt} hurt, {refused} refused, {intact} unharmed"
     );
     assert!(
-        refused < hurt / 2,
-        "most flips must leave the other groups alive: {hurt} hurt, {refused} refused"
+        refused < corrupt / 2,
+        "most flips must leave the other groups alive: {corrupt} hurt, {refused} refused"
     );
 }
 
 #[test]
-fn swapped_lost_and_duplicated_blocks_are_noticed() {
-    let log = grown(23, 60, true);
+fn swapped_zeroed_and_duplicated_blocks_are_detected() {
+    let log = build_wal(23, 60, true);
     let files = log.disk.segments();
     let places: Vec<(usize, usize)> = (0..files.len())
         .flat_map(|i| (0..files[i].1.len().div_ceil(BLOCK)).map(move |block| (i, block * BLOCK)))
@@ -234,88 +256,88 @@ fn swapped_lost_and_duplicated_blocks_are_noticed() {
         let file = &files[i].1;
         file[at..(at + BLOCK).min(file.len())].to_vec()
     };
-    let put = |disk: &SimDisk, (i, at): (usize, usize), bytes: &[u8]| {
+    let put = |disk: &FaultyDisk, (i, at): (usize, usize), bytes: &[u8]| {
         let files = disk.segments();
         let (path, mut file) = files[i].clone();
         let n = bytes.len().min(file.len() - at);
         file[at..at + n].copy_from_slice(&bytes[..n]);
-        disk.spoil(&path, file);
+        disk.overwrite(&path, file);
     };
-    let mut tally = Tally::default();
+    let mut outcomes = Outcomes::default();
     // Skip the last block: a loss there looks like data that was never written.
     let (tail, end) = (
         files.len() - 1,
-        records(&files.last().unwrap().1).last().unwrap().next(),
+        records(&files.last().unwrap().1).last().unwrap().next_offset(),
     );
     let last = (tail, (end - 1) / BLOCK * BLOCK);
     for &to in &places {
         for &from in &places {
-            let disk = log.disk.kill();
+            let disk = log.disk.after_process_crash();
             put(&disk, to, &block(from));
             if to < last {
-                tally.check(&disk, &log.state, &format!("block {from:?} also at {to:?}"));
+                outcomes.check(&disk, &log.state, &format!("block {from:?} also at {to:?}"));
             }
             put(&disk, from, &block(to));
             if to < last && from < last {
-                tally.check(&disk, &log.state, &format!("blocks {from:?} and {to:?} swapped"));
+                outcomes.check(&disk, &log.state, &format!("blocks {from:?} and {to:?} swapped"));
             }
         }
-        let disk = log.disk.kill();
+        let disk = log.disk.after_process_crash();
         put(&disk, to, &[0; BLOCK]);
         if to < last {
-            tally.check(&disk, &log.state, &format!("block {to:?} zeroed"));
+            outcomes.check(&disk, &log.state, &format!("block {to:?} zeroed"));
         }
     }
-    assert!(tally.hurt > 0 && tally.refused > 0, "{tally:?}");
+    assert!(outcomes.corrupt > 0 && outcomes.refused > 0, "{outcomes:?}");
 }
 
 #[test]
-fn an_old_segment_that_comes_back_is_noticed_or_harmless() {
-    let log = grown(37, 120, true);
+fn stale_segment_is_detected_or_harmless() {
+    let log = build_wal(37, 120, true);
     let now = log.disk.segments();
     let tail = &now.last().unwrap().0;
-    let mut tally = Tally::default();
-    for (moment, (_, files)) in log.moments.iter().enumerate().step_by(3) {
+    let mut outcomes = Outcomes::default();
+    for (step, (_, files)) in log.history.iter().enumerate().step_by(3) {
         for (path, file) in files {
-            let disk = log.disk.kill();
+            let disk = log.disk.after_process_crash();
             if path == tail {
                 // A rolled-back tail is undetectable, but the result must be a state that once existed.
-                disk.spoil(path, file.clone());
+                disk.overwrite(path, file.clone());
                 let (_, found) = open(&disk).unwrap();
-                let was = log.moments.iter().any(|(state, _)| *state == found);
+                let was = log.history.iter().any(|(state, _)| *state == found);
                 assert!(
                     was || found == log.state,
-                    "the end of moment {moment} gave a state that never was"
+                    "the end of moment {step} gave a state that never was"
                 );
                 continue;
             }
-            disk.spoil(path, file.clone());
-            let hurt = tally.check(&disk, &log.state, &format!("{} of moment {moment}", path.display()));
+            disk.overwrite(path, file.clone());
+            let corrupt = outcomes.check(&disk, &log.state, &format!("{} of moment {step}", path.display()));
             if !now.iter().any(|(present, _)| present == path) {
-                assert!(hurt.is_empty(), "{} isn't needed", path.display());
+                assert!(corrupt.is_empty(), "{} isn't needed", path.display());
             }
         }
     }
-    assert!(tally.unharmed > 0, "{tally:?}");
+    assert!(outcomes.intact > 0, "{outcomes:?}");
 }
 
 #[test]
-fn a_missing_segment_is_noticed() {
-    let log = grown(41, 60, true);
+fn missing_segment_is_detected() {
+    let log = build_wal(41, 60, true);
     let files = log.disk.segments();
     assert!(files.len() >= 3, "{} segments", files.len());
     for (i, (path, _)) in files.iter().enumerate() {
-        let disk = log.disk.kill();
-        disk.lose(path);
-        let mut tally = Tally::default();
-        let hurt = tally.check(&disk, &log.state, &format!("{} is gone", path.display()));
+        let disk = log.disk.after_process_crash();
+        disk.delete_file(path);
+        let mut outcomes = Outcomes::default();
+        let corrupt = outcomes.check(&disk, &log.state, &format!("{} is gone", path.display()));
         assert!(
-            tally.refused == 1 || !hurt.is_empty(),
+            outcomes.refused == 1 || !corrupt.is_empty(),
             "{} went unnoticed",
             path.display()
         );
         assert_eq!(
-            tally.refused == 1,
+            outcomes.refused == 1,
             i + 1 == files.len(),
             "only the loss of the end can't be told apart"
         );
@@ -324,116 +346,122 @@ fn a_missing_segment_is_noticed() {
 
 /// The foreign segment has the same number, as one from an earlier WAL in this directory or from another node could.
 #[test]
-fn a_segment_of_another_log_is_refused() {
-    let (log, other) = (grown(41, 60, true), grown(43, 60, true));
+fn segment_of_another_wal_is_refused() {
+    let (log, other) = (build_wal(41, 60, true), build_wal(43, 60, true));
     let theirs = other.disk.segments();
     for (path, _) in log.disk.segments() {
         let Some((_, file)) = theirs.iter().find(|(name, _)| *name == path) else {
             continue;
         };
-        let disk = log.disk.kill();
-        disk.spoil(&path, file.clone());
+        let disk = log.disk.after_process_crash();
+        disk.overwrite(&path, file.clone());
         let opened = open(&disk).map(drop);
-        assert!(matches!(opened, Err(WalError::Damaged { .. })), "{}", path.display());
+        assert!(matches!(opened, Err(WalError::Corrupt { .. })), "{}", path.display());
     }
 }
 
 /// Recreating the replica under a new id clears the corrupt flag and the old entries.
 #[test]
-fn a_fresh_birth_ends_the_hurt() {
-    let log = grown(11, 60, true);
+fn new_replica_id_clears_the_corrupt_flag() {
+    let log = build_wal(11, 60, true);
     let (path, file) = log.disk.segments().pop().unwrap();
     let all = records(&file);
-    let victim = all.iter().find(|found| found.kind == Kind::Entry).unwrap();
+    let victim = all.iter().find(|found| found.kind == RecordKind::Entry).unwrap();
     let mut flipped = file;
-    flipped[victim.from] ^= 1;
-    log.disk.spoil(&path, flipped);
+    flipped[victim.payload_start] ^= 1;
+    log.disk.overwrite(&path, flipped);
     let (mut writer, found) = open(&log.disk).unwrap();
-    assert!(found[&victim.group].hurt);
-    let born = record::Record::new(
+    assert!(found[&victim.group].corrupt);
+    let created = record::WalRecord::new(
         victim.group,
-        Kind::Born,
+        RecordKind::ReplicaCreated,
         999u64.to_le_bytes().to_vec(),
         bytes::Bytes::new(),
     );
-    let ops = vec![crate::wal::Op::new(vec![born], None)];
-    let lazy = BTreeMap::new();
+    let ops = vec![crate::wal::WriteOp::new(vec![created], None)];
+    let pending_commits = BTreeMap::new();
     writer
-        .commit(Work {
+        .commit(Batch {
             ops,
-            lazy,
-            rests: false,
+            pending_commits,
+            tally_due: false,
         })
         .unwrap();
-    let (_, found) = open(&log.disk.kill()).unwrap();
-    assert!(!found[&victim.group].hurt && found[&victim.group].entries.is_empty());
+    let (_, found) = open(&log.disk.after_process_crash()).unwrap();
+    assert!(!found[&victim.group].corrupt && found[&victim.group].entries.is_empty());
 }
 
 /// A format 1 WAL is recovered and then continued in format 2.
 #[test]
-fn a_log_of_format_1_goes_on() {
-    let form = record::Form { version: 1, salt: 77 };
-    let header = Header {
-        form,
+fn format_1_wal_continues_in_format_2() {
+    let format = record::SegmentFormat { version: 1, salt: 77 };
+    let header = SegmentHeader {
+        format,
         seq: 1,
-        before: 0,
+        previous_salt: 0,
         batch: 0,
     };
-    let mut file = header.write();
-    let mut model = Model::default();
+    let mut file = header.encode();
+    let mut model = WalModel::default();
     let mut rng = StdRng::seed_from_u64(5);
-    let mut script = Script::new(State::new());
+    let mut generator = OpGenerator::new(ModelState::new());
     for n in 1..20 {
-        let (records, _) = script.next(&mut rng, 3);
+        let (records, _) = generator.next(&mut rng, 3);
         for (i, record) in records.iter().enumerate() {
-            let mark = record::Mark {
+            let meta = record::RecordMeta {
                 batch: n,
                 last: i + 1 == records.len(),
                 copy: false,
-                nth: 0,
+                group_seq: 0,
             };
             let mut bytes = Vec::new();
-            record.write(&mut bytes, file.len(), form, mark);
+            record.encode(&mut bytes, file.len(), format, meta);
             file.extend(bytes);
         }
-        model.say(records);
+        model.submit(records);
         model.ack();
     }
     file.resize(file.len() + rng.random_range(100..2000), 0);
-    let disk = SimDisk::default();
-    disk.spoil(&PathBuf::from(DIR).join("wal-0000000000000001.seg"), file);
+    let disk = FaultyDisk::default();
+    disk.overwrite(&PathBuf::from(DIR).join("wal-0000000000000001.seg"), file);
     let (mut writer, found) = open(&disk).unwrap();
     model.check(&found, "the old log");
     for _ in 0..40 {
-        assert!(batch(&mut writer, &mut rng, &mut script, &mut model, 3));
+        assert!(commit_random_batch(
+            &mut writer,
+            &mut rng,
+            &mut generator,
+            &mut model,
+            3
+        ));
     }
-    let (_, found) = open(&disk.kill()).unwrap();
+    let (_, found) = open(&disk.after_process_crash()).unwrap();
     model.check(&found, "the old log, gone on with");
 }
 
 /// Corrupts several random ranges at once, anywhere before the last batch.
 #[test]
-fn many_random_wounds_are_noticed() {
-    let mut tally = Tally::default();
+fn random_corruption_is_detected() {
+    let mut outcomes = Outcomes::default();
     match std::env::var("WAL_SEED") {
-        Ok(seed) => wound(seed.parse().expect("WAL_SEED is a number"), &mut tally),
+        Ok(seed) => corrupt_random_ranges(seed.parse().expect("WAL_SEED is a number"), &mut outcomes),
         Err(_) => {
-            (0..150).for_each(|seed| wound(seed, &mut tally));
-            assert!(tally.hurt > 30 && tally.refused > 0, "{tally:?}");
+            (0..150).for_each(|seed| corrupt_random_ranges(seed, &mut outcomes));
+            assert!(outcomes.corrupt > 30 && outcomes.refused > 0, "{outcomes:?}");
         }
     }
 }
 
-fn wound(seed: u64, tally: &mut Tally) {
-    let log = grown_in(seed % 7, 40, true, 4096);
+fn corrupt_random_ranges(seed: u64, outcomes: &mut Outcomes) {
+    let log = build_wal_with(seed % 7, 40, true, 4096);
     let mut rng = StdRng::seed_from_u64(seed);
-    let disk = log.disk.kill();
+    let disk = log.disk.after_process_crash();
     for _ in 0..rng.random_range(1..4) {
         let files = disk.segments();
         let i = rng.random_range(0..files.len());
         let (path, mut file) = files[i].clone();
         let end = match i + 1 == files.len() {
-            true => records(&log.disk.segments()[i].1).last().unwrap().at,
+            true => records(&log.disk.segments()[i].1).last().unwrap().offset,
             false => file.len(),
         };
         let from = rng.random_range(0..end);
@@ -447,9 +475,9 @@ fn wound(seed: u64, tally: &mut Tally) {
                 file[from..from + n].copy_from_slice(&other[..n]);
             }
         }
-        disk.spoil(&path, file);
+        disk.overwrite(&path, file);
     }
-    tally.check(
+    outcomes.check(
         &disk,
         &log.state,
         &format!("replay: WAL_SEED={seed} cargo test -p raft-store --lib many_random_wounds"),

@@ -10,13 +10,13 @@ mod plants;
 mod verdicts;
 
 use super::{
-    Kind, Op, Options, Record, Wal, WalError,
-    record::{self, Form, Header, Mark},
+    RecordKind, Wal, WalError, WalOptions, WalRecord, WriteOp,
+    record::{self, RecordMeta, SegmentFormat, SegmentHeader},
 };
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
 
-const SMALL: Options = Options {
+const SMALL: WalOptions = WalOptions {
     segment_bytes: 4096,
     segments_soft: 2,
     queue: 16,
@@ -28,18 +28,18 @@ const SMALL: Options = Options {
 };
 
 /// A record as recovery reports it.
-type Told = (u32, Kind, Vec<u8>);
+type ReplayedRecord = (u32, RecordKind, Vec<u8>);
 
-fn entry(group: u32, index: u64, body: &[u8]) -> Record {
-    Record::new(
+fn entry(group: u32, index: u64, body: &[u8]) -> WalRecord {
+    WalRecord::new(
         group,
-        Kind::Entry,
+        RecordKind::Entry,
         index.to_le_bytes().to_vec(),
         Bytes::copy_from_slice(body),
     )
 }
 
-fn told(record: &Record) -> Told {
+fn replayed(record: &WalRecord) -> ReplayedRecord {
     (
         record.group,
         record.kind,
@@ -47,7 +47,7 @@ fn told(record: &Record) -> Told {
     )
 }
 
-fn open(dir: &Path, options: Options) -> Result<(Wal, Vec<Told>), WalError> {
+fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Vec<ReplayedRecord>), WalError> {
     let mut all = Vec::new();
     let mut visit = |group, kind, payload: Bytes| {
         all.push((group, kind, payload.to_vec()));
@@ -58,7 +58,7 @@ fn open(dir: &Path, options: Options) -> Result<(Wal, Vec<Told>), WalError> {
 }
 
 /// Writes each list of records as a separate batch.
-async fn fill(dir: &Path, options: Options, batches: &[Vec<Record>]) {
+async fn fill(dir: &Path, options: WalOptions, batches: &[Vec<WalRecord>]) {
     let (wal, _) = open(dir, options).unwrap();
     for batch in batches {
         wal.write(batch.clone()).await.unwrap();
@@ -77,44 +77,44 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn many_segments_are_read_in_order_and_small_state_goes_along() {
+async fn segments_replay_in_order_and_checkpoints_carry_metadata() {
     let dir = tempfile::tempdir().unwrap();
-    let vote = Record::new(1, Kind::Vote, b"vote".to_vec(), Bytes::new());
+    let vote = WalRecord::new(1, RecordKind::Vote, b"vote".to_vec(), Bytes::new());
     let mut batches = vec![vec![vote.clone()]];
     batches.extend((0..40).map(|i| vec![entry(1, i, &[i as u8; 300])]));
     fill(dir.path(), SMALL, &batches).await;
     assert!(segments(dir.path()).len() > 2);
     let (wal, found) = open(dir.path(), SMALL).unwrap();
     wal.close();
-    let entries: Vec<&Told> = found.iter().filter(|(_, kind, _)| *kind == Kind::Entry).collect();
-    let expected: Vec<Told> = batches[1..].iter().map(|batch| told(&batch[0])).collect();
+    let entries: Vec<&ReplayedRecord> = found.iter().filter(|(_, kind, _)| *kind == RecordKind::Entry).collect();
+    let expected: Vec<ReplayedRecord> = batches[1..].iter().map(|batch| replayed(&batch[0])).collect();
     assert_eq!(entries, expected.iter().collect::<Vec<_>>());
     assert!(
-        found.iter().filter(|t| **t == told(&vote)).count() > 1,
+        found.iter().filter(|t| **t == replayed(&vote)).count() > 1,
         "each segment repeats the vote"
     );
 }
 
 #[tokio::test]
-async fn segments_go_when_nothing_lives_in_them() {
+async fn segments_without_live_entries_are_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let (wal, _) = open(dir.path(), SMALL).unwrap();
-    let vote = Record::new(2, Kind::Vote, b"vote".to_vec(), Bytes::new());
+    let vote = WalRecord::new(2, RecordKind::Vote, b"vote".to_vec(), Bytes::new());
     wal.write(vec![vote.clone(), entry(2, 0, b"idle group")]).await.unwrap();
     for i in 0..40 {
         wal.write(vec![entry(1, i, &[1; 300])]).await.unwrap();
     }
-    let purge = Record::new(1, Kind::Purge, 39u64.to_le_bytes().to_vec(), Bytes::new());
+    let purge = WalRecord::new(1, RecordKind::Purge, 39u64.to_le_bytes().to_vec(), Bytes::new());
     wal.write(vec![purge]).await.unwrap();
     wal.write(vec![entry(1, 40, b"on")]).await.unwrap();
-    assert_eq!(wal.pinned(), vec![2], "the idle group holds the first segment");
-    let room = wal.room().await.unwrap();
+    assert_eq!(wal.pinning_groups(), vec![2], "the idle group holds the first segment");
+    let permit = wal.reserve().await.unwrap();
     wal.push(
-        room,
-        Op {
+        permit,
+        WriteOp {
             records: vec![entry(2, 0, b"idle group")],
-            rewrite: Some(2),
-            done: None,
+            rewrites_group: Some(2),
+            callback: None,
         },
     );
     wal.write(vec![entry(1, 41, b"on")]).await.unwrap();
@@ -124,27 +124,27 @@ async fn segments_go_when_nothing_lives_in_them() {
     let (wal, found) = open(dir.path(), SMALL).unwrap();
     wal.close();
     for kept in [
-        told(&vote),
-        told(&entry(2, 0, b"idle group")),
-        told(&entry(1, 42, b"on")),
+        replayed(&vote),
+        replayed(&entry(2, 0, b"idle group")),
+        replayed(&entry(1, 42, b"on")),
     ] {
         assert!(found.contains(&kept), "{kept:?} is gone");
     }
 }
 
 #[tokio::test]
-async fn a_batch_longer_than_a_segment_gets_one_of_its_own() {
+async fn oversized_batch_gets_its_own_segment() {
     let dir = tempfile::tempdir().unwrap();
     let long = entry(1, 0, &[5; 20_000]);
     fill(dir.path(), SMALL, &[vec![long.clone()], vec![entry(1, 1, b"next")]]).await;
     let (wal, found) = open(dir.path(), SMALL).unwrap();
     wal.close();
-    assert_eq!(found, vec![told(&long), told(&entry(1, 1, b"next"))]);
+    assert_eq!(found, vec![replayed(&long), replayed(&entry(1, 1, b"next"))]);
 }
 
 #[tokio::test]
-async fn a_lazy_commit_goes_with_the_next_batch_or_the_close() {
-    let commit = |n: u64| Record::new(1, Kind::Commit, n.to_le_bytes().to_vec(), Bytes::new());
+async fn lazy_commit_is_written_with_the_next_batch_or_at_close() {
+    let commit = |n: u64| WalRecord::new(1, RecordKind::Commit, n.to_le_bytes().to_vec(), Bytes::new());
     let dir = tempfile::tempdir().unwrap();
     let (wal, _) = open(dir.path(), SMALL).unwrap();
     wal.push_lazy(commit(1));
@@ -156,12 +156,12 @@ async fn a_lazy_commit_goes_with_the_next_batch_or_the_close() {
     wal.close();
     assert_eq!(
         found,
-        vec![told(&entry(1, 0, b"x")), told(&commit(2)), told(&commit(3))]
+        vec![replayed(&entry(1, 0, b"x")), replayed(&commit(2)), replayed(&commit(3))]
     );
 }
 
 #[tokio::test]
-async fn after_a_close_writes_fail() {
+async fn writes_fail_after_close() {
     let dir = tempfile::tempdir().unwrap();
     let (wal, _) = open(dir.path(), SMALL).unwrap();
     wal.close();
@@ -170,7 +170,7 @@ async fn after_a_close_writes_fail() {
 
 /// After one disk error the WAL stops: writes fail without a retry, and `failed` gives the cause.
 #[tokio::test]
-async fn a_failed_disk_ends_the_log() {
+async fn disk_error_stops_the_wal() {
     let dir = tempfile::tempdir().unwrap();
     let (wal, _) = open(dir.path(), SMALL).unwrap();
     wal.write(vec![entry(1, 0, b"kept")]).await.unwrap();
@@ -189,12 +189,12 @@ async fn a_failed_disk_ends_the_log() {
 }
 
 #[tokio::test]
-async fn prepared_segments_hold_the_same_log() {
+async fn preallocated_segments_replay_the_same_records() {
     let dir = tempfile::tempdir().unwrap();
-    let batches: Vec<Vec<Record>> = (0..40).map(|i| vec![entry(1, i, &[i as u8; 300])]).collect();
+    let batches: Vec<Vec<WalRecord>> = (0..40).map(|i| vec![entry(1, i, &[i as u8; 300])]).collect();
     fill(
         dir.path(),
-        Options {
+        WalOptions {
             preallocate: true,
             ..SMALL
         },
@@ -203,29 +203,32 @@ async fn prepared_segments_hold_the_same_log() {
     .await;
     let (wal, found) = open(dir.path(), SMALL).unwrap();
     wal.close();
-    assert_eq!(found, batches.iter().map(|batch| told(&batch[0])).collect::<Vec<_>>());
+    assert_eq!(
+        found,
+        batches.iter().map(|batch| replayed(&batch[0])).collect::<Vec<_>>()
+    );
 }
 
 /// A record is invalid at any other offset and in any other segment, which detects misdirected disk writes.
 #[test]
-fn a_record_is_one_only_in_its_place() {
-    let form = Form { version: 2, salt: 5 };
-    let mark = Mark {
+fn record_is_valid_only_at_its_own_offset_and_segment() {
+    let format = SegmentFormat { version: 2, salt: 5 };
+    let meta = RecordMeta {
         batch: 1,
         last: true,
         copy: false,
-        nth: 1,
+        group_seq: 1,
     };
     let mut out = Vec::new();
-    entry(1, 2, b"here").write(&mut out, 0, form, mark);
-    assert!(record::read(&out, 0, form).is_some());
+    entry(1, 2, b"here").encode(&mut out, 0, format, meta);
+    assert!(record::parse(&out, 0, format).is_some());
     let moved = [vec![0; 4096], out.clone()].concat();
     assert!(
-        record::read(&moved, 4096, form).is_none(),
+        record::parse(&moved, 4096, format).is_none(),
         "elsewhere in the same segment"
     );
     assert!(
-        record::read(&out, 0, Form { salt: 6, ..form }).is_none(),
+        record::parse(&out, 0, SegmentFormat { salt: 6, ..format }).is_none(),
         "in another segment"
     );
 }
@@ -234,30 +237,30 @@ fn a_record_is_one_only_in_its_place() {
 #[test]
 fn golden_bytes_of_a_record_and_a_header() {
     let mut out = Vec::new();
-    let form = Form {
+    let format = SegmentFormat {
         version: 2,
         salt: 0x1122_3344_5566_7788,
     };
-    let mark = Mark {
+    let meta = RecordMeta {
         batch: 9,
         last: true,
         copy: false,
-        nth: 5,
+        group_seq: 5,
     };
-    entry(7, 0x0102, b"lamp").write(&mut out, 64, form, mark);
+    entry(7, 0x0102, b"lamp").encode(&mut out, 64, format, meta);
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     assert_eq!(
         hex(&out),
         "0c000000ac8cdb7209000000000000000700000001010000050000000000000002010000000000006c616d7000000000"
     );
-    let header = Header {
-        form,
+    let header = SegmentHeader {
+        format,
         seq: 3,
-        before: 0x0a0b,
+        previous_salt: 0x0a0b,
         batch: 0x0c,
     };
     assert_eq!(
-        hex(&header.write()),
+        hex(&header.encode()),
         "5255534857414c02030000000000000088776655443322110b0a0000000000000c0000000000000083d2713600000000"
     );
 }
@@ -273,19 +276,27 @@ fn golden_bytes_of_format_1_are_read() {
     file.extend(bytes(
         "0c0000006bb216530900000000000000070000000101000002010000000000006c616d7000000000",
     ));
-    let header = Header::read(&file).unwrap();
+    let header = SegmentHeader::parse(&file).unwrap();
     assert_eq!(
-        (header.form.version, header.seq, header.form.salt),
+        (header.format.version, header.seq, header.format.salt),
         (1, 3, 0x1122_3344_5566_7788)
     );
-    let found = record::read(&file, header.len(), header.form).unwrap();
-    let Mark { batch, last, copy, nth } = found.mark;
+    let found = record::parse(&file, header.len(), header.format).unwrap();
+    let RecordMeta {
+        batch,
+        last,
+        copy,
+        group_seq,
+    } = found.meta;
     assert_eq!(
-        (found.group, found.kind, batch, last, copy, nth),
-        (7, Kind::Entry, 9, true, false, 0)
+        (found.group, found.kind, batch, last, copy, group_seq),
+        (7, RecordKind::Entry, 9, true, false, 0)
     );
-    assert_eq!(&file[found.from..found.to], b"\x02\x01\0\0\0\0\0\0lamp");
+    assert_eq!(
+        &file[found.payload_start..found.payload_end],
+        b"\x02\x01\0\0\0\0\0\0lamp"
+    );
     let mut again = Vec::new();
-    entry(7, 0x0102, b"lamp").write(&mut again, 32, header.form, found.mark);
+    entry(7, 0x0102, b"lamp").encode(&mut again, 32, header.format, found.meta);
     assert_eq!(again, file[32..], "a segment of format 1 is sealed in format 1");
 }

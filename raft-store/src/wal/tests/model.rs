@@ -1,115 +1,117 @@
 //! A reference model of the WAL: a list of records, and each group's state after the first `k` of them.
 
-use crate::wal::{Kind, Record};
+use crate::wal::{RecordKind, WalRecord};
 use rand::{Rng, RngExt};
 use std::collections::BTreeMap;
 
 /// One group's state as the WAL stores it.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(super) struct GroupState {
-    pub(super) born: Option<Vec<u8>>,
+pub(super) struct ModelGroup {
+    pub(super) replica_id: Option<Vec<u8>>,
     pub(super) vote: Option<Vec<u8>>,
     pub(super) commit: Option<Vec<u8>>,
     pub(super) purge: Option<Vec<u8>>,
     pub(super) entries: BTreeMap<u64, Vec<u8>>,
     /// Recovery reported the group as corrupt.
-    pub(super) hurt: bool,
+    pub(super) corrupt: bool,
 }
 
 /// Prints checksums instead of payloads, for brevity.
-impl std::fmt::Debug for GroupState {
+impl std::fmt::Debug for ModelGroup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let short = |payload: &Option<Vec<u8>>| payload.as_ref().map(|p| crc32c::crc32c(p));
-        let (born, vote, commit) = (short(&self.born), short(&self.vote), short(&self.commit));
+        let (replica_id, vote, commit) = (short(&self.replica_id), short(&self.vote), short(&self.commit));
         let purge = self
             .purge
             .as_ref()
             .map(|p| u64::from_le_bytes(*p.first_chunk().unwrap()));
         write!(
             f,
-            "born {born:?} vote {vote:?} commit {commit:?} purge {purge:?} hurt {} entries",
-            self.hurt
+            "born {replica_id:?} vote {vote:?} commit {commit:?} purge {purge:?} hurt {} entries",
+            self.corrupt
         )?;
         let mut entries = self.entries.iter();
         entries.try_for_each(|(i, p)| write!(f, " {i}:{:x}", crc32c::crc32c(p)))
     }
 }
 
-pub(super) type State = BTreeMap<u32, GroupState>;
+pub(super) type ModelState = BTreeMap<u32, ModelGroup>;
 
 /// Applies one record to `state`.
-pub(super) fn say(state: &mut State, group: u32, kind: Kind, payload: &[u8]) {
+pub(super) fn apply(state: &mut ModelState, group: u32, kind: RecordKind, payload: &[u8]) {
     let of = state.entry(group).or_default();
     let index = payload.first_chunk::<8>().map_or(0, |b| u64::from_le_bytes(*b));
     match kind {
-        Kind::Born => {
-            if of.born.as_ref().is_some_and(|born| born != payload) {
-                *of = GroupState::default();
+        RecordKind::ReplicaCreated => {
+            if of.replica_id.as_ref().is_some_and(|replica_id| replica_id != payload) {
+                *of = ModelGroup::default();
             }
-            of.born = Some(payload.to_vec());
+            of.replica_id = Some(payload.to_vec());
         }
-        Kind::Vote => of.vote = Some(payload.to_vec()),
-        Kind::Commit => of.commit = Some(payload.to_vec()),
-        Kind::Purge => {
+        RecordKind::Vote => of.vote = Some(payload.to_vec()),
+        RecordKind::Commit => of.commit = Some(payload.to_vec()),
+        RecordKind::Purge => {
             of.purge = Some(payload.to_vec());
             of.entries.retain(|i, _| *i > index);
         }
-        Kind::Truncate => of.entries.retain(|i, _| *i < index),
-        Kind::Entry => drop(of.entries.insert(index, payload.to_vec())),
-        Kind::Hurt => of.hurt = true,
-        Kind::Seal | Kind::Cut | Kind::Tally => {}
+        RecordKind::Truncate => of.entries.retain(|i, _| *i < index),
+        RecordKind::Entry => drop(of.entries.insert(index, payload.to_vec())),
+        RecordKind::Corrupt => of.corrupt = true,
+        RecordKind::Footer | RecordKind::TornTail | RecordKind::Tally => {}
     }
 }
 
-pub(super) fn say_record(state: &mut State, record: &Record) {
+pub(super) fn apply_record(state: &mut ModelState, record: &WalRecord) {
     let payload = [&record.prefix[..], &record.body[..]].concat();
-    say(state, record.group, record.kind, &payload);
+    apply(state, record.group, record.kind, &payload);
 }
 
 /// The records submitted to the WAL, and how many of them were acknowledged.
 #[derive(Clone, Default)]
-pub(super) struct Model {
-    base: State,
-    said: Vec<Record>,
+pub(super) struct WalModel {
+    base: ModelState,
+    submitted: Vec<WalRecord>,
     acked: usize,
 }
 
-impl Model {
+impl WalModel {
     /// Starts a model from a recovered state.
-    pub(super) fn from(base: State) -> Model {
-        Model {
+    pub(super) fn from(base: ModelState) -> WalModel {
+        WalModel {
             base,
-            ..Model::default()
+            ..WalModel::default()
         }
     }
 
-    pub(super) fn say(&mut self, records: impl IntoIterator<Item = Record>) {
-        self.said.extend(records);
+    pub(super) fn submit(&mut self, records: impl IntoIterator<Item = WalRecord>) {
+        self.submitted.extend(records);
     }
 
     pub(super) fn ack(&mut self) {
-        self.acked = self.said.len();
+        self.acked = self.submitted.len();
     }
 
-    pub(super) fn after(&self, k: usize) -> State {
+    pub(super) fn after(&self, k: usize) -> ModelState {
         let mut state = self.base.clone();
-        self.said[..k].iter().for_each(|record| say_record(&mut state, record));
+        self.submitted[..k]
+            .iter()
+            .for_each(|record| apply_record(&mut state, record));
         state
     }
 
-    pub(super) fn acknowledged(&self) -> State {
+    pub(super) fn acknowledged(&self) -> ModelState {
         self.after(self.acked)
     }
 
     /// Asserts that `found` is the state after some prefix of the submitted records, and that this prefix includes all
     /// acknowledged ones.
-    pub(super) fn check(&self, found: &State, what: &str) {
+    pub(super) fn check(&self, found: &ModelState, what: &str) {
         let mut state = self.acknowledged();
         if state == *found {
             return;
         }
-        for record in &self.said[self.acked..] {
-            say_record(&mut state, record);
+        for record in &self.submitted[self.acked..] {
+            apply_record(&mut state, record);
             if state == *found {
                 return;
             }
@@ -124,22 +126,25 @@ impl Model {
 }
 
 /// Generates random, valid Raft log operations for a few groups.
-pub(super) struct Script {
-    pub(super) state: State,
-    lives: u64,
+pub(super) struct OpGenerator {
+    pub(super) state: ModelState,
+    replicas_created: u64,
 }
 
-impl Script {
-    pub(super) fn new(state: State) -> Script {
-        Script { state, lives: 0 }
+impl OpGenerator {
+    pub(super) fn new(state: ModelState) -> OpGenerator {
+        OpGenerator {
+            state,
+            replicas_created: 0,
+        }
     }
 
-    fn record(group: u32, kind: Kind, payload: Vec<u8>) -> Record {
-        Record::new(group, kind, payload, bytes::Bytes::new())
+    fn record(group: u32, kind: RecordKind, payload: Vec<u8>) -> WalRecord {
+        WalRecord::new(group, kind, payload, bytes::Bytes::new())
     }
 
     /// Returns a random group's next records, and the group's id if they rewrite all its live entries.
-    pub(super) fn next(&mut self, rng: &mut impl Rng, groups: u32) -> (Vec<Record>, Option<u32>) {
+    pub(super) fn next(&mut self, rng: &mut impl Rng, groups: u32) -> (Vec<WalRecord>, Option<u32>) {
         let group = rng.random_range(0..groups);
         let of = self.state.entry(group).or_default().clone();
         let purged = of
@@ -152,7 +157,7 @@ impl Script {
         let mut rewrite = None;
         let roll = rng.random_range(0..100);
         let records = match roll {
-            _ if of.born.is_none() => vec![Self::record(group, Kind::Born, word(1))],
+            _ if of.replica_id.is_none() => vec![Self::record(group, RecordKind::ReplicaCreated, word(1))],
             0..=54 => {
                 let n = rng.random_range(1..5);
                 let entries = (end..end + n).map(|i| {
@@ -162,34 +167,42 @@ impl Script {
                         rng.random_range(0..150)
                     };
                     let fill: u8 = rng.random();
-                    Self::record(group, Kind::Entry, [word(i), vec![fill; len]].concat())
+                    Self::record(group, RecordKind::Entry, [word(i), vec![fill; len]].concat())
                 });
                 entries.collect()
             }
-            55..=64 => vec![Self::record(group, Kind::Vote, word(rng.random()))],
-            65..=69 if end > first => vec![Self::record(group, Kind::Truncate, word(rng.random_range(first..end)))],
+            55..=64 => vec![Self::record(group, RecordKind::Vote, word(rng.random()))],
+            65..=69 if end > first => vec![Self::record(
+                group,
+                RecordKind::Truncate,
+                word(rng.random_range(first..end)),
+            )],
             70..=84 if end > first => {
-                vec![Self::record(group, Kind::Purge, word(rng.random_range(first..end)))]
+                vec![Self::record(
+                    group,
+                    RecordKind::Purge,
+                    word(rng.random_range(first..end)),
+                )]
             }
-            85..=86 => vec![Self::record(group, Kind::Purge, word(end + 10))],
+            85..=86 => vec![Self::record(group, RecordKind::Purge, word(end + 10))],
             87..=94 => {
                 rewrite = Some(group);
                 of.entries
                     .values()
-                    .map(|payload| Self::record(group, Kind::Entry, payload.clone()))
+                    .map(|payload| Self::record(group, RecordKind::Entry, payload.clone()))
                     .collect()
             }
             95 => {
-                self.lives += 1;
+                self.replicas_created += 1;
                 vec![Self::record(
                     group,
-                    Kind::Born,
-                    word(1000 + self.lives * 7 + rng.random_range(0..7u64)),
+                    RecordKind::ReplicaCreated,
+                    word(1000 + self.replicas_created * 7 + rng.random_range(0..7u64)),
                 )]
             }
-            _ => vec![Self::record(group, Kind::Commit, word(rng.random()))],
+            _ => vec![Self::record(group, RecordKind::Commit, word(rng.random()))],
         };
-        records.iter().for_each(|record| say_record(&mut self.state, record));
+        records.iter().for_each(|record| apply_record(&mut self.state, record));
         (records, rewrite)
     }
 }

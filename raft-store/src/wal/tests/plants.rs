@@ -5,8 +5,8 @@
 //!
 //! Injected bugs are thread-local, so the WAL's background threads are not covered.
 
-use super::{a_record_is_one_only_in_its_place, crash, losses};
-use crate::wal::plant::{Plant, plant};
+use super::{crash, losses, record_is_valid_only_at_its_own_offset_and_segment};
+use crate::wal::plant::{WalMutant, enable};
 use std::{
     collections::BTreeSet,
     panic::{UnwindSafe, catch_unwind},
@@ -17,26 +17,26 @@ fn crashes() {
     (0..400).for_each(crash::run);
 }
 
-fn caught(mistake: Plant, by: impl FnOnce() + UnwindSafe) {
-    plant(Some(mistake));
+fn assert_caught(mutant: WalMutant, by: impl FnOnce() + UnwindSafe) {
+    enable(Some(mutant));
     let passed = catch_unwind(by);
-    plant(None);
-    assert!(passed.is_err(), "{mistake:?} went unnoticed");
+    enable(None);
+    assert!(passed.is_err(), "{mutant:?} went unnoticed");
 }
 
-macro_rules! plants {
+macro_rules! mutant_tests {
     ($($name:ident: $plant:ident, by $check:expr;)*) => {
         $(#[test]
         fn $name() {
-            caught(Plant::$plant, $check);
+            assert_caught(WalMutant::$plant, $check);
         })*
 
-        const PLANTED: &[Plant] = &[$(Plant::$plant),*];
+        const PLANTED: &[WalMutant] = &[$(WalMutant::$plant),*];
 
-        /// The exhaustive match fails to compile if a `Plant` has no row.
+        /// The exhaustive match fails to compile if a `WalMutant` has no row.
         #[test]
         fn each_mistake_has_one_row() {
-            let row = |plant| match plant { $(Plant::$plant => stringify!($name),)* };
+            let row = |plant| match plant { $(WalMutant::$plant => stringify!($name),)* };
             let names: BTreeSet<&str> = PLANTED.iter().map(|plant| row(*plant)).collect();
             assert_eq!(names.len(), PLANTED.len());
             assert!(names.len() >= 13);
@@ -44,23 +44,23 @@ macro_rules! plants {
     };
 }
 
-plants! {
-    acknowledged_before_its_fsync: AckUnsynced, by crashes;
-    acknowledged_before_it_is_written: AckUnwritten, by crashes;
-    a_failed_fsync_tried_again: RetriedSync, by crashes;
-    a_new_name_not_synced: NameUnsynced, by crashes;
-    a_header_not_synced: HeaderUnsynced, by crashes;
-    sealed_before_the_next_is_there: SealedFirst, by crashes;
-    a_checkpoint_without_votes: VotesForgotten, by crashes;
-    a_segment_dropped_that_is_needed: DroppedPinned, by crashes;
-    a_rewrite_that_frees_its_own_segment: RewroteTooFar, by crashes;
-    a_purge_that_frees_one_too_many: PurgedTooFar, by crashes;
-    a_truncation_out_of_the_book: TruncationUnbooked, by crashes;
-    a_cut_that_leaves_the_pieces: CutKeptPieces, by losses::what_was_cut_never_comes_back;
-    damage_taken_for_a_torn_end: DamageTakenForTorn, by losses::a_vote_lost_between_others_is_noticed;
-    a_checksum_without_the_place: PlaceUncovered, by a_record_is_one_only_in_its_place;
-    a_checksum_without_the_salt: SaltUncovered, by a_record_is_one_only_in_its_place;
-    a_gap_that_hurts_nobody: GapsIgnored, by losses::a_vote_lost_between_others_is_noticed;
-    a_loss_that_nothing_proves: LossUnproved, by losses::damage_that_no_tally_follows_is_refused;
-    a_hurt_that_is_forgotten: HurtForgotten, by losses::who_is_hurt_stays_so_when_the_damaged_segment_is_gone;
+mutant_tests! {
+    acknowledged_before_its_fsync: AckBeforeFsync, by crashes;
+    acknowledged_before_it_is_written: AckBeforeWrite, by crashes;
+    a_failed_fsync_tried_again: FsyncRetried, by crashes;
+    a_new_name_not_synced: DirectoryNotSynced, by crashes;
+    a_header_not_synced: HeaderNotSynced, by crashes;
+    sealed_before_the_next_is_there: FooterBeforeNextSegment, by crashes;
+    a_checkpoint_without_votes: CheckpointOmitsVotes, by crashes;
+    a_segment_dropped_that_is_needed: PinnedSegmentDeleted, by crashes;
+    a_rewrite_that_frees_its_own_segment: RewriteUnpinsOwnSegment, by crashes;
+    a_purge_that_frees_one_too_many: PurgeOffByOne, by crashes;
+    a_truncation_out_of_the_book: TruncationNotIndexed, by crashes;
+    a_cut_that_leaves_the_pieces: TornTailNotZeroed, by losses::truncated_records_never_reappear;
+    damage_taken_for_a_torn_end: CorruptionTreatedAsTorn, by losses::lost_vote_is_detected_by_sequence_gap;
+    a_checksum_without_the_place: ChecksumOmitsOffset, by record_is_valid_only_at_its_own_offset_and_segment;
+    a_checksum_without_the_salt: ChecksumOmitsSalt, by record_is_valid_only_at_its_own_offset_and_segment;
+    a_gap_that_hurts_nobody: GapsIgnored, by losses::lost_vote_is_detected_by_sequence_gap;
+    a_loss_that_nothing_proves: UnattributedLossIgnored, by losses::corruption_after_the_last_tally_is_refused;
+    a_hurt_that_is_forgotten: CorruptionNotRecorded, by losses::corrupt_flag_outlives_the_corrupt_segment;
 }

@@ -5,11 +5,11 @@
 
 use super::{
     crash::open,
-    damage::{GROUPS, grown_in},
+    damage::{GROUPS, build_wal_with},
 };
 use crate::wal::{
-    inspect::{self, Verdict},
-    sim_disk::SimDisk,
+    inspect::{self, WalVerdict},
+    sim_disk::FaultyDisk,
 };
 use std::{
     collections::BTreeMap,
@@ -27,13 +27,19 @@ fn put(dir: &Path, files: &[(PathBuf, Vec<u8>)]) {
 }
 
 /// Counts each shard's verdict in `seen`, and asserts that none is better than the result of recovery.
-fn check(dir: &Path, disk: &SimDisk, state: &super::model::State, seen: &mut BTreeMap<Verdict, usize>, what: &str) {
+fn check(
+    dir: &Path,
+    disk: &FaultyDisk,
+    state: &super::model::ModelState,
+    seen: &mut BTreeMap<WalVerdict, usize>,
+    what: &str,
+) {
     let report = inspect::read(dir).unwrap_or_else(|error| panic!("{what}: {error}"));
-    let found = open(&disk.kill()).map(|(_, found)| found);
+    let found = open(&disk.after_process_crash()).map(|(_, found)| found);
     for group in 0..GROUPS {
-        let verdict = report.verdict(Some(group)).unwrap_or(Verdict::Damaged);
+        let verdict = report.verdict(Some(group)).unwrap_or(WalVerdict::Damaged);
         *seen.entry(verdict).or_default() += 1;
-        if verdict == Verdict::Damaged {
+        if verdict == WalVerdict::Damaged {
             continue;
         }
         let found = found
@@ -41,10 +47,10 @@ fn check(dir: &Path, disk: &SimDisk, state: &super::model::State, seen: &mut BTr
             .unwrap_or_else(|error| panic!("{what}: group {group} is {verdict:?}, and the log doesn't open: {error}"));
         let has = found.get(&group);
         assert!(
-            !has.is_some_and(|of| of.hurt),
+            !has.is_some_and(|of| of.corrupt),
             "{what}: group {group} is {verdict:?}, and hurt"
         );
-        if verdict == Verdict::Sound {
+        if verdict == WalVerdict::Sound {
             assert_eq!(has, state.get(&group), "{what}: group {group} is called sound");
         }
     }
@@ -56,21 +62,21 @@ fn check(dir: &Path, disk: &SimDisk, state: &super::model::State, seen: &mut BTr
 }
 
 #[test]
-fn a_shard_is_called_sound_only_if_it_lost_nothing() {
-    let log = grown_in(11, 7, true, 1800);
+fn shard_is_reported_sound_only_if_it_lost_nothing() {
+    let log = build_wal_with(11, 7, true, 1800);
     let files = log.disk.segments();
     let dir = tempfile::tempdir().unwrap();
     put(dir.path(), &files);
     let mut seen = BTreeMap::new();
     check(dir.path(), &log.disk, &log.state, &mut seen, "whole");
-    assert_eq!(seen.keys().collect::<Vec<_>>(), [&Verdict::Sound]);
+    assert_eq!(seen.keys().collect::<Vec<_>>(), [&WalVerdict::Sound]);
     for (path, file) in &files {
         let used = file.iter().rposition(|byte| *byte != 0).unwrap() + 9;
         for at in (0..used.min(file.len())).step_by(3) {
             let mut flipped = file.clone();
             flipped[at] ^= 1 << (at % 8);
-            let disk = log.disk.kill();
-            disk.spoil(path, flipped.clone());
+            let disk = log.disk.after_process_crash();
+            disk.overwrite(path, flipped.clone());
             put(dir.path(), &[(path.clone(), flipped)]);
             check(
                 dir.path(),
@@ -83,7 +89,7 @@ fn a_shard_is_called_sound_only_if_it_lost_nothing() {
         put(dir.path(), &[(path.clone(), file.clone())]);
     }
     let of = |verdict| seen.get(&verdict).copied().unwrap_or(0);
-    let (sound, torn, damaged) = (of(Verdict::Sound), of(Verdict::Torn), of(Verdict::Damaged));
+    let (sound, torn, damaged) = (of(WalVerdict::Sound), of(WalVerdict::Torn), of(WalVerdict::Damaged));
     assert!(
         sound > 500 && torn > 20 && damaged > 200,
         "{sound} sound, {torn} torn, {damaged} damaged"
@@ -91,19 +97,19 @@ fn a_shard_is_called_sound_only_if_it_lost_nothing() {
 }
 
 #[test]
-fn a_missing_file_leaves_no_log_sound() {
-    let log = grown_in(41, 60, true, 8192);
+fn missing_segment_is_reported_as_damaged() {
+    let log = build_wal_with(41, 60, true, 8192);
     let files = log.disk.segments();
     let dir = tempfile::tempdir().unwrap();
     for (path, file) in &files {
         put(dir.path(), &files);
         std::fs::remove_file(dir.path().join(name(path))).unwrap();
-        let disk = log.disk.kill();
-        disk.lose(path);
+        let disk = log.disk.after_process_crash();
+        disk.delete_file(path);
         let what = format!("without {}", path.display());
         check(dir.path(), &disk, &log.state, &mut BTreeMap::new(), &what);
         let verdict = inspect::read(dir.path()).unwrap().verdict(None);
-        assert_eq!(verdict, Some(Verdict::Damaged), "{what}");
+        assert_eq!(verdict, Some(WalVerdict::Damaged), "{what}");
         put(dir.path(), &[(path.clone(), file.clone())]);
     }
 }

@@ -4,7 +4,7 @@
 //! `ca` makes TLS mandatory. Public CAs are not trusted by default: the driver addresses nodes by IP, so certificates
 //! must name those addresses, and no public CA certifies a private one.
 
-use crate::Failed;
+use crate::ArchiveError;
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, pem::PemObject},
@@ -61,7 +61,7 @@ pub(super) fn parse(url: &str) -> Option<CqlAddress> {
 }
 
 /// A TLS configuration that trusts only the CAs in a PEM file.
-pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, Failed> {
+pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, ArchiveError> {
     let config = || -> Result<ClientConfig, Box<dyn Error>> {
         let mut roots = RootCertStore::empty();
         for authority in CertificateDer::pem_file_iter(ca)? {
@@ -76,7 +76,7 @@ pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, Failed> {
     };
     config()
         .map(Arc::new)
-        .map_err(|error| Failed(format!("ca={ca}: {error}")))
+        .map_err(|error| ArchiveError(format!("ca={ca}: {error}")))
 }
 
 #[cfg(test)]

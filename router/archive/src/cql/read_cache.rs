@@ -14,7 +14,7 @@
 //! at most doubles the load on the database.
 
 use super::{buckets::TRANSIENT_LISTS, invalidation::Version};
-use crate::{Entry, Place};
+use crate::{Cursor, ListEntry};
 use parking_lot::Mutex;
 use quick_cache::{Weighter, sync::Cache};
 use std::{
@@ -45,7 +45,7 @@ const BODY_BYTES: usize = 1_000;
 #[derive(Debug)]
 struct RecentRows {
     version: u64,
-    rows: Vec<Entry>,
+    rows: Vec<ListEntry>,
     /// Whether `rows` reaches all the way to `Head::rows`.
     is_complete: bool,
 }
@@ -67,19 +67,19 @@ pub(super) struct Head {
     /// All of `rows` are older than this Unix time.
     pub(super) before_ms: u64,
     /// Contiguous rows, newest first.
-    rows: Arc<[Entry]>,
+    rows: Arc<[ListEntry]>,
     /// Whether `rows` reaches the end of the list.
     pub(super) is_complete: bool,
 }
 
 /// Whether a row sorts after a cursor.
-fn is_after(entry: &Entry, (at_ms, id): &Place) -> bool {
+fn is_after(entry: &ListEntry, (at_ms, id): &Cursor) -> bool {
     (entry.at_ms, id.as_str()) < (*at_ms, &*entry.auction)
 }
 
 impl Head {
     /// Builds a head from the result of a query for the newest `limit` rows.
-    pub(super) fn new(rows: &[Entry], limit: usize, version: Version, now_ms: u64) -> Head {
+    pub(super) fn new(rows: &[ListEntry], limit: usize, version: Version, now_ms: u64) -> Head {
         let before_ms = now_ms.saturating_sub(LATE_MS).max(1);
         let old = rows.partition_point(|entry| entry.at_ms >= before_ms);
         Head {
@@ -96,7 +96,7 @@ impl Head {
     }
 
     /// The first `count` recent rows, or all if there are fewer. `None` unless they are cached at this version.
-    pub(super) fn recent(&self, version: Version, count: usize) -> Option<&[Entry]> {
+    pub(super) fn recent(&self, version: Version, count: usize) -> Option<&[ListEntry]> {
         let recent = self.recent.as_ref().filter(|recent| recent.version == version.number)?;
         recent
             .rows
@@ -105,7 +105,7 @@ impl Head {
     }
 
     /// A copy with these recent rows, from a query for `limit` of them.
-    pub(super) fn with_recent(&self, rows: &[Entry], limit: usize, version: Version) -> Head {
+    pub(super) fn with_recent(&self, rows: &[ListEntry], limit: usize, version: Version) -> Head {
         let recent = RecentRows {
             version: version.number,
             rows: rows.to_vec(),
@@ -118,12 +118,12 @@ impl Head {
     }
 
     /// The cursor just before the head's first row.
-    pub(super) fn start(&self) -> Place {
+    pub(super) fn start(&self) -> Cursor {
         (self.before_ms - 1, String::new())
     }
 
     /// Up to `count` cached rows after a cursor.
-    pub(super) fn rows_after(&self, after: Option<&Place>, count: usize) -> &[Entry] {
+    pub(super) fn rows_after(&self, after: Option<&Cursor>, count: usize) -> &[ListEntry] {
         let from = after.map_or(0, |place| self.rows.partition_point(|entry| !is_after(entry, place)));
         let cached = &self.rows[from..];
         &cached[..cached.len().min(count)]
@@ -131,9 +131,9 @@ impl Head {
 
     /// A copy extended by `more`, the result of a query for `limit` rows after `last`. `None` if they are not
     /// contiguous with the head or do not fit.
-    pub(super) fn extended(&self, last: &Place, more: &[Entry], limit: usize) -> Option<Head> {
+    pub(super) fn extended(&self, last: &Cursor, more: &[ListEntry], limit: usize) -> Option<Head> {
         let follows = match self.rows.last() {
-            Some(entry) => entry.place() == *last,
+            Some(entry) => entry.cursor() == *last,
             None => *last == self.start(),
         };
         let fits = self.rows.len() + more.len() <= ROWS_MAX;
@@ -230,12 +230,12 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn rows(ids: std::ops::Range<u64>) -> Vec<Entry> {
+    fn rows(ids: std::ops::Range<u64>) -> Vec<ListEntry> {
         // Two rows per timestamp.
-        let row = |n: u64| Entry {
+        let row = |n: u64| ListEntry {
             at_ms: 1_000_000 - n / 2,
             auction: format!("a{n:03}").into(),
-            told: "".into(),
+            search_fields: "".into(),
         };
         ids.map(row).collect()
     }
@@ -251,11 +251,11 @@ mod tests {
         // The first four rows are too recent for the head.
         let head = Head::new(&all[..10], 10, version(1), 999_999 + LATE_MS);
         assert_eq!((head.rows_after(None, 9), head.is_complete), (&all[4..10], false));
-        assert_eq!(head.rows_after(Some(&all[6].place()), 2), &all[7..9]);
-        assert!(head.rows_after(Some(&all[15].place()), 2).is_empty());
+        assert_eq!(head.rows_after(Some(&all[6].cursor()), 2), &all[7..9]);
+        assert!(head.rows_after(Some(&all[15].cursor()), 2).is_empty());
 
-        let last = all[9].place();
-        assert!(head.extended(&all[10].place(), &all[11..], 9).is_none(), "a gap");
+        let last = all[9].cursor();
+        assert!(head.extended(&all[10].cursor(), &all[11..], 9).is_none(), "a gap");
         assert!(
             head.extended(&last, &rows(10..2_010), ROWS_MAX).is_none(),
             "too many rows"
@@ -321,7 +321,7 @@ mod tests {
         // Three rows were returned. Query limit, current version, rows requested, rows served.
         for (limit, now, count, cached) in [(3, 1, 2, Some(2)), (3, 1, 4, None), (4, 1, 9, Some(3)), (4, 2, 2, None)] {
             let head = Head::new(&[], 1, version(0), 0).with_recent(&rows(0..3), limit, version(1));
-            assert_eq!(head.recent(version(now), count).map(<[Entry]>::len), cached);
+            assert_eq!(head.recent(version(now), count).map(<[ListEntry]>::len), cached);
         }
     }
 }

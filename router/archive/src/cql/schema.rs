@@ -5,7 +5,7 @@
 //! startup and not by a later query error. Existing objects are not created again, so a role with only read and write
 //! permissions is enough afterwards.
 
-use crate::{Failed, failed};
+use crate::{ArchiveError, failed};
 use scylla::client::session::Session;
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const STEPS: &str = include_str!("../schema.cql");
 const CREATE_STEPS_TABLE: &str = "CREATE TABLE IF NOT EXISTS steps (step int PRIMARY KEY, statement text)";
 
 /// Creates the keyspace if necessary, selects it and migrates it.
-pub(super) async fn open(session: &Session, keyspace: &str, replicas: u32) -> Result<(), Failed> {
+pub(super) async fn open(session: &Session, keyspace: &str, replicas: u32) -> Result<(), ArchiveError> {
     if session.get_cluster_state().get_keyspace(keyspace).is_none() {
         let create = format!(
             "CREATE KEYSPACE IF NOT EXISTS {keyspace} WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {replicas}}}"
@@ -33,7 +33,7 @@ fn steps() -> Vec<String> {
 }
 
 /// Applies the steps that the current keyspace lacks.
-async fn migrate(session: &Session, keyspace: &str, steps: &[String]) -> Result<(), Failed> {
+async fn migrate(session: &Session, keyspace: &str, steps: &[String]) -> Result<(), ArchiveError> {
     let known = session.get_cluster_state();
     let known = known.get_keyspace(keyspace);
     let has_steps_table = known.is_some_and(|known| known.tables.contains_key("steps"));
@@ -51,7 +51,7 @@ async fn migrate(session: &Session, keyspace: &str, steps: &[String]) -> Result<
                 let message = format!(
                     "step {number} of this keyspace's schema differs from this build's: use a dedicated keyspace"
                 );
-                return Err(Failed(message));
+                return Err(ArchiveError(message));
             }
             None => {
                 session.query_unpaged(step.as_str(), ()).await.map_err(failed)?;

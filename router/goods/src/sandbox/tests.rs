@@ -18,7 +18,12 @@ use std::{
 };
 
 /// Runs a program in the sandbox. Returns its result and its stdout lines.
-async fn run_sandboxed(dir: &Path, limits: Limits, program: &str, args: &[&str]) -> (Result<(), Failed>, Vec<String>) {
+async fn run_sandboxed(
+    dir: &Path,
+    limits: Limits,
+    program: &str,
+    args: &[&str],
+) -> (Result<(), ProcessError>, Vec<String>) {
     let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
     let mut lines = Vec::new();
     let on_line = |line: &str| lines.push(line.to_owned());
@@ -74,10 +79,10 @@ while True: print('so far so good', flush=True); time.sleep(0.01)
 #[tokio::test]
 async fn each_limit_is_enforced_and_classified() {
     let ample = Limits::with_cpu_s(60);
-    let (too_large, damaged) = (Failed::permanent("too_large"), Failed::permanent("damaged"));
-    let transient = Failed {
-        why: "trouble".into(),
-        for_good: false,
+    let (too_large, damaged) = (ProcessError::permanent("too_large"), ProcessError::permanent("damaged"));
+    let transient = ProcessError {
+        code: "trouble".into(),
+        permanent: false,
     };
     let endless = ["-nostdin", "-v", "error", "-f", "lavfi", "-i", "nullsrc=s=1920x1080"];
     let burn_cpu = [&endless[..], &["-vf", "noise=alls=9", "-f", "null", "-"]].concat();
@@ -144,7 +149,7 @@ async fn each_limit_is_enforced_and_classified() {
 #[test]
 fn being_killed_at_shutdown_is_transient() {
     let stopped = ExitStatus::from_raw(libc::SIGTERM);
-    assert!(!classify_failure("ffmpeg", stopped, String::new()).for_good);
+    assert!(!classify_failure("ffmpeg", stopped, String::new()).permanent);
 }
 
 /// Prints each operation that succeeds: new processes, uncharged memory, files that evade measuring or deletion, and
@@ -260,7 +265,7 @@ async fn no_packet_leaves_the_sandbox() {
         let (result, _) = run_sandboxed(dir.path(), Limits::with_cpu_s(20), program, &args).await;
         assert_eq!(
             (result, counter.take_count()),
-            (Err(Failed::permanent("damaged")), 0),
+            (Err(ProcessError::permanent("damaged")), 0),
             "{what}"
         );
     }
@@ -303,7 +308,7 @@ async fn only_regular_output_files_are_read() {
     for name in ["folder", "link", "endless", "huge", "none"] {
         assert_eq!(
             read_output(&at(name)).await,
-            Err(Failed::permanent("damaged")),
+            Err(ProcessError::permanent("damaged")),
             "{name}"
         );
     }

@@ -344,14 +344,14 @@ fn assert_clean(dir: &std::path::Path, what: &str) {
     }
 }
 
-async fn check(kind: Kind, table: Vec<Case>) {
+async fn check(kind: MediaKind, table: Vec<Case>) {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
     for (n, (what, bytes, expected)) in table.into_iter().enumerate() {
         let upload = format!("evil{n}");
         upload_file(&store, &upload, bytes).await;
-        let result = work(&store, &upload, "lot", kind, |_| {}).await;
-        let expected = expected.map_err(Failed::permanent);
+        let result = process(&store, &upload, "lot", kind, |_| {}).await;
+        let expected = expected.map_err(ProcessError::permanent);
         let size = result.as_ref().map(|info| (info.w, info.h, info.film_ms));
         assert_eq!(size, expected.as_ref().copied(), "{what}");
         if let Ok(info) = result {
@@ -366,9 +366,9 @@ async fn check(kind: Kind, table: Vec<Case>) {
 
 #[tokio::test]
 async fn malicious_files_are_rejected_or_sanitized() {
-    check(Kind::Picture, image_cases()).await;
-    check(Kind::Film, non_video_cases()).await;
-    check(Kind::Film, video_cases()).await;
+    check(MediaKind::Image, image_cases()).await;
+    check(MediaKind::Video, non_video_cases()).await;
+    check(MediaKind::Video, video_cases()).await;
 }
 
 /// Measures the peak of the bytes allocated on this thread.
@@ -394,5 +394,5 @@ async fn a_huge_edit_list_hits_the_cpu_limit() {
         ..sandbox::Limits::with_cpu_s(60)
     };
     let result = sandbox::run(dir.path(), limits, "ffmpeg", &read, |_| {}).await;
-    assert_eq!(result, Err(Failed::permanent("too_large")));
+    assert_eq!(result, Err(ProcessError::permanent("too_large")));
 }

@@ -1,6 +1,6 @@
 //! Validates the HLS files that ffmpeg wrote. They are untrusted, because the input may have compromised ffmpeg.
 
-use crate::{Failed, kind, sandbox::read_output};
+use crate::{ProcessError, content_type, sandbox::read_output};
 use std::path::Path;
 
 /// Maximum number of files. Ten minutes in three renditions take about 460.
@@ -10,15 +10,15 @@ const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 
 /// Returns the file names in upload order (the master playlist last) and the duration in seconds. The result holds only
 /// until the sandbox runs in this directory again.
-pub(super) async fn validate(out: &Path) -> Result<(Vec<String>, f64), Failed> {
+pub(super) async fn validate(out: &Path) -> Result<(Vec<String>, f64), ProcessError> {
     let names = list_files(out).await?;
     let seconds = check_playlists(out, &names).await?;
     Ok((names, seconds))
 }
 
 /// Lists the directory, failing on anything but segments and playlists.
-async fn list_files(out: &Path) -> Result<Vec<String>, Failed> {
-    let damaged = || Failed::permanent("damaged");
+async fn list_files(out: &Path) -> Result<Vec<String>, ProcessError> {
+    let damaged = || ProcessError::permanent("damaged");
     // The directory itself must not be a symlink.
     if !tokio::fs::symlink_metadata(out)
         .await
@@ -26,25 +26,25 @@ async fn list_files(out: &Path) -> Result<Vec<String>, Failed> {
     {
         return Err(damaged());
     }
-    let mut entries = tokio::fs::read_dir(out).await.map_err(Failed::transient)?;
+    let mut entries = tokio::fs::read_dir(out).await.map_err(ProcessError::transient)?;
     let mut names = Vec::new();
-    while let Some(entry) = entries.next_entry().await.map_err(Failed::transient)? {
+    while let Some(entry) = entries.next_entry().await.map_err(ProcessError::transient)? {
         let name = entry.file_name().into_string().map_err(|_| damaged())?;
-        if !matches!(kind(&name), SEGMENT | PLAYLIST) || names.len() == FILES_MAX {
+        if !matches!(content_type(&name), SEGMENT | PLAYLIST) || names.len() == FILES_MAX {
             return Err(damaged());
         }
         names.push(name);
     }
-    names.sort_by_key(|name| (kind(name) == PLAYLIST, name == "index.m3u8"));
+    names.sort_by_key(|name| (content_type(name) == PLAYLIST, name == "index.m3u8"));
     Ok(names)
 }
 
 /// Returns the longest playlist's duration in seconds. Fails if a playlist references anything but its sibling files,
 /// since that could direct viewers to any URL.
-async fn check_playlists(out: &Path, names: &[String]) -> Result<f64, Failed> {
-    let damaged = || Failed::permanent("damaged");
+async fn check_playlists(out: &Path, names: &[String]) -> Result<f64, ProcessError> {
+    let damaged = || ProcessError::permanent("damaged");
     let mut longest = 0.0_f64;
-    for name in names.iter().filter(|name| kind(name) == PLAYLIST) {
+    for name in names.iter().filter(|name| content_type(name) == PLAYLIST) {
         let playlist = read_output(&out.join(name)).await?;
         let playlist = std::str::from_utf8(&playlist).map_err(|_| damaged())?;
         let mut seconds = 0.0;
@@ -93,7 +93,11 @@ mod tests {
             std::fs::write(dir.path().join("0_0000.ts"), "G").unwrap();
             std::fs::write(dir.path().join(name), &text).unwrap();
             let duration = validate(dir.path()).await.map(|(_, seconds)| seconds);
-            assert_eq!(duration, expected.ok_or(Failed::permanent("damaged")), "{name}: {text}");
+            assert_eq!(
+                duration,
+                expected.ok_or(ProcessError::permanent("damaged")),
+                "{name}: {text}"
+            );
         }
     }
 }

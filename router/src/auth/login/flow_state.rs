@@ -26,7 +26,7 @@ pub(crate) struct LoginFlow {
     /// The account to link the identity to, if this flow links one.
     pub(crate) link: Option<Id>,
     /// The path to return to afterwards.
-    pub(crate) back: String,
+    pub(crate) return_path: String,
     /// The OAuth redirect URI.
     pub(crate) redirect: String,
     pub(crate) state: String,
@@ -69,7 +69,7 @@ impl LoginFlow {
         Some(LoginFlow {
             provider: provider.into(),
             link: parts.next().and_then(Id::parse),
-            back: String::from_utf8(URL_SAFE_NO_PAD.decode(back).ok()?).ok()?,
+            return_path: String::from_utf8(URL_SAFE_NO_PAD.decode(back).ok()?).ok()?,
             redirect: redirect.into(),
             state: verified.derive("state"),
             nonce: verified.derive("nonce"),

@@ -22,7 +22,7 @@ use crate::{
 };
 use auction::{
     Id,
-    people::{Link, Person, Wish},
+    people::{Account, AccountOp, LinkOp},
 };
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -168,13 +168,16 @@ pub(crate) async fn callback(
         return Ok(failed(
             &id,
             "/",
-            &LoginError::Unproven("the flow cookie is missing or expired"),
+            &LoginError::Invalid("the flow cookie is missing or expired"),
             &base,
         ));
     };
     Ok(match finish_login(&state, entry, &flow, &params, &headers).await {
         Ok(fragment) => {
-            let mut response = see_other(&format!("{}#{fragment}", flow.back), Some(&flow_cookie(&base, "", 0)));
+            let mut response = see_other(
+                &format!("{}#{fragment}", flow.return_path),
+                Some(&flow_cookie(&base, "", 0)),
+            );
             let tail = &fragment[fragment.len().saturating_sub(ARRIVED_TAIL)..];
             let secure = secure(&base);
             let arrived = format!("{ARRIVED}={tail}; Path=/; Max-Age={ARRIVED_S}; SameSite=Lax{secure}");
@@ -183,7 +186,7 @@ pub(crate) async fn callback(
             }
             response
         }
-        Err(failure) => failed(&id, &flow.back, &failure, &base),
+        Err(failure) => failed(&id, &flow.return_path, &failure, &base),
     })
 }
 
@@ -196,20 +199,20 @@ async fn finish_login(
     headers: &HeaderMap,
 ) -> Result<String, LoginError> {
     if params.state.as_deref() != Some(&flow.state) {
-        return Err(LoginError::Unproven("state mismatch"));
+        return Err(LoginError::Invalid("state mismatch"));
     }
     if let Some(error) = &params.error {
         let message: String = error.chars().filter(char::is_ascii_graphic).take(64).collect();
         return Err(LoginError::Denied(message));
     }
-    let code = params.code.as_deref().ok_or(LoginError::Unproven("no code"))?;
+    let code = params.code.as_deref().ok_or(LoginError::Invalid("no code"))?;
     let verified = entry.provider.exchange_code(flow, code, params.iss.as_deref()).await?;
     if let Some(account) = &flow.link {
         let proof = link::proof(&state.signer, account, &verified, wall_ms());
         return Ok(format!("linked={proof}"));
     }
     let key = sign_in(state, verified, device(headers)).await?;
-    tracing::info!(person = %key.person, provider = entry.id, "signed in");
+    tracing::info!(person = %key.account, provider = entry.id, "signed in");
     Ok(format!("signed-in={}", key.encode(&state.signer)))
 }
 
@@ -219,10 +222,10 @@ async fn sign_in(
     verified: VerifiedIdentity,
     device: String,
 ) -> Result<RefreshToken, LoginError> {
-    let identity = verified.id().ok_or(LoginError::Unproven("no subject"))?;
+    let identity = verified.id().ok_or(LoginError::Invalid("no subject"))?;
     let session = Id::parse(&format!("s-{}", crate::accounts::guest::base32(rand::random(), 12)));
-    let session = session.ok_or(LoginError::Unproven("no session"))?;
-    let command = Wish::SignIn {
+    let session = session.ok_or(LoginError::Invalid("no session"))?;
+    let command = AccountOp::SignIn {
         name: verified
             .name
             .as_deref()
@@ -232,7 +235,7 @@ async fn sign_in(
         subject: verified.subject,
         session: session.clone(),
         device: device.clone(),
-        lasts_ms: state.options.session_ms,
+        idle_timeout_ms: state.options.session_ttl_ms,
     };
     let failed = |problem: Problem| match problem.code {
         "blocked" => LoginError::Denied("blocked here".into()),
@@ -243,27 +246,41 @@ async fn sign_in(
         .account_command(&identity, command.clone())
         .await
         .map_err(failed)?;
-    let Some(person) = found.leads.clone() else {
+    let Some(person) = found.alias_of.clone() else {
         let person = identity;
-        return Ok(RefreshToken { person, session, turn });
+        return Ok(RefreshToken {
+            account: person,
+            session,
+            rotation: turn,
+        });
     };
-    let enter = Wish::Link(Link::Enter {
+    let enter = AccountOp::Link(LinkOp::SignIn {
         by: identity.clone(),
         session: session.clone(),
         device,
-        lasts_ms: state.options.session_ms,
+        idle_timeout_ms: state.options.session_ttl_ms,
     });
     match state.account_command(&person, enter).await {
-        Ok(_) => return Ok(RefreshToken { person, session, turn }),
+        Ok(_) => {
+            return Ok(RefreshToken {
+                account: person,
+                session,
+                rotation: turn,
+            });
+        }
         Err(problem) if problem.code == "no_account" => {}
         Err(problem) => return Err(failed(problem)),
     }
     // The link is dangling: the account was deleted or does not list this identity.
     crate::accounts::identities::release(state, &person, [&identity]).await;
     let found = state.account_command(&identity, command).await.map_err(failed)?;
-    let own = found.leads.is_none().then_some(identity);
+    let own = found.alias_of.is_none().then_some(identity);
     let person = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;
-    Ok(RefreshToken { person, session, turn })
+    Ok(RefreshToken {
+        account: person,
+        session,
+        rotation: turn,
+    })
 }
 
 /// A refresh token.
@@ -302,17 +319,25 @@ pub(crate) async fn refresh(
     Json(body): Json<KeyBody>,
 ) -> Result<axum::Json<SessionBody>, Problem> {
     let refresh_token = parse_refresh_token(&state, &body.key)?;
-    state.limit_user(&refresh_token.person)?;
-    let command = Wish::Turn {
+    state.limit_user(&refresh_token.account)?;
+    let command = AccountOp::Refresh {
         session: refresh_token.session.clone(),
-        turn: refresh_token.turn,
-        lasts_ms: state.options.session_ms,
+        generation: refresh_token.rotation,
+        idle_timeout_ms: state.options.session_ttl_ms,
     };
-    let person = state.account_command(&refresh_token.person, command).await?;
+    let person = state.account_command(&refresh_token.account, command).await?;
     let ended = || Problem::edge(EdgeCode::SessionEnded);
-    let turn = person.sessions.get(&refresh_token.session).ok_or_else(ended)?.turn;
+    let turn = person
+        .sessions
+        .get(&refresh_token.session)
+        .ok_or_else(ended)?
+        .generation;
     let (token, user) = token(&state, &person)?;
-    let key = RefreshToken { turn, ..refresh_token }.encode(&state.signer);
+    let key = RefreshToken {
+        rotation: turn,
+        ..refresh_token
+    }
+    .encode(&state.signer);
     Ok(axum::Json(SessionBody {
         token,
         expires_at_ms: user.expires_at_ms,
@@ -321,8 +346,8 @@ pub(crate) async fn refresh(
     }))
 }
 
-fn token(state: &AppState, person: &Person) -> Result<(String, crate::auth::User), Problem> {
-    let (rights, lasts_ms) = (state.rights_of(person), state.options.access_ms);
+fn token(state: &AppState, person: &Account) -> Result<(String, crate::auth::User), Problem> {
+    let (rights, lasts_ms) = (state.rights_of(person), state.options.access_token_ttl_ms);
     let minted = state.tokens.mint_for(&person.id, &person.name, rights, lasts_ms);
     minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
 }
@@ -336,13 +361,13 @@ pub(crate) async fn sign_out(
     Json(body): Json<KeyBody>,
 ) -> Result<StatusCode, Problem> {
     let refresh_token = parse_refresh_token(&state, &body.key)?;
-    state.limit_user(&refresh_token.person)?;
+    state.limit_user(&refresh_token.account)?;
     let session = Some(refresh_token.session).filter(|_| !body.everywhere);
     state
-        .account_command(&refresh_token.person, Wish::SignOut { session })
+        .account_command(&refresh_token.account, AccountOp::SignOut { session })
         .await?;
     if body.everywhere {
-        state.revoke_tokens(&refresh_token.person);
+        state.revoke_tokens(&refresh_token.account);
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -48,9 +48,9 @@ pub struct ProviderOptions {
     /// The label of the login button.
     pub label: String,
     /// The protocol and its endpoints.
-    pub speaks: LoginProtocol,
+    pub protocol: LoginProtocol,
     /// The OAuth client id.
-    pub client: String,
+    pub client_id: String,
     /// The OAuth client secret. Empty for a public client that relies on PKCE alone.
     pub secret: SecretString,
 }
@@ -105,7 +105,7 @@ pub(crate) enum LoginError {
     Provider(String),
     /// The response failed validation or belongs to another flow.
     #[error("validation failed: {0}")]
-    Unproven(&'static str),
+    Invalid(&'static str),
 }
 
 impl LoginError {
@@ -114,7 +114,7 @@ impl LoginError {
         match self {
             LoginError::Denied(_) => "denied",
             LoginError::Provider(_) => "provider",
-            LoginError::Unproven(_) => "unproven",
+            LoginError::Invalid(_) => "unproven",
         }
     }
 }
@@ -161,7 +161,7 @@ pub(crate) fn providers(options: &[ProviderOptions]) -> Vec<ProviderEntry> {
     let entry = |config: &ProviderOptions| ProviderEntry {
         id: config.id.clone(),
         label: config.label.clone(),
-        provider: match &config.speaks {
+        provider: match &config.protocol {
             LoginProtocol::Oidc { issuer, scope } => Arc::new(oidc::Oidc::new(http.clone(), issuer, scope, config)),
             LoginProtocol::Naver { login, api } => Arc::new(naver::Naver::new(http.clone(), login, api, config)),
         },

@@ -50,7 +50,7 @@ impl Naver {
             http,
             login: login.into(),
             api: api.into(),
-            client: options.client.clone(),
+            client: options.client_id.clone(),
             secret: options.secret.clone(),
         }
     }
@@ -98,7 +98,7 @@ impl Provider for Naver {
                 subject: profile.id,
                 name: profile.nickname.or(profile.name),
             }),
-            _ => Err(LoginError::Unproven("invalid profile response")),
+            _ => Err(LoginError::Invalid("invalid profile response")),
         }
     }
 }

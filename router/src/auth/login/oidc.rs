@@ -88,7 +88,7 @@ impl Issuer {
     async fn fetch(&self) -> Result<Metadata, LoginError> {
         let discovery = self.discovery().await?;
         if discovery.issuer != self.name {
-            return Err(LoginError::Unproven("issuer mismatch in the discovery document"));
+            return Err(LoginError::Invalid("issuer mismatch in the discovery document"));
         }
         let keys = fetch_json(self.http.get(&discovery.jwks_uri)).await?;
         Ok(Metadata {
@@ -126,7 +126,7 @@ impl Oidc {
                 metadata: ArcSwapOption::empty(),
                 last_fetch: Mutex::new(None),
             }),
-            client: options.client.clone(),
+            client: options.client_id.clone(),
             secret: options.secret.clone(),
             scope: scope.into(),
         }
@@ -160,16 +160,16 @@ impl Oidc {
                 return Ok(key.clone());
             }
         }
-        Err(LoginError::Unproven("unknown signing key"))
+        Err(LoginError::Invalid("unknown signing key"))
     }
 
     async fn claims(&self, token: &str, flow: &LoginFlow) -> Result<Claims, LoginError> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_| LoginError::Unproven("malformed ID token"))?;
+        let header = jsonwebtoken::decode_header(token).map_err(|_| LoginError::Invalid("malformed ID token"))?;
         if !ALGORITHMS.contains(&header.alg) {
-            return Err(LoginError::Unproven("unsupported signature algorithm"));
+            return Err(LoginError::Invalid("unsupported signature algorithm"));
         }
         let key = self.key(header.kid.as_deref()).await?;
-        let key = DecodingKey::from_jwk(&key).map_err(|_| LoginError::Unproven("unusable signing key"))?;
+        let key = DecodingKey::from_jwk(&key).map_err(|_| LoginError::Invalid("unusable signing key"))?;
         let mut validation = Validation::new(header.alg);
         validation.set_issuer(&[&self.issuer.name]);
         validation.set_audience(&[&self.client]);
@@ -177,19 +177,19 @@ impl Oidc {
         validation.leeway = LEEWAY_S;
         validation.validate_nbf = true;
         let claims = jsonwebtoken::decode::<Claims>(token, &key, &validation)
-            .map_err(|error| LoginError::Unproven(crate::auth::describe_jwt_error(&error)))?
+            .map_err(|error| LoginError::Invalid(crate::auth::describe_jwt_error(&error)))?
             .claims;
         let several = claims.aud.as_array().is_some_and(|all| all.len() > 1);
         match &claims.azp {
-            Some(azp) if *azp != self.client => return Err(LoginError::Unproven("azp mismatch")),
-            None if several => return Err(LoginError::Unproven("multiple audiences without azp")),
+            Some(azp) if *azp != self.client => return Err(LoginError::Invalid("azp mismatch")),
+            None if several => return Err(LoginError::Invalid("multiple audiences without azp")),
             _ => {}
         }
         if claims.nonce.as_deref() != Some(&flow.nonce) {
-            return Err(LoginError::Unproven("nonce mismatch"));
+            return Err(LoginError::Invalid("nonce mismatch"));
         }
         if claims.sub.is_empty() || claims.sub.len() > SUBJECT_MAX {
-            return Err(LoginError::Unproven("no subject"));
+            return Err(LoginError::Invalid("no subject"));
         }
         Ok(claims)
     }
@@ -225,10 +225,10 @@ impl Provider for Oidc {
         // Prevents a mix-up attack, in which one issuer's code is sent to another.
         match issuer {
             Some(issuer) if issuer != self.issuer.name => {
-                return Err(LoginError::Unproven("issuer mismatch in the callback"));
+                return Err(LoginError::Invalid("issuer mismatch in the callback"));
             }
             None if discovery.authorization_response_iss_parameter_supported => {
-                return Err(LoginError::Unproven("the callback has no iss parameter"));
+                return Err(LoginError::Invalid("the callback has no iss parameter"));
             }
             _ => {}
         }

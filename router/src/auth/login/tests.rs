@@ -123,11 +123,11 @@ fn client(issuer: &str) -> ProviderOptions {
     ProviderOptions {
         id: "x".into(),
         label: "X".into(),
-        speaks: LoginProtocol::Oidc {
+        protocol: LoginProtocol::Oidc {
             issuer: issuer.into(),
             scope: "openid profile".into(),
         },
-        client: "us".into(),
+        client_id: "us".into(),
         secret: SecretString("s e+cret".into()),
     }
 }
@@ -306,7 +306,7 @@ async fn invalid_token_responses_are_rejected() {
         "the valid control token is accepted"
     );
     let mixed = oidc.exchange_code(&flow, "c0de", Some("https://evil.example")).await;
-    assert_eq!(mixed, Err(LoginError::Unproven("issuer mismatch in the callback")));
+    assert_eq!(mixed, Err(LoginError::Invalid("issuer mismatch in the callback")));
 }
 
 #[tokio::test]
@@ -320,7 +320,7 @@ async fn the_discovery_document_is_validated() {
     mock.responses.lock().discovery["issuer"] = mock.url.clone().into();
     mock.responses.lock().discovery["authorization_response_iss_parameter_supported"] = true.into();
     let result = mock.oidc().exchange_code(&flow(), "c0de", None).await;
-    assert_eq!(result, Err(LoginError::Unproven("the callback has no iss parameter")));
+    assert_eq!(result, Err(LoginError::Invalid("the callback has no iss parameter")));
     mock.responses.lock().discovery["authorization_endpoint"] = "javascript:alert(1)".into();
     assert!(
         mock.oidc().authorization_url(&flow(), None).await.is_err(),
@@ -423,6 +423,6 @@ async fn naver_responses_are_parsed() {
     ));
     assert!(matches!(
         naver.exchange_code(&flow(), "other", None).await,
-        Err(LoginError::Unproven(_))
+        Err(LoginError::Invalid(_))
     ));
 }

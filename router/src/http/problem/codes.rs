@@ -42,21 +42,21 @@ codes! {
     SessionEnded = UNAUTHORIZED, "session_ended", "You were signed out. Please sign in again.", "로그아웃되었습니다. 다시 로그인해 주세요.", "The refresh token is invalid, was already used, or its session has ended.", SignIn;
     Blocked = FORBIDDEN, "blocked", "This account has been blocked.", "이용이 제한된 계정입니다.", "An operator has banned this account.", Stop;
     NoAccount = NOT_FOUND, "no_account", "There is no such account.", "존재하지 않는 계정입니다.", "No account has this id, or it was deleted.", FixRequest;
-    Slow = TOO_MANY_REQUESTS, "slow", "Slow mode is on. Please wait a moment before you write again.", "슬로우 모드입니다. 잠시 후 다시 입력해 주세요.", "A moderator has set a minimum interval between a user's messages.", Retry;
-    Quiet = FORBIDDEN, "quiet", "You can't write in this chat for a while.", "당분간 이 채팅에 글을 쓸 수 없습니다.", "A moderator has temporarily muted this user.", CheckState;
-    NoLine = NOT_FOUND, "no_line", "That message no longer exists.", "이미 사라진 메시지입니다.", "The message was deleted, or is older than the leader's chat history.", Stop;
+    SlowMode = TOO_MANY_REQUESTS, "slow", "Slow mode is on. Please wait a moment before you write again.", "슬로우 모드입니다. 잠시 후 다시 입력해 주세요.", "A moderator has set a minimum interval between a user's messages.", Retry;
+    Muted = FORBIDDEN, "quiet", "You can't write in this chat for a while.", "당분간 이 채팅에 글을 쓸 수 없습니다.", "A moderator has temporarily muted this user.", CheckState;
+    MessageNotFound = NOT_FOUND, "no_line", "That message no longer exists.", "이미 사라진 메시지입니다.", "The message was deleted, or is older than the leader's chat history.", Stop;
     Declined = PAYMENT_REQUIRED, "declined", "The payment was declined. Please try another way to pay.", "결제가 거절되었습니다. 다른 결제 수단을 이용해 주세요.", "The payment provider declined the payment. The order stays open.", FixRequest;
-    Word = FORBIDDEN, "word", "This message has a word that isn't allowed here.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
+    BannedWord = FORBIDDEN, "word", "This message has a word that isn't allowed here.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
     IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to another active account.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity is linked to another account, or its own account has auctions, bids or roles.", Stop;
     HandleTaken = CONFLICT, "handle_taken", "Somebody else has that handle.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
-    NoWork = NOT_FOUND, "no_work", "There is no such job.", "해당 작업이 없습니다.", "No image or video with this id is being processed.", CheckState;
-    NotGivenUp = CONFLICT, "not_given_up", "This job has finished or was rejected, so it cannot be retried.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only a job that has exhausted its attempts can be retried.", Stop;
+    JobNotFound = NOT_FOUND, "no_work", "There is no such job.", "해당 작업이 없습니다.", "No image or video with this id is being processed.", CheckState;
+    JobNotFailed = CONFLICT, "not_given_up", "This job has finished or was rejected, so it cannot be retried.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only a job that has exhausted its attempts can be retried.", Stop;
 }
 
 impl EdgeCode {
     /// Parses a chat rejection code.
     pub(crate) fn of_chat(code: &str) -> Option<EdgeCode> {
-        let known = [EdgeCode::Slow, EdgeCode::Quiet, EdgeCode::Word];
+        let known = [EdgeCode::SlowMode, EdgeCode::Muted, EdgeCode::BannedWord];
         known.into_iter().find(|known| known.row().0 == code)
     }
 

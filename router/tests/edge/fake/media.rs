@@ -2,7 +2,7 @@
 
 use auction::{
     Actor, AuctionId, Id, Reason, Rights,
-    goods::{Ask, Galleries, Job, Kind, Shown, Sought, Stage, Step, first},
+    goods::{Galleries, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page},
 };
 use parking_lot::Mutex;
 use std::sync::OnceLock;
@@ -15,7 +15,7 @@ pub(crate) const NOW_MS: u64 = 4_000_000_000_000;
 pub(crate) struct FakeMedia {
     galleries: Mutex<Galleries>,
     /// Each job query, with the node that received it.
-    queries: Mutex<Vec<(u64, Sought)>>,
+    queries: Mutex<Vec<(u64, JobFilter)>>,
     changed: watch::Sender<()>,
     since: OnceLock<Instant>,
 }
@@ -31,18 +31,18 @@ impl FakeMedia {
 
     /// Adds an image that the edge's node has claimed `times` times without finishing. Beyond the attempt limit it is
     /// given up.
-    pub(crate) fn add_claimed(&self, auction: &str, good: &str, times: u32) {
-        let add = Step::Add {
-            id: id(good),
-            kind: Kind::Picture,
+    pub(crate) fn add_claimed(&self, auction: &str, item: &str, times: u32) {
+        let add = MediaAction::Add {
+            id: id(item),
+            kind: MediaKind::Image,
             name: "a.png".into(),
             node: 1,
-            for_ms: 0,
+            lease_ms: 0,
         };
-        let take = Step::Take {
-            id: id(good),
+        let take = MediaAction::Claim {
+            id: id(item),
             node: 1,
-            for_ms: 0,
+            lease_ms: 0,
         };
         let mut galleries = self.galleries.lock();
         for n in 0..times {
@@ -50,47 +50,51 @@ impl FakeMedia {
                 0 => ("sue", Rights::SELLER, &add),
                 _ => ("system", Rights::SYSTEM, &take),
             };
-            let ask = Ask {
+            let command = MediaCommand {
                 auction: id(auction),
                 actor: Actor { id: id(who), rights },
                 now_ms: NOW_MS,
-                step: step.clone(),
+                action: step.clone(),
             };
             // The last claim may be rejected because the job is given up.
-            let _ = galleries.apply(&ask, |_| Some(&ask.actor.id));
+            let _ = galleries.apply(&command, |_| Some(&command.actor.id));
         }
     }
 
-    pub(crate) fn apply<'s>(&self, ask: Ask, seller_of: impl Fn(&AuctionId) -> Option<&'s Id>) -> Shown {
+    pub(crate) fn apply<'s>(
+        &self,
+        command: MediaCommand,
+        seller_of: impl Fn(&AuctionId) -> Option<&'s Id>,
+    ) -> MediaResult {
         let now_ms = self.now_ms();
-        let ask = Ask { now_ms, ..ask };
-        let response = self.galleries.lock().apply(&ask, seller_of);
+        let command = MediaCommand { now_ms, ..command };
+        let response = self.galleries.lock().apply(&command, seller_of);
         self.changed.send_replace(());
         response
     }
 
-    pub(crate) fn of(&self, auction: &AuctionId) -> Shown {
+    pub(crate) fn of(&self, auction: &AuctionId) -> MediaResult {
         let galleries = self.galleries.lock();
         let gallery = galleries.get(auction).ok_or(Reason::NotFound)?;
-        Ok(gallery.goods.clone())
+        Ok(gallery.items.clone())
     }
 
-    pub(crate) fn jobs(&self, sought: &Sought, limit: usize) -> Vec<Job> {
-        first(self.galleries.lock().jobs(sought, self.now_ms()).collect(), limit)
+    pub(crate) fn jobs(&self, filter: &JobFilter, limit: usize) -> Vec<MediaJob> {
+        first_page(self.galleries.lock().jobs(filter, self.now_ms()).collect(), limit)
     }
 
     /// Records a job query.
-    pub(crate) fn record_query(&self, node: u64, sought: &Sought) {
-        self.queries.lock().push((node, sought.clone()));
+    pub(crate) fn record_query(&self, node: u64, filter: &JobFilter) {
+        self.queries.lock().push((node, filter.clone()));
     }
 
-    pub(crate) fn queries(&self) -> Vec<(u64, Sought)> {
+    pub(crate) fn queries(&self) -> Vec<(u64, JobFilter)> {
         self.queries.lock().clone()
     }
 
     /// Waits until the auction's first item reaches `stage`.
-    pub(crate) async fn until(&self, auction: &str, stage: Stage) {
-        let is_so = |_: &()| self.of(&id(auction)).is_ok_and(|goods| goods[0].stage == stage);
+    pub(crate) async fn until(&self, auction: &str, stage: JobStatus) {
+        let is_so = |_: &()| self.of(&id(auction)).is_ok_and(|goods| goods[0].status == stage);
         let mut changed = self.changed.subscribe();
         changed.wait_for(is_so).await.unwrap();
     }

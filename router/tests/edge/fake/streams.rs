@@ -4,7 +4,7 @@ use super::Fake;
 use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
-use router::ports::{MediaAnswer, MediaCaptured, MediaChoice, PortError, Streams};
+use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Streams};
 
 #[async_trait]
 impl Streams for Fake {
@@ -43,12 +43,12 @@ impl Streams for Fake {
         }
     }
 
-    async fn choose(&self, session: &str, choice: MediaChoice) -> Result<(), PortError> {
+    async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError> {
         // The session id encodes the expected choice.
         let expected = match session {
-            "view-best" => MediaChoice::Best,
-            "view-rows" => MediaChoice::Rows(360),
-            "view-name" => MediaChoice::Layer("q".into()),
+            "view-best" => LayerLimit::Best,
+            "view-rows" => LayerLimit::MaxHeight(360),
+            "view-name" => LayerLimit::Layer("q".into()),
             _ => return Err(PortError::NotFound),
         };
         assert_eq!(choice, expected);
@@ -63,11 +63,11 @@ impl Streams for Fake {
         }
     }
 
-    fn captured(&self, session: &str) -> Option<MediaCaptured> {
-        session.starts_with("view-").then(|| MediaCaptured {
+    fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {
+        session.starts_with("view-").then(|| CaptureMapping {
             rtp: 7,
             rate: 90_000,
-            legs_us: vec![12_500, 40_000],
+            hop_delays_us: vec![12_500, 40_000],
         })
     }
 }

@@ -23,7 +23,7 @@ const RTP: [(u32, u32, u32); 2] = [(VIDEO, 90_000, 4_294_000_000), (AUDIO, 48_00
 
 fn rtp(ssrc: u32, at: i64) -> u32 {
     let (_, rate, first) = RTP.into_iter().find(|t| t.0 == ssrc).unwrap();
-    Line {
+    RtpTimeMapping {
         rtp: first,
         at: 0,
         rate,
@@ -32,22 +32,22 @@ fn rtp(ssrc: u32, at: i64) -> u32 {
 }
 
 /// Delivers a packet captured at `at` after `delay`.
-fn packet(publisher: &mut Seller, ssrc: u32, at: i64, delay: i64) {
+fn packet(publisher: &mut SenderClock, ssrc: u32, at: i64, delay: i64) {
     let rate = RTP.into_iter().find(|t| t.0 == ssrc).unwrap().1;
     publisher.packet(ssrc, rate, rtp(ssrc, at), at + delay);
 }
 
-fn report(publisher: &mut Seller, ssrc: u32, at: i64, delay: i64) {
+fn report(publisher: &mut SenderClock, ssrc: u32, at: i64, delay: i64) {
     publisher.report(ssrc, ntp(at), rtp(ssrc, at), at + delay);
 }
 
 /// Estimated minus true capture time.
-fn error(publisher: &Seller, ssrc: u32, at: i64) -> i64 {
-    publisher.line(ssrc).unwrap().at(rtp(ssrc, at)) - at
+fn error(publisher: &SenderClock, ssrc: u32, at: i64) -> i64 {
+    publisher.mapping(ssrc).unwrap().at(rtp(ssrc, at)) - at
 }
 
 #[track_caller]
-fn check(publisher: &Seller, at: i64, video: i64, audio: i64) {
+fn check(publisher: &SenderClock, at: i64, video: i64, audio: i64) {
     let errors = [error(publisher, VIDEO, at), error(publisher, AUDIO, at)];
     for (error, expect) in errors.into_iter().zip([video, audio]) {
         assert!((error - expect).abs() <= 30, "{errors:?}, not {:?}", [video, audio]);
@@ -56,7 +56,7 @@ fn check(publisher: &Seller, at: i64, video: i64, audio: i64) {
 
 #[test]
 fn mapping_round_trips() {
-    let line = Line {
+    let line = RtpTimeMapping {
         rtp: u32::MAX,
         at: 5_000,
         rate: 90_000,
@@ -69,12 +69,12 @@ fn mapping_round_trips() {
     ] {
         assert_eq!((line.at(rtp), line.rtp(at)), (at, rtp));
     }
-    assert_eq!(line.moved(-7).at(u32::MAX), 4_993);
+    assert_eq!(line.shifted(-7).at(u32::MAX), 4_993);
 }
 
 #[test]
 fn delayed_audio_stays_in_sync_with_video() {
-    let mut publisher = Seller::default();
+    let mut publisher = SenderClock::default();
     for second in 0..5 {
         packet(&mut publisher, VIDEO, ms(second * 1_000), ms(10));
         packet(&mut publisher, AUDIO, ms(second * 1_000), ms(90));
@@ -91,7 +91,7 @@ fn delayed_audio_stays_in_sync_with_video() {
 
 #[test]
 fn only_a_faster_report_changes_the_offset() {
-    let mut publisher = Seller::default();
+    let mut publisher = SenderClock::default();
     packet(&mut publisher, VIDEO, 0, 0);
     packet(&mut publisher, AUDIO, 0, 0);
     for (second, delay, expect) in [
@@ -110,7 +110,7 @@ fn only_a_faster_report_changes_the_offset() {
 
 #[test]
 fn follows_a_clock_step_immediately() {
-    let mut publisher = Seller::default();
+    let mut publisher = SenderClock::default();
     packet(&mut publisher, VIDEO, 0, 0);
     packet(&mut publisher, AUDIO, 0, 0);
     report(&mut publisher, VIDEO, ms(1_000), ms(5));
@@ -126,19 +126,19 @@ fn follows_a_clock_step_immediately() {
 
 #[test]
 fn timestamp_jump_falls_back_to_arrival_time_until_the_next_report() {
-    let mut publisher = Seller::default();
+    let mut publisher = SenderClock::default();
     packet(&mut publisher, VIDEO, 0, ms(5));
     report(&mut publisher, VIDEO, 0, ms(5));
     publisher.packet(VIDEO, 90_000, 1 << 20, ms(40));
-    let line = publisher.line(VIDEO).unwrap();
+    let line = publisher.mapping(VIDEO).unwrap();
     assert_eq!(line.at(1 << 20), ms(40));
     publisher.report(VIDEO, ntp(ms(1_000)), (1 << 20) + 90_000, ms(1_005));
-    assert_eq!(publisher.line(VIDEO).unwrap().at((1 << 20) + 90_000), ms(1_005));
+    assert_eq!(publisher.mapping(VIDEO).unwrap().at((1 << 20) + 90_000), ms(1_005));
 }
 
 #[test]
 fn abs_capture_time_overrides_sender_reports() {
-    let mut publisher = Seller::default();
+    let mut publisher = SenderClock::default();
     packet(&mut publisher, VIDEO, 0, ms(5));
     report(&mut publisher, VIDEO, 0, ms(5));
     // The capturer's clock is a second ahead of the sender's, and the frame is 30 ms older than the report implies.
@@ -165,18 +165,18 @@ fn abs_capture_time_is_eight_bytes_or_sixteen() {
 
 #[test]
 fn sources_are_bounded() {
-    let mut publisher = Seller::default();
+    let mut publisher = SenderClock::default();
     for ssrc in 0..1_000 {
         publisher.packet(ssrc, 90_000, 0, 0);
         publisher.report(ssrc, 1, 0, 0);
     }
     assert_eq!(publisher.sources.len(), SOURCES_MAX);
-    assert_eq!(publisher.line(999), None);
+    assert_eq!(publisher.mapping(999), None);
 }
 
 #[test]
 fn clock_offset_uses_the_lowest_rtt_and_follows_drift() {
-    let mut offset = Apart::default();
+    let mut offset = ClockOffset::default();
     assert_eq!(offset.ahead(), None);
     // Request time, peer's reading, response time, expected offset.
     for (sent_at, theirs, now, expect) in [
@@ -187,7 +187,7 @@ fn clock_offset_uses_the_lowest_rtt_and_follows_drift() {
         (1_800_000_000, 1_801_001_000 + 9_000, 1_800_002_000, 1_009_000),
         (5, 0, 4, 1_009_000),
     ] {
-        offset.answered(sent_at, theirs, now);
+        offset.on_response(sent_at, theirs, now);
         assert_eq!(offset.ahead(), Some(expect), "{sent_at}");
     }
 }
@@ -198,7 +198,7 @@ proptest! {
     fn mapping_is_stable_under_jitter_and_drift(
         ppm in -60i64..60, delays in proptest::collection::vec((0i64..80, 0i64..80), 60..200),
     ) {
-        let mut publisher = Seller::default();
+        let mut publisher = SenderClock::default();
         packet(&mut publisher, VIDEO, 0, 0);
         packet(&mut publisher, AUDIO, 0, 0);
         report(&mut publisher, VIDEO, 0, 0);
@@ -210,7 +210,7 @@ proptest! {
             for (ssrc, delay) in [(VIDEO, video), (AUDIO, audio)] {
                 publisher.report(ssrc, ntp(theirs), rtp(ssrc, theirs), at + ms(*delay));
             }
-            let errors = [VIDEO, AUDIO].map(|ssrc| publisher.line(ssrc).unwrap().at(rtp(ssrc, theirs)) - at);
+            let errors = [VIDEO, AUDIO].map(|ssrc| publisher.mapping(ssrc).unwrap().at(rtp(ssrc, theirs)) - at);
             prop_assert!((errors[0] - errors[1]).abs() <= 50, "out of sync: {errors:?}");
             // The error is the best report's delay plus the drift since that report.
             prop_assert!(errors[0].abs() <= ms(20), "{errors:?} after {second} s");
@@ -220,13 +220,13 @@ proptest! {
     /// No input from a publisher causes a panic.
     #[test]
     fn arbitrary_input_never_panics(inputs in proptest::collection::vec((0u32..3, any::<u64>(), any::<i64>(), any::<u32>(), any::<i64>()), 0..40)) {
-        let mut publisher = Seller::default();
+        let mut publisher = SenderClock::default();
         for (ssrc, ntp, ahead, rtp, now) in inputs {
             publisher.packet(ssrc, (ntp % 100_000) as u32, rtp, now);
             publisher.report(ssrc, ntp, rtp, now);
             publisher.captured(ssrc, ntp, ahead, rtp, now);
             publisher.round_trip(ahead, now);
-            if let Some(line) = publisher.line(ssrc) {
+            if let Some(line) = publisher.mapping(ssrc) {
                 line.rtp(line.at(rtp));
             }
         }

@@ -40,11 +40,11 @@ struct SentPacket {
 
 /// The result of one measurement window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Sight {
+pub struct Estimate {
     /// Received throughput in bit/s.
     pub rate: u64,
     /// Whether the link was overused.
-    pub strained: bool,
+    pub overuse: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -60,7 +60,7 @@ struct SampleWindow {
 
 /// Bandwidth estimator for one subscriber. Allocates on the first packet.
 #[derive(Clone, Debug, Default)]
-pub struct Bandwidth {
+pub struct BandwidthEstimator {
     sent: Vec<SentPacket>,
     next: u16,
     /// The first packet's arrival time minus its send time. Delays are relative to it, so they do not wrap.
@@ -70,9 +70,9 @@ pub struct Bandwidth {
     base_delay: Option<(i64, i64, i64)>,
 }
 
-impl Bandwidth {
+impl BandwidthEstimator {
     /// Records a packet sent at `now` (µs) and returns its transport-wide sequence number.
-    pub fn send(&mut self, bytes: usize, now: i64) -> u16 {
+    pub fn on_sent(&mut self, bytes: usize, now: i64) -> u16 {
         if self.sent.is_empty() {
             self.sent.resize(HISTORY_LEN, SentPacket::default());
         }
@@ -94,7 +94,7 @@ impl Bandwidth {
 
     /// Applies the arrival times (µs on the receiver's clock) of the packets numbered from `first`. Returns an estimate
     /// when a window completes.
-    pub fn heard(&mut self, first: u16, arrivals: &[Option<i64>]) -> Option<Sight> {
+    pub fn on_feedback(&mut self, first: u16, arrivals: &[Option<i64>]) -> Option<Estimate> {
         for (number, arrival) in (0..).map(|n| first.wrapping_add(n)).zip(arrivals) {
             let Some(sent) = self.take(number) else { continue };
             let Some(at) = *arrival else {
@@ -127,9 +127,9 @@ impl Bandwidth {
         }
         let queuing_delay = min_delay.map_or(0, |min_delay| self.queuing_delay(min_delay, end));
         let heavy_loss = received + lost >= LOSS_MIN_SAMPLE && lost * LOSS_ONE_IN > received + lost;
-        Some(Sight {
+        Some(Estimate {
             rate: bytes * 8_000_000 / (end - begin) as u64,
-            strained: heavy_loss || queuing_delay > OVERUSE_DELAY_US,
+            overuse: heavy_loss || queuing_delay > OVERUSE_DELAY_US,
         })
     }
 
@@ -154,20 +154,20 @@ mod tests {
     /// Simulates a link of `bits` bit/s with a `buffer_us` queue that is offered `offered` bit/s of video (30 fps,
     /// every 30th frame three times as large). Returns the estimates.
     fn simulate(
-        estimator: &mut Bandwidth,
+        estimator: &mut BandwidthEstimator,
         start: i64,
         bits: i64,
         buffer_us: i64,
         offered: i64,
         seconds: i64,
-    ) -> Vec<Sight> {
+    ) -> Vec<Estimate> {
         let mut estimates = Vec::new();
         let (mut free, mut report) = (0, (0, vec![]));
         for frame in 0..seconds * 30 {
             let now = start + frame * 33_333;
             let large = if frame % 30 == 0 { 3 } else { 1 };
             for _ in 0..(offered * large / 30 / 8 / 1_000).max(1) {
-                let number = estimator.send(1_000, now);
+                let number = estimator.on_sent(1_000, now);
                 if report.1.is_empty() {
                     report.0 = number;
                 }
@@ -180,7 +180,7 @@ mod tests {
                 report.1.push((!lost).then_some(free + 7_000_000_000 + 20_000));
             }
             if frame % 3 == 2 {
-                estimates.extend(estimator.heard(report.0, &report.1));
+                estimates.extend(estimator.on_feedback(report.0, &report.1));
                 report.1.clear();
             }
         }
@@ -189,9 +189,9 @@ mod tests {
 
     #[track_caller]
     fn check(bits: i64, buffer_us: i64, offered: i64, strained: bool) {
-        let estimates = simulate(&mut Bandwidth::default(), 0, bits, buffer_us, offered, 4);
+        let estimates = simulate(&mut BandwidthEstimator::default(), 0, bits, buffer_us, offered, 4);
         assert!(estimates.len() >= 8, "{estimates:?}");
-        assert_eq!(estimates.iter().any(|s| s.strained), strained, "{estimates:?}");
+        assert_eq!(estimates.iter().any(|s| s.overuse), strained, "{estimates:?}");
         let peak = estimates.iter().map(|s| s.rate as i64).max().unwrap_or(0);
         assert!(peak <= bits * 11 / 10, "estimate exceeds capacity: {peak}");
     }
@@ -207,32 +207,32 @@ mod tests {
 
     #[test]
     fn overuse_clears_when_the_rate_drops() {
-        let mut estimator = Bandwidth::default();
+        let mut estimator = BandwidthEstimator::default();
         assert!(
             simulate(&mut estimator, 0, 1_000_000, 500_000, 1_500_000, 3)
                 .iter()
-                .any(|s| s.strained)
+                .any(|s| s.overuse)
         );
         let recovered = simulate(&mut estimator, 4_000_000, 1_000_000, 500_000, 300_000, 3);
         // The first window started during the overuse.
-        assert!(recovered[1..].iter().all(|s| !s.strained), "{recovered:?}");
+        assert!(recovered[1..].iter().all(|s| !s.overuse), "{recovered:?}");
     }
 
     #[test]
     fn ignores_duplicate_and_unknown_feedback() {
-        let mut estimator = Bandwidth::default();
-        assert_eq!(estimator.heard(0, &[Some(0), Some(300_000)]), None);
-        assert_eq!((estimator.send(1_000, 0), estimator.send(1_000, 250_000)), (0, 1));
+        let mut estimator = BandwidthEstimator::default();
+        assert_eq!(estimator.on_feedback(0, &[Some(0), Some(300_000)]), None);
+        assert_eq!((estimator.on_sent(1_000, 0), estimator.on_sent(1_000, 250_000)), (0, 1));
         let twice = [Some(0), Some(250_000)];
         assert_eq!(
-            estimator.heard(0, &twice),
-            Some(Sight {
+            estimator.on_feedback(0, &twice),
+            Some(Estimate {
                 rate: 64_000,
-                strained: false
+                overuse: false
             })
         );
         assert_eq!(
-            (estimator.heard(0, &twice), estimator.heard(65_000, &twice)),
+            (estimator.on_feedback(0, &twice), estimator.on_feedback(65_000, &twice)),
             (None, None)
         );
     }

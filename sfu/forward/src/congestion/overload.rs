@@ -24,7 +24,7 @@ const WINDOW_MS: u64 = 1_000;
 
 /// Overload detector of one send worker.
 #[derive(Clone, Copy, Debug)]
-pub struct Strain {
+pub struct OverloadDetector {
     /// Fan-out latency above which a frame is late.
     max_latency_us: u64,
     window_start: u64,
@@ -34,41 +34,41 @@ pub struct Strain {
     /// Whether the last window was late, and how many consecutive windows had that result.
     was_late: bool,
     streak: u32,
-    steps: u8,
+    shed_level: u8,
     /// On-time seconds needed to lower the level, and whether the last change lowered it.
     recovery_streak: u32,
     recovering: bool,
 }
 
-impl Strain {
+impl OverloadDetector {
     /// Starts with nothing shed. A frame is late if its fan-out takes longer than `max_latency_us`.
-    pub fn new(max_latency_us: u64) -> Strain {
-        Strain {
+    pub fn new(max_latency_us: u64) -> OverloadDetector {
+        OverloadDetector {
             max_latency_us,
             window_start: 0,
             frames: 0,
             late: 0,
             was_late: false,
             streak: 0,
-            steps: 0,
+            shed_level: 0,
             recovery_streak: RECOVERY_STREAK,
             recovering: false,
         }
     }
 
     /// The shed level: how many layers each subscriber gives up.
-    pub fn steps(&self) -> u8 {
-        self.steps
+    pub fn shed_level(&self) -> u8 {
+        self.shed_level
     }
 
     /// Records that a frame reached every subscriber `latency_us` after it arrived.
-    pub fn served(&mut self, latency_us: u64) {
+    pub fn record_latency(&mut self, latency_us: u64) {
         self.frames += 1;
         self.late += u32::from(latency_us > self.max_latency_us);
     }
 
     /// Closes the window if it has elapsed, and returns the shed level if it changed. Call several times a second.
-    pub fn look(&mut self, now: u64) -> Option<u8> {
+    pub fn poll(&mut self, now: u64) -> Option<u8> {
         if now < self.window_start + WINDOW_MS {
             return None;
         }
@@ -76,23 +76,23 @@ impl Strain {
         (self.window_start, self.frames, self.late) = (now, 0, 0);
         self.streak = if late == self.was_late { self.streak + 1 } else { 1 };
         self.was_late = late;
-        if late && self.streak >= LATE_STREAK && self.steps < LEVEL_MAX {
+        if late && self.streak >= LATE_STREAK && self.shed_level < LEVEL_MAX {
             self.recovery_streak = if self.recovering {
                 (self.recovery_streak * 2).min(RECOVERY_STREAK_MAX)
             } else {
                 RECOVERY_STREAK
             };
-            (self.steps, self.streak, self.recovering) = (self.steps + 1, 0, false);
-            return Some(self.steps);
+            (self.shed_level, self.streak, self.recovering) = (self.shed_level + 1, 0, false);
+            return Some(self.shed_level);
         }
         if late || self.streak < self.recovery_streak {
             return None;
         }
         self.streak = 0;
         // A full recovery period at level 0 resets the backoff.
-        self.recovering = self.steps > 0;
-        self.steps = self.steps.checked_sub(1)?;
-        Some(self.steps)
+        self.recovering = self.shed_level > 0;
+        self.shed_level = self.shed_level.checked_sub(1)?;
+        Some(self.shed_level)
     }
 }
 
@@ -102,25 +102,25 @@ mod tests {
     use alloc::string::String;
 
     /// Each character is a second: `#` late, `.` on time, space idle. Returns the shed level after each.
-    fn steps(detector: &mut Strain, seconds: &str) -> String {
+    fn steps(detector: &mut OverloadDetector, seconds: &str) -> String {
         let mut levels = String::new();
         for second in seconds.chars() {
             for _ in 0..10 {
                 match second {
-                    '#' => detector.served(50_001),
-                    '.' => detector.served(50_000),
+                    '#' => detector.record_latency(50_001),
+                    '.' => detector.record_latency(50_000),
                     _ => {}
                 }
             }
-            detector.look(detector.window_start + WINDOW_MS);
-            levels.push(char::from(b'0' + detector.steps()));
+            detector.poll(detector.window_start + WINDOW_MS);
+            levels.push(char::from(b'0' + detector.shed_level()));
         }
         levels
     }
 
     #[track_caller]
     fn check(seconds: &str, expect: &str) {
-        assert_eq!(steps(&mut Strain::new(50_000), seconds), expect, "{seconds}");
+        assert_eq!(steps(&mut OverloadDetector::new(50_000), seconds), expect, "{seconds}");
     }
 
     #[test]
@@ -136,8 +136,8 @@ mod tests {
 
     #[test]
     fn repeated_overload_doubles_the_recovery_time() {
-        let mut detector = Strain::new(50_000);
-        let seconds_to_recover = |detector: &mut Strain| (1..).find(|_| steps(detector, ".") == "0");
+        let mut detector = OverloadDetector::new(50_000);
+        let seconds_to_recover = |detector: &mut OverloadDetector| (1..).find(|_| steps(detector, ".") == "0");
         steps(&mut detector, "###");
         assert_eq!(seconds_to_recover(&mut detector), Some(10));
         steps(&mut detector, "###");
@@ -152,12 +152,12 @@ mod tests {
 
     #[test]
     fn half_the_frames_on_time_is_not_overload() {
-        let mut detector = Strain::new(1_000);
+        let mut detector = OverloadDetector::new(1_000);
         for second in 1..20 {
             for latency_us in [10, 2_000] {
-                detector.served(latency_us);
+                detector.record_latency(latency_us);
             }
-            assert_eq!(detector.look(second * WINDOW_MS), None);
+            assert_eq!(detector.poll(second * WINDOW_MS), None);
         }
     }
 }

@@ -14,7 +14,7 @@
 //! The subscriber can cap the layer, for example because its viewport is small or its data is metered. A subscriber
 //! that sends no TWCC feedback gets the highest layer within that cap.
 
-use crate::congestion::bandwidth::Sight;
+use crate::congestion::bandwidth::Estimate;
 
 /// Initial time without overuse or a layer switch before a probe starts.
 pub const PROBE_INTERVAL_MIN_MS: u64 = 500;
@@ -33,14 +33,14 @@ const INACTIVE_AFTER_MS: u64 = 1_500;
 
 /// Measures a track's bitrate as an exponentially weighted moving average.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Meter {
+pub struct BitrateMeter {
     window_start: u64,
     bytes: u64,
     rate: u64,
     last_packet_at: u64,
 }
 
-impl Meter {
+impl BitrateMeter {
     /// Records a packet received at `now` (ms).
     pub fn packet(&mut self, bytes: usize, now: u64) {
         const WINDOW_MS: u64 = 500;
@@ -64,7 +64,7 @@ impl Meter {
     }
 
     /// Arrival time of the last packet (ms).
-    pub fn heard(&self) -> u64 {
+    pub fn last_packet_at(&self) -> u64 {
         self.last_packet_at
     }
 }
@@ -79,45 +79,45 @@ pub struct Layer {
     /// Frame height in pixels, or 0 if unknown.
     pub height: u16,
     /// Arrival time of the last packet (ms).
-    pub heard: u64,
+    pub last_packet_at: u64,
 }
 
 /// Removes inactive layers and sorts the rest, lowest first: by height if all heights are known, otherwise by bitrate.
 pub fn sort(layers: &mut alloc::vec::Vec<Layer>) {
-    let newest = layers.iter().map(|layer| layer.heard).max().unwrap_or(0);
-    layers.retain(|layer| layer.heard + INACTIVE_AFTER_MS >= newest);
+    let newest = layers.iter().map(|layer| layer.last_packet_at).max().unwrap_or(0);
+    layers.retain(|layer| layer.last_packet_at + INACTIVE_AFTER_MS >= newest);
     let sized = layers.iter().all(|layer| layer.height > 0);
     layers.sort_by_key(|layer| (if sized { u64::from(layer.height) } else { layer.rate }, layer.track));
 }
 
 /// The highest layer that a subscriber wants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Wish {
+pub enum MaxLayer {
     /// No cap.
     #[default]
-    Best,
+    Unlimited,
     /// The lowest layer with at least this height.
-    Rows(u16),
+    Height(u16),
     /// The layer with this track number.
     Track(u8),
 }
 
-impl Wish {
+impl MaxLayer {
     /// Lowers the cap by `steps` layers, stopping at the lowest.
-    pub fn less(self, steps: u8, layers: &[Layer]) -> Wish {
+    pub fn lowered(self, steps: u8, layers: &[Layer]) -> MaxLayer {
         if steps == 0 || layers.is_empty() {
             return self;
         }
-        Wish::Track(layers[self.max_index(layers).saturating_sub(steps.into())].track)
+        MaxLayer::Track(layers[self.max_index(layers).saturating_sub(steps.into())].track)
     }
 
     /// Index of the highest allowed layer. `layers` must not be empty.
     fn max_index(self, layers: &[Layer]) -> usize {
         let last = layers.len() - 1;
         match self {
-            Wish::Best => last,
-            Wish::Rows(height) => layers.iter().position(|l| l.height >= height).unwrap_or(last),
-            Wish::Track(track) => layers.iter().position(|l| l.track == track).unwrap_or(last),
+            MaxLayer::Unlimited => last,
+            MaxLayer::Height(height) => layers.iter().position(|l| l.height >= height).unwrap_or(last),
+            MaxLayer::Track(track) => layers.iter().position(|l| l.track == track).unwrap_or(last),
         }
     }
 }
@@ -131,7 +131,7 @@ struct Probe {
 
 /// Selects the simulcast layer for one subscriber.
 #[derive(Clone, Copy, Debug)]
-pub struct Ladder {
+pub struct LayerSelector {
     target: Option<u8>,
     /// How long after `started` to wait for the first feedback. `None` once it has arrived: every upgrade then needs a
     /// probe.
@@ -149,10 +149,10 @@ pub struct Ladder {
     probe: Option<Probe>,
 }
 
-impl Ladder {
+impl LayerSelector {
     /// Starts at the lowest layer. `has_twcc` says whether the subscriber negotiated TWCC feedback.
-    pub fn new(has_twcc: bool) -> Ladder {
-        Ladder {
+    pub fn new(has_twcc: bool) -> LayerSelector {
+        LayerSelector {
             target: None,
             feedback_timeout: Some(if has_twcc {
                 FEEDBACK_TIMEOUT_MS
@@ -171,7 +171,7 @@ impl Ladder {
 
     /// Returns the track that the subscriber should receive, and starts a probe if one is due. `layers` must be sorted.
     /// `None` until there has been a layer.
-    pub fn aim(&mut self, layers: &[Layer], cap: Wish, now: u64) -> Option<u8> {
+    pub fn select(&mut self, layers: &[Layer], cap: MaxLayer, now: u64) -> Option<u8> {
         if layers.is_empty() {
             return self.target;
         }
@@ -200,12 +200,12 @@ impl Ladder {
     }
 
     /// Applies a bandwidth estimate. `layers` must be sorted.
-    pub fn sight(&mut self, estimate: Sight, layers: &[Layer], now: u64) {
+    pub fn on_estimate(&mut self, estimate: Estimate, layers: &[Layer], now: u64) {
         if self.feedback_timeout.take().is_some() {
             self.stable_since = now;
         }
         let Some(at) = self.target_index(layers) else { return };
-        if estimate.strained {
+        if estimate.overuse {
             self.on_overuse(estimate.rate, layers, at, now);
             return;
         }
@@ -223,7 +223,7 @@ impl Ladder {
     }
 
     /// Records that the switch to the target layer took effect, which restarts the settling time.
-    pub fn landed(&mut self, now: u64) {
+    pub fn on_switched(&mut self, now: u64) {
         self.settled_at = now + SETTLE_MS;
     }
 
@@ -264,7 +264,7 @@ impl Ladder {
     }
 
     /// While a probe runs, the bitrate (bit/s) to send at. The caller makes up the difference with padding.
-    pub fn tries(&self) -> Option<u64> {
+    pub fn probe_bitrate(&self) -> Option<u64> {
         // Send an eighth above the target, because frame sizes vary.
         self.probe.map(|probe| probe.rate + probe.rate / 8)
     }
@@ -282,35 +282,35 @@ mod tests {
             track,
             rate,
             height,
-            heard: 0,
+            last_packet_at: 0,
         };
         vec![layer(4, 150_000, 180), layer(2, 500_000, 360), layer(3, 1_500_000, 720)]
     }
 
     /// Simulates a subscriber on a link whose capacity at time t is `bits(t)`. Returns each layer switch as (ms,
     /// track).
-    fn simulate(bits: impl Fn(u64) -> u64, cap: Wish, until: u64) -> Vec<(u64, u8)> {
-        let (mut selector, layers, mut switches) = (Ladder::new(true), three_layers(), Vec::<(u64, u8)>::new());
+    fn simulate(bits: impl Fn(u64) -> u64, cap: MaxLayer, until: u64) -> Vec<(u64, u8)> {
+        let (mut selector, layers, mut switches) = (LayerSelector::new(true), three_layers(), Vec::<(u64, u8)>::new());
         for now in (0..until).step_by(250) {
-            let Some(aim) = selector.aim(&layers, cap, now) else {
+            let Some(aim) = selector.select(&layers, cap, now) else {
                 continue;
             };
             if switches.last().is_none_or(|(_, last)| *last != aim) {
                 switches.push((now, aim));
             }
             let own = layers.iter().find(|l| l.track == aim).map_or(0, |l| l.rate);
-            let sent = selector.tries().unwrap_or(0).max(own);
-            let estimate = Sight {
+            let sent = selector.probe_bitrate().unwrap_or(0).max(own);
+            let estimate = Estimate {
                 rate: sent.min(bits(now)),
-                strained: sent > bits(now),
+                overuse: sent > bits(now),
             };
-            selector.sight(estimate, &layers, now);
+            selector.on_estimate(estimate, &layers, now);
         }
         switches
     }
 
     #[track_caller]
-    fn check(bits: u64, cap: Wish, expect: &[u8]) {
+    fn check(bits: u64, cap: MaxLayer, expect: &[u8]) {
         let switches: Vec<u8> = simulate(|_| bits, cap, 30_000)
             .iter()
             .map(|(_, track)| *track)
@@ -320,37 +320,37 @@ mod tests {
 
     #[test]
     fn upgrades_to_the_highest_layer_that_fits() {
-        check(5_000_000, Wish::Best, &[4, 2, 3]);
-        check(1_000_000, Wish::Best, &[4, 2]);
-        check(400_000, Wish::Best, &[4]);
-        check(50_000, Wish::Best, &[4]);
+        check(5_000_000, MaxLayer::Unlimited, &[4, 2, 3]);
+        check(1_000_000, MaxLayer::Unlimited, &[4, 2]);
+        check(400_000, MaxLayer::Unlimited, &[4]);
+        check(50_000, MaxLayer::Unlimited, &[4]);
     }
 
     #[test]
     fn respects_the_subscribers_cap() {
-        check(5_000_000, Wish::Rows(180), &[4]);
-        check(5_000_000, Wish::Rows(181), &[4, 2]);
-        check(5_000_000, Wish::Rows(2_160), &[4, 2, 3]);
-        check(5_000_000, Wish::Track(2), &[4, 2]);
-        check(400_000, Wish::Track(3), &[4]);
+        check(5_000_000, MaxLayer::Height(180), &[4]);
+        check(5_000_000, MaxLayer::Height(181), &[4, 2]);
+        check(5_000_000, MaxLayer::Height(2_160), &[4, 2, 3]);
+        check(5_000_000, MaxLayer::Track(2), &[4, 2]);
+        check(400_000, MaxLayer::Track(3), &[4]);
     }
 
     #[test]
     fn shedding_lowers_the_cap() {
         for (cap, steps, expect) in [
-            (Wish::Best, 0, Wish::Best),
-            (Wish::Best, 1, Wish::Track(2)),
-            (Wish::Rows(300), 1, Wish::Track(4)),
-            (Wish::Best, 3, Wish::Track(4)),
+            (MaxLayer::Unlimited, 0, MaxLayer::Unlimited),
+            (MaxLayer::Unlimited, 1, MaxLayer::Track(2)),
+            (MaxLayer::Height(300), 1, MaxLayer::Track(4)),
+            (MaxLayer::Unlimited, 3, MaxLayer::Track(4)),
         ] {
-            assert_eq!(cap.less(steps, &three_layers()), expect, "{cap:?} less {steps}");
+            assert_eq!(cap.lowered(steps, &three_layers()), expect, "{cap:?} less {steps}");
         }
-        assert_eq!(Wish::Best.less(1, &[]), Wish::Best);
+        assert_eq!(MaxLayer::Unlimited.lowered(1, &[]), MaxLayer::Unlimited);
     }
 
     #[test]
     fn reaches_the_top_layer_within_seconds() {
-        let switches = simulate(|_| 5_000_000, Wish::Best, 10_000);
+        let switches = simulate(|_| 5_000_000, MaxLayer::Unlimited, 10_000);
         assert!(switches[2].0 <= 3_000, "{switches:?}");
     }
 
@@ -364,7 +364,7 @@ mod tests {
                     5_000_000
                 }
             },
-            Wish::Best,
+            MaxLayer::Unlimited,
             60_000,
         );
         let tracks: Vec<u8> = switches.iter().map(|(_, track)| *track).collect();
@@ -378,16 +378,16 @@ mod tests {
 
     #[test]
     fn failed_probes_back_off() {
-        let (mut selector, layers, mut tries, mut probe) = (Ladder::new(true), three_layers(), 0, false);
+        let (mut selector, layers, mut tries, mut probe) = (LayerSelector::new(true), three_layers(), 0, false);
         for now in (0..600_000).step_by(100) {
-            selector.aim(&layers, Wish::Best, now);
-            tries += u64::from(selector.tries().is_some() && !probe);
-            probe = selector.tries().is_some();
-            let estimate = Sight {
+            selector.select(&layers, MaxLayer::Unlimited, now);
+            tries += u64::from(selector.probe_bitrate().is_some() && !probe);
+            probe = selector.probe_bitrate().is_some();
+            let estimate = Estimate {
                 rate: 160_000,
-                strained: probe,
+                overuse: probe,
             };
-            selector.sight(estimate, &layers, now);
+            selector.on_estimate(estimate, &layers, now);
         }
         assert!((10..20).contains(&tries), "{tries} in ten minutes");
     }
@@ -395,17 +395,17 @@ mod tests {
     #[test]
     fn subscriber_without_feedback_gets_its_cap() {
         for (has_twcc, after) in [(false, PROBE_INTERVAL_MIN_MS), (true, FEEDBACK_TIMEOUT_MS)] {
-            let (mut selector, layers) = (Ladder::new(has_twcc), three_layers());
+            let (mut selector, layers) = (LayerSelector::new(has_twcc), three_layers());
             // The stream starts late. The feedback timeout counts from its start.
             for (now, cap, expect) in [
-                (60_000, Wish::Best, 4),
-                (59_999 + after, Wish::Best, 4),
-                (60_000 + after, Wish::Best, 3),
-                (60_001 + after, Wish::Rows(300), 2),
+                (60_000, MaxLayer::Unlimited, 4),
+                (59_999 + after, MaxLayer::Unlimited, 4),
+                (60_000 + after, MaxLayer::Unlimited, 3),
+                (60_001 + after, MaxLayer::Height(300), 2),
             ] {
-                assert_eq!(selector.aim(&layers, cap, now), Some(expect), "at {now}");
+                assert_eq!(selector.select(&layers, cap, now), Some(expect), "at {now}");
             }
-            assert_eq!(selector.tries(), None);
+            assert_eq!(selector.probe_bitrate(), None);
         }
     }
 
@@ -421,18 +421,22 @@ mod tests {
         sort(&mut layers);
         assert_eq!(layers.iter().map(|l| l.track).collect::<Vec<_>>(), [2, 3, 4]);
         // The publisher's uplink is congested and its highest layer has stopped.
-        (layers[0].heard, layers[1].heard, layers[2].heard) = (5_000, 3_000, 4_000);
+        (
+            layers[0].last_packet_at,
+            layers[1].last_packet_at,
+            layers[2].last_packet_at,
+        ) = (5_000, 3_000, 4_000);
         sort(&mut layers);
         assert_eq!(layers.iter().map(|l| l.track).collect::<Vec<_>>(), [2, 4]);
         // A subscriber leaves an inactive layer immediately.
-        let mut selector = Ladder::new(true);
-        selector.aim(&three_layers()[2..], Wish::Best, 0);
-        assert_eq!(selector.aim(&layers, Wish::Best, 1), Some(2));
+        let mut selector = LayerSelector::new(true);
+        selector.select(&three_layers()[2..], MaxLayer::Unlimited, 0);
+        assert_eq!(selector.select(&layers, MaxLayer::Unlimited, 1), Some(2));
     }
 
     #[test]
     fn measures_bitrate() {
-        let mut meter = Meter::default();
+        let mut meter = BitrateMeter::default();
         for frame in 0..120 {
             meter.packet(1_000, 10_000 + frame * 33);
         }
@@ -443,13 +447,13 @@ mod tests {
         /// For any estimates, the target is an existing layer within the cap.
         #[test]
         fn target_is_a_layer_within_the_cap(estimates in proptest::collection::vec((0u64..3_000_000, any::<bool>(), 0u16..900), 1..200)) {
-            let (mut selector, layers) = (Ladder::new(true), three_layers());
+            let (mut selector, layers) = (LayerSelector::new(true), three_layers());
             for (i, (rate, strained, height)) in estimates.into_iter().enumerate() {
                 let now = i as u64 * 300;
-                let aim = selector.aim(&layers, Wish::Rows(height), now);
+                let aim = selector.select(&layers, MaxLayer::Height(height), now);
                 let at = layers.iter().position(|l| Some(l.track) == aim);
-                prop_assert!(at.is_some_and(|at| at <= Wish::Rows(height).max_index(&layers)));
-                selector.sight(Sight { rate, strained }, &layers, now);
+                prop_assert!(at.is_some_and(|at| at <= MaxLayer::Height(height).max_index(&layers)));
+                selector.on_estimate(Estimate { rate, overuse: strained }, &layers, now);
             }
         }
     }

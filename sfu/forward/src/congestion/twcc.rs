@@ -19,7 +19,7 @@ pub const REFERENCE_PERIOD_US: i64 = (1 << 24) * 64_000;
 
 /// Arrival times of consecutive packets, as reported by the receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Feedback {
+pub struct TwccFeedback {
     /// Transport-wide sequence number of the first packet.
     pub first: u16,
     /// Arrival times (µs on the receiver's clock, modulo [`REFERENCE_PERIOD_US`]), or `None` if not received.
@@ -50,9 +50,9 @@ fn symbols(chunks: &mut &[u8], count: usize) -> Option<Vec<u8>> {
     Some(symbols)
 }
 
-impl Feedback {
+impl TwccFeedback {
     /// Parses the RTCP packet's body after the two SSRCs. `None` if it is malformed or truncated.
-    pub fn parse(body: &[u8]) -> Option<Feedback> {
+    pub fn parse(body: &[u8]) -> Option<TwccFeedback> {
         let (head, mut rest) = body.split_first_chunk::<8>()?;
         let first = u16::from_be_bytes([head[0], head[1]]);
         let count = usize::from(u16::from_be_bytes([head[2], head[3]]));
@@ -83,7 +83,7 @@ impl Feedback {
             at += delta * 250;
             arrivals.push(Some(at));
         }
-        Some(Feedback { first, arrivals })
+        Some(TwccFeedback { first, arrivals })
     }
 }
 
@@ -99,7 +99,7 @@ mod tests {
         body.extend_from_slice(&count.to_be_bytes());
         body.extend_from_slice(&[0, 0, 1, 9]);
         body.extend_from_slice(chunks_and_deltas);
-        let parsed = Feedback::parse(&body);
+        let parsed = TwccFeedback::parse(&body);
         assert_eq!(
             parsed.map(|f| (f.first, f.arrivals)),
             expect.map(|arrivals| (7, arrivals))
@@ -131,13 +131,13 @@ mod tests {
         check(&[0x20], 1, None);
         check(&[0xf0, 0, 4], 1, None);
         check(&[0x1f, 0xff, 0x1f, 0xff], 8_000, None);
-        assert_eq!(Feedback::parse(&[0, 1, 0, 0, 0, 0, 1]), None);
+        assert_eq!(TwccFeedback::parse(&[0, 1, 0, 0, 0, 0, 1]), None);
     }
 
     proptest! {
         #[test]
         fn arbitrary_bytes_never_panic(body in proptest::collection::vec(any::<u8>(), 0..80)) {
-            if let Some(parsed) = Feedback::parse(&body) {
+            if let Some(parsed) = TwccFeedback::parse(&body) {
                 prop_assert_eq!(parsed.arrivals.len(), usize::from(u16::from_be_bytes([body[2], body[3]])));
             }
         }

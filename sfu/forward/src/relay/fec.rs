@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A retransmission takes an RTT, whereas the parity arrives with the end of the frame. FEC adds 10 to 17% of overhead,
-//! so a child enables it only on a path with both high RTT and loss ([`Need`]). Two losses in one group fall back to
+//! so a child enables it only on a path with both high RTT and loss ([`FecPolicy`]). Two losses in one group fall back to
 //! NACK.
 
 use alloc::vec::Vec;
@@ -20,7 +20,7 @@ const AUDIO_GROUP: u64 = 3;
 
 /// FEC encoder: accumulates the parity of the current group of packets.
 #[derive(Clone, Debug, Default)]
-pub struct Parity {
+pub struct FecEncoder {
     numbers: Range<u64>,
     /// XOR of the packets' lengths.
     length: u16,
@@ -29,7 +29,7 @@ pub struct Parity {
     is_complete: bool,
 }
 
-impl Parity {
+impl FecEncoder {
     /// Sequence numbers of the protected packets.
     pub fn numbers(&self) -> Range<u64> {
         self.numbers.clone()
@@ -47,7 +47,7 @@ impl Parity {
 
     /// Adds an outgoing packet, and returns the parity to send after it if it completes the group. A gap in the
     /// sequence numbers starts a new group.
-    pub fn add(&mut self, number: u64, packet: &[u8], is_video: bool) -> Option<&Parity> {
+    pub fn add(&mut self, number: u64, packet: &[u8], is_video: bool) -> Option<&FecEncoder> {
         if self.is_complete || number != self.numbers.end {
             self.numbers = number..number;
             (self.length, self.is_complete) = (0, false);
@@ -77,7 +77,7 @@ fn xor_into(sum: &mut [u8], packet: &[u8]) {
 
 /// Recovers the one packet in `numbers` that `received` does not return, with its sequence number. `None` if no packet
 /// or more than one is missing, or if the parity does not match the packets.
-pub fn mend<P: AsRef<[u8]>>(
+pub fn recover<P: AsRef<[u8]>>(
     numbers: Range<u64>,
     length: u16,
     sum: &[u8],
@@ -114,16 +114,16 @@ const SAMPLE_MIN: u64 = 500;
 
 /// Decides from a path's loss rate and RTT whether to enable FEC.
 #[derive(Clone, Debug, Default)]
-pub struct Need {
+pub struct FecPolicy {
     /// Cumulative datagram counts at the last sample.
     sent: u64,
     received: u64,
     is_lossy: bool,
 }
 
-impl Need {
+impl FecPolicy {
     /// Takes the path's cumulative datagram counts and current RTT, and returns whether FEC should be on.
-    pub fn look(&mut self, sent: u64, received: u64, rtt_ms: u64) -> bool {
+    pub fn update(&mut self, sent: u64, received: u64, rtt_ms: u64) -> bool {
         let sampled = sent.saturating_sub(self.sent);
         if sampled >= SAMPLE_MIN {
             let lost = sampled.saturating_sub(received.saturating_sub(self.received));
@@ -156,7 +156,7 @@ mod tests {
     /// Checks the groups formed from packets numbered from 1. `ends` gives each packet's marker bit.
     #[track_caller]
     fn check(is_video: bool, ends: &[bool], expected: &[Range<u64>]) {
-        let mut parity = Parity::default();
+        let mut parity = FecEncoder::default();
         let groups: Vec<_> = (1..)
             .zip(ends)
             .filter_map(|(number, ends)| Some(parity.add(number, &packet(9, *ends), is_video)?.numbers()))
@@ -175,32 +175,32 @@ mod tests {
 
     #[test]
     fn a_sequence_gap_starts_a_new_group() {
-        let mut parity = Parity::default();
+        let mut parity = FecEncoder::default();
         for number in [1, 2, 5, 6] {
             assert!(parity.add(number, &[1], false).is_none(), "{number}");
         }
-        assert_eq!(parity.add(7, &[1], false).map(Parity::numbers), Some(5..8));
+        assert_eq!(parity.add(7, &[1], false).map(FecEncoder::numbers), Some(5..8));
     }
 
     #[test]
     fn mismatched_parity_recovers_nothing() {
         let received = |number| (number != 2).then(|| vec![number as u8; 4]);
-        assert_eq!(mend(1..4, 4, &[0, 0, 0, 0], received), Some((2, vec![1 ^ 3; 4])));
+        assert_eq!(recover(1..4, 4, &[0, 0, 0, 0], received), Some((2, vec![1 ^ 3; 4])));
         for (why, length, sum) in [
             ("too short", 4, vec![0; 3]),
             ("length exceeds the parity", 9, vec![0; 4]),
             ("data beyond the length", 2, vec![9; 4]),
         ] {
-            assert_eq!(mend(1..4, length, &sum, received), None, "{why}");
+            assert_eq!(recover(1..4, length, &sum, received), None, "{why}");
         }
-        assert_eq!(mend(1..4, 4, &[0; 4], |_| Some([0; 4])), None, "nothing is missing");
-        assert_eq!(mend(1..4, 4, &[0; 4], |_| None::<[u8; 4]>), None, "all are missing");
+        assert_eq!(recover(1..4, 4, &[0; 4], |_| Some([0; 4])), None, "nothing is missing");
+        assert_eq!(recover(1..4, 4, &[0; 4], |_| None::<[u8; 4]>), None, "all are missing");
     }
 
     /// Each row is (sent, received, RTT, FEC enabled).
     #[test]
     fn enables_fec_on_a_slow_lossy_path_with_hysteresis() {
-        let mut policy = Need::default();
+        let mut policy = FecPolicy::default();
         for (sent, received, rtt_ms, enabled) in [
             (499, 100, 200, false),
             (1_000, 990, 99, false),
@@ -210,7 +210,7 @@ mod tests {
             (4_000, 3_978, 100, false),
             (5_000, 4_968, 100, true),
         ] {
-            assert_eq!(policy.look(sent, received, rtt_ms), enabled, "{sent}");
+            assert_eq!(policy.update(sent, received, rtt_ms), enabled, "{sent}");
         }
     }
 
@@ -220,11 +220,11 @@ mod tests {
             packets in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..40), 3),
             lost in 0usize..3,
         ) {
-            let mut parity = Parity::default();
+            let mut parity = FecEncoder::default();
             let complete = (0u64..).zip(&packets).filter_map(|(n, packet)| parity.add(n, packet, false).cloned()).last();
             let complete = complete.expect("three audio packets form a group");
             let received = |n: u64| (n != lost as u64).then(|| &packets[n as usize]);
-            let recovered = mend(complete.numbers(), complete.length(), complete.sum(), received);
+            let recovered = recover(complete.numbers(), complete.length(), complete.sum(), received);
             prop_assert_eq!(recovered, Some((lost as u64, packets[lost].clone())));
         }
     }

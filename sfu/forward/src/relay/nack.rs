@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 /// NACK timing parameters.
 #[derive(Clone, Copy, Debug)]
-pub struct Timing {
+pub struct NackTiming {
     /// How long a gap may be due to reordering.
     pub reorder_ms: u64,
     /// Minimum time between two NACKs for one packet.
@@ -19,9 +19,9 @@ pub struct Timing {
     pub give_up_ms: u64,
 }
 
-impl Timing {
+impl NackTiming {
     /// Timing between two SFU nodes.
-    pub const TRUNK: Timing = Timing {
+    pub const TRUNK: NackTiming = NackTiming {
         reorder_ms: 5,
         retry_min_ms: 10,
         nacks_max: 4,
@@ -41,17 +41,17 @@ struct MissingPacket {
 
 /// Tracks the missing packets of one track and schedules their NACKs.
 #[derive(Clone, Debug)]
-pub struct Gaps {
-    timing: Timing,
+pub struct NackGenerator {
+    timing: NackTiming,
     newest: Option<u64>,
     missing: BTreeMap<u64, MissingPacket>,
     lost: u64,
 }
 
-impl Gaps {
+impl NackGenerator {
     /// Creates a generator that has seen no packet.
-    pub fn new(timing: Timing) -> Gaps {
-        Gaps {
+    pub fn new(timing: NackTiming) -> NackGenerator {
+        NackGenerator {
             timing,
             newest: None,
             missing: BTreeMap::new(),
@@ -144,7 +144,7 @@ mod tests {
     use alloc::vec;
     use proptest::prelude::*;
 
-    fn due(generator: &mut Gaps, now: u64) -> Vec<u64> {
+    fn due(generator: &mut NackGenerator, now: u64) -> Vec<u64> {
         let mut out = Vec::new();
         generator.due(now, 20, &mut out);
         out
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn nacks_after_the_reorder_delay_then_every_rtt_then_gives_up() {
-        let mut generator = Gaps::new(Timing::TRUNK);
+        let mut generator = NackGenerator::new(NackTiming::TRUNK);
         generator.packet(10, 0);
         generator.packet(13, 0);
         assert_eq!(due(&mut generator, 4), vec![]);
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn detects_loss_of_the_first_packets_when_the_start_is_known() {
-        let mut generator = Gaps::new(Timing::TRUNK);
+        let mut generator = NackGenerator::new(NackTiming::TRUNK);
         generator.begin(10);
         generator.packet(12, 0);
         generator.begin(5);
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn nacks_again_after_a_parent_switch() {
-        let mut generator = Gaps::new(Timing::TRUNK);
+        let mut generator = NackGenerator::new(NackTiming::TRUNK);
         generator.packet(10, 0);
         generator.packet(12, 0);
         for now in [5, 25, 45, 65] {
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_late_packet_is_not_nacked() {
-        let mut generator = Gaps::new(Timing::TRUNK);
+        let mut generator = NackGenerator::new(NackTiming::TRUNK);
         generator.packet(10, 0);
         generator.packet(12, 0);
         generator.packet(11, 2);
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn a_large_gap_is_a_restart() {
-        let mut generator = Gaps::new(Timing::TRUNK);
+        let mut generator = NackGenerator::new(NackTiming::TRUNK);
         generator.packet(10, 0);
         generator.packet(10 + MISSING_MAX + 2, 0);
         assert_eq!((generator.deadline(), generator.lost()), (None, MISSING_MAX + 1));
@@ -208,7 +208,7 @@ mod tests {
         /// Every sequence number up to the newest is received, missing or counted as lost.
         #[test]
         fn every_packet_is_accounted_for(steps in proptest::collection::vec((0u64..2_000, 0u64..50), 1..80)) {
-            let mut generator = Gaps::new(Timing::TRUNK);
+            let mut generator = NackGenerator::new(NackTiming::TRUNK);
             let (mut now, mut received) = (0, alloc::collections::BTreeSet::new());
             generator.packet(0, 0);
             received.insert(0);

@@ -50,12 +50,12 @@ impl Demand {
     }
 
     /// Adds a local viewer.
-    pub fn viewer_came(&mut self) -> Option<UpstreamAction> {
+    pub fn add_viewer(&mut self) -> Option<UpstreamAction> {
         self.change(|demand| demand.viewers += 1).1
     }
 
     /// Removes a local viewer.
-    pub fn viewer_left(&mut self) -> Option<UpstreamAction> {
+    pub fn remove_viewer(&mut self) -> Option<UpstreamAction> {
         self.change(|demand| demand.viewers = demand.viewers.saturating_sub(1))
             .1
     }
@@ -76,7 +76,7 @@ impl Demand {
     }
 
     /// Records a child's request for packets. Returns false if it has no lease or the request is a duplicate.
-    pub fn ask(&mut self, node: u64, request: u32) -> bool {
+    pub fn request(&mut self, node: u64, request: u32) -> bool {
         let Some(lease) = self.leases.get_mut(&node) else {
             return false;
         };
@@ -84,13 +84,13 @@ impl Demand {
     }
 
     /// Starts forwarding live packets to a child. Returns false if it has no lease.
-    pub fn feed(&mut self, node: u64) -> bool {
+    pub fn start_forwarding(&mut self, node: u64) -> bool {
         let lease = self.leases.get_mut(&node);
         lease.map(|lease| lease.is_forwarding = true).is_some()
     }
 
     /// Resets the children's requests when a new stream replaces the old one. Their leases stay.
-    pub fn another_stream(&mut self) {
+    pub fn reset_stream(&mut self) {
         for lease in self.leases.values_mut() {
             (lease.last_request, lease.is_forwarding) = (None, false);
         }
@@ -126,7 +126,7 @@ impl Demand {
     }
 
     /// The children that receive live packets.
-    pub fn fed(&self) -> impl Iterator<Item = u64> + '_ {
+    pub fn forwarding_to(&self) -> impl Iterator<Item = u64> + '_ {
         self.leases
             .iter()
             .filter(|(_, lease)| lease.is_forwarding)
@@ -144,7 +144,7 @@ impl Demand {
     }
 
     /// Whether this child has requested packets under its current lease.
-    pub fn has_asked(&self, node: u64) -> bool {
+    pub fn has_requested(&self, node: u64) -> bool {
         self.leases
             .get(&node)
             .is_some_and(|lease| lease.last_request.is_some() || lease.is_forwarding)
@@ -164,11 +164,11 @@ mod tests {
     #[test]
     fn first_viewer_subscribes_and_last_unsubscribes() {
         let mut demand = Demand::default();
-        assert_eq!(demand.viewer_came(), Some(UpstreamAction::Subscribe));
-        assert_eq!(demand.viewer_came(), None);
-        assert_eq!(demand.viewer_left(), None);
-        assert_eq!(demand.viewer_left(), Some(UpstreamAction::Unsubscribe));
-        assert_eq!(demand.viewer_left(), None);
+        assert_eq!(demand.add_viewer(), Some(UpstreamAction::Subscribe));
+        assert_eq!(demand.add_viewer(), None);
+        assert_eq!(demand.remove_viewer(), None);
+        assert_eq!(demand.remove_viewer(), Some(UpstreamAction::Unsubscribe));
+        assert_eq!(demand.remove_viewer(), None);
     }
 
     #[test]
@@ -176,10 +176,10 @@ mod tests {
         let mut demand = Demand::default();
         assert_eq!(demand.lease(7, 2_000, 1), (true, Some(UpstreamAction::Subscribe)));
         assert_eq!(demand.lease(7, 2_500, 1), (false, None));
-        assert_eq!(demand.viewer_came(), None);
+        assert_eq!(demand.add_viewer(), None);
         assert_eq!(demand.expire(2_499), (vec![], None));
         assert_eq!(demand.expire(2_500), (vec![7], None));
-        assert_eq!(demand.viewer_left(), Some(UpstreamAction::Unsubscribe));
+        assert_eq!(demand.remove_viewer(), Some(UpstreamAction::Unsubscribe));
     }
 
     #[test]
@@ -193,20 +193,23 @@ mod tests {
     #[test]
     fn forwards_from_the_request_until_the_lease_ends() {
         let mut demand = Demand::default();
-        assert!(!demand.ask(7, 1) && !demand.feed(7), "without a lease");
+        assert!(!demand.request(7, 1) && !demand.start_forwarding(7), "without a lease");
         demand.lease(7, 2_000, 1);
-        assert!(!demand.has_asked(7));
-        assert!(demand.ask(7, 1) && !demand.ask(7, 1) && demand.ask(7, 2));
-        assert_eq!(demand.fed().count(), 0);
-        assert!(demand.feed(7));
+        assert!(!demand.has_requested(7));
+        assert!(demand.request(7, 1) && !demand.request(7, 1) && demand.request(7, 2));
+        assert_eq!(demand.forwarding_to().count(), 0);
+        assert!(demand.start_forwarding(7));
         demand.lease(7, 4_000, 1);
-        assert_eq!((demand.fed().collect(), demand.has_asked(7)), (vec![7], true));
-        demand.another_stream();
-        assert_eq!((demand.fed().count(), demand.has_asked(7)), (0, false));
-        demand.feed(7);
+        assert_eq!(
+            (demand.forwarding_to().collect(), demand.has_requested(7)),
+            (vec![7], true)
+        );
+        demand.reset_stream();
+        assert_eq!((demand.forwarding_to().count(), demand.has_requested(7)), (0, false));
+        demand.start_forwarding(7);
         demand.release(7);
         demand.lease(7, 6_000, 1);
-        assert_eq!((demand.fed().count(), demand.has_asked(7)), (0, false));
+        assert_eq!((demand.forwarding_to().count(), demand.has_requested(7)), (0, false));
     }
 
     #[test]

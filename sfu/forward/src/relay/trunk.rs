@@ -26,11 +26,11 @@
 //!
 //! Integers are big-endian. Send times and ages are in ms, all other times in µs, each on its sender's clock.
 
-use crate::capture::Line;
+use crate::capture::RtpTimeMapping;
 use alloc::vec::Vec;
 
 /// Length of the datagram header that precedes the encrypted frame.
-pub const OUTER: usize = 16;
+pub const DATAGRAM_HEADER_LEN: usize = 16;
 /// Length of a media frame's header.
 pub const MEDIA_HEADER_LEN: usize = 22;
 /// Most sequence numbers in one NACK frame.
@@ -38,9 +38,9 @@ pub const NACK_MAX: usize = 255;
 /// Most tracks in one subscribe frame.
 pub const TRACKS_MAX: usize = crate::relay::tracks::TRACKS_MAX as usize;
 /// How long one request enables FEC. The child renews it before it expires.
-pub const PROTECT_MS: u64 = 2_000;
+pub const FEC_LEASE_MS: u64 = 2_000;
 /// Most per-hop delays in one capture frame.
-pub const LEGS_MAX: usize = 8;
+pub const HOPS_MAX: usize = 8;
 
 /// A trunk frame, borrowing from its decrypted datagram.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,7 +56,7 @@ pub enum Frame<'a> {
         /// Low 32 bits of the packet's extended sequence number.
         sequence: u32,
         /// Send time (ms on the sender's clock).
-        stamp: u32,
+        sent_ms: u32,
         /// The publisher's packet.
         rtp: &'a [u8],
     },
@@ -79,19 +79,19 @@ pub enum Frame<'a> {
     /// Measures the round-trip time.
     Ping {
         /// Send time (ms on the sender's clock).
-        stamp: u32,
+        sent_ms: u32,
     },
     /// Response to a ping.
     Pong {
         /// The ping's send time, echoed.
-        stamp: u32,
+        sent_ms: u32,
     },
     /// A child asks its parent to start sending the stream.
-    Want {
+    Subscribe {
         /// Stream id.
         stream: u64,
         /// Request id, counted by the child, so that a retransmitted request is served once.
-        ask: u32,
+        request_id: u32,
         /// The tracks that the child already has, with the next trunk sequence it needs for each.
         next: Vec<(u8, u32)>,
     },
@@ -109,9 +109,9 @@ pub enum Frame<'a> {
         age: u32,
     },
     /// Keepalive.
-    Here,
-    /// Asks the parent to send FEC for the next [`PROTECT_MS`] (see [`crate::relay::fec`]).
-    Protect,
+    Keepalive,
+    /// Asks the parent to send FEC for the next [`FEC_LEASE_MS`] (see [`crate::relay::fec`]).
+    EnableFec,
     /// XOR parity over consecutive packets of a track.
     Parity {
         /// Stream id.
@@ -134,21 +134,21 @@ pub enum Frame<'a> {
         /// Track number.
         track: u8,
         /// The mapping, on the sender's clock.
-        line: Line,
+        mapping: RtpTimeMapping,
         /// Delay (µs) from capture until a frame is complete at each node on the path, ending with the sender.
-        legs: Vec<u32>,
+        hop_delays_us: Vec<u32>,
     },
     /// Requests the peer's clock reading, to estimate the clock offset.
-    AskTime {
+    TimeRequest {
         /// Send time (µs on the requester's clock).
-        asked: i64,
+        sent_us: i64,
     },
     /// Response to a time request.
-    Time {
+    TimeResponse {
         /// The request's send time, echoed.
-        asked: i64,
+        sent_us: i64,
         /// The responder's clock reading (µs).
-        read: i64,
+        peer_us: i64,
     },
 }
 
@@ -198,9 +198,9 @@ impl<'a> Reader<'a> {
         let (stream, ask) = (self.u64()?, self.u32()?);
         let count = usize::from(self.u8()?).min(TRACKS_MAX);
         let next: Option<Vec<(u8, u32)>> = (0..count).map(|_| Some((self.u8()?, self.u32()?))).collect();
-        Some(Frame::Want {
+        Some(Frame::Subscribe {
             stream,
-            ask,
+            request_id: ask,
             next: next?,
         })
     }
@@ -208,21 +208,21 @@ impl<'a> Reader<'a> {
     /// Reads the body of a capture frame.
     fn capture(&mut self) -> Option<Frame<'a>> {
         let (track, stream) = (self.u8()?, self.u64()?);
-        let line = Line {
+        let line = RtpTimeMapping {
             rtp: self.u32()?,
             at: self.i64()?,
             rate: self.u32()?,
         };
         let count = usize::from(self.u8()?);
-        if count > LEGS_MAX {
+        if count > HOPS_MAX {
             return None;
         }
         let legs: Option<Vec<u32>> = (0..count).map(|_| self.u32()).collect();
         Some(Frame::Capture {
             stream,
             track,
-            line,
-            legs: legs?,
+            mapping: line,
+            hop_delays_us: legs?,
         })
     }
 }
@@ -262,7 +262,7 @@ impl<'a> Frame<'a> {
                 stream,
                 track,
                 sequence,
-                stamp,
+                sent_ms: stamp,
                 rtp,
             } => {
                 let head = out.bytes(&[1, *track]).u32(*epoch).u64(*stream);
@@ -278,9 +278,13 @@ impl<'a> Frame<'a> {
                 sequences.iter().fold(head, |out, sequence| out.u32(*sequence))
             }
             Frame::Keyframe { stream, track } => out.bytes(&[3, *track]).u64(*stream),
-            Frame::Ping { stamp } => out.bytes(&[4]).u32(*stamp),
-            Frame::Pong { stamp } => out.bytes(&[5]).u32(*stamp),
-            Frame::Want { stream, ask, next } => {
+            Frame::Ping { sent_ms: stamp } => out.bytes(&[4]).u32(*stamp),
+            Frame::Pong { sent_ms: stamp } => out.bytes(&[5]).u32(*stamp),
+            Frame::Subscribe {
+                stream,
+                request_id: ask,
+                next,
+            } => {
                 let next = &next[..next.len().min(TRACKS_MAX)];
                 let head = out.bytes(&[6]).u64(*stream).u32(*ask).bytes(&[next.len() as u8]);
                 next.iter()
@@ -293,8 +297,8 @@ impl<'a> Frame<'a> {
                 newest,
                 age,
             } => out.bytes(&[7, *track]).u64(*stream).u32(*first).u32(*newest).u32(*age),
-            Frame::Here => out.bytes(&[8]),
-            Frame::Protect => out.bytes(&[9]),
+            Frame::Keepalive => out.bytes(&[8]),
+            Frame::EnableFec => out.bytes(&[9]),
             Frame::Parity {
                 stream,
                 track,
@@ -309,16 +313,19 @@ impl<'a> Frame<'a> {
             Frame::Capture {
                 stream,
                 track,
-                line,
-                legs,
+                mapping: line,
+                hop_delays_us: legs,
             } => {
-                let legs = &legs[..legs.len().min(LEGS_MAX)];
+                let legs = &legs[..legs.len().min(HOPS_MAX)];
                 let head = out.bytes(&[32, *track]).u64(*stream).u32(line.rtp).i64(line.at);
                 let head = head.u32(line.rate).bytes(&[legs.len() as u8]);
                 legs.iter().fold(head, |out, leg| out.u32(*leg))
             }
-            Frame::AskTime { asked } => out.bytes(&[33]).i64(*asked),
-            Frame::Time { asked, read } => out.bytes(&[34]).i64(*asked).i64(*read),
+            Frame::TimeRequest { sent_us: asked } => out.bytes(&[33]).i64(*asked),
+            Frame::TimeResponse {
+                sent_us: asked,
+                peer_us: read,
+            } => out.bytes(&[34]).i64(*asked).i64(*read),
         }
     }
 
@@ -335,7 +342,7 @@ impl<'a> Frame<'a> {
                     stream,
                     track,
                     sequence,
-                    stamp,
+                    sent_ms: stamp,
                     rtp: reader.0,
                 });
             }
@@ -356,8 +363,8 @@ impl<'a> Frame<'a> {
                 track: reader.u8()?,
                 stream: reader.u64()?,
             },
-            4 => Frame::Ping { stamp: reader.u32()? },
-            5 => Frame::Pong { stamp: reader.u32()? },
+            4 => Frame::Ping { sent_ms: reader.u32()? },
+            5 => Frame::Pong { sent_ms: reader.u32()? },
             6 => reader.subscribe()?,
             7 => Frame::Begin {
                 track: reader.u8()?,
@@ -366,14 +373,14 @@ impl<'a> Frame<'a> {
                 newest: reader.u32()?,
                 age: reader.u32()?,
             },
-            8 => Frame::Here,
-            9 => Frame::Protect,
+            8 => Frame::Keepalive,
+            9 => Frame::EnableFec,
             10 => reader.parity()?,
             32 => reader.capture()?,
-            33 => Frame::AskTime { asked: reader.i64()? },
-            34 => Frame::Time {
-                asked: reader.i64()?,
-                read: reader.i64()?,
+            33 => Frame::TimeRequest { sent_us: reader.i64()? },
+            34 => Frame::TimeResponse {
+                sent_us: reader.i64()?,
+                peer_us: reader.i64()?,
             },
             _ => return None,
         };
@@ -410,7 +417,7 @@ mod tests {
             stream: 2,
             track: 3,
             sequence: 4,
-            stamp: 5,
+            sent_ms: 5,
             rtp: b"rtp",
         });
         check(Frame::Nack {
@@ -419,12 +426,12 @@ mod tests {
             sequences: vec![1, u32::MAX],
         });
         check(Frame::Keyframe { stream: 7, track: 0 });
-        check(Frame::Ping { stamp: 9 });
-        check(Frame::Pong { stamp: 9 });
+        check(Frame::Ping { sent_ms: 9 });
+        check(Frame::Pong { sent_ms: 9 });
         for next in [vec![], vec![(0, u32::MAX), (7, 0)]] {
-            check(Frame::Want {
+            check(Frame::Subscribe {
                 stream: 1,
-                ask: 2,
+                request_id: 2,
                 next,
             });
         }
@@ -435,8 +442,8 @@ mod tests {
             newest: 4,
             age: 5,
         });
-        check(Frame::Here);
-        check(Frame::Protect);
+        check(Frame::Keepalive);
+        check(Frame::EnableFec);
         check(Frame::Parity {
             stream: 1,
             track: 2,
@@ -445,7 +452,7 @@ mod tests {
             length: 5,
             sum: b"the sum",
         });
-        let line = Line {
+        let line = RtpTimeMapping {
             rtp: 1,
             at: -2,
             rate: 90_000,
@@ -454,28 +461,31 @@ mod tests {
             check(Frame::Capture {
                 stream: 4,
                 track: 5,
-                line,
-                legs,
+                mapping: line,
+                hop_delays_us: legs,
             });
         }
-        check(Frame::AskTime { asked: -6 });
-        check(Frame::Time { asked: 7, read: -8 });
+        check(Frame::TimeRequest { sent_us: -6 });
+        check(Frame::TimeResponse {
+            sent_us: 7,
+            peer_us: -8,
+        });
     }
 
     #[test]
     fn rejects_a_capture_frame_with_too_many_hops() {
-        let line = Line { rtp: 1, at: 2, rate: 3 };
-        let (stream, track, legs) = (4, 5, vec![6; LEGS_MAX]);
+        let line = RtpTimeMapping { rtp: 1, at: 2, rate: 3 };
+        let (stream, track, legs) = (4, 5, vec![6; HOPS_MAX]);
         let mut out = vec![];
         Frame::Capture {
             stream,
             track,
-            line,
-            legs,
+            mapping: line,
+            hop_delays_us: legs,
         }
         .encode(&mut out);
-        let count = out.len() - 4 * LEGS_MAX - 1;
-        assert_eq!(usize::from(out[count]), LEGS_MAX);
+        let count = out.len() - 4 * HOPS_MAX - 1;
+        assert_eq!(usize::from(out[count]), HOPS_MAX);
         out[count] += 1;
         assert_eq!(Frame::decode(&out), None);
     }
@@ -488,7 +498,7 @@ mod tests {
             stream: 2,
             track: 3,
             sequence: 4,
-            stamp: 5,
+            sent_ms: 5,
             rtp: b"",
         }
         .encode(&mut out);

@@ -20,7 +20,7 @@ pub const FRAMES_MAX: usize = 300;
 /// A relay receives its first GOP in one burst from its parent's cache. No subscriber starts until that burst is
 /// complete, because the remaining frames would keep their original timestamps and leave it behind live.
 #[derive(Clone, Debug, Default)]
-pub struct Group {
+pub struct GopTracker {
     start: Option<KeyframeStart>,
     burst: Option<ParentBurst>,
 }
@@ -47,7 +47,7 @@ enum ParentBurst {
     },
 }
 
-impl Group {
+impl GopTracker {
     /// Records a packet that starts a keyframe, received at `now` (ms). If several packets of one frame qualify (H.264
     /// parameter sets and the IDR slice), the lowest sequence number counts.
     pub fn keyframe(&mut self, sequence: u64, timestamp: u32, now: u64) {
@@ -63,13 +63,13 @@ impl Group {
     }
 
     /// Records that the latest GOP was requested from the parent.
-    pub fn ask(&mut self) {
+    pub fn on_request(&mut self) {
         self.burst = Some(ParentBurst::Requested);
     }
 
     /// Applies the parent's response: the burst's last sequence number and when the parent received its first packet
     /// (ms). `None` means that it has no GOP. Ignored unless a request is outstanding.
-    pub fn comes(&mut self, burst: Option<(u64, u64)>) {
+    pub fn on_begin(&mut self, burst: Option<(u64, u64)>) {
         if let Some(ParentBurst::Requested) = self.burst {
             self.burst = burst.map(|(newest, since)| ParentBurst::Arriving {
                 newest,
@@ -96,7 +96,7 @@ impl Group {
     }
 
     /// Whether a GOP is requested or still arriving.
-    pub fn is_coming(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         self.burst.is_some()
     }
 
@@ -113,7 +113,7 @@ impl Group {
     /// The sequence number at which a new subscriber starts: the latest keyframe, if it is at most `age_max` ms old and
     /// not before `oldest`, the start of the cache. While a GOP is arriving, returns `oldest`.
     pub fn replay_from(&self, now: u64, age_max: u64, oldest: u64) -> Option<u64> {
-        if self.is_coming() {
+        if self.is_pending() {
             return Some(oldest);
         }
         let start = self.start?;
@@ -134,18 +134,18 @@ fn keep_newest(kept: &mut Option<KeyframeStart>, start: KeyframeStart) {
 
 /// The timestamp compression of one GOP replay.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct ReplayPlan {
     last_sequence: u64,
     step: u32,
     /// Original and compressed timestamp of each frame, oldest first.
     frames: Vec<(u32, u32)>,
 }
 
-impl Plan {
+impl ReplayPlan {
     /// Plans the replay of `packets`, given in order as (sequence number, timestamp). `None` if there is no packet or
     /// too many frames.
-    pub fn squeeze(packets: impl Iterator<Item = (u64, u32)>, step: u32) -> Option<Plan> {
-        let mut plan = Plan {
+    pub fn compress(packets: impl Iterator<Item = (u64, u32)>, step: u32) -> Option<ReplayPlan> {
+        let mut plan = ReplayPlan {
             last_sequence: 0,
             step,
             frames: Vec::new(),
@@ -196,7 +196,7 @@ impl Plan {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::subscriber::rtp_munger::Offsets;
+    use crate::subscriber::rtp_munger::RtpMunger;
 
     fn gop(first: u32) -> impl Iterator<Item = (u64, u32)> {
         (0..8u64).map(move |n| (100 + n, first.wrapping_add(n as u32 / 2 * 3_000)))
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn a_replay_ends_at_the_original_timestamp() {
         for first in [0u32, u32::MAX - 4_000] {
-            let plan = Plan::squeeze(gop(first), 90).unwrap();
+            let plan = ReplayPlan::compress(gop(first), 90).unwrap();
             let got: Vec<u32> = (0..4u32)
                 .map(|n| plan.timestamp(first.wrapping_add(n * 3_000)).wrapping_sub(first))
                 .collect();
@@ -216,26 +216,26 @@ mod tests {
 
     #[test]
     fn live_packets_follow_the_replay_unchanged() {
-        let mut munger = Offsets::starting_at(7);
-        let plan = Plan::squeeze(gop(0), 90);
+        let mut munger = RtpMunger::starting_at(7);
+        let plan = ReplayPlan::compress(gop(0), 90);
         munger.splice(100, 0, 0, plan);
-        assert_eq!(munger.place(100, 0), Some((7, 8_730)));
-        assert_eq!(munger.place(107, 9_000), Some((14, 9_000)));
-        assert_eq!(munger.place(108, 12_000), Some((15, 12_000)));
+        assert_eq!(munger.rewrite(100, 0), Some((7, 8_730)));
+        assert_eq!(munger.rewrite(107, 9_000), Some((14, 9_000)));
+        assert_eq!(munger.rewrite(108, 12_000), Some((15, 12_000)));
         // A retransmission gets the same values as the original.
-        assert_eq!(munger.place(102, 3_000), Some((9, 8_820)));
+        assert_eq!(munger.rewrite(102, 3_000), Some((9, 8_820)));
     }
 
     #[test]
     fn an_unplanned_frame_falls_between_its_neighbours() {
-        let plan = Plan::squeeze([(1, 0), (5, 9_000)].into_iter(), 90).unwrap();
+        let plan = ReplayPlan::compress([(1, 0), (5, 9_000)].into_iter(), 90).unwrap();
         let middle = plan.timestamp(3_000);
         assert!(plan.timestamp(0) < middle && middle < plan.timestamp(9_000));
     }
 
     #[test]
     fn replays_only_a_recent_gop_that_is_still_cached() {
-        let mut gop = Group::default();
+        let mut gop = GopTracker::default();
         assert_eq!(gop.replay_from(0, 2_000, 0), None);
         gop.keyframe(50, 5, 1_000);
         gop.keyframe(40, 4, 1_001);
@@ -248,10 +248,10 @@ mod tests {
     fn a_keyframe_flagged_twice_starts_at_its_first_packet() {
         // In order and reordered, both live and within a parent's burst.
         for order in [[50, 52], [52, 50]] {
-            let (mut live, mut relayed) = (Group::default(), Group::default());
+            let (mut live, mut relayed) = (GopTracker::default(), GopTracker::default());
             live.keyframe(40, 4, 900);
-            relayed.ask();
-            relayed.comes(Some((53, 900)));
+            relayed.on_request();
+            relayed.on_begin(Some((53, 900)));
             for sequence in order {
                 live.keyframe(sequence, 5, 1_000);
                 relayed.keyframe(sequence, 5, 1_000);
@@ -263,13 +263,13 @@ mod tests {
 
     #[test]
     fn a_relayed_gop_is_usable_once_complete_and_keeps_its_age() {
-        let mut gop = Group::default();
-        gop.ask();
-        gop.comes(Some((12, 700)));
+        let mut gop = GopTracker::default();
+        gop.on_request();
+        gop.on_begin(Some((12, 700)));
         gop.keyframe(10, 1, 1_000);
         for number in [10, 11] {
             gop.packet(number);
-            assert_eq!((gop.start(), gop.is_coming()), (None, true), "at {number}");
+            assert_eq!((gop.start(), gop.is_pending()), (None, true), "at {number}");
             assert_eq!(
                 gop.replay_from(1_000, 2_000, 10),
                 Some(10),
@@ -278,16 +278,16 @@ mod tests {
         }
         gop.packet(12);
         assert_eq!(
-            (gop.start(), gop.since(), gop.is_coming()),
+            (gop.start(), gop.since(), gop.is_pending()),
             (Some(10), Some(700), false)
         );
     }
 
     #[test]
     fn a_later_packet_ends_a_burst_whose_tail_was_lost() {
-        let mut gop = Group::default();
-        gop.ask();
-        gop.comes(Some((12, 700)));
+        let mut gop = GopTracker::default();
+        gop.on_request();
+        gop.on_begin(Some((12, 700)));
         gop.keyframe(10, 1, 1_000);
         gop.keyframe(13, 2, 1_010);
         gop.packet(13);
@@ -296,23 +296,23 @@ mod tests {
 
     #[test]
     fn a_lost_parent_response_does_not_block_the_track() {
-        let mut gop = Group::default();
-        gop.ask();
+        let mut gop = GopTracker::default();
+        gop.on_request();
         gop.keyframe(10, 1, 1_000);
         gop.packet(10);
-        assert_eq!((gop.start(), gop.is_coming()), (Some(10), false));
+        assert_eq!((gop.start(), gop.is_pending()), (Some(10), false));
         // A late response is ignored, and a parent without a GOP ends the wait.
-        gop.comes(Some((12, 700)));
-        assert!(!gop.is_coming());
-        gop.ask();
-        gop.comes(None);
-        assert!(!gop.is_coming());
+        gop.on_begin(Some((12, 700)));
+        assert!(!gop.is_pending());
+        gop.on_request();
+        gop.on_begin(None);
+        assert!(!gop.is_pending());
     }
 
     #[test]
     fn an_oversized_or_empty_gop_is_not_replayed() {
         let long = (0..=FRAMES_MAX as u64).map(|n| (n, n as u32 * 3_000));
-        assert!(Plan::squeeze(long, 90).is_none());
-        assert!(Plan::squeeze(core::iter::empty(), 90).is_none());
+        assert!(ReplayPlan::compress(long, 90).is_none());
+        assert!(ReplayPlan::compress(core::iter::empty(), 90).is_none());
     }
 }

@@ -3,16 +3,16 @@
 
 /// Keyframe request throttle for one track. Times are in ms.
 #[derive(Clone, Debug)]
-pub struct KeyframeGate {
+pub struct KeyframeThrottle {
     interval_ms: u64,
     last_sent: Option<u64>,
     pending: bool,
 }
 
-impl KeyframeGate {
+impl KeyframeThrottle {
     /// Allows at most one request every `interval_ms`.
-    pub fn new(interval_ms: u64) -> KeyframeGate {
-        KeyframeGate {
+    pub fn new(interval_ms: u64) -> KeyframeThrottle {
+        KeyframeThrottle {
             interval_ms,
             last_sent: None,
             pending: false,
@@ -21,7 +21,7 @@ impl KeyframeGate {
 
     /// Records that a keyframe is needed. Returns true if a request should be sent now. Otherwise it stays pending for
     /// [`Self::due`].
-    pub fn ask(&mut self, now: u64) -> bool {
+    pub fn request(&mut self, now: u64) -> bool {
         self.pending = true;
         self.due(now)
     }
@@ -43,7 +43,7 @@ impl KeyframeGate {
     }
 
     /// Whether a request is pending.
-    pub fn is_wanted(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         self.pending
     }
 }
@@ -54,15 +54,15 @@ mod tests {
 
     #[test]
     fn coalesces_a_thousand_requests_into_one() {
-        let mut throttle = KeyframeGate::new(1_000);
-        let requests = (0..1_000u64).filter(|n| throttle.ask(5_000 + n)).count();
+        let mut throttle = KeyframeThrottle::new(1_000);
+        let requests = (0..1_000u64).filter(|n| throttle.request(5_000 + n)).count();
         assert_eq!(requests, 1);
     }
 
     #[test]
     fn repeats_the_request_until_a_keyframe_arrives() {
-        let mut throttle = KeyframeGate::new(1_000);
-        assert!(throttle.ask(0));
+        let mut throttle = KeyframeThrottle::new(1_000);
+        assert!(throttle.request(0));
         assert!(!throttle.due(999) && throttle.due(1_000) && !throttle.due(1_001));
         throttle.arrived();
         assert!(!throttle.due(5_000));
@@ -70,10 +70,10 @@ mod tests {
 
     #[test]
     fn defers_a_request_made_within_the_interval() {
-        let mut throttle = KeyframeGate::new(1_000);
-        throttle.ask(0);
+        let mut throttle = KeyframeThrottle::new(1_000);
+        throttle.request(0);
         throttle.arrived();
-        assert!(!throttle.ask(400) && throttle.is_wanted());
+        assert!(!throttle.request(400) && throttle.is_pending());
         assert!(throttle.due(1_000));
     }
 }

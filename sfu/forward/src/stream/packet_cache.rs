@@ -7,29 +7,29 @@ use alloc::vec::Vec;
 
 /// The most recent packets of a track, indexed by extended sequence number.
 #[derive(Debug)]
-pub struct Ring<P> {
+pub struct PacketCache<P> {
     slots: Vec<Option<(u64, P)>>,
     newest: Option<u64>,
     oldest: u64,
 }
 
-/// Outcome of [`Ring::insert`].
+/// Outcome of [`PacketCache::insert`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Inserted {
+pub enum InsertOutcome {
     /// The packet was stored.
-    Kept,
+    Stored,
     /// The packet was already cached, for example because it was retransmitted twice.
     Duplicate,
     /// The packet is older than the cache's window.
     TooOld,
 }
 
-impl<P: Clone> Ring<P> {
+impl<P: Clone> PacketCache<P> {
     /// Creates a cache. `capacity` is clamped to 16..=2^20 and rounded up to a power of two.
-    pub fn new(capacity: usize) -> Ring<P> {
+    pub fn new(capacity: usize) -> PacketCache<P> {
         let mut slots = Vec::new();
         slots.resize_with(capacity.clamp(16, 1 << 20).next_power_of_two(), || None);
-        Ring {
+        PacketCache {
             slots,
             newest: None,
             oldest: 0,
@@ -41,11 +41,11 @@ impl<P: Clone> Ring<P> {
     }
 
     /// Stores a packet, evicting the one `capacity` before it.
-    pub fn insert(&mut self, sequence: u64, packet: P) -> Inserted {
+    pub fn insert(&mut self, sequence: u64, packet: P) -> InsertOutcome {
         let capacity = self.slots.len() as u64;
         match self.newest {
             None => self.oldest = sequence,
-            Some(newest) if newest >= sequence + capacity => return Inserted::TooOld,
+            Some(newest) if newest >= sequence + capacity => return InsertOutcome::TooOld,
             Some(_) => {}
         }
         let index = self.index(sequence);
@@ -53,13 +53,13 @@ impl<P: Clone> Ring<P> {
             .as_ref()
             .is_some_and(|(cached, _)| *cached == sequence)
         {
-            return Inserted::Duplicate;
+            return InsertOutcome::Duplicate;
         }
         self.slots[index] = Some((sequence, packet));
         let newest = self.newest.map_or(sequence, |n| n.max(sequence));
         self.newest = Some(newest);
         self.oldest = self.oldest.min(sequence).max((newest + 1).saturating_sub(capacity));
-        Inserted::Kept
+        InsertOutcome::Stored
     }
 
     /// Removes all packets, so that numbering can restart.
@@ -93,42 +93,42 @@ mod tests {
 
     #[test]
     fn keeps_the_newest_and_rejects_duplicate_and_old_packets() {
-        let mut cache = Ring::new(16);
+        let mut cache = PacketCache::new(16);
         for n in 100..120u64 {
-            assert_eq!(cache.insert(n, n), Inserted::Kept);
+            assert_eq!(cache.insert(n, n), InsertOutcome::Stored);
         }
         assert_eq!((cache.newest(), cache.oldest()), (Some(119), 104));
         assert_eq!(
             (cache.get(119), cache.get(104), cache.get(103)),
             (Some(&119), Some(&104), None)
         );
-        assert_eq!(cache.insert(119, 0), Inserted::Duplicate);
-        assert_eq!(cache.insert(103, 0), Inserted::TooOld);
+        assert_eq!(cache.insert(119, 0), InsertOutcome::Duplicate);
+        assert_eq!(cache.insert(103, 0), InsertOutcome::TooOld);
     }
 
     #[test]
     fn accepts_a_sequence_number_again_after_clear() {
-        let mut cache = Ring::new(16);
+        let mut cache = PacketCache::new(16);
         cache.insert(10, 'a');
         cache.clear();
         assert_eq!((cache.newest(), cache.get(10)), (None, None));
-        assert_eq!(cache.insert(10, 'b'), Inserted::Kept);
+        assert_eq!(cache.insert(10, 'b'), InsertOutcome::Stored);
         assert_eq!((cache.newest(), cache.oldest()), (Some(10), 10));
     }
 
     #[test]
     fn a_late_packet_fills_its_gap() {
-        let mut cache = Ring::new(16);
+        let mut cache = PacketCache::new(16);
         cache.insert(10, 'a');
         cache.insert(12, 'c');
         assert_eq!(cache.get(11), None);
-        assert_eq!(cache.insert(11, 'b'), Inserted::Kept);
+        assert_eq!(cache.insert(11, 'b'), InsertOutcome::Stored);
         assert_eq!((cache.get(11), cache.newest()), (Some(&'b'), Some(12)));
     }
 
     #[test]
     fn a_packet_before_the_first_is_kept() {
-        let mut cache = Ring::new(16);
+        let mut cache = PacketCache::new(16);
         cache.insert(10, 'b');
         cache.insert(9, 'a');
         assert_eq!((cache.oldest(), cache.get(9)), (9, Some(&'a')));

@@ -52,15 +52,15 @@ fn read_fields(payload: &[u8], positions: FieldPositions) -> (Option<u16>, Optio
 
 /// The offsets added to a source's PictureID and TL0PICIDX.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Shift {
+pub struct PictureIdOffset {
     picture_id: u16,
     tl0_index: u8,
 }
 
-impl Shift {
+impl PictureIdOffset {
     /// Adds the offsets to the payload's descriptor in place.
     pub fn apply(self, codec: Codec, payload: &mut [u8]) {
-        if self == Shift::default() {
+        if self == PictureIdOffset::default() {
             return;
         }
         let Some(positions) = locate_fields(codec, payload) else {
@@ -84,14 +84,14 @@ impl Shift {
 
 /// PictureID and TL0PICIDX rewriter for one subscriber and track.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pictures {
-    shift: Shift,
+pub struct CodecMunger {
+    shift: PictureIdOffset,
     /// The newest values sent.
     picture_id: Option<u16>,
     tl0_index: Option<u8>,
 }
 
-impl Pictures {
+impl CodecMunger {
     /// Starts a new source with this first payload, choosing offsets that continue from the newest values sent.
     pub fn splice(&mut self, codec: Codec, payload: &[u8]) {
         let (picture_id, tl0_index) =
@@ -105,7 +105,7 @@ impl Pictures {
     }
 
     /// Records an outgoing payload and returns the offsets to apply to it.
-    pub fn place(&mut self, codec: Codec, payload: &[u8]) -> Shift {
+    pub fn on_packet(&mut self, codec: Codec, payload: &[u8]) -> PictureIdOffset {
         let Some(positions) = locate_fields(codec, payload) else {
             return self.shift;
         };
@@ -170,12 +170,12 @@ mod tests {
 
     /// Sends sources given as (first PictureID, first TL0PICIDX, frames) in turn. Returns the values a receiver sees.
     fn send(sources: &[(u16, u8, u16)]) -> Vec<(u16, u8)> {
-        let (mut munger, mut out) = (Pictures::default(), Vec::new());
+        let (mut munger, mut out) = (CodecMunger::default(), Vec::new());
         for (first, tl0_index, count) in sources {
             munger.splice(Codec::Vp8, &vp8(*first, *tl0_index));
             for n in 0..*count {
                 let mut payload = vp8(first.wrapping_add(n), tl0_index.wrapping_add(n as u8));
-                munger.place(Codec::Vp8, &payload).apply(Codec::Vp8, &mut payload);
+                munger.on_packet(Codec::Vp8, &payload).apply(Codec::Vp8, &mut payload);
                 let (picture_id, tl0_index) = read_fields(&payload, locate_fields(Codec::Vp8, &payload).unwrap());
                 out.push((picture_id.unwrap(), tl0_index.unwrap()));
             }
@@ -193,22 +193,22 @@ mod tests {
 
     #[test]
     fn a_retransmission_keeps_its_offsets() {
-        let mut munger = Pictures::default();
+        let mut munger = CodecMunger::default();
         munger.splice(Codec::Vp8, &vp8(10, 1));
-        munger.place(Codec::Vp8, &vp8(12, 3));
+        munger.on_packet(Codec::Vp8, &vp8(12, 3));
         munger.splice(Codec::Vp8, &vp8(100, 50));
-        let first = munger.place(Codec::Vp8, &vp8(100, 50));
-        munger.place(Codec::Vp8, &vp8(101, 51));
-        assert_eq!(munger.place(Codec::Vp8, &vp8(100, 50)), first);
+        let first = munger.on_packet(Codec::Vp8, &vp8(100, 50));
+        munger.on_packet(Codec::Vp8, &vp8(101, 51));
+        assert_eq!(munger.on_packet(Codec::Vp8, &vp8(100, 50)), first);
     }
 
     proptest! {
         #[test]
         fn rewriting_never_panics_or_changes_the_keyframe_flag(payload in proptest::collection::vec(any::<u8>(), 0..12), picture_id in 0u16..0x8000, tl0_index: u8) {
             for codec in Codec::ALL {
-                let (mut shifted, shift) = (payload.clone(), Shift { picture_id, tl0_index });
+                let (mut shifted, shift) = (payload.clone(), PictureIdOffset { picture_id, tl0_index });
                 shift.apply(codec, &mut shifted);
-                Pictures::default().place(codec, &payload);
+                CodecMunger::default().on_packet(codec, &payload);
                 prop_assert_eq!(codec.starts_keyframe(&shifted), codec.starts_keyframe(&payload));
             }
         }

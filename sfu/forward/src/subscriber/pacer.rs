@@ -15,7 +15,7 @@ const BYTES_PER_MS: u64 = 2_500;
 
 /// Replay pacer for one subscriber and track.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pace {
+pub struct Pacer {
     /// First sequence number after the replay.
     live_from: u64,
     tokens: u64,
@@ -23,10 +23,10 @@ pub struct Pace {
     refilled_at: Option<u64>,
 }
 
-impl Pace {
+impl Pacer {
     /// Starts pacing a replay that ends with sequence number `newest`.
-    pub fn begin(newest: u64) -> Pace {
-        Pace {
+    pub fn begin(newest: u64) -> Pacer {
+        Pacer {
             live_from: newest + 1,
             tokens: BURST_BYTES,
             refilled_at: None,
@@ -34,13 +34,13 @@ impl Pace {
     }
 
     /// Whether this packet belongs to the replay.
-    pub fn is_past(&self, sequence: u64) -> bool {
+    pub fn is_replay(&self, sequence: u64) -> bool {
         sequence < self.live_from
     }
 
     /// Whether the packet may be sent at `now` (ms). If so, its size is deducted from the bucket.
-    pub fn lets(&mut self, sequence: u64, bytes: usize, now: u64) -> bool {
-        if !self.is_past(sequence) {
+    pub fn try_send(&mut self, sequence: u64, bytes: usize, now: u64) -> bool {
+        if !self.is_replay(sequence) {
             return true;
         }
         let elapsed = now.saturating_sub(self.refilled_at.replace(now).unwrap_or(now));
@@ -58,9 +58,9 @@ mod tests {
     use super::*;
 
     /// Sends 1,000-byte packets from `next` until the pacer blocks. Returns how many were sent.
-    fn drain(pacer: &mut Pace, next: &mut u64, now: u64) -> u64 {
+    fn drain(pacer: &mut Pacer, next: &mut u64, now: u64) -> u64 {
         let first = *next;
-        while *next < 400 && pacer.lets(*next, 1_000, now) {
+        while *next < 400 && pacer.try_send(*next, 1_000, now) {
             *next += 1;
         }
         *next - first
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn paces_the_replay_but_not_live_packets() {
-        let (mut pacer, mut next) = (Pace::begin(199), 0);
+        let (mut pacer, mut next) = (Pacer::begin(199), 0);
         assert_eq!(drain(&mut pacer, &mut next, 50), 66, "the initial burst");
         assert_eq!(drain(&mut pacer, &mut next, 50), 0);
         assert_eq!(drain(&mut pacer, &mut next, 60), 25);
@@ -79,12 +79,12 @@ mod tests {
             243,
             "the rest of the replay and all live packets"
         );
-        assert!(!pacer.is_past(next));
+        assert!(!pacer.is_replay(next));
     }
 
     #[test]
     fn paces_nothing_without_a_replay() {
-        let mut pacer = Pace::default();
-        assert!(!pacer.is_past(0) && pacer.lets(0, 1_000_000, 0) && pacer.lets(1, 1_000_000, 0));
+        let mut pacer = Pacer::default();
+        assert!(!pacer.is_replay(0) && pacer.try_send(0, 1_000_000, 0) && pacer.try_send(1, 1_000_000, 0));
     }
 }

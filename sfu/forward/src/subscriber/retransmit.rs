@@ -21,17 +21,17 @@ pub const RETRANSMITS_MAX: u8 = 4;
 /// Lower bound on the RTT, since the receiver's NACK timer is not aligned with ours.
 pub const RTT_MIN_MS: u64 = 10;
 /// RTT (ms) to assume before the first measurement.
-pub const RTT_UNKNOWN: u64 = 50;
+pub const RTT_DEFAULT_MS: u64 = 50;
 
 /// How to respond to a NACK for one packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum RetransmitDecision {
     /// Retransmit it.
     Send,
     /// Do nothing: the last retransmission may still be in flight.
-    UnderWay,
+    InFlight,
     /// Do nothing: the retransmission limit is reached.
-    GivenUp,
+    Exhausted,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,13 +43,13 @@ struct Slot {
 
 /// Retransmission limiter for one subscriber and track. Allocates on the first NACK.
 #[derive(Clone, Debug, Default)]
-pub struct Resends {
+pub struct RetransmitLimiter {
     slots: Vec<Option<Slot>>,
 }
 
-impl Resends {
+impl RetransmitLimiter {
     /// Handles a NACK for the packet with sequence number `number`. `now` and `rtt` are in ms.
-    pub fn ask(&mut self, number: u64, now: u64, rtt: u64) -> Answer {
+    pub fn on_nack(&mut self, number: u64, now: u64, rtt: u64) -> RetransmitDecision {
         if self.slots.is_empty() {
             self.slots.resize(SLOTS, None);
         }
@@ -57,11 +57,11 @@ impl Resends {
         let retransmits = match slot {
             Some(known) if known.number == number => {
                 if known.retransmits >= RETRANSMITS_MAX {
-                    return Answer::GivenUp;
+                    return RetransmitDecision::Exhausted;
                 }
                 let wait = rtt.max(RTT_MIN_MS) << known.retransmits.saturating_sub(1);
                 if now < known.at.saturating_add(wait) {
-                    return Answer::UnderWay;
+                    return RetransmitDecision::InFlight;
                 }
                 known.retransmits + 1
             }
@@ -72,7 +72,7 @@ impl Resends {
             at: now,
             retransmits,
         });
-        Answer::Send
+        RetransmitDecision::Send
     }
 }
 
@@ -95,34 +95,38 @@ mod tests {
 
     /// Checks NACKs given as (sequence number, time in ms, expected response), with an RTT of 40 ms.
     #[track_caller]
-    fn check(nacks: &[(u64, u64, Answer)]) {
-        let mut limiter = Resends::default();
+    fn check(nacks: &[(u64, u64, RetransmitDecision)]) {
+        let mut limiter = RetransmitLimiter::default();
         for (number, at, expect) in nacks {
-            assert_eq!(limiter.ask(*number, *at, 40), *expect, "{number} at {at} of {nacks:?}");
+            assert_eq!(
+                limiter.on_nack(*number, *at, 40),
+                *expect,
+                "{number} at {at} of {nacks:?}"
+            );
         }
     }
 
     #[test]
     fn does_not_retransmit_a_packet_in_flight() {
-        use Answer::{GivenUp, Send, UnderWay};
+        use RetransmitDecision::{Exhausted, InFlight, Send};
         check(&[
             (7, 0, Send),
-            (7, 0, UnderWay),
-            (7, 39, UnderWay),
+            (7, 0, InFlight),
+            (7, 39, InFlight),
             (7, 40, Send),
-            (7, 119, UnderWay),
+            (7, 119, InFlight),
             (7, 120, Send),
-            (7, 279, UnderWay),
+            (7, 279, InFlight),
             (7, 280, Send),
         ]);
-        check(&[(7, 0, Send), (8, 0, Send), (7, 10, UnderWay), (8, 10, UnderWay)]);
+        check(&[(7, 0, Send), (8, 0, Send), (7, 10, InFlight), (8, 10, InFlight)]);
         check(&[
             (7, 0, Send),
             (7, 40, Send),
             (7, 120, Send),
             (7, 280, Send),
-            (7, 281, GivenUp),
-            (7, 9_000, GivenUp),
+            (7, 281, Exhausted),
+            (7, 9_000, Exhausted),
         ]);
         // A different packet that maps to the same slot replaces the entry.
         check(&[(7, 0, Send), (7 + SLOTS as u64, 0, Send), (7, 1, Send)]);
@@ -130,9 +134,16 @@ mod tests {
 
     #[test]
     fn rtt_has_a_lower_bound() {
-        let mut limiter = Resends::default();
-        let decisions = [0, 9, 10].map(|at| limiter.ask(1, at, 0));
-        assert_eq!(decisions, [Answer::Send, Answer::UnderWay, Answer::Send]);
+        let mut limiter = RetransmitLimiter::default();
+        let decisions = [0, 9, 10].map(|at| limiter.on_nack(1, at, 0));
+        assert_eq!(
+            decisions,
+            [
+                RetransmitDecision::Send,
+                RetransmitDecision::InFlight,
+                RetransmitDecision::Send
+            ]
+        );
     }
 
     #[test]

@@ -14,14 +14,14 @@
 //! Timestamps must not go backwards, so they then advance at half speed until they are back on the timeline.
 
 use crate::sequence::nearest;
-use crate::stream::gop::Plan;
+use crate::stream::gop::ReplayPlan;
 
 /// Outgoing sequence numbers start in the second cycle, so that earlier packets do not underflow.
 const CYCLE: u64 = 1 << 16;
 
 /// Sequence number and timestamp rewriter for one subscriber and track.
 #[derive(Clone, Debug, Default)]
-pub struct Offsets {
+pub struct RtpMunger {
     /// Outgoing minus source sequence number, wrapping.
     sequence_offset: u64,
     /// Outgoing minus source timestamp, wrapping.
@@ -31,7 +31,7 @@ pub struct Offsets {
     /// Highest outgoing sequence number, and its timestamp.
     newest: Option<(u64, u32)>,
     /// Timestamp compression of the GOP replayed at the start of this source.
-    plan: Option<Plan>,
+    plan: Option<ReplayPlan>,
     /// After a switch to a layer that lags: its first unadjusted timestamp and the lag in ticks.
     lag: Option<(u32, u32)>,
 }
@@ -41,18 +41,18 @@ const SWITCH_STEP_MIN: u32 = 90;
 /// Layers further apart than this (1 s) do not share a timeline.
 const LAYER_SKEW_MAX: u32 = 90_000;
 
-impl Offsets {
+impl RtpMunger {
     /// Creates a rewriter whose first outgoing sequence number is `first`.
-    pub fn starting_at(first: u16) -> Offsets {
-        Offsets {
+    pub fn starting_at(first: u16) -> RtpMunger {
+        RtpMunger {
             source_start: CYCLE + u64::from(first),
-            ..Offsets::default()
+            ..RtpMunger::default()
         }
     }
 
     /// Starts a new source whose first packet has `sequence` and `timestamp`. The outgoing timestamp advances by `step`
     /// ticks across the switch. `plan` describes the replayed GOP, if any.
-    pub fn splice(&mut self, sequence: u64, timestamp: u32, step: u32, plan: Option<Plan>) {
+    pub fn splice(&mut self, sequence: u64, timestamp: u32, step: u32, plan: Option<ReplayPlan>) {
         let first = plan.as_ref().map_or(timestamp, |p| p.timestamp(timestamp));
         if let Some((newest, last)) = self.newest {
             self.source_start = newest + 1;
@@ -67,7 +67,7 @@ impl Offsets {
     ///
     /// Returns false and changes nothing if no packet was sent yet, or if the result is implausibly far from the last
     /// outgoing timestamp.
-    pub fn switch(&mut self, sequence: u64, timestamp: u32, timestamp_offset: u32, plan: Option<Plan>) -> bool {
+    pub fn switch(&mut self, sequence: u64, timestamp: u32, timestamp_offset: u32, plan: Option<ReplayPlan>) -> bool {
         let Some((newest, last)) = self.newest else {
             return false;
         };
@@ -103,7 +103,7 @@ impl Offsets {
 
     /// Returns a source packet's outgoing sequence number and timestamp, or `None` if it precedes the last switch. The
     /// number is the SRTP packet index: it includes the rollover count, which is 0 for the first packet.
-    pub fn place(&mut self, sequence: u64, timestamp: u32) -> Option<(u64, u32)> {
+    pub fn rewrite(&mut self, sequence: u64, timestamp: u32) -> Option<(u64, u32)> {
         let number = sequence.wrapping_add(self.sequence_offset);
         if number < self.source_start || number > self.source_start.wrapping_add(u64::MAX >> 1) {
             return None;
@@ -121,7 +121,7 @@ impl Offsets {
 
     /// Maps a NACKed sequence number back to the source's. `None` if it is outside the range sent from the current
     /// source.
-    pub fn source_of(&self, number: u16) -> Option<u64> {
+    pub fn source_sequence(&self, number: u16) -> Option<u64> {
         let (newest, _) = self.newest?;
         let number = nearest(newest, number);
         (number >= self.source_start && number <= newest).then(|| number.wrapping_sub(self.sequence_offset))
@@ -147,31 +147,31 @@ mod tests {
 
     #[test]
     fn a_new_source_continues_the_outgoing_stream() {
-        let mut munger = Offsets::starting_at(500);
+        let mut munger = RtpMunger::starting_at(500);
         munger.splice(100, 9_000, 0, None);
         assert_eq!(
-            [100, 101, 103].map(|n| munger.place(n, 9_000).unwrap().0),
+            [100, 101, 103].map(|n| munger.rewrite(n, 9_000).unwrap().0),
             [500, 501, 503]
         );
         munger.splice(7_000, 50, 3_000, None);
-        assert_eq!(munger.place(7_000, 50), Some((504, 12_000)));
-        assert_eq!(munger.place(7_001, 3_050), Some((505, 15_000)));
-        assert_eq!(munger.place(6_999, 50), None);
+        assert_eq!(munger.rewrite(7_000, 50), Some((504, 12_000)));
+        assert_eq!(munger.rewrite(7_001, 3_050), Some((505, 15_000)));
+        assert_eq!(munger.rewrite(6_999, 50), None);
     }
 
     /// Sends frames 3,000 ticks apart up to timestamp 9,000, then switches to a layer whose timestamps are 50,000
     /// higher and whose first frame maps to `first`. Checks the next five outgoing timestamps.
     #[track_caller]
     fn check_switch(first: u32, expect: [u32; 5]) {
-        let mut munger = Offsets::starting_at(0);
+        let mut munger = RtpMunger::starting_at(0);
         munger.splice(100, 0, 0, None);
         for n in 0..4 {
-            munger.place(100 + n, n as u32 * 3_000);
+            munger.rewrite(100 + n, n as u32 * 3_000);
         }
         assert!(munger.switch(70, first.wrapping_add(50_000), 0u32.wrapping_sub(50_000), None));
         let outgoing = [0, 1, 2, 3, 4].map(|n| {
             let time = first.wrapping_add(50_000 + n * 3_000);
-            munger.place(70 + u64::from(n), time).unwrap()
+            munger.rewrite(70 + u64::from(n), time).unwrap()
         });
         assert_eq!(
             outgoing.map(|(number, _)| number),
@@ -191,48 +191,55 @@ mod tests {
 
     #[test]
     fn rejects_a_switch_between_unrelated_timelines() {
-        let mut munger = Offsets::starting_at(0);
+        let mut munger = RtpMunger::starting_at(0);
         assert!(!munger.switch(7, 0, 0, None), "nothing was sent yet");
         munger.splice(100, 0, 0, None);
-        munger.place(100, 0);
+        munger.rewrite(100, 0);
         for time in [200_000, 0u32.wrapping_sub(200_000)] {
             assert!(!munger.switch(7, time, 0, None));
         }
-        assert_eq!(munger.place(101, 3_000), Some((1, 3_000)), "the state is unchanged");
+        assert_eq!(munger.rewrite(101, 3_000), Some((1, 3_000)), "the state is unchanged");
     }
 
     #[test]
     fn a_nack_maps_back_to_the_current_source_only() {
-        let mut munger = Offsets::starting_at(65_535);
+        let mut munger = RtpMunger::starting_at(65_535);
         munger.splice(100, 0, 0, None);
         for n in 100..110 {
-            munger.place(n, 0);
+            munger.rewrite(n, 0);
         }
         assert_eq!(
-            (munger.source_of(65_535), munger.source_of(0), munger.source_of(8)),
+            (
+                munger.source_sequence(65_535),
+                munger.source_sequence(0),
+                munger.source_sequence(8)
+            ),
             (Some(100), Some(101), Some(109))
         );
-        assert_eq!((munger.source_of(9), munger.source_of(65_534)), (None, None));
+        assert_eq!(
+            (munger.source_sequence(9), munger.source_sequence(65_534)),
+            (None, None)
+        );
         munger.splice(5, 0, 0, None);
-        munger.place(5, 0);
-        assert_eq!((munger.source_of(9), munger.source_of(8)), (Some(5), None));
+        munger.rewrite(5, 0);
+        assert_eq!((munger.source_sequence(9), munger.source_sequence(8)), (Some(5), None));
     }
 
     #[test]
     fn the_packet_index_counts_rollovers_from_the_first_packet() {
-        let mut munger = Offsets::starting_at(65_534);
+        let mut munger = RtpMunger::starting_at(65_534);
         munger.splice(100, 0, 0, None);
-        let indexes = [100, 101, 102, 101, 100 + (1 << 16)].map(|n| munger.place(n, 0).unwrap().0);
+        let indexes = [100, 101, 102, 101, 100 + (1 << 16)].map(|n| munger.rewrite(n, 0).unwrap().0);
         assert_eq!(indexes, [65_534, 65_535, 65_536, 65_535, 131_070]);
     }
 
     #[test]
     fn a_retransmission_keeps_its_sequence_number() {
-        let mut munger = Offsets::starting_at(1);
+        let mut munger = RtpMunger::starting_at(1);
         munger.splice(10, 70, 0, None);
-        let first = munger.place(10, 70);
-        munger.place(11, 80);
-        assert_eq!(munger.place(10, 70), first);
+        let first = munger.rewrite(10, 70);
+        munger.rewrite(11, 80);
+        assert_eq!(munger.rewrite(10, 70), first);
     }
 
     proptest! {
@@ -241,14 +248,14 @@ mod tests {
         fn sequence_numbers_are_consecutive(start: u16, sources in proptest::collection::vec(
             (1u64 << 16..1 << 40, any::<u32>(), 1usize..300), 1..6))
         {
-            let mut munger = Offsets::starting_at(start);
+            let mut munger = RtpMunger::starting_at(start);
             let mut expect = start;
             for (first, time, count) in sources {
                 munger.splice(first, time, 3_000, None);
                 for n in 0..count as u64 {
-                    let (number, _) = munger.place(first + n, time.wrapping_add(n as u32 * 3_000)).unwrap();
+                    let (number, _) = munger.rewrite(first + n, time.wrapping_add(n as u32 * 3_000)).unwrap();
                     prop_assert_eq!(number as u16, expect);
-                    prop_assert_eq!(munger.source_of(number as u16), Some(first + n));
+                    prop_assert_eq!(munger.source_sequence(number as u16), Some(first + n));
                     expect = expect.wrapping_add(1);
                 }
             }
@@ -257,15 +264,15 @@ mod tests {
         /// However early or late the new layer starts, timestamps strictly increase and return to the timeline.
         #[test]
         fn timestamps_increase_across_a_layer_switch(last: u32, first in 0u32..80_000, offset: u32) {
-            let mut munger = Offsets::starting_at(9);
+            let mut munger = RtpMunger::starting_at(9);
             munger.splice(1, last, 0, None);
-            munger.place(1, last);
+            munger.rewrite(1, last);
             let start = last.wrapping_sub(40_000).wrapping_add(first);
             prop_assert!(munger.switch(500, start.wrapping_sub(offset), offset, None));
             let mut before = last;
             for n in 0..100u32 {
                 let time = start.wrapping_add(n * 1_500);
-                let (_, outgoing) = munger.place(500 + u64::from(n), time.wrapping_sub(offset)).unwrap();
+                let (_, outgoing) = munger.rewrite(500 + u64::from(n), time.wrapping_sub(offset)).unwrap();
                 prop_assert!((outgoing.wrapping_sub(before) as i32) > 0);
                 before = outgoing;
                 if n == 99 {
@@ -277,12 +284,12 @@ mod tests {
         /// Timestamps keep the source's pace, including across a splice.
         #[test]
         fn timestamps_keep_their_pace_across_a_splice(times in proptest::collection::vec(any::<u32>(), 1..6)) {
-            let mut munger = Offsets::starting_at(0);
+            let mut munger = RtpMunger::starting_at(0);
             let mut outgoing = Vec::new();
             for time in times {
                 munger.splice(1 << 20, time, 3_000, None);
                 for n in 0..3u32 {
-                    outgoing.push(munger.place((1 << 20) + u64::from(n), time.wrapping_add(n * 3_000)).unwrap().1);
+                    outgoing.push(munger.rewrite((1 << 20) + u64::from(n), time.wrapping_add(n * 3_000)).unwrap().1);
                 }
             }
             for pair in outgoing.windows(2) {

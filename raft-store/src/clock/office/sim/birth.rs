@@ -1,8 +1,8 @@
 //! Setup for a simulation run: the seeded RNG, and a shard with scheduled auctions.
 
 use super::{
-    Action, Actor, Applied, AuctionId, Command, Currency, Definition, Entry, Limits, Reserve, Rights, Rush, Shard,
-    SoftClose, Stamp, Stamped, Terms, TimeRule, id,
+    Action, Actor, ApplyResult, AuctionId, Command, Currency, Definition, RejectionLimits, Reserve, Rights, Rush,
+    Shard, ShardEntry, ShardTime, SoftClose, Terms, TimeRule, TimedCommand, id,
 };
 
 /// `SplitMix64`, defined here so that a seed's schedule never changes with a library version.
@@ -32,24 +32,24 @@ impl Dice {
 }
 
 /// A shard whose auctions were scheduled in an initial epoch. With `together`, they all end at the same time.
-pub(in crate::clock::office) fn born(count: usize, seed: u64, together: bool) -> (Shard, Vec<AuctionId>) {
-    let mut dice = Dice(seed ^ 0xA0C7);
-    let limits = Limits {
-        refusals_max: 3,
-        ..Limits::default()
+pub(in crate::clock::office) fn initial_shard(count: usize, seed: u64, together: bool) -> (Shard, Vec<AuctionId>) {
+    let mut rng = Dice(seed ^ 0xA0C7);
+    let limits = RejectionLimits {
+        per_actor_max: 3,
+        ..RejectionLimits::default()
     };
     let mut shard = Shard::new(limits);
     let auctions: Vec<AuctionId> = (0..count).map(|k| id(&format!("a{k}"))).collect();
-    let office = auction::Office { term: 0, turn: 1 };
+    let epoch = auction::LeaderEpoch { term: 0, sub_epoch: 1 };
     let mut commands = Vec::new();
     for auction in &auctions {
-        let terms = terms(&mut dice, together);
-        let start_wall_ms = if together { 300 } else { dice.range(0, 900) };
+        let terms = terms(&mut rng, together);
+        let start_wall_ms = if together { 300 } else { rng.range(0, 900) };
         let definition = Definition {
             seller: id("sel"),
             title: "lot".into(),
             description: String::new(),
-            again_of: None,
+            relist_of: None,
             terms,
         };
         for action in [Action::Create(Box::new(definition)), Action::Schedule { start_wall_ms }] {
@@ -64,23 +64,23 @@ pub(in crate::clock::office) fn born(count: usize, seed: u64, together: bool) ->
                 first_sent: None,
                 action,
             };
-            commands.push(Stamped {
-                arrived: Stamp(0),
+            commands.push(TimedCommand {
+                arrived: ShardTime(0),
                 command,
             });
         }
     }
-    let marker = Entry {
-        office,
-        ..Entry::default()
+    let marker = ShardEntry {
+        epoch,
+        ..ShardEntry::default()
     };
     shard.apply(&marker);
-    let birth = Entry {
-        n: 1,
+    let first_entry = ShardEntry {
+        seq: 1,
         commands,
         ..marker
     };
-    let Applied::Done(done) = shard.apply(&birth) else {
+    let ApplyResult::Applied(done) = shard.apply(&first_entry) else {
         panic!("void birth")
     };
     assert!(
@@ -92,30 +92,30 @@ pub(in crate::clock::office) fn born(count: usize, seed: u64, together: bool) ->
 }
 
 /// Random short auction terms. With `together`, all auctions get the same fixed duration.
-fn terms(dice: &mut Dice, together: bool) -> Terms {
+fn terms(rng: &mut Dice, together: bool) -> Terms {
     let rush = Rush {
         cut_ppm_max: 900_000,
-        cut_per_raise_ppm: dice.pick(&[300_000, 8_000_000]),
+        cut_per_raise_ppm: rng.pick(&[300_000, 8_000_000]),
         floor_ms: 3_000,
     };
-    let window_ms = dice.pick(&[1_000, 1_500]);
+    let window_ms = rng.pick(&[1_000, 1_500]);
     let soft = SoftClose {
         window_ms,
         reset_to_ms: window_ms + 200,
-        extensions_max: dice.range(1, 6) as u32,
+        extensions_max: rng.range(1, 6) as u32,
     };
-    let mode = if together { 0 } else { dice.range(0, 4) };
+    let mode = if together { 0 } else { rng.range(0, 4) };
     let duration_ms = match mode {
         _ if together => 2_500,
         // A rush cut needs a duration above its floor.
-        1 | 3 => dice.range(3_200, 5_000),
-        _ => dice.range(1_000, 3_500),
+        1 | 3 => rng.range(3_200, 5_000),
+        _ => rng.range(1_000, 3_500),
     };
     Terms {
         currency: Currency::parse("KRW").unwrap(),
-        start_price: dice.range(1, 40),
+        start_price: rng.range(1, 40),
         increments: vec![(0, 1), (50, 5), (500, 25)],
-        reserve: dice
+        reserve: rng
             .pick(&[None, Some(60)])
             .map(|amount| Reserve { amount, salt: [3; 32] }),
         duration_ms,

@@ -1,20 +1,20 @@
 //! The simulation's invariant checks, which run during and after a schedule. They are named as in the reference model.
 
 use super::{
-    Applied, AuctionId, Command, Dice, Entry, EventKind, Kind, Known, LATENCY, Shard, Stamp, World, body_hash, born,
-    together,
+    ApplyResult, AuctionId, Command, DedupResult, Dice, EventKind, LATENCY, ScheduleKind, Shard, ShardEntry, ShardTime,
+    Simulation, body_hash, closes_together, initial_shard,
 };
 use crate::clock::pending::key_of;
-use auction::{Event, Hold, Outcome, Phase, Stamped};
+use auction::{ClockStall, Event, Outcome, Phase, TimedCommand};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
 };
 
-impl World {
+impl Simulation {
     /// Call when node `i` refuses a command as `closed`. That is a violation if this epoch timestamped the bid in time,
     /// or the previous one did and this one is still in its grace period.
-    pub(super) fn check_told_late(&mut self, i: usize, command: &Command) {
+    pub(super) fn check_closed_refusal(&mut self, i: usize, command: &Command) {
         let bids = matches!(
             command.action,
             auction::Action::Bid { .. } | auction::Action::MaxBid { .. }
@@ -23,7 +23,7 @@ impl World {
             return;
         };
         let node = &self.nodes[i];
-        let office = node.office.as_ref().unwrap();
+        let epoch = node.state.as_ref().unwrap();
         let Some(close) = node
             .shard
             .events(&command.auction, 0, usize::MAX)
@@ -40,73 +40,73 @@ impl World {
             return;
         }
         let body = body_hash(&command.action);
-        let in_time = |given: &&super::Given| given.stamp < close.ct && given.body == body;
-        let Some(given) = self.given.get(&key).and_then(|all| all.iter().find(in_time)) else {
+        let in_time = |given: &&super::AssignedTimestamp| given.stamp < close.shard_time && given.body == body;
+        let Some(given) = self.assigned.get(&key).and_then(|all| all.iter().find(in_time)) else {
             return;
         };
-        let (mine, last) = (node.office_no, self.office_now.unwrap());
+        let (mine, last) = (node.epoch_index, self.current_epoch.unwrap());
         let text = format!(
             "{command:?} stamped {:?} in {:?}, closed at {:?}",
-            given.stamp, self.offices[given.office].id, close.ct
+            given.stamp, self.epochs[given.epoch].id, close.shard_time
         );
-        if given.office == mine {
-            self.bad("in_time", text);
-        } else if office.in_grace(self.mono(i)) && mine == last && given.office + 1 == last {
-            self.bad("interregnum", text);
+        if given.epoch == mine {
+            self.violation("in_time", text);
+        } else if epoch.in_grace(self.mono(i)) && mine == last && given.epoch + 1 == last {
+            self.violation("interregnum", text);
         }
     }
 
     /// Checks the bounds on bidding time that the outage before this epoch consumed and gave back.
-    pub(super) fn check_outage(&mut self, before: Option<usize>, base: Stamp) {
-        let Some(outage) = self.outages.iter().rev().find(|outage| Some(outage.office) == before) else {
+    pub(super) fn check_outage(&mut self, before: Option<usize>, base: ShardTime) {
+        let Some(outage) = self.outages.iter().rev().find(|outage| Some(outage.epoch) == before) else {
             return;
         };
         let clock = self.options.clock;
-        let (length, eaten) = (self.t - outage.since, base.0.saturating_sub(outage.reading));
+        let (length, consumed) = (self.t - outage.since, base.0.saturating_sub(outage.reading));
         let given = (length + clock.grace_ms + outage.reading).saturating_sub(base.0);
-        if eaten > clock.hold_ms {
-            self.bad("eaten", format!("a new office: {eaten}"));
+        if consumed > clock.max_lead_ms {
+            self.violation("eaten", format!("a new office: {consumed}"));
         }
-        if given > length + clock.hold_ms + clock.grace_ms {
-            self.bad("given", format!("an outage of {length} gave back {given}"));
+        if given > length + clock.max_lead_ms + clock.grace_ms {
+            self.violation("given", format!("an outage of {length} gave back {given}"));
         }
     }
 
     pub(super) fn check(mut self) -> Vec<(&'static str, String)> {
         for i in 0..3 {
             // Drop the leader state, so that catching up sends no replies.
-            self.nodes[i].office = None;
+            self.nodes[i].state = None;
             self.advance(i);
         }
         let digests: Vec<_> = self.nodes.iter().map(|node| node.shard.digest()).collect();
         if digests.iter().any(|digest| *digest != digests[0]) {
-            self.bad("agree", "digests differ".into());
+            self.violation("agree", "digests differ".into());
         }
         let shard = self.nodes[0].shard.clone();
         if shard.clamped() > 0 {
-            self.bad("monotone", format!("{} clamped", shard.clamped()));
+            self.violation("monotone", format!("{} clamped", shard.clamped()));
         }
         let clock = self.effective();
         for pair in clock.windows(2) {
             if pair[1].1 < pair[0].1 || pair[1].1 - pair[0].1 > pair[1].0 - pair[0].0 {
-                self.bad("fast", format!("effective {:?} -> {:?}", pair[0], pair[1]));
+                self.violation("fast", format!("effective {:?} -> {:?}", pair[0], pair[1]));
                 break;
             }
         }
         self.check_repack(&shard);
-        self.check_once(&shard);
+        self.check_exactly_once(&shard);
         self.check_ends(&shard);
         self.check_late(&shard, &clock);
         self.check_declared(&shard, &clock);
-        self.bad
+        self.violation
     }
 
-    fn check_once(&mut self, shard: &Shard) {
-        for ((key, body), said) in std::mem::take(&mut self.told) {
-            let known = shard.known(&key.auction, &key.actor, &key.id, body);
-            let did = matches!(&known, Some(Known::Verdict(verdict)) if verdict.outcome.is_ok());
-            if said.iter().any(|outcome| outcome.is_ok() != did) {
-                self.bad("once", format!("{key:?} was told {said:?}, the log says {known:?}"));
+    fn check_exactly_once(&mut self, shard: &Shard) {
+        for ((key, body), outcomes) in std::mem::take(&mut self.outcomes) {
+            let known = shard.lookup_command(&key.auction, &key.actor, &key.id, body);
+            let executed = matches!(&known, Some(DedupResult::Duplicate(verdict)) if verdict.outcome.is_ok());
+            if outcomes.iter().any(|outcome| outcome.is_ok() != executed) {
+                self.violation("once", format!("{key:?} was told {outcomes:?}, the log says {known:?}"));
             }
         }
         for auction in &self.auctions.clone() {
@@ -119,10 +119,10 @@ impl World {
             acted.sort();
             acted.dedup();
             if acted.len() < count {
-                self.bad("once", format!("{auction}: a command acted twice"));
+                self.violation("once", format!("{auction}: a command acted twice"));
             }
-            if events.windows(2).any(|pair| pair[1].ct < pair[0].ct) {
-                self.bad("monotone", format!("{auction}: an event before the one before"));
+            if events.windows(2).any(|pair| pair[1].shard_time < pair[0].shard_time) {
+                self.violation("monotone", format!("{auction}: an event before the one before"));
             }
         }
     }
@@ -130,32 +130,32 @@ impl World {
     fn check_ends(&mut self, shard: &Shard) {
         for view in shard.views() {
             if !matches!(view.phase, Phase::Closed(_)) {
-                self.bad(
+                self.violation(
                     "hang",
                     format!(
                         "{} is {}, ends at {:?}, top {:?}",
                         view.id,
-                        view.phase.word(),
+                        view.phase.as_str(),
                         view.ends_at,
-                        shard.top()
+                        shard.time()
                     ),
                 );
             }
         }
         if self.open > 0 {
-            self.bad("hang", format!("{} requests unanswered", self.open));
+            self.violation("hang", format!("{} requests unanswered", self.open));
         }
     }
 
     fn check_late(&mut self, shard: &Shard, clock: &[(u64, u64)]) {
-        if self.kind == Kind::Faults {
+        if self.kind == ScheduleKind::Faults {
             return;
         }
         for (auction, (t, due)) in std::mem::take(&mut self.closes) {
             let cancelled = matches!(shard.view(&auction).unwrap().phase, Phase::Closed(Outcome::Cancelled));
             let late = when(clock, due.0).map_or(0, |reached| t.saturating_sub(reached));
             if late > 100 && !cancelled {
-                self.bad("late", format!("{auction}: {late} ms after {due:?}"));
+                self.violation("late", format!("{auction}: {late} ms after {due:?}"));
             }
         }
     }
@@ -169,23 +169,29 @@ impl World {
                 continue;
             };
             let began = self.live_at.get(auction).copied().unwrap_or(0);
-            let t0 = began.max(when(clock, first.ct.0 + 1).unwrap_or(0));
-            let Some(t1) = when(clock, last.ct.0).filter(|t1| *t1 > t0) else {
+            let t0 = began.max(when(clock, first.shard_time.0 + 1).unwrap_or(0));
+            let Some(t1) = when(clock, last.shard_time.0).filter(|t1| *t1 > t0) else {
                 continue;
             };
-            let stood = (t1 - t0).saturating_sub(last.ct.since(first.ct));
-            let told = |kind: &EventKind| if let EventKind::Held { dms } = kind { *dms } else { 0 };
-            let declared: u64 = events.iter().map(|event| told(&event.kind)).sum();
-            let over = |o: &&super::Past| t0 <= o.took + options.grace_ms && o.took <= t1;
-            let changes = self.offices.iter().skip(1).filter(over).count() as u64;
-            let slack = options.declare_ms
-                + options.look_ms
+            let stalled = (t1 - t0).saturating_sub(last.shard_time.since(first.shard_time));
+            let stall_ms = |kind: &EventKind| {
+                if let EventKind::ClockStall { duration_ms: dms } = kind {
+                    *dms
+                } else {
+                    0
+                }
+            };
+            let declared: u64 = events.iter().map(|event| stall_ms(&event.kind)).sum();
+            let over = |o: &&super::EpochHistory| t0 <= o.started_at + options.grace_ms && o.started_at <= t1;
+            let changes = self.epochs.iter().skip(1).filter(over).count() as u64;
+            let slack = options.stall_threshold_ms
+                + options.poll_ms
                 + LATENCY.1
-                + changes * (options.declare_ms + 2 * LATENCY.1 + options.look_ms);
-            if declared.abs_diff(stood) > slack {
-                self.bad(
+                + changes * (options.stall_threshold_ms + 2 * LATENCY.1 + options.poll_ms);
+            if declared.abs_diff(stalled) > slack {
+                self.violation(
                     "declared",
-                    format!("{auction}: declared {declared}, held {stood}, slack {slack}"),
+                    format!("{auction}: declared {declared}, held {stalled}, slack {slack}"),
                 );
             }
         }
@@ -194,13 +200,13 @@ impl World {
     /// The effective shard clock as (real time, shard time), with each epoch truncated at the next one's base.
     fn effective(&self) -> Vec<(u64, u64)> {
         let mut clock = Vec::new();
-        for (k, office) in self.offices.iter().enumerate() {
+        for (k, epoch) in self.epochs.iter().enumerate() {
             let next = self
-                .offices
+                .epochs
                 .get(k + 1)
-                .map_or((u64::MAX, u64::MAX), |next| (next.took, next.base.0));
+                .map_or((u64::MAX, u64::MAX), |next| (next.started_at, next.base.0));
             clock.extend(
-                office
+                epoch
                     .samples
                     .iter()
                     .take_while(|(t, now)| *now <= next.1 && *t <= next.0),
@@ -212,56 +218,57 @@ impl World {
     /// Checks that the committed commands give the same history with other batching, interleaving and tick entries.
     fn check_repack(&mut self, shard: &Shard) {
         for round in 0..2 {
-            let other = self.repacked(shard.top(), &mut Dice(self.seed * 7 + round));
+            let other = self.repacked(shard.time(), &mut Dice(self.seed * 7 + round));
             for auction in &self.auctions.clone() {
                 let pair = [shard, &other].map(|s| (s.view(auction), untimed(s, auction)));
                 if pair[0] != pair[1] {
-                    self.bad("repack", format!("{auction}: {:?}", pair.map(|(view, _)| view)));
+                    self.violation("repack", format!("{auction}: {:?}", pair.map(|(view, _)| view)));
                 }
             }
         }
     }
 
-    fn repacked(&self, top: Stamp, dice: &mut Dice) -> Shard {
-        let (mut probe, _) = born(self.auctions.len(), self.seed, together(self.kind, self.seed));
-        let mut lanes: BTreeMap<AuctionId, VecDeque<Stamped>> = BTreeMap::new();
-        let mut holds: Vec<Hold> = Vec::new();
+    fn repacked(&self, top: ShardTime, rng: &mut Dice) -> Shard {
+        let (mut probe, _) = initial_shard(self.auctions.len(), self.seed, closes_together(self.kind, self.seed));
+        let mut queues: BTreeMap<AuctionId, VecDeque<TimedCommand>> = BTreeMap::new();
+        let mut stalls: Vec<ClockStall> = Vec::new();
         for entry in &self.log {
-            if let (Applied::Done(_), true) = (probe.apply(entry), entry.n > 0) {
-                holds.extend(&entry.holds);
+            if let (ApplyResult::Applied(_), true) = (probe.apply(entry), entry.seq > 0) {
+                stalls.extend(&entry.stalls);
                 for stamped in &entry.commands {
-                    lanes
+                    queues
                         .entry(stamped.command.auction.clone())
                         .or_default()
                         .push_back(stamped.clone());
                 }
             }
         }
-        let (mut out, _) = born(self.auctions.len(), self.seed, together(self.kind, self.seed));
-        let office = auction::Office { term: 1, turn: 0 };
-        out.apply(&Entry {
-            office,
-            ..Entry::default()
+        let (mut out, _) = initial_shard(self.auctions.len(), self.seed, closes_together(self.kind, self.seed));
+        let epoch = auction::LeaderEpoch { term: 1, sub_epoch: 0 };
+        out.apply(&ShardEntry {
+            epoch,
+            ..ShardEntry::default()
         });
-        let (mut at, mut last, mut n) = (Stamp(0), Stamp(0), 0);
-        while at < top || lanes.values().any(|lane| !lane.is_empty()) {
-            at = at.plus(dice.pick(&[0, 1, 3, 20, 150, 900])).min(top);
+        let (mut at, mut last, mut n) = (ShardTime(0), ShardTime(0), 0);
+        while at < top || queues.values().any(|queue| !queue.is_empty()) {
+            at = at.plus(rng.pick(&[0, 1, 3, 20, 150, 900])).min(top);
             n += 1;
-            let mut entry = Entry {
-                office,
-                n,
+            let mut entry = ShardEntry {
+                epoch,
+                seq: n,
                 at,
-                ..Entry::default()
+                ..ShardEntry::default()
             };
-            entry.commands = draw(&mut lanes, at, dice);
-            let oldest = |lane: &VecDeque<Stamped>| lane.front().map(|s| s.arrived).filter(|arrived| *arrived <= at);
-            entry.behind = lanes
+            entry.commands = draw(&mut queues, at, rng);
+            let oldest =
+                |queue: &VecDeque<TimedCommand>| queue.front().map(|s| s.arrived).filter(|arrived| *arrived <= at);
+            entry.backlog = queues
                 .iter()
-                .filter_map(|(id, lane)| Some((id.clone(), oldest(lane)?)))
+                .filter_map(|(id, queue)| Some((id.clone(), oldest(queue)?)))
                 .collect();
-            entry.holds = holds
+            entry.stalls = stalls
                 .iter()
-                .filter(|hold| last <= hold.stamp && hold.stamp < at)
+                .filter(|stall| last <= stall.at && stall.at < at)
                 .copied()
                 .collect();
             out.apply(&entry);
@@ -282,20 +289,20 @@ fn untimed(shard: &Shard, auction: &AuctionId) -> Vec<Event> {
 }
 
 /// Takes a random subset of the commands that arrived by `at`, interleaving auctions but keeping each one's order.
-fn draw(lanes: &mut BTreeMap<AuctionId, VecDeque<Stamped>>, at: Stamp, dice: &mut Dice) -> Vec<Stamped> {
-    let due = |lane: &VecDeque<Stamped>| lane.front().is_some_and(|stamped| stamped.arrived <= at);
-    let mut ready: Vec<AuctionId> = lanes
+fn draw(queues: &mut BTreeMap<AuctionId, VecDeque<TimedCommand>>, at: ShardTime, rng: &mut Dice) -> Vec<TimedCommand> {
+    let due = |queue: &VecDeque<TimedCommand>| queue.front().is_some_and(|stamped| stamped.arrived <= at);
+    let mut ready: Vec<AuctionId> = queues
         .iter()
-        .filter(|(_, lane)| due(lane))
+        .filter(|(_, queue)| due(queue))
         .map(|(id, _)| id.clone())
         .collect();
-    ready.retain(|_| dice.chance(70));
+    ready.retain(|_| rng.chance(70));
     let mut taken = Vec::new();
     while !ready.is_empty() {
-        let k = dice.range(0, ready.len() as u64) as usize;
-        let lane = lanes.get_mut(&ready[k]).unwrap();
-        taken.extend(lane.pop_front());
-        if !due(lane) || dice.chance(20) {
+        let k = rng.range(0, ready.len() as u64) as usize;
+        let queue = queues.get_mut(&ready[k]).unwrap();
+        taken.extend(queue.pop_front());
+        if !due(queue) || rng.chance(20) {
             ready.swap_remove(k);
         }
     }

@@ -1,7 +1,8 @@
 //! Simulated edges and clients. They retry each command with the same id until they get a verdict.
 
 use super::{
-    Action, Actor, Command, Given, Kind, Node, Plant, Reason, Reply, Rights, Waiter, What, World, body_hash, id,
+    Action, Actor, AssignedTimestamp, Command, LeaderMutant, Node, Reason, Reply, Rights, ScheduleKind, SimEvent,
+    Simulation, Waiter, body_hash, id,
 };
 use crate::clock::pending::key_of;
 
@@ -14,25 +15,25 @@ const HOT: u64 = 10_000;
 /// A command that is retried until it has a verdict.
 pub(super) struct Request {
     command: Command,
-    told: bool,
+    has_verdict: bool,
     attempt: u32,
 }
 
-impl World {
+impl Simulation {
     pub(super) fn plan_clients(&mut self) {
         let count = self.auctions.len() as u64;
-        for number in 1..=self.dice.range(20, 80) {
-            let (t, auction) = (self.dice.range(0, 5_000), self.dice.range(0, count) as usize);
-            self.at(t, What::Client { number, auction });
+        for number in 1..=self.rng.range(20, 80) {
+            let (t, auction) = (self.rng.range(0, 5_000), self.rng.range(0, count) as usize);
+            self.at(t, SimEvent::Client { number, auction });
         }
-        if self.kind != Kind::Hot {
+        if self.kind != ScheduleKind::Hot {
             return;
         }
-        for auction in 0..self.dice.range(1, count) as usize {
-            let (t, bids) = (self.dice.range(0, 2_500), self.dice.range(150, 500));
+        for auction in 0..self.rng.range(1, count) as usize {
+            let (t, bids) = (self.rng.range(0, 2_500), self.rng.range(150, 500));
             self.at(
                 t,
-                What::Burst {
+                SimEvent::Burst {
                     auction,
                     bids,
                     ms: bids / 2,
@@ -41,11 +42,11 @@ impl World {
         }
         for _ in 0..4 {
             // Add bursts just before a close.
-            let t = self.dice.range(1_000, 4_000);
+            let t = self.rng.range(1_000, 4_000);
             self.at(
                 t,
-                What::Aim {
-                    trouble: super::Trouble::Slow,
+                SimEvent::FaultNearDeadline {
+                    fault: super::Fault::Slow,
                     ms: 0,
                     tries: 1_000,
                 },
@@ -57,17 +58,17 @@ impl World {
     pub(super) fn burst(&mut self, auction: usize, bids: u64, ms: u64) {
         self.bursts += 1;
         for k in 0..bids {
-            let (wait, number) = (self.dice.range(0, ms.max(1)), HOT + self.bursts * 1_000 + k);
-            self.after(wait, What::Client { number, auction });
+            let (wait, number) = (self.rng.range(0, ms.max(1)), HOT + self.bursts * 1_000 + k);
+            self.after(wait, SimEvent::Client { number, auction });
         }
     }
 
     pub(super) fn client(&mut self, number: u64, auction: usize) {
         let auction = self.auctions[auction].clone();
         let price = self.nodes[self.leader].shard.view(&auction).unwrap().price;
-        let amount = (price + self.dice.range(0, 33)).saturating_sub(3).max(1);
+        let amount = (price + self.rng.range(0, 33)).saturating_sub(3).max(1);
         let hot = number >= HOT;
-        let action = match if hot { 0 } else { self.dice.range(0, 100) } {
+        let action = match if hot { 0 } else { self.rng.range(0, 100) } {
             0 if hot => Action::Bid {
                 amount: price + 30 + 6 * (number % 1_000),
             },
@@ -77,11 +78,11 @@ impl World {
                 salt: [7; 32],
             },
             85..88 => Action::Pause {
-                for_ms: Some(self.dice.range(1_000, 1_400)),
+                for_ms: Some(self.rng.range(1_000, 1_400)),
             },
             88..92 => Action::Resume,
             92..99 => Action::Extend {
-                ms: self.dice.range(1, 300),
+                ms: self.rng.range(1, 300),
             },
             _ => Action::Cancel { reason: "no".into() },
         };
@@ -104,76 +105,76 @@ impl World {
             first_sent: None,
             action,
         };
-        self.copies(command);
+        self.send_with_duplicates(command);
     }
 
     /// Sends the command, sometimes with a duplicate from another edge, or with another body under the same id.
-    fn copies(&mut self, command: Command) {
+    fn send_with_duplicates(&mut self, command: Command) {
         let mut copies = vec![(0, command.clone())];
-        if self.dice.chance(20) {
-            copies.push((self.some_time(), command.clone()));
+        if self.rng.chance(20) {
+            copies.push((self.random_delay(), command.clone()));
         }
-        if self.dice.chance(6) {
+        if self.rng.chance(6) {
             let mut other = command;
             match &mut other.action {
                 Action::Bid { amount } | Action::MaxBid { maximum: amount, .. } => *amount += 7,
                 Action::Extend { ms } => *ms += 7,
                 _ => {}
             }
-            copies.push((self.dice.range(0, 40), other.clone()));
-            copies.push((self.some_time(), other));
+            copies.push((self.rng.range(0, 40), other.clone()));
+            copies.push((self.random_delay(), other));
         }
         for (ms, command) in copies {
             self.open += 1;
             self.requests.push(Request {
                 command,
-                told: false,
+                has_verdict: false,
                 attempt: 0,
             });
             self.after(
                 ms,
-                What::Send {
+                SimEvent::Send {
                     request: self.requests.len() - 1,
                 },
             );
         }
     }
 
-    fn some_time(&mut self) -> u64 {
-        if self.dice.chance(50) {
-            self.dice.range(0, 60)
+    fn random_delay(&mut self) -> u64 {
+        if self.rng.chance(50) {
+            self.rng.range(0, 60)
         } else {
-            self.dice.range(0, 1_500)
+            self.rng.range(0, 1_500)
         }
     }
 
     pub(super) fn send(&mut self, request: usize) {
         let r = &mut self.requests[request];
-        if r.told {
+        if r.has_verdict {
             return;
         }
         r.attempt += 1;
         let attempt = r.attempt;
-        let (trip, patience) = (self.dice.range(1, 12), RESEND + self.dice.range(0, 20));
+        let (delay, timeout) = (self.rng.range(1, 12), RESEND + self.rng.range(0, 20));
         self.after(
-            trip,
-            What::Deliver {
+            delay,
+            SimEvent::Deliver {
                 node: self.known,
                 request,
                 attempt,
             },
         );
-        self.after(patience, What::Overdue { request, attempt });
+        self.after(timeout, SimEvent::Timeout { request, attempt });
     }
 
-    pub(super) fn overdue(&mut self, request: usize, attempt: u32) {
+    pub(super) fn on_timeout(&mut self, request: usize, attempt: u32) {
         if self.requests[request].attempt == attempt {
             self.send(request);
         }
     }
 
     pub(super) fn retry(&mut self, request: usize, attempt: u32) {
-        self.overdue(request, attempt);
+        self.on_timeout(request, attempt);
     }
 
     pub(super) fn deliver(&mut self, i: usize, request: usize, attempt: u32) {
@@ -186,7 +187,7 @@ impl World {
             let until = node.frozen;
             return self.at(
                 until,
-                What::Deliver {
+                SimEvent::Deliver {
                     node: i,
                     request,
                     attempt,
@@ -195,34 +196,37 @@ impl World {
         }
         let command = self.requests[request].command.clone();
         let Node {
-            office: Some(office),
+            state: Some(state),
             shard,
-            office_no,
+            epoch_index,
             ..
         } = node
         else {
-            return self.reply((request, attempt, i), Reply::NotJudged);
+            return self.reply((request, attempt, i), Reply::NotExecuted);
         };
-        let (office_no, waiting) = (*office_no, office.lanes.waiting());
-        let now = office.submit(mono, shard, command.clone(), (request, attempt, i));
-        if office.lanes.waiting() > waiting {
-            let stamp = office.lanes.newest(&command.auction);
-            let given = Given {
-                office: office_no,
+        let (epoch_index, waiting) = (*epoch_index, state.queue.queued());
+        let now = state.submit(mono, shard, command.clone(), (request, attempt, i));
+        if state.queue.queued() > waiting {
+            let stamp = state.queue.newest(&command.auction);
+            let assigned = AssignedTimestamp {
+                epoch: epoch_index,
                 stamp,
                 body: body_hash(&command.action),
             };
-            self.given.entry(key_of(&command).unwrap()).or_default().push(given);
+            self.assigned
+                .entry(key_of(&command).unwrap())
+                .or_default()
+                .push(assigned);
         }
         self.sample(i);
         match now {
             Some((waiter, reply)) => {
-                if matches!(&reply, Reply::Verdict(v) if v.outcome == Err(Reason::Closed) && !v.dup) {
-                    self.check_told_late(i, &command);
+                if matches!(&reply, Reply::Verdict(v) if v.outcome == Err(Reason::Closed) && !v.duplicate) {
+                    self.check_closed_refusal(i, &command);
                 }
                 self.reply(waiter, reply);
             }
-            None => self.poke(i, 1),
+            None => self.schedule_poll(i, 1),
         }
     }
 
@@ -234,10 +238,10 @@ impl World {
 
     fn reply(&mut self, (request, attempt, node): Waiter, reply: Reply) {
         if self.nodes[node].up {
-            let trip = self.dice.range(1, 12);
+            let delay = self.rng.range(1, 12);
             self.after(
-                trip,
-                What::Answer {
+                delay,
+                SimEvent::Response {
                     request,
                     attempt,
                     reply: Box::new(reply),
@@ -246,25 +250,27 @@ impl World {
         }
     }
 
-    pub(super) fn answer(&mut self, request: usize, attempt: u32, reply: Reply) {
-        if self.requests[request].told {
+    pub(super) fn on_response(&mut self, request: usize, attempt: u32, reply: Reply) {
+        if self.requests[request].has_verdict {
             return;
         }
         let outcome = match reply {
             Reply::Verdict(verdict) => verdict.outcome,
-            Reply::Busy { .. } | Reply::NotJudged if self.plant == Some(Plant::BusyVerdict) => Err(Reason::Rate),
+            Reply::Busy { .. } | Reply::NotExecuted if self.mutant == Some(LeaderMutant::BusyVerdict) => {
+                Err(Reason::Rate)
+            }
             _ => {
                 if self.requests[request].attempt == attempt {
-                    let pause = self.dice.range(5, 25);
-                    self.after(pause, What::Retry { request, attempt });
+                    let pause = self.rng.range(5, 25);
+                    self.after(pause, SimEvent::Retry { request, attempt });
                 }
                 return;
             }
         };
         let r = &mut self.requests[request];
-        r.told = true;
+        r.has_verdict = true;
         self.open -= 1;
         let key = (key_of(&r.command).unwrap(), body_hash(&r.command.action));
-        self.told.entry(key).or_default().push(outcome);
+        self.outcomes.entry(key).or_default().push(outcome);
     }
 }
