@@ -28,12 +28,12 @@ SOLD_AT = 5_000
 NEVER = {
     "POST /api/v1/admin/nodes/{id}/stop": "it would end the node that is asked",
     "POST /api/v1/admin/shards/{id}/leader": "one node has nobody to hand over to",
-    "POST /api/v1/admin/shards/{id}/restore": "needs a shard that was lost (node/tests/backup.rs)",
-    "POST /api/v1/admin/shards/{id}/unsafe-recover": "needs a shard that lost its majority (node/tests/recover.rs)",
-    "POST /api/v1/admin/work/{id}/{good}/retry": "needs work that was given up (router/tests/edge/media_jobs.rs)",
-    "GET /goods/{id}/{good}/until/{seal}/{file}": "needs addresses that end (node/tests/goods.rs)",
+    "POST /api/v1/admin/shards/{id}/restore": "needs a shard that was lost (node/tests/recovery/backup.rs)",
+    "POST /api/v1/admin/shards/{id}/unsafe-recover": "needs a shard that lost its majority (node/tests/recovery/unsafe_recovery.rs)",
+    "POST /api/v1/admin/work/{id}/{good}/retry": "needs work that was given up (router/tests/edge/media/media_jobs.rs)",
+    "GET /goods/{id}/{good}/until/{seal}/{file}": "needs addresses that end (node/tests/media/item_media.rs)",
     "PUT /api/v1/me/push": "needs a browser's subscription (router/web/tests/push.test.mjs)",
-    "GET /auth/{provider}/callback": "needs a browser's cookie (node/tests/refusals.rs)",
+    "GET /auth/{provider}/callback": "needs a browser's cookie (node/tests/security/invalid_credentials.rs)",
 }
 # Sessions, and what they record, need a peer that sends (sfu/tests, router/web/tests).
 MEDIA = ("/media/", "/whip/", "/whep/", "/api/v1/auctions/{id}/recordings", "/api/v1/auctions/{id}/receipt")

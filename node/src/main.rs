@@ -12,31 +12,18 @@
 //!
 //! Business rules and client protocols belong in those crates, not here.
 
+mod adapters;
 mod admin;
-mod backup;
+mod app;
 mod cli;
 mod config;
 mod demo;
-mod departed;
 mod grpc;
-mod health;
-mod join;
-mod life;
-mod listen;
 mod metrics;
-mod objects;
-mod permissions;
-mod process;
-mod readiness;
-mod recordings;
-mod reset;
-mod secrets;
-mod settings_monitor;
-mod telemetry;
+mod observability;
+mod storage;
+mod tasks;
 mod tls;
-mod verify;
-mod wal;
-mod wiring;
 
 use std::process::ExitCode;
 

@@ -100,7 +100,8 @@ pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
     // Export the series at zero, so that an alert can detect its first increase.
     admin_change_counter("done".into(), true).increment(0);
     // The `sfu` crate describes its metrics when the media plane starts.
-    metrics::gauge!(INFO, "version" => raft_store::versions::BUILD_VERSION, "node" => node.to_string()).set(1.0);
+    metrics::gauge!(INFO, "version" => raft_store::state::cluster_version::BUILD_VERSION, "node" => node.to_string())
+        .set(1.0);
     Ok(handle)
 }
 

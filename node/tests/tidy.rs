@@ -484,7 +484,7 @@ fn what_is_named_as_evidence_exists() {
     assert!(missing.is_empty(), "no such tests or files: {missing:#?}");
 }
 
-/// Every file and test that the table in `raft-store/src/clock.rs` cites must exist.
+/// Every file and test that the table in `raft-store/src/clock/mod.rs` cites must exist.
 #[test]
 fn each_claim_about_the_clock_has_code_and_a_test() {
     let root = root().join("raft-store");

@@ -1,7 +1,7 @@
 //! Multi-Raft storage: each shard is a Raft group of three replicas that durably orders bids and the shard's time.
 //!
 //! ```text
-//!   commands --> lanes --> proposer --> port::Log --> group (openraft) --> wal (one per node, fsync)
+//!   commands --> lanes --> proposer --> state::replicated_log::Log --> group (openraft) --> wal (one per node, fsync)
 //!                            ^  clock      |             |    ^
 //!                            |             |         network / server (tonic) <--> other nodes
 //!                            '-- state <-- state_machine <----'
@@ -15,57 +15,38 @@
 //!
 //! HTTP, WebSockets and routing between nodes are in `router`. Replica placement decisions are in `placement`.
 
-mod behind;
 mod bootstrap;
 pub mod clock;
 pub mod codec;
-mod cold;
-pub mod dial;
-pub mod feed;
-pub mod fitness;
-mod grants;
+pub mod config;
 mod group;
+pub mod health;
 pub mod host;
-pub mod image;
-mod janitor;
-mod log_store;
-mod marks;
-mod membership;
-mod meta;
+mod liveness;
 pub mod metrics;
-pub mod mover;
-mod moves;
-mod network;
-pub mod options;
-mod peers;
-pub mod port;
-mod pulse;
-mod refound;
-mod rest;
+pub mod proposer;
+pub mod rebalance;
+pub mod recovery;
 mod server;
-#[cfg(feature = "sim")]
-pub mod sim;
-mod snapshot;
 pub mod state;
-mod state_machine;
+pub mod storage;
+#[cfg(feature = "sim")]
+pub mod testing;
+pub mod transport;
 pub mod types;
-pub mod versions;
-pub mod wal;
-mod wire;
-mod world;
 
-pub use behind::EpochBacklog;
-pub use dial::{Connector, PeerIdentity};
-pub use fitness::HealthProblem;
+pub use config::{Options, RaftOptions};
+pub use health::HealthProblem;
 pub use host::{
     ChangeError, ChangeRequest, ClockReading, DIVERGED, GroupStatus, Host, NodeVersion, OpenError, PendingChanges,
     ReadConsistency, ReadError, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
 };
-pub use image::{BackupError, VerifiedBackup, verify_backup};
-pub use moves::{MovesService, request_rejoin};
-pub use options::{Options, RaftOptions};
-pub use port::{Leadership, ProposeError, ReplicatedLog};
+pub use rebalance::rpc::{MovesService, request_rejoin};
+pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};
 pub use server::RaftService;
+pub use state::backlog_audit::EpochBacklog;
+pub use state::replicated_log::{Leadership, ProposeError, ReplicatedLog};
 pub use state::{HistoryGap, LostAuctions, ReplicatedState};
+pub use storage::env::IoEnv;
+pub use transport::connector::{Connector, PeerIdentity};
 pub use types::{MetaCommand, Payload, TraceContext};
-pub use world::IoEnv;

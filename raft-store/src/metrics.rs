@@ -5,8 +5,8 @@
 //!
 //! The node installs the recorder and serves `/metrics`.
 
-use crate::fitness::HealthProblem;
-use auction::{Reply, goods::JobStatus};
+use crate::health::HealthProblem;
+use auction::{Reply, item_media::JobStatus};
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };

@@ -8,7 +8,7 @@
 //!
 //! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
 
-use auction::{ApplyResult, ShardEntry, goods, house, order, people};
+use auction::{ApplyResult, ShardEntry, account, item_media, moderation, order};
 use bytes::Bytes;
 use openraft::{impls, type_config::alias};
 use placement::{ClusterMap, NodeId};
@@ -40,13 +40,13 @@ pub enum Payload {
     /// Raises the rules version with which the shard's auctions go live from now on.
     Rules(u32),
     /// An account command.
-    Account(people::AccountCommand),
+    Account(account::AccountCommand),
     /// A chat moderation command.
-    Moderation(house::ModerationCommand),
+    Moderation(moderation::ModerationCommand),
     /// An order command.
     Order(order::OrderCommand),
     /// An item media command.
-    ItemMedia(goods::MediaCommand),
+    ItemMedia(item_media::MediaCommand),
 }
 
 impl Payload {
@@ -94,13 +94,13 @@ pub enum ApplyResponse {
         stored: bool,
     },
     /// The result of an account command.
-    Account(people::AccountResult),
+    Account(account::AccountResult),
     /// The result of a chat moderation command.
-    Moderation(house::ModerationResult),
+    Moderation(moderation::ModerationResult),
     /// The result of an order command.
     Order(order::OrderResult),
     /// The result of an item media command.
-    ItemMedia(goods::MediaResult),
+    ItemMedia(item_media::MediaResult),
 }
 
 impl fmt::Display for ApplyResponse {
@@ -217,4 +217,4 @@ pub type Membership = openraft::Membership<u64, ReplicaNode>;
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot as openraft passes it around: an open, verified file. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct SnapshotData(pub(crate) Arc<crate::snapshot::VerifiedSnapshot>);
+pub struct SnapshotData(pub(crate) Arc<crate::storage::snapshot::VerifiedSnapshot>);

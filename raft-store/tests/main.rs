@@ -6,20 +6,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-mod busy_shard;
-mod clock_feed;
-mod clock_fleet;
-mod clock_proposer;
-mod clock_support;
-mod cold;
 mod common;
-mod hosts;
-mod lost_log;
-mod memory;
-mod moves;
-mod refound;
-mod refound_steps;
-mod rest;
-mod snapshots;
-mod speaker;
-mod stale_log;
+mod in_memory;
+mod rebalance;
+mod recovery;
+mod replication;
+mod storage;

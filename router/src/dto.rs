@@ -4,8 +4,9 @@
 
 use crate::ports::ChatMessage;
 use auction::{
-    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict, chain,
-    house::ChatModeration,
+    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict,
+    event_log::chain,
+    moderation::ChatModeration,
     money::{MONEY_MAX, Money},
 };
 use serde::{Deserialize, Deserializer, Serialize, de};

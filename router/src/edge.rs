@@ -29,7 +29,9 @@ use crate::{
         single_flight::SingleFlight,
     },
 };
-use auction::{Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, ShardTime, Verdict, people, terms};
+use auction::{
+    Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, ShardTime, Verdict, account, rules::terms,
+};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -282,7 +284,7 @@ impl AppState {
             Err(problem) => problem.code,
         };
         if let Ok(Verdict { outcome: Ok(()), .. }) = &verdict {
-            self.index_auction(&who, &auction, people::Relations::BIDS);
+            self.index_auction(&who, &auction, account::Relations::BIDS);
         }
         span.record("outcome", outcome);
         metrics::bid(outcome, started.elapsed());
@@ -298,7 +300,7 @@ impl AppState {
         let outcome = verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted");
         if verdict.outcome.is_ok() {
             // This is a retry. The edge that took the first attempt may have died before it updated the index.
-            self.index_auction(&command.actor.id, &command.auction, people::Relations::BIDS);
+            self.index_auction(&command.actor.id, &command.auction, account::Relations::BIDS);
         }
         metrics::bid(outcome, started.elapsed());
         metrics::local_verdict();
@@ -391,30 +393,30 @@ impl AppState {
     pub(crate) async fn account_command(
         &self,
         person: &Id,
-        command: people::AccountOp,
-    ) -> Result<Arc<people::Account>, Problem> {
+        command: account::AccountOp,
+    ) -> Result<Arc<account::Account>, Problem> {
         let (shard, shards) = (self.routes.shard_of(person), &self.ports.shards);
         let response = self.routes.at_leader(shard, |node| {
             let command = command.clone();
             async move { shards.account_command(node, shard, person, command).await }
         });
         response.await?.map_err(|refusal| match refusal {
-            people::AccountError::NotFound => Problem::edge(EdgeCode::NoAccount),
-            people::AccountError::SessionEnded | people::AccountError::TokenReused => {
+            account::AccountError::NotFound => Problem::edge(EdgeCode::NoAccount),
+            account::AccountError::SessionEnded | account::AccountError::TokenReused => {
                 Problem::edge(EdgeCode::SessionEnded)
             }
-            people::AccountError::Banned => Problem::edge(EdgeCode::Blocked),
-            people::AccountError::TooLong => Problem::edge(EdgeCode::TooLarge),
-            people::AccountError::Taken => Problem::edge(EdgeCode::IdentityTaken),
-            people::AccountError::TooMany => {
-                let most = format!("at most {} linked identities", people::LINKS_MAX);
+            account::AccountError::Banned => Problem::edge(EdgeCode::Blocked),
+            account::AccountError::TooLong => Problem::edge(EdgeCode::TooLarge),
+            account::AccountError::Taken => Problem::edge(EdgeCode::IdentityTaken),
+            account::AccountError::TooMany => {
+                let most = format!("at most {} linked identities", account::LINKS_MAX);
                 Problem::reason(Reason::Invalid).with_detail(most)
             }
         })
     }
 
     /// An account's stored rights, plus the operator role if the configuration grants it.
-    pub(crate) fn rights_of(&self, person: &people::Account) -> Rights {
+    pub(crate) fn rights_of(&self, person: &account::Account) -> Rights {
         let rights = person.rights;
         if self.options.operators.contains(&person.id) {
             rights.and(Rights::OPERATOR)
@@ -431,7 +433,7 @@ impl AppState {
         }
         let account = time::timeout(
             ACCOUNT_CHECK_TIMEOUT,
-            self.account_command(person, people::AccountOp::Read),
+            self.account_command(person, account::AccountOp::Read),
         )
         .await;
         match account {

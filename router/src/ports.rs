@@ -10,10 +10,10 @@ use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
 use auction::{
     Actor, AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reason, Reply, ShardTime, Verdict,
-    goods::{self, JobFilter, MediaJob},
-    house::{self, ChatModeration, ModerationResult},
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
-    people::{Account, AccountOp, AccountResult},
 };
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -162,8 +162,8 @@ pub trait Shards: Send + Sync + 'static {
         _node: NodeId,
         _shard: ShardId,
         _auction: &AuctionId,
-        _command: Option<goods::MediaCommand>,
-    ) -> Result<goods::MediaResult, PortError> {
+        _command: Option<item_media::MediaCommand>,
+    ) -> Result<item_media::MediaResult, PortError> {
         Ok(Err(Reason::NotFound))
     }
 
@@ -237,7 +237,7 @@ pub enum ChatEvent {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChatCommand {
     /// Changes the moderation settings.
-    Settings(house::ModerationCommand),
+    Settings(moderation::ModerationCommand),
     /// Deletes a message.
     Delete {
         /// The chat's auction.

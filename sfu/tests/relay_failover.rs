@@ -10,7 +10,7 @@ use crate::support::{Node, connect_peers, more_frames, until, within};
 use async_trait::async_trait;
 use client::media::{MediaClientError, OnPicture, Publisher, PublisherOptions, Signal, Viewer, ViewerOptions};
 use emulator::LinkProfile;
-use forward::parent::{Member, rank};
+use forward::relay::tree::{Member, rank};
 use forward::sequence::SequenceUnwrapper;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -21,24 +21,12 @@ compile_error!(
     "the simulator needs `--cfg tokio_unstable`, which .cargo/config.toml sets: is a RUSTFLAGS variable overriding it?"
 );
 
-mod clocks;
-mod cluster;
-mod dark;
-mod doors;
-mod edge;
-mod mail;
-mod nemesis;
-mod nic;
-mod node;
-mod operator;
-mod overseer;
-mod past;
-mod people;
-mod plants;
-mod record;
+mod check;
+mod faults;
 mod run;
-mod storm;
-mod words;
+mod scenarios;
+mod workload;
+mod world;
 
 use clap::{Parser as _, ValueEnum as _};
 use judge::{
@@ -173,8 +161,8 @@ fn main() -> ExitCode {
 fn sim(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     match (options.seed, options.plant.as_deref()) {
         (Some(seed), plant) => run_seed(seed, plant, options, out),
-        (None, Some("all")) => plants::run_all(options, out),
-        (None, Some(plant)) => plants::run_one(plant, options, out),
+        (None, Some("all")) => faults::mutants::run_all(options, out),
+        (None, Some(plant)) => faults::mutants::run_one(plant, options, out),
         (None, None) => run_seeds(options, out),
     }
 }
@@ -184,7 +172,7 @@ fn run_seed(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut Stri
         PANIC.lock().get_or_insert_with(|| info.to_string());
     }));
     if let Some(plant) = plant {
-        plants::enable(plant)?;
+        faults::mutants::enable(plant)?;
     }
     let begin = run::RunOptions {
         seed,
@@ -194,12 +182,12 @@ fn run_seed(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut Stri
     };
     let scene = options.scene;
     // Use a new thread: this one's `HashMap` keys were generated before seeding.
-    doors::enable(seed);
+    world::libc_shim::enable(seed);
     let ran = std::thread::Builder::new()
         .name("sim".into())
         .spawn(move || match scene {
-            Some(Scenario::Dark) => dark::run(seed),
-            Some(Scenario::Storm) => storm::run(seed),
+            Some(Scenario::Dark) => scenarios::idle_power_loss::run(seed),
+            Some(Scenario::Storm) => scenarios::hot_auction::run(seed),
             None => run::run(&begin),
         })?;
     let ran = ran
@@ -371,7 +359,7 @@ const COVERAGE_FLOORS: &[(&str, CountSource, u64)] = &[
     ("expired", CountSource::Resent, 20),
 ];
 
-/// The source of a coverage count: cold-store accesses (`raft_store::sim::cold`) or resent commands (`past`).
+/// The source of a coverage count: cold-store accesses (`raft_store::testing::cold`) or resent commands (`past`).
 #[derive(Clone, Copy)]
 enum CountSource {
     Cold,

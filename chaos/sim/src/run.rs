@@ -5,24 +5,30 @@
 //!              `seconds`: safety          2 s of workload     until all complete and close: liveness
 //! ```
 
-use super::{
-    clocks::{self, SkewChecker},
-    cluster::Cluster,
-    edge::Edge,
-    mail::MessageStore,
-    nemesis::Nemesis,
-    node::{NodeSpec, Observations, Retention},
-    operator,
-    overseer::{self, Invariants},
-    people::{MIN_INC, RUSH_RULE, START_PRICE, SimClient, Workload, WorkloadStage},
-    record::Recorder,
+use crate::{
+    check::{
+        clocks::{self, SkewChecker},
+        invariants::{self, Invariants},
+        recorder::Recorder,
+    },
+    faults::nemesis::Nemesis,
+    workload::{
+        clients::{MIN_INC, RUSH_RULE, START_PRICE, SimClient, Workload, WorkloadStage},
+        operator,
+    },
+    world::{
+        cluster::Cluster,
+        edge::Edge,
+        messages::MessageStore,
+        node::{NodeSpec, Observations, Retention},
+    },
 };
 use auction::{AuctionId, Event};
 use client::Dice;
 use futures_util::FutureExt;
 use judge::history::{End, History, Meta, Record};
 use placement::{NodeId, ShardId};
-use raft_store::clock::lanes;
+use raft_store::proposer::fair_queue;
 use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -121,7 +127,7 @@ struct Simulation {
 
 /// Runs one seed. Call it once per process, on a new thread, after `doors::start_simulation`.
 pub(super) fn run(options: &RunOptions) -> RunOutcome {
-    raft_store::sim::start_simulation();
+    raft_store::testing::start_simulation();
     let mut simulation = Simulation::new(options);
     if let Err(reason) = simulation.run(options) {
         simulation.invariants.report(reason);
@@ -386,7 +392,7 @@ impl Simulation {
         let moves = |_, host: &raft_store::Host| host.map().borrow().rebalance.last_move_id;
         let moves = self.cluster.query_hosts(moves).into_iter().flatten().max().unwrap_or(0);
         // Read the counters before the harness's own reads add to them.
-        let cold = raft_store::sim::cold_accesses();
+        let cold = raft_store::testing::cold_accesses();
         let (missing, resent) = self.workload.knowledge.take();
         missing
             .into_iter()
@@ -404,17 +410,17 @@ impl Simulation {
         }
         let history = History::of(&records);
         let mut text = String::new();
-        let passed = overseer::check_history(&history, &self.invariants, options.verbose, &mut text);
+        let passed = invariants::check_history(&history, &self.invariants, options.verbose, &mut text);
         let bids = |record: &&Record| matches!(record, Record::Log(log) if log.node == 1 && log.ty == "bid");
         RunOutcome {
             passed,
-            failed: overseer::failed(&history, &self.invariants),
+            failed: invariants::failed(&history, &self.invariants),
             hash: hex::encode(self.trace.finalize())[..16].to_owned(),
             sim_ms: self.cluster.now_ms,
             bids: records.iter().filter(bids).count() as u64,
             faults: self.nemesis.count.values().sum(),
             moves,
-            snapshot_chunks: raft_store::sim::snapshot_chunks(),
+            snapshot_chunks: raft_store::testing::snapshot_chunks(),
             cold,
             resent,
             text,
@@ -450,7 +456,7 @@ impl Simulation {
         for (node, dump) in dumped.into_iter().flatten() {
             for ((auction, shard), events) in places.iter().zip(dump) {
                 let Some(events) = events else { continue };
-                for line in overseer::log_records(node, shard.0, auction, &events) {
+                for line in invariants::log_records(node, shard.0, auction, &events) {
                     self.recorder.write(|_| line);
                 }
                 let known = logs.entry(auction.clone()).or_default();
@@ -475,10 +481,10 @@ fn backlogs(host: &raft_store::Host) -> Vec<(ShardId, raft_store::EpochBacklog)>
 
 /// Picks batching options per seed, since they must not affect correctness. `narrow` produces backlogs, which so few
 /// clients could not otherwise cause.
-fn batching_options(rng: &mut Dice, narrow: bool) -> lanes::Options {
-    let defaults = lanes::Options::default();
+fn batching_options(rng: &mut Dice, narrow: bool) -> fair_queue::Options {
+    let defaults = fair_queue::Options::default();
     if narrow {
-        return lanes::Options {
+        return fair_queue::Options {
             max_batch: 2,
             max_in_flight: 3,
             ..defaults
@@ -486,11 +492,11 @@ fn batching_options(rng: &mut Dice, narrow: bool) -> lanes::Options {
     }
     match rng.below(3) {
         0 => defaults,
-        1 => lanes::Options {
+        1 => fair_queue::Options {
             max_batch: 2,
             ..defaults
         },
-        _ => lanes::Options {
+        _ => fair_queue::Options {
             max_batch: 1,
             pipeline_depth: 4,
             ..defaults

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 
 /// Running load. Dropping it stops the tasks.
-pub(super) struct Load(#[authorize(dead_code)] JoinSet<()>);
+pub(super) struct Load(#[allow(dead_code)] JoinSet<()>);
 
 fn auction(id: &str, duration_ms: u64) -> NewAuction {
     NewAuction {

@@ -1,6 +1,6 @@
 //! JSON form of admin responses, shared by `rushroom admin --json` and `/api/v1/admin/*`.
 
-use super::wire::ClusterOverview;
+use super::convert::ClusterOverview;
 use placement::{ClusterMap, PlacementExplanation, ReplicaMove, ShardId};
 use proto::cluster::v1 as pb;
 use serde_json::{Value, json};

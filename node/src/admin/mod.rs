@@ -11,20 +11,14 @@
 //!
 //! Exit codes: 0 success, 1 rejected or failed, 2 usage error (from clap), 3 node unreachable, 4 `--wait` timed out.
 
-mod args;
-mod backup;
-mod client;
+pub(crate) mod backup_restore;
+pub(crate) mod convert;
+mod grpc;
 pub(crate) mod json;
-mod refound;
-mod restore_all;
-mod roll;
-mod run;
-mod service;
-mod tables;
+pub(crate) mod leaders;
+pub(crate) mod node_admin;
 mod wildcard;
-mod wire;
 
-pub(crate) use args::AdminArgs;
-pub(crate) use run::{run, wall_ms};
-pub(crate) use service::{AdminService, apply_change, force_reason, spawn_restore, to_refusal};
-pub(crate) use wire::{ClusterOverview, decode_overview, encode_change};
+pub(crate) use crate::cli::admin::run::wall_ms;
+pub(crate) use convert::{ClusterOverview, decode_overview, encode_change};
+pub(crate) use grpc::{AdminService, apply_change, force_reason, spawn_restore, to_refusal};

@@ -9,16 +9,17 @@
 mod address;
 mod keys;
 mod preflight;
-mod rules;
+pub(crate) mod secrets;
 mod source;
+mod validate;
 mod value;
 mod warnings;
 
 pub(crate) use address::is_wildcard;
 pub(crate) use keys::{Config, KEYS};
 pub(crate) use preflight::preflight;
-pub(crate) use rules::{MAX_SHARDS, parse_operators, split_list};
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
+pub(crate) use validate::{MAX_SHARDS, parse_operators, split_list};
 pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
 use placement::{Node, NodeId};
@@ -47,7 +48,7 @@ pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<ConfigError>> 
     let mut faults: Vec<ConfigError> = sources.iter().flat_map(|s| s.faults()).collect();
     let config = Config::parse(sources, &mut faults);
     if let Some(config) = &config {
-        rules::check(config, &mut faults);
+        validate::check(config, &mut faults);
     }
     match config {
         Some(config) if faults.is_empty() => Ok(config),

@@ -2,7 +2,7 @@
 //! would stop the node at startup. It creates no file and opens no connection.
 
 use super::{Config, ConfigError};
-use crate::{objects, tls::Tls};
+use crate::{storage::location, tls::Tls};
 use anyhow::{Context as _, Result, ensure};
 use std::path::PathBuf;
 use tracing_subscriber::EnvFilter;
@@ -50,7 +50,7 @@ fn certificates(config: &Config) -> Result<()> {
 
 fn item_store(config: &Config) -> Result<()> {
     if !config.items_store.is_empty() {
-        objects::validate_url(&config.items_store)?;
+        location::validate_url(&config.items_store)?;
     }
     Ok(())
 }

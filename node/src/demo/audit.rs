@@ -3,7 +3,7 @@
 use super::contender::{AcceptedBid, BidLog};
 use super::crowd::ClientFactory;
 use super::report::Report;
-use crate::verify::{self, Export};
+use crate::cli::verify::{self, Export};
 use anyhow::{Context as _, Result};
 use auction::verify::ExportedEvent;
 use client::bots::WatcherReport;

@@ -12,19 +12,19 @@
 //!
 //! Raft traffic has its own streams in `raft-store`, so that a burst of bids never delays a vote. Media uses the trunk.
 
-mod estimate;
-mod frames;
-mod link;
-mod local;
-mod peer;
+mod backend;
+mod client;
+mod command_stream;
+mod convert;
+mod remote_clock;
 mod server;
 #[cfg(test)]
 mod tests;
 mod trace;
 
-pub(crate) use estimate::ClockEstimates;
-pub(crate) use local::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
-pub(crate) use peer::PeerPool;
+pub(crate) use backend::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
+pub(crate) use client::PeerPool;
+pub(crate) use remote_clock::ClockEstimates;
 pub(crate) use server::{ChatsService, ClusterService, ShardsService};
 
 use std::time::Duration;

@@ -3,10 +3,10 @@
 //! One task serves each command stream. It polls each command as soon as it is read, which timestamps its arrival.
 //! Above the in-flight limit it replies `Busy` but keeps reading, because an unread command has no timestamp yet.
 
-use super::local::{AdminBackend, ChatBackend, ShardBackend};
-use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, frames, trace};
+use super::backend::{AdminBackend, ChatBackend, ShardBackend};
+use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, convert, trace};
 use async_trait::async_trait;
-use auction::{AuctionId, Command, FeedPosition, Id, Reply, goods, order, people};
+use auction::{AuctionId, Command, FeedPosition, Id, Reply, account, item_media, order};
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;
@@ -149,7 +149,7 @@ impl Shards for ShardsService {
             .await
             .map_err(to_status)?;
         Ok(Response::new(
-            items.map(|item| Ok(frames::encode_feed_item(&item))).boxed(),
+            items.map(|item| Ok(convert::encode_feed_item(&item))).boxed(),
         ))
     }
 
@@ -159,12 +159,12 @@ impl Shards for ShardsService {
             .ask
             .ok_or_else(|| Status::invalid_argument("nothing is asked"))?;
         let command =
-            people::AccountCommand::from_proto(command).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+            account::AccountCommand::from_proto(command).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let result = self
             .local
             .account_command(ShardId(request.shard), command.account, command.op)
             .await;
-        Ok(Response::new(frames::encode_account_result(
+        Ok(Response::new(convert::encode_account_result(
             &result.map_err(to_status)?,
         )))
     }
@@ -178,29 +178,29 @@ impl Shards for ShardsService {
             .local
             .order_command(ShardId(request.shard), &auction, command)
             .await;
-        Ok(Response::new(frames::encode_order_result(
+        Ok(Response::new(convert::encode_order_result(
             &auction,
             &result.map_err(to_status)?,
         )))
     }
 
-    async fn media_command(&self, request: Request<pb::GoodsRequest>) -> Result<Response<pb::GoodsReply>, Status> {
+    async fn goods(&self, request: Request<pb::GoodsRequest>) -> Result<Response<pb::GoodsReply>, Status> {
         let request = request.into_inner();
         let auction = parse_auction_id(&request.auction)?;
-        let command = request.ask.map(goods::MediaCommand::from_proto).transpose();
+        let command = request.ask.map(item_media::MediaCommand::from_proto).transpose();
         let command = command.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let result = self
             .local
             .media_command(ShardId(request.shard), &auction, command)
             .await;
-        Ok(Response::new(frames::encode_media_result(&result.map_err(to_status)?)))
+        Ok(Response::new(convert::encode_media_result(&result.map_err(to_status)?)))
     }
 
     async fn jobs(&self, request: Request<pb::JobsRequest>) -> Result<Response<pb::JobsReply>, Status> {
         let request = request.into_inner();
         let limit = request.limit.min(EVENTS_MAX) as usize;
-        let query = frames::decode_job_query(request).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        Ok(Response::new(frames::encode_jobs(&self.local.jobs(&query, limit))))
+        let query = convert::decode_job_query(request).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        Ok(Response::new(convert::encode_jobs(&self.local.jobs(&query, limit))))
     }
 
     async fn readings(&self, request: Request<Streaming<pb::Ping>>) -> Result<Response<Self::ReadingsStream>, Status> {
@@ -211,7 +211,7 @@ impl Shards for ShardsService {
             async move {
                 let n = ping?.n;
                 let readings = match local.quiesced() {
-                    None => local.clock_readings().iter().map(frames::encode_reading).collect(),
+                    None => local.clock_readings().iter().map(convert::encode_reading).collect(),
                     // Long poll. The pong carries no readings, because its long RTT would make them imprecise.
                     Some(mut woken) => {
                         let _ = tokio::time::timeout(pong_delay, woken.changed()).await;
@@ -241,7 +241,7 @@ async fn serve_commands(
                 for frame in batch.commands {
                     let correlation = frame.correlation;
                     if pending.len() >= in_flight {
-                        replies.push(frames::encode_reply(correlation, &Reply::Busy { retry_after_ms: 10 }));
+                        replies.push(convert::encode_reply(correlation, &Reply::Busy { retry_after_ms: 10 }));
                         continue;
                     }
                     let mut submission = Box::pin(submit_frame(local.clone(), frame));
@@ -301,7 +301,7 @@ async fn submit_frame(local: Arc<dyn ShardBackend>, frame: pb::CommandFrame) -> 
         }
         None => Reply::NotExecuted,
     };
-    frames::encode_reply(frame.correlation, &reply)
+    convert::encode_reply(frame.correlation, &reply)
 }
 
 /// Implements `shard.v1.Chats` for the auctions that this node leads.
@@ -311,35 +311,35 @@ pub(crate) struct ChatsService(pub(crate) Arc<dyn ChatBackend>);
 impl Chats for ChatsService {
     type FollowStream = BoxStream<'static, Result<pb::Line, Status>>;
 
-    async fn post(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
+    async fn say(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
         let request = request.into_inner();
         let line = request.line.ok_or_else(|| Status::invalid_argument("no line"))?;
-        let line = frames::decode_chat_message(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let line = convert::decode_chat_message(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let posted = self
             .0
             .post(ShardId(request.shard), &parse_auction_id(&request.auction)?, line)
             .await
             .map_err(to_status)?;
-        Ok(Response::new(frames::encode_chat_message(posted)))
+        Ok(Response::new(convert::encode_chat_message(posted)))
     }
 
-    async fn moderate(&self, request: Request<pb::OrderRequest>) -> Result<Response<pb::OrderReply>, Status> {
+    async fn order(&self, request: Request<pb::OrderRequest>) -> Result<Response<pb::OrderReply>, Status> {
         let request = request.into_inner();
-        let order = frames::decode_moderation(request.order).map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let order = convert::decode_moderation(request.order).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let auction = order.auction().clone();
         let result = self
             .0
             .moderate(ShardId(request.shard), order)
             .await
             .map_err(to_status)?;
-        Ok(Response::new(frames::encode_moderation_result(&auction, &result)))
+        Ok(Response::new(convert::encode_moderation_result(&auction, &result)))
     }
 
-    async fn report_presence(&self, request: Request<pb::ReactRequest>) -> Result<Response<pb::ReactReply>, Status> {
+    async fn react(&self, request: Request<pb::ReactRequest>) -> Result<Response<pb::ReactReply>, Status> {
         let request = request.into_inner();
         let report = PresenceReport {
             edge: NodeId(request.edge),
-            reactions: frames::decode_reactions(&request.felt.unwrap_or_default()),
+            reactions: convert::decode_reactions(&request.felt.unwrap_or_default()),
             viewers: request.viewers,
             unique_viewers: HyperLogLog::from(&*request.came),
         };
@@ -363,11 +363,11 @@ impl Chats for ChatsService {
             .await
             .map_err(to_status)?;
         Ok(Response::new(
-            lines.map(|line| Ok(frames::encode_chat_message(line))).boxed(),
+            lines.map(|line| Ok(convert::encode_chat_message(line))).boxed(),
         ))
     }
 
-    async fn archive_records(&self, request: Request<pb::NotesRequest>) -> Result<Response<pb::NotesReply>, Status> {
+    async fn notes(&self, request: Request<pb::NotesRequest>) -> Result<Response<pb::NotesReply>, Status> {
         let pb::NotesRequest {
             list,
             after_ms,
@@ -380,10 +380,10 @@ impl Chats for ChatsService {
             .archived_records(&list, after, limit as usize)
             .await
             .map_err(to_status)?;
-        Ok(Response::new(frames::encode_records(notes)))
+        Ok(Response::new(convert::encode_records(notes)))
     }
 
-    async fn archive_lists(&self, request: Request<pb::ListedRequest>) -> Result<Response<pb::ListedReply>, Status> {
+    async fn listed(&self, request: Request<pb::ListedRequest>) -> Result<Response<pb::ListedReply>, Status> {
         let pb::ListedRequest {
             lists,
             after_ms,
@@ -396,7 +396,7 @@ impl Chats for ChatsService {
             .archived_lists(&lists, after, limit as usize)
             .await
             .map_err(to_status)?;
-        Ok(Response::new(frames::encode_list_pages(listed)))
+        Ok(Response::new(convert::encode_list_pages(listed)))
     }
 }
 

@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::local::{ClockReading, ShardBackend};
+use super::backend::{ClockReading, ShardBackend};
 use super::{ClockEstimates, GrpcLimits, PeerPool, ShardsService};
 use async_trait::async_trait;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
     Reply, Rights, ShardTime, Verdict,
-    goods::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind},
+    item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind},
 };
 use futures_util::stream::{BoxStream, StreamExt as _};
 use placement::{ClusterMap, Node, NodeId, ShardId};

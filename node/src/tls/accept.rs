@@ -7,7 +7,7 @@
 //! Each handshake has its own task, so that a silent client does not block others. At the concurrency limit, new
 //! connections wait in the kernel's accept backlog.
 
-use super::fault::{self, TlsError};
+use super::error::{self, TlsError};
 use super::lifetime::ConnectionDeadline;
 use super::{Identity, Tls};
 use std::io;
@@ -135,7 +135,7 @@ async fn handshake(stream: TcpStream, tls: &Tls) -> Result<Conn, TlsError> {
     let stream = acceptor
         .accept(stream)
         .await
-        .map_err(|error| fault::from_io(&error).unwrap_or_else(|| TlsError::new("tls_handshake", error.to_string())))?;
+        .map_err(|error| error::from_io(&error).unwrap_or_else(|| TlsError::new("tls_handshake", error.to_string())))?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     let certificate = certificate.ok_or_else(|| TlsError::new("tls_no_certificate", "the caller showed none"))?;
     let (identity, not_after) = Identity::from_certificate(certificate)?;

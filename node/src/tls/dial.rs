@@ -7,7 +7,7 @@
 //! SETTINGS frame unprompted, so the connector waits for the first bytes. Otherwise a rejection would surface only as a
 //! broken connection on every call.
 
-use super::fault;
+use super::error;
 use super::lifetime::ConnectionDeadline;
 use super::{Identity, Tls, TlsError, identity};
 use hyper_util::rt::TokioIo;
@@ -98,7 +98,7 @@ impl tower::Service<Uri> for Connector {
         let this = self.clone();
         Box::pin(async move {
             let dialled = this.dial(&to).await;
-            if let Some(fault) = dialled.as_ref().err().and_then(fault::from_io) {
+            if let Some(fault) = dialled.as_ref().err().and_then(error::from_io) {
                 crate::metrics::tls_failed("dial", fault.code);
                 tracing::warn!(code = fault.code, %to, %fault, "no connection to a node");
             }
@@ -117,7 +117,7 @@ impl Connector {
         let session = session.map_err(|error| {
             // A plaintext server closes the connection when it receives a TLS handshake.
             let plain = || TlsError::new("tls_plain", format!("no handshake: {error}"));
-            io::Error::new(error.kind(), fault::from_io(&error).unwrap_or_else(plain))
+            io::Error::new(error.kind(), error::from_io(&error).unwrap_or_else(plain))
         })?;
         let theirs = session.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let theirs = theirs.and_then(|certificate| Identity::from_certificate(certificate).ok());
@@ -133,7 +133,7 @@ impl Connector {
                 stream: buffered,
                 lifetime,
             }),
-            Err(error) => Err(fault::with_code(error)),
+            Err(error) => Err(error::with_code(error)),
         }
     }
 }
@@ -147,16 +147,16 @@ pub(crate) struct ClientStream {
 impl AsyncRead for ClientStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.lifetime.check(cx)?;
-        Pin::new(&mut self.stream).poll_read(cx, buf).map_err(fault::with_code)
+        Pin::new(&mut self.stream).poll_read(cx, buf).map_err(error::with_code)
     }
 }
 
 impl AsyncWrite for ClientStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf).map_err(fault::with_code)
+        Pin::new(&mut self.stream).poll_write(cx, buf).map_err(error::with_code)
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx).map_err(fault::with_code)
+        Pin::new(&mut self.stream).poll_flush(cx).map_err(error::with_code)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
@@ -168,7 +168,7 @@ impl AsyncWrite for ClientStream {
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream)
             .poll_write_vectored(cx, bufs)
-            .map_err(fault::with_code)
+            .map_err(error::with_code)
     }
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()

@@ -8,7 +8,7 @@
 //!
 //! A certificate with two identities is rejected, because the caller would be ambiguous.
 
-use super::fault::TlsError;
+use super::error::TlsError;
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 

@@ -1,6 +1,6 @@
 //! Loads the CA, certificate and key files, validates them together, and builds the rustls configurations.
 
-use super::fault::TlsError;
+use super::error::TlsError;
 use super::identity::Identity;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::pem::PemObject as _;

@@ -22,9 +22,9 @@
 //! session tickets (handshakes are rare, and a ticket would outlive its certificate).
 
 mod accept;
+mod authz;
 mod dial;
-mod fault;
-mod gate;
+mod error;
 mod identity;
 pub(crate) mod issue;
 mod lifetime;
@@ -33,9 +33,9 @@ mod load;
 mod tests;
 
 pub(crate) use accept::{Caller, Incoming};
+pub(crate) use authz::AuthzLayer;
 pub(crate) use dial::{channel, connect, member_channel};
-pub(crate) use fault::{CODES, TlsError};
-pub(crate) use gate::AuthzLayer;
+pub(crate) use error::{CODES, TlsError};
 pub(crate) use identity::Identity;
 pub(crate) use issue::CertCommand;
 

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::fault::TlsError;
+use super::error::TlsError;
 use super::issue::{create_ca, issue_certificate};
 use super::load::{LoadedCerts, TlsFiles};
 use super::{AuthzLayer, Identity, Incoming, Tls};

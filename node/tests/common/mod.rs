@@ -4,12 +4,12 @@
 #![allow(dead_code)]
 
 pub(crate) mod browser;
-pub(crate) mod liar;
 pub(crate) mod oidc;
 mod ports;
 pub(crate) mod s3;
 #[path = "../../../.ci/services/service.rs"]
 pub(crate) mod service;
+pub(crate) mod tampering_proxy;
 
 use client::media::{HttpSignal, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};

@@ -10,7 +10,7 @@ use auction::{
     Action, Actor, ApplyResult, ApprovalStatus, ClockStall, Command, Currency, Definition, Id, LeaderEpoch, Phase,
     RejectionLimits, Reserve, Rights, Shard, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, body_hash,
     money::MONEY_MAX,
-    terms::{Rush, SoftClose},
+    rules::terms::{Rush, SoftClose},
     verify,
 };
 

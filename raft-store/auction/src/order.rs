@@ -16,8 +16,8 @@
 
 use crate::{
     Actor, AuctionId, Currency, EventKind, FinalizedAuction, Id, Money, Outcome, Phase, Reason, Rights, Shard,
-    auction::Auction,
-    kept::{DigestMap, Digestible, FieldHasher},
+    digest_map::{DigestMap, Digestible, FieldHasher},
+    state::auction::Auction,
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -17,7 +17,7 @@
 #[path = "model/live.rs"]
 mod live;
 
-use auction::terms::{Rush, SoftClose};
+use auction::rules::terms::{Rush, SoftClose};
 use auction::{
     Action, Actor, ApplyResult, AuctionSnapshot, ClockStall, ColdSummary, Command, Currency, Definition, Event,
     EventKind, Id, LeaderEpoch, Outcome, Phase, Reason, RejectionLimits, Reserve, Rights, Shard, ShardEntry,

@@ -17,25 +17,25 @@ use std::collections::BTreeMap;
 
 mod change;
 mod explain;
-pub mod mover;
 mod overrides;
 pub mod place;
 pub mod plan;
 pub mod rank;
+mod rebalance_state;
+pub mod reconciler;
 mod restart;
-mod steering;
 
 pub use change::{ChangeRejection, MapChange, TEXT_MAX, WEIGHT_MAX};
 pub use explain::{Candidate, PlacementExplanation, explain};
-pub use mover::{GroupOp, ObservedCluster, ObservedGroup, ReconcileOutput, reconcile_once};
 pub use overrides::{Constraint, Override};
 pub use place::{PlacementRules, place};
 pub use plan::{Plan, PlannedMove, plan};
 pub use rank::{rank, shard_of};
-pub use restart::{check_safe_to_stop, check_safe_to_transfer};
-pub use steering::{
+pub use rebalance_state::{
     AuditEntry, FinishedMove, MoveStep, NodeState, RebalanceState, RecoveryFence, RecoverySource, ReplicaMove,
 };
+pub use reconciler::{GroupOp, ObservedCluster, ObservedGroup, ReconcileOutput, reconcile_once};
+pub use restart::{check_safe_to_stop, check_safe_to_transfer};
 
 /// A node's id, chosen by the operator and never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]

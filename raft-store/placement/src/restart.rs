@@ -7,7 +7,7 @@
 //! An operator can force either check by giving a reason. The checks do not wait: the caller retries.
 
 use crate::{
-    ChangeRejection, ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, mover::MoveLimits,
+    ChangeRejection, ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, reconciler::MoveLimits,
 };
 
 /// Checks that every shard on `node` stays available without it.

@@ -4,7 +4,7 @@ use super::{DecodeError, ProtoCodec, hash_bytes, optional_id, parse_hash, parse_
 use auction::{
     Action, Actor, ApprovalStatus, Command, Currency, Definition, Id, ProxyBid, Reserve, Rights, ShardTime, Terms,
     TimeRule,
-    terms::{Rush, SoftClose},
+    rules::terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
 use proto::log::v1::{self as pb, command::Action as Pb};

@@ -11,15 +11,14 @@
 
 use super::ProtoCodec;
 use crate::{
-    snapshot,
-    state::ReplicatedState,
+    state::{ReplicatedState, cluster_version},
+    storage::snapshot,
     types::{EncodedPayload, MetaCommand, Payload},
-    versions,
 };
 use auction::{
     Action, Actor, ApprovalStatus, ClockStall, Command, Currency, Definition, Id, LeaderEpoch, Reason, RejectionLimits,
     Reserve, Rights, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, WallTime,
-    terms::{Rush, SoftClose},
+    rules::terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
 use placement::{ClusterMap, MapChange, Node, NodeId, PlacementRules, place, plan};
@@ -440,7 +439,7 @@ fn file(name: &str) -> PathBuf {
 
 /// The name, entry format and scenarios of every golden file.
 fn all() -> Vec<(String, u32, Vec<Vec<Payload>>)> {
-    let forms = (1..=versions::MAX_ENTRY_FORMAT)
+    let forms = (1..=cluster_version::MAX_ENTRY_FORMAT)
         .map(|entry_format| (entry_format.to_string(), entry_format, vec![auctions(), maps()]));
     // A change to unreleased rules, or to their digest, deletes and regenerates their file.
     let rules = [
@@ -474,7 +473,7 @@ fn render(entry_format: u32, scenarios: &[Vec<Payload>]) -> String {
 fn golden_logs_of_every_format_replay_to_the_same_state() {
     let write = std::env::var("GOLDEN").is_ok_and(|what| what == "write");
     for (name, entry_format, scenarios) in all() {
-        if write && !file(&name).exists() && versions::BUILD_VERSION == env!("CARGO_PKG_VERSION") {
+        if write && !file(&name).exists() && cluster_version::BUILD_VERSION == env!("CARGO_PKG_VERSION") {
             std::fs::write(file(&name), render(entry_format, &scenarios)).unwrap();
         }
         // An unreleased format has no golden file.

@@ -2,13 +2,13 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{DecodeError, ProtoCodec};
+use crate::state::cluster_version;
 use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};
-use crate::versions;
 use auction::{
     Action, Actor, AuctionView, ClockStall, Command, Currency, Definition, Event, EventKind, Id, LeaderEpoch,
     OpenPayload, Outcome, Phase, ProxyBid, Reason, Reserve, Rights, ShardEntry, ShardTime, Terms, TimeRule,
     TimedCommand, Verdict,
-    terms::{Rush, SoftClose},
+    rules::terms::{Rush, SoftClose},
 };
 use bytes::Bytes;
 use placement::{
@@ -294,14 +294,14 @@ proptest! {
 
     #[test]
     fn known_formats_round_trip_and_newer_ones_are_refused(payload in payloads()) {
-        for format in 1..=versions::MAX_ENTRY_FORMAT {
+        for format in 1..=cluster_version::MAX_ENTRY_FORMAT {
             let logged = EncodedPayload::encode_in_format(payload.clone(), format);
             let read = EncodedPayload::decode(logged.bytes().clone()).unwrap();
             prop_assert_eq!(read.payload(), &payload, "form {}", format);
         }
-        let newer = EncodedPayload::encode_in_format(payload, versions::MAX_ENTRY_FORMAT + 1);
+        let newer = EncodedPayload::encode_in_format(payload, cluster_version::MAX_ENTRY_FORMAT + 1);
         let refused = EncodedPayload::decode(newer.bytes().clone()).unwrap_err();
-        let (found, known) = (versions::MAX_ENTRY_FORMAT + 1, versions::MAX_ENTRY_FORMAT);
+        let (found, known) = (cluster_version::MAX_ENTRY_FORMAT + 1, cluster_version::MAX_ENTRY_FORMAT);
         prop_assert_eq!(&refused, &DecodeError::Newer { what: "the form of an entry", found, known });
         prop_assert!(refused.to_string().starts_with("[version_newer]"));
     }
@@ -310,7 +310,7 @@ proptest! {
     fn maps_with_rebalance_state_round_trip(map in maps(), steering in rebalance_states(), expected in any::<u64>()) {
         let map = Box::new(ClusterMap { rebalance: steering, ..map });
         round_trip(&*map);
-        let newer = RebalanceState { cluster_version: versions::MAX_CLUSTER_VERSION + 1, ..map.rebalance.clone() };
+        let newer = RebalanceState { cluster_version: cluster_version::MAX_CLUSTER_VERSION + 1, ..map.rebalance.clone() };
         let refused = matches!(RebalanceState::from_proto(newer.to_proto()), Err(DecodeError::Newer { .. }));
         prop_assert!(refused);
         round_trip(&MetaCommand::UpdateMap { expected, map });

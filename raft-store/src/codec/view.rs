@@ -30,7 +30,7 @@ impl ProtoCodec for AuctionView {
                 .iter()
                 .map(|&(epoch, seq)| pb::ViewCut { epoch, seq })
                 .collect(),
-            rules: super::parts::rules_to_proto(self.rules),
+            rules: super::snapshot::rules_to_proto(self.rules),
             frozen: self.frozen,
             cancel_reason: self.cancel_reason.as_deref().map(String::from),
             bidders: self.bidders.iter().map(ProtoCodec::to_proto).collect(),

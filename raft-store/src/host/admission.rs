@@ -2,12 +2,12 @@
 //!
 //! Until it is admitted, the node runs no replica, so it neither votes nor acknowledges. `bootstrap` makes the decisions.
 
-use super::{ChangeError, ChangeRequest, Host, HostInner, seats::HostHandle};
+use super::{ChangeError, ChangeRequest, Host, HostInner, replicas::HostHandle};
 use crate::{
     bootstrap::{self, Action, Bootstrap, DiskState},
-    moves::{AdmissionHandler, request_rejoin},
-    peers::TrafficClass,
-    state_machine::run_blocking,
+    rebalance::rpc::{AdmissionHandler, request_rejoin},
+    state::machine::run_blocking,
+    transport::peers::TrafficClass,
 };
 use futures_util::future::{BoxFuture, join_all};
 use placement::{ChangeRejection, MapChange, Node, NodeId, ReplicaId};
@@ -83,7 +83,7 @@ pub(super) async fn admit(inner: &Arc<HostInner>, me: &Node, disk_id: u64) -> io
     let client = &Host { inner: inner.clone() }.move_client();
     let (roster, replica) = loop {
         #[cfg(feature = "sim")]
-        if crate::sim::is_enabled(crate::sim::Mutant::LostReplicaReused) {
+        if crate::testing::is_enabled(crate::testing::Mutant::LostReplicaReused) {
             break ([].into(), None);
         }
         let mut peers: BTreeSet<NodeId> = initial_members.iter().copied().collect();

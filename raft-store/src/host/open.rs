@@ -13,35 +13,34 @@
 use super::{
     Host, HostInner, LocalReplica, OpenError,
     admission::{self, AdmissionState},
-    care,
-    seats::{HostHandle, close_corrupt_replicas, reconcile_replicas},
+    health_monitor,
+    replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
 };
 use crate::{
-    bootstrap::{self, DiskState},
-    clock::{
-        compare,
-        fleet::ClusterTime,
-        office,
-        proposer::{Proposer, WallClock},
-    },
-    cold::{self, ColdDir, pager},
-    fitness::NodeHealth,
-    group::{Group, GroupContext, GroupOpenError},
-    janitor,
-    log_store::RecoveredLog,
-    meta, mover,
-    moves::MoveClient,
-    options::Options,
-    peers::PeerConnections,
-    port::ReplicatedLog,
-    pulse::{self, NodeLiveness},
+    bootstrap::{self, DiskState, meta_shard},
+    clock::{cluster_time::ClusterTime, skew},
+    config::Options,
+    group::{Group, GroupContext, GroupOpenError, compaction, pager},
+    health::NodeHealth,
+    liveness::{self, NodeLiveness},
+    proposer::{Proposer, WallClock, leader_state},
+    rebalance::{reconciler, rpc::MoveClient},
     server::GroupRegistry,
-    snapshot::SnapshotDir,
-    state_machine::run_blocking,
+    state::{
+        cluster_version::{self, ClusterVersion},
+        machine::run_blocking,
+        replicated_log::ReplicatedLog,
+    },
+    storage::{
+        cold::{self, ColdDir},
+        disk::AnyDisk,
+        env::IoEnv,
+        log_store::RecoveredLog,
+        snapshot::SnapshotDir,
+        wal::{self, RecordVisitor, Wal, WalError},
+    },
+    transport::peers::PeerConnections,
     types::ReplicaNode,
-    versions::{self, ClusterVersion},
-    wal::{self, RecordVisitor, Wal, WalError, disk::AnyDisk},
-    world::IoEnv,
 };
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
@@ -107,7 +106,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let min_sample_expiry_ms = u64::try_from(options.raft.heartbeat.as_millis())
         .unwrap_or(u64::MAX)
         .saturating_mul(12);
-    let skew_options = compare::Options {
+    let skew_options = skew::Options {
         sample_expiry_ms: options.skew.sample_expiry_ms.max(min_sample_expiry_ms),
         ..options.skew
     };
@@ -191,7 +190,7 @@ fn validate_options(options: &Options) -> Result<(), OpenError> {
     if initial_members.len() != options.initial_members.len() {
         return bad("a founder is named twice");
     }
-    if initial_members.len() > meta::VOTERS_MAX {
+    if initial_members.len() > meta_shard::VOTERS_MAX {
         return bad("more founders than keep the cluster map");
     }
     Ok(())
@@ -211,7 +210,7 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
         Err(TryLockError::Error(source)) => return Err(io("locking")(source)),
     }
     claim_directory(&dir.join("node"), options.node)?;
-    versions::check_data_dir(&AnyDisk::Os, dir)
+    cluster_version::check_data_dir(&AnyDisk::Os, dir)
         .map_err(io("reading"))?
         .map_err(OpenError::NewerVersion)?;
     let wal_marker = dir.join("log-begun");
@@ -232,7 +231,7 @@ fn recover_wal(
     open: impl FnOnce(&mut RecordVisitor<'_>) -> Result<Wal, WalError>,
 ) -> Result<(Wal, HashMap<u32, RecoveredLog>), OpenError> {
     let mut recovered: HashMap<u32, RecoveredLog> = HashMap::new();
-    let mut visit = |group, kind, payload| recovered.entry(group).or_default().adopt(kind, payload);
+    let mut visit = |group, kind, payload| recovered.entry(group).or_default().replay(kind, payload);
     let wal = open(&mut visit).map_err(|error| match error {
         WalError::Io { what, source } => OpenError::Io { what, source },
         corrupt @ (WalError::Corrupt { .. } | WalError::Missing { .. }) => OpenError::Corrupt(corrupt.to_string()),
@@ -305,25 +304,25 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| groups(&inner));
     let mut tasks = inner.tasks.lock();
-    tasks.spawn(janitor::run(inner.context.wal.clone(), options.raft.clone(), groups));
+    tasks.spawn(compaction::run(inner.context.wal.clone(), options.raft.clone(), groups));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
     tasks.spawn(pager::run(options.raft.cold_after, groups));
     let weak = Arc::downgrade(inner);
-    tasks.spawn(pulse::run(inner.liveness.clone(), move |seen| {
+    tasks.spawn(liveness::run(inner.liveness.clone(), move |seen| {
         let inner = weak.upgrade()?;
         let version = inner.replicas_version.load(Ordering::Acquire);
-        Some(pulse::HostView {
+        Some(liveness::HostView {
             version,
             replicas: (version != seen).then(|| inner.replicas()),
             map: inner.map.borrow().clone(),
         })
     }));
-    tasks.spawn(care::run(Arc::downgrade(inner)));
+    tasks.spawn(health_monitor::run(Arc::downgrade(inner)));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
     let (maps, leadership_changes) = (inner.map.subscribe(), inner.context.leadership_changes.subscribe());
-    tasks.spawn(versions::raise_rules(groups, maps, leadership_changes));
+    tasks.spawn(cluster_version::raise_rules(groups, maps, leadership_changes));
     Ok(())
 }
 
@@ -341,7 +340,7 @@ async fn admit_and_start_meta(inner: &Arc<HostInner>) -> Result<(), OpenError> {
 /// Opens the meta replica: `replica`, or the one that this node has as an initial member.
 async fn start_meta(inner: &Arc<HostInner>, replica: Option<ReplicaId>) -> Result<(), OpenError> {
     let options = &inner.options;
-    let mut members = meta::members(&options.initial_members);
+    let mut members = meta_shard::members(&options.initial_members);
     let initial = members.iter().find(|(_, member)| member.node() == options.node);
     let initial = initial.map(|(id, _)| *id);
     let me = replica.map(|replica| replica.0).or(initial);
@@ -388,14 +387,14 @@ pub(super) async fn open_meta(
     };
     let mut tasks = inner.meta_tasks.lock();
     if is_initial_member {
-        tasks.spawn(meta::store_initial_map(
+        tasks.spawn(meta_shard::store_initial_map(
             meta.clone(),
             options.initial_members.clone(),
             options.shards,
         ));
     }
     let blockers = inner.move_blockers.clone();
-    tasks.spawn(mover::run(
+    tasks.spawn(reconciler::run(
         meta.clone(),
         client,
         options.moves,
@@ -427,7 +426,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
             let version = map.cluster_version();
             let is_upgrade = version > inner.context.cluster_version.current();
             let (disk, dir) = (inner.context.snapshots.disk.clone(), inner.options.dir.clone());
-            let mark = || run_blocking(move || versions::mark_data_dir(&disk, &dir, version));
+            let mark = || run_blocking(move || cluster_version::mark_data_dir(&disk, &dir, version));
             if is_upgrade && let Err(error) = mark().await {
                 let why = format!("marking the folder's version: {error}");
                 inner
@@ -474,7 +473,7 @@ pub(super) async fn open_replica(
 ) -> Result<Arc<Group>, GroupOpenError> {
     let recovered = inner.closed_logs.lock().remove(&shard.0);
     let group = Group::open(&inner.context, shard, id, recovered).await?;
-    let options = office::Options {
+    let options = leader_state::Options {
         clock: inner.options.clock,
         queue: inner.options.queue,
     };

@@ -1,12 +1,12 @@
 //! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
 #![allow(clippy::unwrap_used)]
 
-use super::{Host, LocalReplica, ReadError, RecoveryError, RestoreSource, seats::reconcile_replicas};
+use super::{Host, LocalReplica, ReadError, RecoveryError, RestoreSource, replicas::reconcile_replicas};
 use crate::{
-    clock::proposer::ProposerHandle,
+    config::{Options, RaftOptions},
     host::{GroupStatus, ReadConsistency},
-    options::{Options, RaftOptions},
-    wal,
+    proposer::ProposerHandle,
+    storage::wal,
 };
 use auction::{
     Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule, order,

@@ -2,12 +2,14 @@
 #![allow(dead_code, unreachable_pub)]
 
 use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reply, Rights, Terms, TimeRule, Verdict};
-use placement::{ClusterMap, MapChange, Node, NodeId, Plan, RecoverySource, ReplicaId, ShardId, mover::MoveLimits};
+use placement::{
+    ClusterMap, MapChange, Node, NodeId, Plan, RecoverySource, ReplicaId, ShardId, reconciler::MoveLimits,
+};
 use raft_store::{
     ChangeRequest, Connector, GroupStatus, Host, Options, RaftOptions, Role,
-    clock::{self, NodeTime, compare},
-    mover::PollIntervals,
-    wal,
+    clock::{self, NodeTime, skew},
+    rebalance::reconciler::PollIntervals,
+    storage::wal,
 };
 use std::{
     collections::BTreeMap,
@@ -84,7 +86,7 @@ pub struct TestCluster {
     /// Nodes with non-default shard clock options.
     pub clocks: BTreeMap<u64, clock::Options>,
     /// Options of clock skew detection.
-    pub skew: compare::Options,
+    pub skew: skew::Options,
     pub partition: Arc<Partition>,
     listeners: BTreeMap<u64, std::net::TcpListener>,
 }
@@ -125,7 +127,7 @@ impl TestCluster {
             divergent_node: None,
             times: BTreeMap::new(),
             clocks: BTreeMap::new(),
-            skew: compare::Options::default(),
+            skew: skew::Options::default(),
             partition: Arc::default(),
             listeners,
         }
@@ -367,7 +369,7 @@ impl TestCluster {
 /// An operator's change request, with no precondition on the map version.
 pub fn change_request(change: MapChange) -> ChangeRequest {
     ChangeRequest {
-        max_cluster_version: raft_store::versions::MAX_CLUSTER_VERSION,
+        max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
         change,
         requester: "olga".into(),
         force: None,

@@ -16,7 +16,7 @@ use crate::{
 };
 use auction::{
     AuctionId, Id,
-    people::{AccountOp, Relations},
+    account::{AccountOp, Relations},
 };
 use parking_lot::Mutex;
 use std::{

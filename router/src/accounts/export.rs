@@ -17,7 +17,7 @@ use crate::{
 };
 use auction::{
     EventKind, Id,
-    people::{Account, AccountOp, AuctionRef, Relations},
+    account::{Account, AccountOp, AuctionRef, Relations},
 };
 use axum::{
     body::{Body, Bytes},

@@ -19,7 +19,7 @@ use crate::{
 };
 use auction::{
     Id, Reason,
-    people::{Account, AccountOp, LinkOp},
+    account::{Account, AccountOp, LinkOp},
 };
 use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};

@@ -12,7 +12,7 @@ use crate::{
 };
 use auction::{
     Id,
-    people::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp},
+    account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp},
 };
 use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(crate) struct IdentityBody {
 
 impl IdentityBody {
     pub(crate) fn all(person: &Account) -> Vec<IdentityBody> {
-        let one = |(id, linked): (&Id, &auction::people::LinkedIdentity)| IdentityBody {
+        let one = |(id, linked): (&Id, &auction::account::LinkedIdentity)| IdentityBody {
             id: id.into(),
             issuer: linked.issuer.clone(),
             subject: linked.subject.clone(),

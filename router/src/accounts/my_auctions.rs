@@ -16,7 +16,7 @@ use crate::{
 };
 use auction::{
     Id, Outcome, Phase,
-    people::{AccountOp, AuctionRef, Relations},
+    account::{AccountOp, AuctionRef, Relations},
 };
 use axum::{
     extract::{Query, State, rejection::QueryRejection},

@@ -5,7 +5,7 @@ use crate::{
     http::problem::Problem,
     util::bounded::{CacheCapacity, make_room},
 };
-use auction::{Id, people::AccountOp};
+use auction::{Id, account::AccountOp};
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::{

@@ -15,7 +15,7 @@ use crate::{
 };
 use auction::{
     Id, Reason, Rights,
-    people::{Account, AccountOp},
+    account::{Account, AccountOp},
 };
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -65,7 +65,7 @@ pub(crate) struct SessionRow {
 
 impl From<&Account> for AccountBody {
     fn from(person: &Account) -> AccountBody {
-        let session = |(id, session): (&Id, &auction::people::Session)| SessionRow {
+        let session = |(id, session): (&Id, &auction::account::Session)| SessionRow {
             id: id.into(),
             device: session.device.clone(),
             since_ms: session.created_ms,

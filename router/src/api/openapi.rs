@@ -381,7 +381,7 @@ mod tests {
         }
     }
 
-    /// Bounds are enforced in `auction::terms` and repeated in the schema annotations.
+    /// Bounds are enforced in `auction::rules::terms` and repeated in the schema annotations.
     #[test]
     fn documented_bounds_match_validation() {
         let api: Value = serde_json::from_str(&openapi()).unwrap();

@@ -13,9 +13,9 @@ use crate::{
 };
 use auction::{
     Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
+    account::Relations,
     money::{MONEY_MAX, Money},
-    people::Relations,
-    terms::{Rush, SoftClose},
+    rules::terms::{Rush, SoftClose},
 };
 use axum::{
     extract::State,

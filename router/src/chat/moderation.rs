@@ -15,7 +15,7 @@ use crate::{
 };
 use auction::{
     AuctionId, Id, Reason,
-    house::{ModerationAction, ModerationCommand},
+    moderation::{ModerationAction, ModerationCommand},
 };
 use axum::extract::State;
 use futures_util::StreamExt;

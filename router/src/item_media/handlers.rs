@@ -21,7 +21,7 @@ use crate::{
 };
 use auction::{
     Id, Reason, Rights,
-    goods::{ItemMedia, JobStatus, MediaAction},
+    item_media::{ItemMedia, JobStatus, MediaAction},
 };
 use axum::{
     body::Body,
@@ -178,7 +178,7 @@ pub(crate) async fn arrange(
     Json(order): Json<ReorderRequest>,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limit_command(&user)?;
-    if order.ids.len() > auction::goods::MEDIA_PER_ITEM_MAX {
+    if order.ids.len() > auction::item_media::MEDIA_PER_ITEM_MAX {
         return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
     }
     // Malformed ids are ignored like unknown ones.

@@ -15,7 +15,7 @@ use crate::{
 };
 use auction::{
     Id, Reason, Rights,
-    goods::{self, JobFilter, MediaAction, MediaJob},
+    item_media::{self, JobFilter, MediaAction, MediaJob},
 };
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -100,7 +100,7 @@ pub(crate) async fn list(
     if result.iter().all(Result::is_err) {
         return Err(Problem::edge(EdgeCode::Unavailable).with_detail("no node is reachable"));
     }
-    let jobs = goods::first_page(result.into_iter().flatten().flatten().collect(), limit);
+    let jobs = item_media::first_page(result.into_iter().flatten().flatten().collect(), limit);
     let last = jobs
         .last()
         .filter(|_| jobs.len() == limit)

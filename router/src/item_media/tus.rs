@@ -24,8 +24,8 @@ use crate::{
 };
 use auction::{
     Id, Reason,
-    goods::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted},
-    phase::{self, check_access},
+    item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted},
+    rules::phase::{self, check_access},
 };
 use axum::{
     body::Body,
@@ -313,8 +313,8 @@ async fn complete(
         Id::parse(upload).ok_or_else(not_found)?,
     );
     let kind = match sniff_kind(store, upload, head).await? {
-        MediaKind::Image => auction::goods::MediaKind::Image,
-        MediaKind::Video => auction::goods::MediaKind::Video,
+        MediaKind::Image => auction::item_media::MediaKind::Image,
+        MediaKind::Video => auction::item_media::MediaKind::Video,
     };
     if is_registered(state, upload, head).await? {
         return Ok(());

@@ -15,7 +15,7 @@
 use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
 use auction::{
     Actor, AuctionId, Id, Reason, Rights,
-    goods::{ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult},
+    item_media::{ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult},
 };
 use bytes::Bytes;
 use futures_util::future::join_all;

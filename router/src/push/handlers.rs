@@ -11,7 +11,7 @@ use crate::{
 };
 use auction::{
     Reason,
-    people::{AccountOp, PushSubscription},
+    account::{AccountOp, PushSubscription},
 };
 use axum::{extract::State, http::StatusCode};
 use serde::{Deserialize, Serialize};

@@ -21,8 +21,8 @@ pub(crate) use sender::PushSender;
 use crate::{auth::wall_ms, edge::AppState, metrics, ports::Freshness};
 use auction::{
     AuctionId, AuctionView, Id, Money, Phase,
+    account::{Account, AccountOp, AuctionRef, PushSubscription},
     order::Order,
-    people::{Account, AccountOp, AuctionRef, PushSubscription},
 };
 use futures_util::{StreamExt, future::join_all, stream};
 use sender::SendOutcome;

@@ -9,7 +9,7 @@ use crate::{
     },
     ports::Freshness,
 };
-use auction::phase::Access;
+use auction::rules::phase::Access;
 use axum::extract::State;
 use serde::Serialize;
 use std::sync::Arc;

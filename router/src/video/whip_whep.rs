@@ -16,7 +16,7 @@ use crate::{
 };
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
-    phase::{Access, check_access},
+    rules::phase::{Access, check_access},
 };
 use axum::{
     extract::{Path, Request, State},

@@ -1,6 +1,9 @@
 //! The test harness: an edge on a free port, users with tokens, and a WebSocket client.
 
-use crate::{accounts::sign_in, fake::Fake, recordings::FakeRecordings};
+use crate::{
+    fake::{Fake, accounts::sign_in},
+    media::recordings::FakeRecordings,
+};
 use auction::{Id, Rights};
 use futures_util::{SinkExt, StreamExt};
 use reqwest::{Method, StatusCode};

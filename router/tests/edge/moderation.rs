@@ -4,7 +4,7 @@ use crate::harness::{TestEdge, options};
 use async_trait::async_trait;
 use auction::{
     AuctionId, Id,
-    house::{ChatModerations, ModerationCommand, ModerationResult},
+    moderation::{ChatModerations, ModerationCommand, ModerationResult},
 };
 use futures_util::{
     StreamExt,

@@ -3,7 +3,7 @@
 use crate::harness::{TestEdge, options};
 use auction::{
     Id,
-    people::{AccountOp, Relations},
+    account::{AccountOp, Relations},
 };
 use router::{Ports, RedisState};
 use serde_json::json;

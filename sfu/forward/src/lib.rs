@@ -33,9 +33,3 @@ pub mod stream;
 pub mod subscriber;
 
 pub use codec::Codec;
-
-// The paths that `sfu` imports.
-pub use congestion::{bandwidth, overload as shed, simulcast as layers, twcc as feedback};
-pub use relay::{backoff as doubt, fec as parity, nack as gaps, subscription, tracks, tree as parent, trunk};
-pub use stream::{gop as replay, keyframe, packet_cache as ring};
-pub use subscriber::{codec_munger as pictures, pacer as pace, retransmit as resend, rtp_munger as offsets};

@@ -6,7 +6,7 @@ use super::Inner;
 use crate::MediaError;
 use crate::error::unavailable;
 use crate::stream::{HubStatus, LiveStream, Track};
-use forward::tracks::TrackSet;
+use forward::relay::tracks::TrackSet;
 use proto::relay::v1::{self, SubscribeReply, SubscribeRequest, TrunkKey};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -10,8 +10,8 @@
 //! cannot collide. A restarted child resets its counter, so each process gets a new key. Datagrams with an unknown key,
 //! a bad tag or a replayed counter are dropped.
 
-use forward::parity::FecPolicy;
-use forward::trunk::{DATAGRAM_HEADER_LEN, FEC_LEASE_MS, Frame};
+use forward::relay::fec::FecPolicy;
+use forward::relay::trunk::{DATAGRAM_HEADER_LEN, FEC_LEASE_MS, Frame};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::collections::HashMap;
 use std::net::SocketAddr;

@@ -14,9 +14,9 @@
 
 use crate::metrics;
 use crate::stream::{LiveStream, StreamHub, Track};
-use forward::gaps::{NackGenerator, NackTiming};
+use forward::relay::nack::{NackGenerator, NackTiming};
+use forward::relay::trunk::{Frame, NACK_MAX};
 use forward::sequence::nearest32;
-use forward::trunk::{Frame, NACK_MAX};
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};

@@ -19,9 +19,9 @@ use crate::stream::capture_time::ParentClocks;
 use crate::stream::{KeyframeSource, LiveStream, MediaClock, RelaySink, StoredPacket, StreamHub};
 use bytes::{Bytes, BytesMut};
 use forward::capture::RtpTimeMapping;
-use forward::parity;
+use forward::relay::fec;
+use forward::relay::trunk::{FEC_LEASE_MS, Frame};
 use forward::sequence::nearest32;
-use forward::trunk::{FEC_LEASE_MS, Frame};
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -163,7 +163,7 @@ impl RelaySocket {
         let recovered = track.read(|state| {
             let first = nearest32(state.ring.newest()?, first);
             let cached = |number| state.ring.get(number).map(|stored| &stored.raw);
-            parity::recover(first..first + u64::from(count), length, sum, cached)
+            fec::recover(first..first + u64::from(count), length, sum, cached)
         });
         if let Some((sequence, packet)) = recovered {
             metrics::fec_recovered();
@@ -314,7 +314,7 @@ impl RelaySocket {
         };
         match (frame, role) {
             (Frame::Ping { sent_ms: stamp }, Role::Parent) => {
-                self.send_on(association, &Frame::Pong { sent_ms: stamp })
+                self.send_on(association, &Frame::Pong { sent_ms: stamp });
             }
             (Frame::TimeRequest { sent_us: asked }, Role::Parent) => {
                 let read = self.clock.us_at(now);

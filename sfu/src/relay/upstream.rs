@@ -20,9 +20,9 @@ use crate::relay::socket::{RelaySocket, TrunkSource};
 use crate::stream::{HubStatus, LiveStream, StreamHub, Track};
 use arc_swap::ArcSwap;
 use forward::Codec;
-use forward::doubt::ParentBackoff;
-use forward::parent::{Member, parents, rank};
-use forward::tracks::TRACKS_MAX;
+use forward::relay::backoff::ParentBackoff;
+use forward::relay::tracks::TRACKS_MAX;
+use forward::relay::tree::{Member, parents, rank};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::relay::v1::{Stream, SubscribeReply, SubscribeRequest, UnsubscribeRequest};
@@ -455,7 +455,7 @@ impl Upstream {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use forward::tracks::TrackSet;
+    use forward::relay::tracks::TrackSet;
 
     #[test]
     fn stream_is_relayed_only_while_wanted_and_not_local() {

@@ -13,8 +13,8 @@
 use crate::metrics::{self, DelayLeg};
 use crate::stream::{MediaClock, Track};
 use forward::capture::{ClockOffset, RtpTimeMapping, SenderClock, abs_capture_time};
+use forward::relay::trunk::HOPS_MAX;
 use forward::rtp::Header;
-use forward::trunk::HOPS_MAX;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

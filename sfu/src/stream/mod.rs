@@ -23,14 +23,14 @@ use crate::stream::tap::Tap;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use forward::Codec;
-use forward::keyframe::KeyframeThrottle;
-use forward::layers::{self, BitrateMeter, Layer};
-use forward::parity::FecEncoder;
-use forward::replay::GopTracker;
-use forward::ring::{InsertOutcome, PacketCache};
+use forward::congestion::simulcast::{self, BitrateMeter, Layer};
+use forward::relay::fec::FecEncoder;
+use forward::relay::subscription::Demand;
+use forward::relay::tracks::{TrackSet, TrackSubscriptions};
 use forward::rtp::Header;
-use forward::subscription::Demand;
-use forward::tracks::{TrackSet, TrackSubscriptions};
+use forward::stream::gop::GopTracker;
+use forward::stream::keyframe::KeyframeThrottle;
+use forward::stream::packet_cache::{InsertOutcome, PacketCache};
 use parking_lot::Mutex;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
@@ -301,7 +301,7 @@ impl LiveStream {
         let tracks = self.tracks.load();
         let named = tracks.iter().filter(|track| !track.layer.is_empty());
         let mut layers: Vec<Layer> = named.map(|track| track.layer_status(now)).collect();
-        layers::sort(&mut layers);
+        simulcast::sort(&mut layers);
         layers
     }
 

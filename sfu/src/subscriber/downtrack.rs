@@ -18,12 +18,12 @@ use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track, Trac
 use crate::subscriber::layer_allocator::LayerAllocator;
 use crate::subscriber::{ReadCache, SendOutcome};
 use crate::transport::{OutgoingPacket, ViewerTransport};
-use forward::offsets::RtpMunger;
-use forward::pace::Pacer;
-use forward::pictures::CodecMunger;
-use forward::replay::ReplayPlan;
-use forward::resend::RetransmitLimiter;
 use forward::rtp::HeaderRewrite;
+use forward::stream::gop::ReplayPlan;
+use forward::subscriber::codec_munger::CodecMunger;
+use forward::subscriber::pacer::Pacer;
+use forward::subscriber::retransmit::RetransmitLimiter;
+use forward::subscriber::rtp_munger::RtpMunger;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -1,12 +1,12 @@
 //! Chooses a viewer's simulcast layer from its preference, its TWCC feedback and its worker's load.
 //!
-//! The algorithms are in `forward::bandwidth` and `forward::layers`. This file connects them and paces bandwidth
+//! The algorithms are in `forward::congestion::bandwidth` and `forward::congestion::simulcast`. This file connects them and paces bandwidth
 //! probes.
 
 use crate::stream::{LiveStream, MediaClock};
-use forward::bandwidth::{BandwidthEstimator, Estimate};
-use forward::feedback::TwccFeedback;
-use forward::layers::{Layer, LayerSelector, MaxLayer};
+use forward::congestion::bandwidth::{BandwidthEstimator, Estimate};
+use forward::congestion::simulcast::{Layer, LayerSelector, MaxLayer};
+use forward::congestion::twcc::TwccFeedback;
 
 /// Limits of the probe's token bucket, as fractions of a second at the probe rate. It may burst 1/10 s, because sending
 /// happens once per frame, and it remembers up to 1/5 s of excess.

@@ -16,9 +16,9 @@ use crate::subscriber::downtrack::{DownTrack, SendContext};
 use crate::subscriber::layer_allocator::{LayerAllocator, LayerPreference};
 use crate::subscriber::rtcp::{SenderInfo, sender_report};
 use crate::transport::ViewerTransport;
-use forward::feedback::TwccFeedback;
-use forward::layers::Layer;
-use forward::resend::{RTT_DEFAULT_MS, RetransmitDecision, round_trip};
+use forward::congestion::simulcast::Layer;
+use forward::congestion::twcc::TwccFeedback;
+use forward::subscriber::retransmit::{RTT_DEFAULT_MS, RetransmitDecision, round_trip};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -1,9 +1,9 @@
 //! Parses a viewer's RTCP feedback and writes sender reports (RFC 3550, RFC 4585, RFC 5104).
 //!
-//! `forward::feedback` parses the body of TWCC feedback. Parsing stops at the first malformed part of a compound
+//! `forward::congestion::twcc` parses the body of TWCC feedback. Parsing stops at the first malformed part of a compound
 //! packet, and keeps the parts before it.
 
-use forward::feedback::TwccFeedback;
+use forward::congestion::twcc::TwccFeedback;
 
 /// One RTCP message from a viewer.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -15,8 +15,8 @@ use crate::net::send_batch::SendBatch;
 use crate::stream::StoredPacket;
 use bytes::BytesMut;
 use forward::Codec;
-use forward::pictures::PictureIdOffset;
 use forward::rtp::HeaderRewrite;
+use forward::subscriber::codec_munger::PictureIdOffset;
 use std::time::Instant;
 
 /// A cached packet with the rewrites to apply for one viewer.

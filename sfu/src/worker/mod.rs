@@ -27,7 +27,7 @@ use crate::subscriber::{ReadCache, Viewer};
 use crate::transport::{IceCredentials, TransportState};
 use crate::worker::mux::ViewerMux;
 use bytes::Bytes;
-use forward::shed::OverloadDetector;
+use forward::congestion::overload::OverloadDetector;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -42,7 +42,7 @@ const HANDSHAKE_TICK: Duration = Duration::from_millis(20);
 /// How long the start of a frame waits for the rest, to be sent in one batch. An unpaced encoder delivers a whole frame
 /// within this time. A browser paces its packets, which are then forwarded as they arrive.
 const FRAME_WAIT: Duration = Duration::from_micros(500);
-/// Interval between bursts of a new viewer's GOP replay (see `forward::pace`).
+/// Interval between bursts of a new viewer's GOP replay (see `forward::subscriber::pacer`).
 const REPLAY_BURST_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A message to a worker.

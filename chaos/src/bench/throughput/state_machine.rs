@@ -7,7 +7,7 @@
 use anyhow::{Context as _, Result, ensure};
 use auction::{
     Action, Actor, ApplyResult, Command, Currency, Definition, Id, LeaderEpoch, RejectionLimits, Rights, Shard,
-    ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, terms::Rush,
+    ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, rules::terms::Rush,
 };
 use client::Dice;
 use std::time::Instant;

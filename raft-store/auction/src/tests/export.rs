@@ -3,7 +3,7 @@
 //! The tests alter a line without fixing the chain, alter a line and recompute the chain (a dishonest server), or alter
 //! only the header.
 
-use super::{proof::SampleAuction, *};
+use super::{hash_chain::SampleAuction, *};
 use crate::verify::{
     ExportHeader, ExportedEvent, FailedCheck, ReserveDisclosure, chain_line, details_digest, open_digest, verify,
 };

@@ -1,7 +1,7 @@
 //! Tests of every cell of the phase table, of authorization, and of every field's bounds.
 
 use super::*;
-use crate::phase::{Access, CommandKind, check_access, check_command};
+use crate::rules::phase::{Access, CommandKind, check_access, check_command};
 
 /// A shard whose auction `a` is in `phase`.
 fn in_phase(phase: Phase) -> TestShard {

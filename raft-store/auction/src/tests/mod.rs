@@ -1,23 +1,24 @@
 //! Shared fixtures for the auction state machine's table and property tests. Each submodule covers one topic.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-mod cold;
+mod batching;
+mod bidding;
+mod buy_now_and_approval;
 mod export;
+mod final_verdict;
+mod finalized;
+mod first_sent;
+mod hash_chain;
+mod idempotency;
 mod lifecycle;
-mod naive;
-mod once;
-mod proof;
+mod naive_model;
 mod reasons;
-mod repack;
-mod rules;
-mod sent;
-mod settled;
-mod table;
-mod third;
+mod rules_versions;
 mod watermark;
 
+use crate::event_log::chain;
+use crate::rules::terms::{self, Rush, SoftClose};
 use crate::shard::ApplyOutput;
-use crate::terms::{Rush, SoftClose};
 use crate::*;
 pub(crate) use std::{
     boxed::Box,

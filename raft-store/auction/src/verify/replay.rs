@@ -2,14 +2,16 @@
 
 use super::{
     CheckResult, ExportHeader, ExportedEvent, Mismatch,
-    line::{chain_line, check_digest, check_fields},
+    exported_event::{chain_line, check_digest, check_fields},
     require,
 };
 use crate::{
     Money, ShardTime,
-    chain::{self, Hash},
-    cut::deadline_after_bid,
-    terms::{EXTEND_MS_MAX, PAUSE_MS, RULES_V3},
+    event_log::chain::{self, Hash},
+    rules::{
+        deadline::deadline_after_bid,
+        terms::{EXTEND_MS_MAX, PAUSE_MS, RULES_V3},
+    },
 };
 use alloc::{format, string::String};
 
@@ -309,7 +311,7 @@ impl<'a> Replay<'a> {
             }
             // The new maximum may have met a reserve that is still hidden.
             None if line.seal.is_some() && self.reserve_commitment.is_some() && line.price > self.price => {
-                self.price = line.price
+                self.price = line.price;
             }
             None => {}
         }

@@ -22,7 +22,7 @@ use crate::{
 };
 use auction::{
     Id,
-    people::{Account, AccountOp, LinkOp},
+    account::{Account, AccountOp, LinkOp},
 };
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},

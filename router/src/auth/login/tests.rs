@@ -1,4 +1,4 @@
-//! Login against a mock provider that sends invalid responses. `node/tests/signin.rs` tests a certified provider.
+//! Login against a mock provider that sends invalid responses. `node/tests/security/sign_in.rs` tests a certified provider.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{

@@ -2,7 +2,9 @@
 
 use auction::{
     Actor, AuctionId, Id, Reason, Rights,
-    goods::{Galleries, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page},
+    item_media::{
+        Galleries, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page,
+    },
 };
 use parking_lot::Mutex;
 use std::sync::OnceLock;

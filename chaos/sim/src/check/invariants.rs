@@ -1,0 +1,231 @@
+//! The invariants of a simulation: the history checkers C1-C14, and S1-S11, which need access to the nodes' internals.
+//!
+//! The G numbers refer to `docs/guarantees.md`.
+//!
+//! | check | property | guarantee |
+//! |---|---|---|
+//! | C1-C11 | the checkers of `chaos check` | G1, G2, G4 (see below), G5, G6, G8 |
+//! | C12, C14 | reported only, because simulations set no limit | G9, G7 (see below) |
+//! | C13 | the run had enough activity | |
+//! | S1 | after the last fault, all commands complete and all auctions close in bounded time | liveness |
+//! | S2 | all replicas end with the same state digest | G2 |
+//! | S3 | no two nodes hold the same leader epoch of a shard | G2, G5 |
+//! | S4 | no command that arrived before the close is rejected as closed | G3 |
+//! | S5 | no process panics, and none exits unless its disk has failed | |
+//! | S6 | a shard with live auctions does not stall after 3 s without faults | liveness, G4 |
+//! | S7 | an outage consumes at most `max_lead_ms` of bidding time | G5 |
+//! | S8 | a command id produces at most one event, and none if it was rejected | G6 |
+//! | S9 | no timestamp is clamped when it is applied | G3 |
+//! | S10 | skew detection flags the faulty clock and no other (`clocks`) | G5 |
+//! | S11 | every created auction stays readable on every replica (`past`) | G1 |
+//!
+//! Isolation from a hot auction (G7) and closes within 100 ms (G4) need a saturated but healthy shard, so `storm`
+//! checks them. Here a close is late only if a viewer provably receives it after more than 250 ms plus `eps_ms` (350)
+//! with no fault or clock stall in between (C8), or if its shard stalls for 500 ms (S6). For real disks and CPUs, see
+//! `docs/benchmarks.md`, `chaos run chaos/plans/neighbours.toml` and the `RushroomCloseLate` alert.
+//!
+//! Only a violation fails a seed. Short runs often leave C8 or C13 inconclusive, which counts as a pass.
+
+use super::{convert, recorder::Recorder};
+use crate::world::node::ClosedRejection;
+use auction::{AuctionId, Event};
+use judge::{
+    check::{Status, check},
+    history::{FaultEvent, History, Log, Record},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+    sync::Arc,
+};
+
+/// The state of the invariant checks, and the violations found so far.
+#[derive(Default)]
+pub(crate) struct Invariants {
+    pub(crate) violations: Vec<String>,
+    /// The leader of each epoch: (shard, term, turn) -> node.
+    epoch_leaders: BTreeMap<(u32, u64, u32), u64>,
+    /// Each shard's newest timestamp on any replica, and the simulation time at which it last advanced.
+    newest_timestamps: BTreeMap<u32, (u64, u64)>,
+    stall_count: u64,
+    clamps: BTreeSet<u32>,
+    /// Stalls already reported, as (shard, start time).
+    reported_stalls: BTreeSet<(u32, u64)>,
+    /// The last time at which a fault was active, in ms.
+    last_fault_ms: u64,
+}
+
+/// A shard is stalled if its newest timestamp has not advanced for this long: three tick entries.
+const STALL_MS: u64 = 300;
+/// The longest stall allowed for a planned leadership transfer (G9), which can still happen after all faults have
+/// ended. It covers one tick interval, the transfer, and the new epoch's grace period and first commit.
+const PLANNED_STALL_MAX_MS: u64 = 500;
+/// Shard time that an outage may consume: `max_lead_ms`, one clock step and the harness's sampling gap.
+const OUTAGE_COST_MAX_MS: u64 = 200 + 50 + 30;
+/// Deadline for a shard to make progress after the last fault.
+const RECOVERY_DEADLINE_MS: u64 = 3_000;
+
+impl Invariants {
+    pub(crate) fn report(&mut self, what: String) {
+        if self.violations.len() < 20 {
+            self.violations.push(what);
+        }
+    }
+
+    /// S3: records that a node leads an epoch. Terms alone would not do: openraft allows two leaders in one term.
+    pub(crate) fn check_single_leader(&mut self, shard: u32, epoch: auction::LeaderEpoch, node: u64) {
+        let key = (shard, epoch.term, epoch.sub_epoch);
+        let first = *self.epoch_leaders.entry(key).or_insert(node);
+        if first != node {
+            self.report(format!(
+                "S3: nodes {first} and {node} both hold office {epoch:?} of shard {shard}"
+            ));
+            self.epoch_leaders.insert(key, node);
+        }
+    }
+
+    /// Records that a fault is active.
+    pub(crate) fn fault_active(&mut self, now_ms: u64) {
+        self.last_fault_ms = now_ms;
+    }
+
+    /// S6 and S7: samples a shard's newest timestamp, which must keep advancing if `timers` is set. A finished stall is
+    /// recorded in the history like a fault, so that C9 lets the clock fall behind by its duration.
+    pub(crate) fn check_progress(&mut self, recorder: &Recorder, shard: u32, newest: u64, timers: bool) {
+        let now = recorder.now_ms();
+        let (before, since) = *self.newest_timestamps.entry(shard).or_insert((newest, now));
+        let stalled_ms = now - since;
+        if newest > before {
+            self.newest_timestamps.insert(shard, (newest, now));
+            if stalled_ms > STALL_MS {
+                if newest - before > OUTAGE_COST_MAX_MS {
+                    self.report(format!(
+                        "S7: shard {shard} stood for {stalled_ms} ms at {now}, and then ate {} ms",
+                        newest - before
+                    ));
+                }
+                self.stall_count += 1;
+                let id = 1_000_000 + self.stall_count;
+                record_stall(recorder, id, since, now, shard);
+            }
+        } else if timers
+            && stalled_ms > PLANNED_STALL_MAX_MS
+            && now.saturating_sub(self.last_fault_ms) >= RECOVERY_DEADLINE_MS
+            && self.reported_stalls.insert((shard, since))
+        {
+            self.report(format!(
+                "S6: shard {shard} stands still for {stalled_ms} ms at {now}, and nothing was wrong for {RECOVERY_DEADLINE_MS} ms"
+            ));
+        }
+    }
+
+    /// S9: reports that a replica clamped timestamps, once per shard.
+    pub(crate) fn report_clamped(&mut self, shard: u32, node: u64, n: u64) {
+        if self.clamps.insert(shard) {
+            self.report(format!("S9: node {node} corrected {n} stamps of shard {shard}"));
+        }
+    }
+
+    /// S8: no command takes effect twice, or after being rejected. Command ids are unique across a run.
+    pub(crate) fn check_exactly_once(&mut self, records: &[Record], logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>) {
+        let mut event_counts: BTreeMap<&str, u64> = BTreeMap::new();
+        for id in logs.values().flatten().filter_map(|event| event.id.as_ref()) {
+            *event_counts.entry(id.as_str()).or_default() += 1;
+        }
+        for (id, n) in event_counts.iter().filter(|(_, n)| **n > 1) {
+            self.report(format!("S8: command {id} made {n} events"));
+        }
+        let mut command_ids: BTreeMap<u64, &str> = BTreeMap::new();
+        for record in records {
+            match record {
+                Record::Invocation(inv) => drop(inv.idem.as_ref().map(|idem| command_ids.insert(inv.op, idem))),
+                Record::Completion(ret) if ret.st == "fail" => {
+                    if let Some(id) = command_ids.get(&ret.op).filter(|id| event_counts.contains_key(**id)) {
+                        self.report(format!(
+                            "S8: command {id} was refused ({:?}), and is in the log",
+                            ret.code
+                        ));
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// S4: checks each rejection for a closed auction against the close time in the log.
+    pub(crate) fn check_closed_rejections(
+        &mut self,
+        rejections: &[ClosedRejection],
+        logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>,
+    ) {
+        for rejection in rejections {
+            let close = logs
+                .get(&rejection.auction)
+                .and_then(|log| log.iter().find(|e| e.kind.type_name() == "close"));
+            match close {
+                Some(close) if convert::is_cancel(close) || rejection.now >= close.shard_time.0 => {}
+                Some(close) => self.report(format!(
+                    "S4: node {} told someone at {} that {} is closed; it closed at {}",
+                    rejection.node, rejection.now, rejection.auction, close.shard_time.0
+                )),
+                None => self.report(format!("S4: {} was told closed and never closed", rejection.auction)),
+            }
+        }
+    }
+}
+
+fn record_stall(recorder: &Recorder, id: u64, from_ms: u64, to_ms: u64, shard: u32) {
+    for (ev, ms) in [("start", from_ms), ("stop", to_ms)] {
+        recorder.write(|_| {
+            Record::FaultEvent(FaultEvent {
+                t: ms as i64 * 1_000_000,
+                id,
+                ev: ev.into(),
+                f: "standstill".into(),
+                d: serde_json::json!({ "shard": shard }),
+                eff: "indeterminate".into(),
+                ..FaultEvent::default()
+            })
+        });
+    }
+}
+
+/// Converts a replica's events of one auction to history records.
+pub(crate) fn log_records(node: u64, shard: u32, auction: &AuctionId, events: &[Arc<Event>]) -> Vec<Record> {
+    let line = |event: &Arc<Event>| {
+        Record::Log(Log {
+            node,
+            shard,
+            a: auction.to_string(),
+            ..convert::log(event)
+        })
+    };
+    events.iter().map(line).collect()
+}
+
+/// Runs the checkers and writes each violation, with its evidence, to `out`. Returns true if there is none.
+pub(crate) fn check_history(history: &History, invariants: &Invariants, verbose: bool, out: &mut String) -> bool {
+    let report = check(history);
+    let failed = report.status() == Status::Fail;
+    if failed || verbose {
+        let _ = report.print(history, out);
+    }
+    for violation in &invariants.violations {
+        let _ = writeln!(out, "    fail: {violation}");
+    }
+    !failed && invariants.violations.is_empty()
+}
+
+/// The ids of the failed checks.
+pub(crate) fn failed(history: &History, invariants: &Invariants) -> Vec<String> {
+    let checks = check(history).failed().into_iter().map(String::from);
+    let ours = invariants
+        .violations
+        .iter()
+        .filter_map(|f| f.split(':').next())
+        .map(String::from);
+    let mut all: Vec<String> = checks.chain(ours).collect();
+    all.sort();
+    all.dedup();
+    all
+}

@@ -1,0 +1,6 @@
+//! Records a run's history and checks its invariants.
+
+pub(crate) mod clocks;
+pub(crate) mod convert;
+pub(crate) mod invariants;
+pub(crate) mod recorder;

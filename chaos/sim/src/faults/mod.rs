@@ -1,0 +1,4 @@
+//! Injected failures: environment faults (the nemesis) and bugs (mutants).
+
+pub(crate) mod mutants;
+pub(crate) mod nemesis;

@@ -1,0 +1,4 @@
+//! Scripted scenarios, which replace the random workload and faults.
+
+pub(crate) mod hot_auction;
+pub(crate) mod idle_power_loss;

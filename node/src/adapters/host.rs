@@ -1,0 +1,218 @@
+//! Adapts `raft_store::Host` to the shard backend trait, and caches the leader of each local shard.
+
+use crate::grpc::ClockReading;
+use crate::grpc::ShardBackend;
+use arc_swap::ArcSwap;
+use async_trait::async_trait;
+use auction::{
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Verdict,
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+};
+use futures_util::stream::BoxStream;
+use placement::{NodeId, ShardId};
+use raft_store::{Host, ReadConsistency, ReadError};
+use router::ports::{Freshness, PortError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Minimum interval between refreshes of `LeaderCache`, which coalesces the elections of many shards.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Implements `ShardBackend` for the `Host`.
+pub(crate) struct HostBackend(pub(crate) Host);
+
+fn port_error(error: ReadError) -> PortError {
+    match error {
+        ReadError::NotFound => PortError::NotFound,
+        ReadError::NotLeader { hint } => PortError::NotLeader { hint },
+        // The caller should retry at the leader.
+        ReadError::NoLocalReplica | ReadError::Behind => PortError::NotLeader { hint: None },
+        // Use the error code, because it is passed on to clients.
+        ReadError::Lost => PortError::Refused(Reason::Lost.code().to_owned()),
+        ReadError::Corrupt | ReadError::Unavailable => PortError::Refused(error.to_string()),
+    }
+}
+
+#[async_trait]
+impl ShardBackend for HostBackend {
+    async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply {
+        self.0.submit(shard, epoch, command).await
+    }
+
+    fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
+        self.0.local_verdict(shard, command)
+    }
+
+    fn wake(&self, shard: ShardId) {
+        self.0.note_forwarded_command(shard);
+    }
+
+    async fn final_view(&self, shard: ShardId, auction: &AuctionId) -> Option<AuctionView> {
+        self.0.read_final(shard, auction).await
+    }
+
+    async fn read(&self, shard: ShardId, auction: &AuctionId, fresh: Freshness) -> Result<AuctionView, PortError> {
+        let fresh = match fresh {
+            Freshness::Linearizable => ReadConsistency::Linearizable,
+            Freshness::AtLeast(seq) => ReadConsistency::AtLeast(seq),
+        };
+        self.0.read(shard, auction, fresh).await.map_err(port_error)
+    }
+
+    async fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
+        self.0.list_unfinished(shard).map_err(port_error)
+    }
+
+    fn closed_ids(&self, shard: ShardId, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>, PortError> {
+        self.0.list_finished(shard, after, limit).map_err(port_error)
+    }
+
+    async fn events(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<Arc<Event>>, PortError> {
+        self.0.events(shard, auction, after, limit).await.map_err(port_error)
+    }
+
+    async fn follow(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        from: Option<FeedPosition>,
+    ) -> Result<BoxStream<'static, FeedItem>, PortError> {
+        self.0.subscribe(shard, auction, from).await.map_err(port_error)
+    }
+
+    async fn account_command(&self, shard: ShardId, person: Id, action: AccountOp) -> Result<AccountResult, PortError> {
+        self.0
+            .execute_account_op(shard, person, action)
+            .await
+            .map_err(port_error)
+    }
+
+    fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.0.push_subscribers()
+    }
+
+    fn uncleared(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+        self.0.orders_awaiting_payment_op()
+    }
+
+    async fn order_command(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, PortError> {
+        self.0
+            .execute_order_command(shard, auction, command)
+            .await
+            .map_err(port_error)
+    }
+
+    fn pending_jobs(&self) -> Vec<MediaJob> {
+        self.0.claimable_media_jobs()
+    }
+
+    fn jobs(&self, query: &JobFilter, limit: usize) -> Vec<MediaJob> {
+        self.0.media_jobs(query, limit)
+    }
+
+    async fn media_command(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<item_media::MediaCommand>,
+    ) -> Result<item_media::MediaResult, PortError> {
+        self.0
+            .execute_media_command(shard, auction, command)
+            .await
+            .map_err(port_error)
+    }
+
+    fn moderation_settings(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
+        self.0.chat_moderation(shard, auction)
+    }
+
+    fn is_banned(&self, shard: ShardId, auction: &AuctionId, user: &Id) -> bool {
+        self.0.is_banned(shard, auction, user)
+    }
+
+    async fn moderation_command(
+        &self,
+        shard: ShardId,
+        command: moderation::ModerationCommand,
+    ) -> Result<ModerationResult, PortError> {
+        self.0.moderate_chat(shard, command).await.map_err(port_error)
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.0.wall_ms()
+    }
+
+    fn clock_readings(&self) -> Vec<ClockReading> {
+        let readings = self.0.clock_readings().into_iter();
+        let ours = readings.map(|r| ClockReading {
+            shard: r.shard,
+            epoch: r.epoch,
+            now: r.now,
+            last_applied: r.top,
+            has_timers: r.has_timers,
+            admission_credit: r.credit,
+        });
+        ours.collect()
+    }
+
+    fn quiesced(&self) -> Option<watch::Receiver<u64>> {
+        self.0.wakeups_if_quiesced()
+    }
+}
+
+/// A lock-free snapshot of each local replica's term and leader, for lookups on the bid path.
+#[derive(Clone, Default)]
+pub(crate) struct LeaderCache(Arc<ArcSwap<BTreeMap<ShardId, Leadership>>>);
+
+/// One replica's view of its shard's leadership.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Leadership {
+    /// The replica's current term.
+    pub(crate) term: u64,
+    /// The leader, if the replica knows one.
+    pub(crate) leader: Option<NodeId>,
+}
+
+impl LeaderCache {
+    /// The local replica's view, or `None` if the shard has no replica here.
+    pub(crate) fn get(&self, shard: ShardId) -> Option<Leadership> {
+        self.0.load().get(&shard).copied()
+    }
+
+    /// Keeps the snapshot up to date, and calls `changed` after each change of a leader or term.
+    pub(crate) async fn run(self, host: Host, changed: impl Fn() + Send) {
+        let mut changes = host.leadership_changes();
+        loop {
+            changes.borrow_and_update();
+            let newest: BTreeMap<_, _> = host
+                .leaders()
+                .into_iter()
+                .map(|(shard, term, leader)| (shard, Leadership { term, leader }))
+                .collect();
+            if **self.0.load() != newest {
+                self.0.store(Arc::new(newest));
+                changed();
+            }
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}

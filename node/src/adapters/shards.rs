@@ -1,0 +1,221 @@
+//! The edge's `Shards` port: calls local replicas in process, and remote ones over gRPC.
+
+use super::LeaderCache;
+use crate::grpc::{ClockEstimates, PeerPool, ShardBackend};
+use async_trait::async_trait;
+use auction::{
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict,
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    order::{self, OrderResult},
+};
+use futures_util::stream::BoxStream;
+use placement::{ClusterMap, NodeId, ShardId};
+use router::ports::{ClockEstimate, Freshness, PortError, Shards};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Access to all shards from this node.
+#[derive(Clone)]
+pub(crate) struct ShardAdapter {
+    /// This node.
+    pub(crate) me: NodeId,
+    /// The local replicas.
+    pub(crate) local: Arc<dyn ShardBackend>,
+    /// The other nodes.
+    pub(crate) peers: Arc<PeerPool>,
+    /// Estimates of the shard leaders' clocks.
+    pub(crate) clocks: Arc<ClockEstimates>,
+    /// The leaders according to the local replicas.
+    pub(crate) leaders: LeaderCache,
+}
+
+impl ShardAdapter {
+    /// A node that can serve a read that need not be linearizable: this one, the leader, or any live replica.
+    pub(super) fn read_replica(&self, map: &ClusterMap, shard: ShardId) -> Option<NodeId> {
+        let mut holders = map.replicas_of(shard).iter().map(|(node, _)| *node);
+        let local = map.replica_on(shard, self.me).map(|_| self.me);
+        local
+            .or_else(|| self.leader(shard))
+            .or_else(|| holders.find(|node| self.peers.is_alive(*node)))
+    }
+}
+
+#[async_trait]
+impl Shards for ShardAdapter {
+    async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply {
+        if node == self.me {
+            return self.local.submit(shard, epoch, command).await;
+        }
+        self.local.wake(shard);
+        match self.peers.get(node) {
+            Ok(peer) => peer.submit(shard, epoch, &command).await,
+            Err(_) => Reply::Unknown,
+        }
+    }
+
+    fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
+        self.local.local_verdict(shard, command)
+    }
+
+    fn admission_credit(&self, shard: ShardId) -> Option<u32> {
+        self.clocks.admission_credit(shard)
+    }
+
+    async fn read(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        fresh: Freshness,
+    ) -> Result<AuctionView, PortError> {
+        if node == self.me {
+            return self.local.read(shard, auction, fresh).await;
+        }
+        // An auction's final state is immutable, so a local copy satisfies a linearizable read.
+        if fresh == Freshness::Linearizable
+            && let Some(view) = self.local.final_view(shard, auction).await
+        {
+            return Ok(view);
+        }
+        self.peers.get(node)?.read(shard, auction, fresh).await
+    }
+
+    async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
+        if node == self.me {
+            return self.local.list(shard).await;
+        }
+        self.peers.get(node)?.list(shard).await
+    }
+
+    async fn closed_ids(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        after: Option<&AuctionId>,
+        limit: usize,
+    ) -> Result<Vec<AuctionId>, PortError> {
+        if node == self.me {
+            return self.local.closed_ids(shard, after, limit);
+        }
+        self.peers.get(node)?.closed_ids(shard, after, limit).await
+    }
+
+    async fn follow(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        from: Option<FeedPosition>,
+    ) -> Result<BoxStream<'static, FeedItem>, PortError> {
+        if node == self.me {
+            return self.local.follow(shard, auction, from).await;
+        }
+        self.peers.get(node)?.follow(shard, auction, from).await
+    }
+
+    async fn events(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<Arc<Event>>, PortError> {
+        if node == self.me {
+            return self.local.events(shard, auction, after, limit).await;
+        }
+        self.peers.get(node)?.events(shard, auction, after, limit).await
+    }
+
+    async fn account_command(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        account: &Id,
+        action: AccountOp,
+    ) -> Result<AccountResult, PortError> {
+        if node == self.me {
+            return self.local.account_command(shard, account.clone(), action).await;
+        }
+        self.peers.get(node)?.account_command(shard, account, action).await
+    }
+
+    async fn order_command(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, PortError> {
+        if node == self.me {
+            return self.local.order_command(shard, auction, command).await;
+        }
+        self.peers.get(node)?.order_command(shard, auction, command).await
+    }
+
+    fn pending_jobs(&self) -> Vec<MediaJob> {
+        self.local.pending_jobs()
+    }
+
+    async fn jobs(&self, node: NodeId, query: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
+        if node == self.me {
+            return Ok(self.local.jobs(query, limit));
+        }
+        self.peers.get(node)?.jobs(query, limit).await
+    }
+
+    async fn media_command(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<item_media::MediaCommand>,
+    ) -> Result<item_media::MediaResult, PortError> {
+        if node == self.me {
+            return self.local.media_command(shard, auction, command).await;
+        }
+        self.peers.get(node)?.media_command(shard, auction, command).await
+    }
+
+    fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.local.push_subscribers()
+    }
+
+    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+        self.local.uncleared()
+    }
+
+    fn clock(&self, shard: ShardId) -> Option<ClockEstimate> {
+        self.clocks.estimate(shard, self.clocks.local_us())
+    }
+
+    fn clock_changes(&self) -> watch::Receiver<u64> {
+        self.clocks.changes()
+    }
+
+    fn leader(&self, shard: ShardId) -> Option<NodeId> {
+        let own = self.leaders.get(shard).and_then(|role| Some((role.leader?, role.term)));
+        let remote = self.clocks.leader(shard, self.clocks.local_us());
+        match (own, remote) {
+            (Some(own), Some(remote)) => Some(if remote.1 > own.1 { remote.0 } else { own.0 }),
+            (own, remote) => own.or(remote).map(|(node, _)| node),
+        }
+    }
+}
+
+/// Feeds the clocks of the shards that this node leads into `clocks`, like a ping with zero RTT.
+pub(crate) async fn sample_local_clocks(me: NodeId, local: Arc<dyn ShardBackend>, clocks: Arc<ClockEstimates>) {
+    loop {
+        match local.quiesced() {
+            // The timeout lets the loop notice a host shutdown.
+            Some(mut woken) => {
+                let _ = tokio::time::timeout(crate::grpc::QUIESCED_PONG_DELAY, woken.changed()).await;
+            }
+            None => tokio::time::sleep(crate::grpc::PING_INTERVAL).await,
+        }
+        let sent = clocks.local_us();
+        let readings = local.clock_readings();
+        clocks.record(me, &readings, sent, clocks.local_us());
+    }
+}

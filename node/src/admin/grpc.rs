@@ -1,0 +1,375 @@
+//! The `cluster.v1.Admin` gRPC service, which every node serves to operators.
+//!
+//! `tls::gate` has already authorized the call by the role in the client certificate. The audit log records that
+//! certificate's identity next to the name that the caller claims. Without TLS it has only the claimed name. A node
+//! certificate may request only the node's own join or address change. The edge authorizes admin requests over HTTP.
+
+use super::convert::{decode_change, encode_overview, encode_plan, refusal_reply};
+use crate::adapters::{NodeAdmin, TransferOptions};
+use crate::metrics;
+use crate::tls::{Caller, Identity};
+use async_trait::async_trait;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use placement::{NodeId, ShardId};
+use proto::cluster::v1::{self as pb, admin_server::Admin};
+use raft_store::{
+    ChangeError, ChangeRequest, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, codec::ProtoCodec as _,
+};
+use std::{sync::Arc, time::Duration};
+use tonic::{Request, Response, Status};
+
+/// Poll interval of `Watch`. An unchanged overview is not sent again.
+const WATCH_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Bytes of backup data per message.
+const BACKUP_CHUNK_BYTES: usize = 1 << 20;
+/// Maximum size of an uploaded backup, in bytes.
+const MAX_BACKUP_BYTES: u64 = 4 << 30;
+
+/// Implements `cluster.v1.Admin`.
+pub(crate) struct AdminService(pub(crate) Arc<NodeAdmin>);
+
+/// Plans and commits a cluster change. A rejection is part of the reply, not a gRPC error.
+pub(crate) async fn apply_change(host: &raft_store::Host, request: pb::ChangeRequest) -> pb::ChangeReply {
+    let (dry_run, forced) = (request.dry_run, request.force.is_some());
+    let reply = submit_change(host, request).await;
+    let outcome = match &reply.refused {
+        Some(refused) => refused.code.clone(),
+        None if dry_run => "shown".into(),
+        None => "done".into(),
+    };
+    metrics::admin_change(outcome, forced);
+    reply
+}
+
+/// Runs a restore or unsafe recovery on this node. It has its own task, so it completes even if the caller disconnects.
+pub(crate) fn spawn_restore(
+    host: raft_store::Host,
+    shard: ShardId,
+    plan: RecoveryPlan,
+    who: String,
+    force: Option<String>,
+) -> tokio::task::JoinHandle<Result<RecoveryOutcome, RecoveryError>> {
+    tokio::spawn(async move {
+        let done = host
+            .execute_recovery(shard, plan, &who, force_reason(force.as_deref()))
+            .await;
+        match &done {
+            Ok(new) => tracing::warn!(
+                shard = shard.0,
+                who,
+                replica = new.replica.0,
+                index = new.index,
+                "founded anew"
+            ),
+            Err(error) => tracing::warn!(shard = shard.0, who, %error, "not founded anew"),
+        }
+        metrics::admin_change(if done.is_ok() { "founded" } else { "refused" }.into(), true);
+        done
+    })
+}
+
+/// The `--force` reason, unless it is blank.
+pub(crate) fn force_reason(force: Option<&str>) -> Option<&str> {
+    force.filter(|why| !why.trim().is_empty())
+}
+
+async fn submit_change(host: &raft_store::Host, request: pb::ChangeRequest) -> pb::ChangeReply {
+    let Some(change) = request.change else {
+        return refusal_reply("invalid", "no change".into(), false);
+    };
+    let change = match decode_change(change, &request.who) {
+        Ok(change) => change,
+        Err(bad) => return refusal_reply("invalid", bad.to_string(), false),
+    };
+    let map = host.map().borrow().clone();
+    if let Some(why) = super::wildcard::refusal(&change, &map, host.node()).await {
+        return refusal_reply("invalid", why, false);
+    }
+    let ask = ChangeRequest {
+        change,
+        requester: request.who,
+        force: request.force,
+        version: request.version,
+        dry_run: request.dry_run,
+        max_cluster_version: request.newest,
+    };
+    match host.apply_change(ask).await {
+        Ok(plan) => encode_plan(&plan),
+        Err(error) => pb::ChangeReply {
+            refused: Some(to_refusal(&error)),
+            ..pb::ChangeReply::default()
+        },
+    }
+}
+
+/// Converts a `ChangeError` to a rejection with an error code.
+pub(crate) fn to_refusal(error: &ChangeError) -> pb::Refused {
+    let (code, may_be_forced) = match error {
+        ChangeError::Refused(refusal) => (refusal.code(), refusal.may_be_forced()),
+        ChangeError::Unavailable(_) => ("unavailable", false),
+        ChangeError::Unknown(_) => ("unknown", false),
+    };
+    pb::Refused {
+        code: code.to_owned(),
+        why: error.to_string(),
+        may_be_forced,
+    }
+}
+
+fn caller<T>(request: &Request<T>) -> Option<Identity> {
+    let caller = request.extensions().get::<Caller>();
+    caller.and_then(|caller| caller.identity.clone())
+}
+
+/// The name for the audit log: the certificate's identity, plus the claimed name if that differs.
+fn audit_name(caller: Option<&Identity>, claimed: &str) -> String {
+    match caller {
+        None => claimed.to_owned(),
+        Some(identity) => {
+            let verified = identity.to_string();
+            if claimed.is_empty() || claimed == verified || verified.ends_with(&format!(" {claimed}")) {
+                verified
+            } else {
+                format!("{verified} (as {claimed})")
+            }
+        }
+    }
+}
+
+/// Authorizes a change request and returns the caller's name for the audit log.
+fn authorize_change(caller: Option<&Identity>, request: &pb::ChangeRequest) -> Result<String, Status> {
+    if let Some(Identity::Node(node)) = caller {
+        use pb::change_request::Change::{Address, Join};
+        let own = matches!(&request.change, Some(Join(who) | Address(who)) if who.id == *node);
+        if !own {
+            crate::metrics::unauthorized_call();
+            let why =
+                format!("[not_allowed] node {node} may ask to be let in itself or say where it is, and nothing else");
+            return Err(Status::permission_denied(why));
+        }
+    }
+    Ok(audit_name(caller, &request.who))
+}
+
+/// Reads a restore or recovery request from the stream: the header, then the whole backup if there is one.
+async fn read_restore_request(
+    mut chunks: tonic::Streaming<pb::RefoundChunk>,
+) -> Result<(pb::RefoundHead, RestoreSource), Status> {
+    let bad = |what: &str| Status::invalid_argument(format!("[invalid] {what}"));
+    let Some(pb::refound_chunk::Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
+        return Err(bad("the first message is no head"));
+    };
+    let Some(size) = head.size else {
+        let source = if head.give_up_unreadable {
+            RestoreSource::PartialSurvivor
+        } else {
+            RestoreSource::Survivor
+        };
+        return Ok((head, source));
+    };
+    if size > MAX_BACKUP_BYTES {
+        return Err(bad("the image is beyond every image"));
+    }
+    let mut body = Vec::new();
+    while let Some(chunk) = chunks.message().await? {
+        let Some(pb::refound_chunk::Part::Data(data)) = chunk.part else {
+            return Err(bad("an image with two heads"));
+        };
+        body.extend_from_slice(&data);
+        if body.len() as u64 > size {
+            return Err(bad("an image longer than it said"));
+        }
+    }
+    if body.len() as u64 != size {
+        return Err(bad("an image that broke off"));
+    }
+    Ok((head, RestoreSource::Backup(body.into())))
+}
+
+#[async_trait]
+impl Admin for AdminService {
+    type ImageStream = BoxStream<'static, Result<pb::ImageChunk, Status>>;
+    type WatchStream = BoxStream<'static, Result<pb::OverviewReply, Status>>;
+
+    async fn overview(&self, request: Request<pb::OverviewRequest>) -> Result<Response<pb::OverviewReply>, Status> {
+        let own = request.into_inner().own;
+        Ok(Response::new(encode_overview(&self.0.overview(own).await)))
+    }
+
+    async fn watch(&self, _: Request<pb::OverviewRequest>) -> Result<Response<Self::WatchStream>, Status> {
+        let seen: Option<pb::OverviewReply> = None;
+        let updates = stream::unfold((self.0.clone(), seen), |(port, seen)| async move {
+            loop {
+                let now = encode_overview(&port.overview(false).await);
+                if seen.as_ref() != Some(&now) {
+                    return Some((Ok(now.clone()), (port, Some(now))));
+                }
+                tokio::time::sleep(WATCH_INTERVAL).await;
+            }
+        });
+        Ok(Response::new(updates.boxed()))
+    }
+
+    async fn change(&self, request: Request<pb::ChangeRequest>) -> Result<Response<pb::ChangeReply>, Status> {
+        let caller = caller(&request);
+        let mut request = request.into_inner();
+        request.who = authorize_change(caller.as_ref(), &request)?;
+        Ok(Response::new(apply_change(&self.0.host, request).await))
+    }
+
+    async fn versions(&self, _: Request<pb::VersionsRequest>) -> Result<Response<pb::VersionsReply>, Status> {
+        Ok(Response::new(self.0.versions().await))
+    }
+
+    async fn image(&self, request: Request<pb::ImageRequest>) -> Result<Response<Self::ImageStream>, Status> {
+        let who = audit_name(caller(&request).as_ref(), "");
+        let pb::ImageRequest { shard, dry_run } = request.into_inner();
+        let (head, body) = self.0.backup(ShardId(shard), &who, dry_run).await.map_err(|why| {
+            let text = format!("[{}] {}", why.code, why.why);
+            match why.code.as_str() {
+                "unavailable" | "image_unsound" => Status::unavailable(text),
+                _ => Status::failed_precondition(text),
+            }
+        })?;
+        let head = pb::image_chunk::Part::Head(head);
+        let data = (0..body.len()).step_by(BACKUP_CHUNK_BYTES).map(move |from| {
+            let upto = (from + BACKUP_CHUNK_BYTES).min(body.len());
+            pb::image_chunk::Part::Data(body.slice(from..upto))
+        });
+        let parts = std::iter::once(head).chain(data);
+        let chunks = parts.map(|part| Ok(pb::ImageChunk { part: Some(part) }));
+        Ok(Response::new(stream::iter(chunks).boxed()))
+    }
+
+    async fn refound(
+        &self,
+        request: Request<tonic::Streaming<pb::RefoundChunk>>,
+    ) -> Result<Response<pb::RefoundReply>, Status> {
+        let caller = caller(&request);
+        let (head, source) = read_restore_request(request.into_inner()).await?;
+        let who = audit_name(caller.as_ref(), &head.who);
+        let (host, shard) = (self.0.host.clone(), ShardId(head.shard));
+        let plan = host
+            .plan_recovery(shard, &source, force_reason(head.force.as_deref()))
+            .await;
+        // Free the uploaded bytes: `weighed` holds everything that the restore needs.
+        drop(source);
+        let done = match plan {
+            Ok(plan) if head.dry_run => {
+                metrics::admin_change("shown".into(), head.force.is_some());
+                return Ok(Response::new(dry_run_reply(&plan)));
+            }
+            Ok(plan) => spawn_restore(host, shard, plan, who, head.force)
+                .await
+                .map_err(|error| Status::internal(error.to_string()))?,
+            Err(error) => {
+                metrics::admin_change("refused".into(), true);
+                Err(error)
+            }
+        };
+        Ok(Response::new(match done {
+            Ok(new) => pb::RefoundReply {
+                refused: String::new(),
+                replica: new.replica.0,
+                index: new.index,
+                top: new.top,
+                auctions: new.auctions,
+                epoch: new.epoch,
+                lost: (!new.lost.is_empty()).then(|| new.lost.to_proto()),
+            },
+            Err(error) => pb::RefoundReply {
+                refused: error.to_string(),
+                ..pb::RefoundReply::default()
+            },
+        }))
+    }
+
+    async fn transfer(&self, request: Request<pb::TransferRequest>) -> Result<Response<pb::TransferReply>, Status> {
+        let caller = caller(&request);
+        let mut request = request.into_inner();
+        request.who = audit_name(caller.as_ref(), &request.who);
+        let (shard, to) = (ShardId(request.shard), request.to.map(NodeId));
+        let options = TransferOptions {
+            who: &request.who,
+            force: request.force,
+            dry_run: request.dry_run,
+            for_ms: request.for_ms,
+        };
+        let done = self.0.transfer(shard, to, options).await;
+        Ok(Response::new(match done {
+            Ok(leader) => pb::TransferReply {
+                refused: None,
+                leader: leader.0,
+            },
+            Err(error) => pb::TransferReply {
+                refused: Some(to_refusal(&error)),
+                leader: 0,
+            },
+        }))
+    }
+}
+
+/// The reply to a dry run of a restore or unsafe recovery.
+fn dry_run_reply(plan: &RecoveryPlan) -> pb::RefoundReply {
+    let image = plan.backup.as_ref();
+    pb::RefoundReply {
+        index: image.map_or(0, |proven| proven.index),
+        auctions: image.map_or(0, |proven| proven.auctions),
+        lost: (!plan.lost.is_empty()).then(|| plan.lost.to_proto()),
+        ..pb::RefoundReply::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::{Identity, audit_name, authorize_change, pb};
+    use pb::change_request::Change;
+
+    #[test]
+    fn audit_name_prefers_the_certificate_identity() {
+        let alice = Identity::Operator("alice".into());
+        // (certificate identity, claimed name, name in the audit log)
+        let table = [
+            (None, "bob", "bob"),
+            (Some(&alice), "", "operator alice"),
+            (Some(&alice), "alice", "operator alice"),
+            (Some(&alice), "bob", "operator alice (as bob)"),
+        ];
+        for (caller, claims, kept) in table {
+            assert_eq!(audit_name(caller, claims), kept);
+        }
+    }
+
+    #[test]
+    fn a_node_may_change_only_its_own_entry() {
+        let node = |id| proto::log::v1::Node {
+            id,
+            ..Default::default()
+        };
+        let join = |id| Change::Join(node(id));
+        let four = Identity::Node(4);
+        let alice = Identity::Operator("alice".into());
+        let table = [
+            (&four, join(4), true),
+            (&four, join(5), false),
+            (&four, Change::Address(node(4)), true),
+            (&four, Change::Address(node(5)), false),
+            (&four, Change::Drain(4), false),
+            (&alice, join(5), true),
+            (&alice, Change::Drain(4), true),
+        ];
+        for (who, change, allowed) in table {
+            let request = pb::ChangeRequest {
+                change: Some(change.clone()),
+                ..Default::default()
+            };
+            assert_eq!(
+                authorize_change(Some(who), &request).is_ok(),
+                allowed,
+                "{who}: {change:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,480 @@
+//! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
+
+use super::leaders::ReplicaReports;
+use crate::adapters::ShardAdapter;
+use crate::admin::{ClusterOverview, apply_change, json as admin_json, to_refusal, wall_ms};
+use crate::grpc::PeerPool;
+use crate::tasks::settings_monitor::SettingsMonitor;
+use async_trait::async_trait;
+use auction::ShardTime;
+use futures_util::stream::BoxStream;
+use placement::{ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS};
+use proto::cluster::v1::{Replica, SettingsReport, StatusReply, Stream};
+use raft_store::{ChangeError, ChangeRequest, Host};
+use router::ports::{
+    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup, Shards as _,
+};
+use serde_json::{Value, json};
+use sfu::Media;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Delay before the kill, so that the response can be sent.
+const KILL_DELAY: Duration = Duration::from_millis(50);
+/// Timeout for a peer's status or overview.
+const PEER_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Backups by the same operator within this window share one audit entry.
+const BACKUP_AUDIT_WINDOW_MS: u64 = 600_000;
+
+/// Timeout for the new leader to become known after a transfer.
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// This node's implementation of the admin port.
+pub(crate) struct NodeAdmin {
+    /// Whether demo mode is on, which allows stopping nodes.
+    pub(crate) demo: bool,
+    /// The local shard replicas.
+    pub(crate) host: Host,
+    /// The local media plane.
+    pub(crate) media: Media,
+    /// Access to all shards, local or remote.
+    pub(crate) shards: ShardAdapter,
+    /// The cluster map.
+    pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
+    /// The other nodes.
+    pub(crate) peers: Arc<PeerPool>,
+    /// Configuration problems of this node and its peers.
+    pub(crate) settings: Arc<SettingsMonitor>,
+}
+
+/// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.
+fn kill_self() {
+    tracing::warn!("stopped from the cluster page");
+    tokio::spawn(async {
+        tokio::time::sleep(KILL_DELAY).await;
+        let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
+    });
+}
+
+/// Options of a leadership transfer.
+pub(crate) struct TransferOptions<'a> {
+    /// The requester, for the audit log.
+    pub(crate) who: &'a str,
+    /// A reason to transfer despite an imminent close.
+    pub(crate) force: Option<String>,
+    /// Validate and report only.
+    pub(crate) dry_run: bool,
+    /// How long the successor stays the preferred leader. The default and maximum is a week.
+    pub(crate) for_ms: Option<u64>,
+}
+
+fn change_request(change: placement::MapChange, who: &str, force: Option<String>, dry_run: bool) -> ChangeRequest {
+    ChangeRequest {
+        change,
+        requester: who.to_owned(),
+        force,
+        version: None,
+        dry_run,
+        max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
+    }
+}
+
+impl NodeAdmin {
+    /// This node's view of the cluster. Unless `own` is set, it fetches the latest map and the blocked moves from the
+    /// meta shard's leader. If that leader is unknown or does not respond, the map may be stale.
+    pub(crate) async fn overview(&self, own: bool) -> ClusterOverview {
+        let mut map = self.map.borrow().clone();
+        let mut blocked = self.host.move_blockers();
+        let leader = self.shards.leader(ShardId::META);
+        let mut may_be_stale = leader.is_none();
+        if let (false, Some(leader)) = (own, leader.filter(|leader| *leader != self.shards.me)) {
+            let theirs = async {
+                let peer = self.peers.get(leader).ok()?;
+                tokio::time::timeout(PEER_TIMEOUT, peer.overview()).await.ok()?.ok()
+            };
+            match theirs.await {
+                Some(theirs) => {
+                    if (theirs.map.epoch, theirs.map.rebalance.version) > (map.epoch, map.rebalance.version) {
+                        map = Arc::new(theirs.map);
+                    }
+                    blocked = theirs.blocked;
+                }
+                None => may_be_stale = true,
+            }
+        }
+        let shards = map.placement.keys().copied();
+        // A peer that asks for this node's own view waits only briefly, and wants the map rather than the leaders.
+        let reports = match own {
+            true => ReplicaReports::default(),
+            false => self.remote_reports(&map, shards.clone()).await,
+        };
+        let leaders = shards
+            .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
+            .collect();
+        ClusterOverview {
+            may_be_stale,
+            node: self.shards.me,
+            alive: map
+                .nodes
+                .keys()
+                .copied()
+                .filter(|node| self.peers.is_alive(*node))
+                .collect(),
+            warnings: self.settings.cluster_warnings(&map),
+            map: (*map).clone(),
+            leaders,
+            blocked,
+        }
+    }
+
+    /// Transfers a shard's leadership to `to`, which becomes its preferred leader, or else to any eligible replica.
+    pub(crate) async fn transfer(
+        &self,
+        shard: ShardId,
+        to: Option<NodeId>,
+        options: TransferOptions<'_>,
+    ) -> Result<NodeId, ChangeError> {
+        let TransferOptions {
+            who,
+            force,
+            dry_run,
+            for_ms,
+        } = options;
+        let map = self.map.borrow().clone();
+        let not_now = |why: &str| ChangeError::Refused(ChangeRejection::TransferFailed(shard, why.into()));
+        let leader = self.leader(shard).await;
+        let (leader, successor) = self
+            .pick_successor(&map, shard, leader, to)
+            .map_err(ChangeError::Refused)?;
+        if to == Some(leader) {
+            return Ok(leader);
+        }
+        if force.is_none() {
+            let may = self.host.check_leader_transfer(shard, leader).await;
+            may.map_err(ChangeError::Refused)?;
+        }
+        // Commit the leader preference or the audit entry first, so that the transfer is always recorded.
+        let change = if let (Some(to), true) = (to, shard != ShardId::META) {
+            let wish = placement::Override {
+                shard,
+                constraint: placement::Constraint::PreferLeader(to),
+                owner: who.to_owned(),
+                until_ms: wall_ms() + for_ms.unwrap_or(MANUAL_MOVE_PIN_MS).min(MANUAL_MOVE_PIN_MS),
+            };
+            placement::MapChange::Override(wish)
+        } else {
+            placement::MapChange::LeadershipTransferred { shard, from: leader }
+        };
+        self.host
+            .apply_change(change_request(change, who, force, dry_run))
+            .await?;
+        if dry_run {
+            return Ok(successor);
+        }
+        let transferred = self.host.transfer_leadership(shard, leader, to).await;
+        transferred.map_err(|why| not_now(&why))?;
+        let deadline = tokio::time::Instant::now() + NEW_LEADER_TIMEOUT;
+        loop {
+            if let Some(successor) = self.leader(shard).await.filter(|now| *now != leader) {
+                return Ok(successor);
+            }
+            if tokio::time::Instant::now() > deadline {
+                return Err(not_now("it was handed over, and nobody is known to lead yet"));
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    /// Validates a transfer, and returns the current leader and its successor.
+    fn pick_successor(
+        &self,
+        map: &ClusterMap,
+        shard: ShardId,
+        leader: Option<NodeId>,
+        to: Option<NodeId>,
+    ) -> Result<(NodeId, NodeId), ChangeRejection> {
+        if !map.placement.contains_key(&shard) {
+            return Err(ChangeRejection::UnknownShard(shard));
+        }
+        if let Some(to) = to.filter(|to| map.replica_on(shard, *to).is_none()) {
+            let known = map.nodes.contains_key(&to);
+            return Err(if known {
+                ChangeRejection::NoReplica(shard, to)
+            } else {
+                ChangeRejection::UnknownNode(to)
+            });
+        }
+        let leader =
+            leader.ok_or_else(|| ChangeRejection::TransferFailed(shard, "it has no leader that is known".into()))?;
+        if to == Some(leader) {
+            return Ok((leader, leader));
+        }
+        let mut others = map.replicas_of(shard).iter().map(|replica| replica.0);
+        let successor =
+            others.find(|node| *node != leader && self.peers.is_alive(*node) && to.is_none_or(|to| to == *node));
+        match (successor, to) {
+            (Some(successor), _) => Ok((leader, successor)),
+            (None, Some(to)) => Err(ChangeRejection::Unreachable(to)),
+            (None, None) => Err(ChangeRejection::TransferFailed(
+                shard,
+                "no other node with a replica of it answers".into(),
+            )),
+        }
+    }
+
+    /// Records a backup in the audit log, once per operator and `BACKUP_AUDIT_WINDOW_MS`. Each shard's backup is also logged by
+    /// the node that serves it.
+    pub(crate) async fn audit_backup(&self, who: &str) -> Result<(), tonic::Status> {
+        let what = placement::MapChange::Backup;
+        let (text, now) = (what.to_string(), wall_ms());
+        let is_recorded = |map: &ClusterMap| {
+            let mut said = map.rebalance.audit_log.iter().rev();
+            said.any(|said| {
+                said.actor == who && said.description == text && now.saturating_sub(said.at_ms) < BACKUP_AUDIT_WINDOW_MS
+            })
+        };
+        if is_recorded(&self.map.borrow()) {
+            return Ok(());
+        }
+        match self.host.apply_change(change_request(what, who, None, false)).await {
+            Ok(_) => Ok(()),
+            // Proceed without the audit entry: backups matter most when the meta shard is down.
+            Err(ChangeError::Unavailable(why) | ChangeError::Unknown(why)) => {
+                tracing::warn!(target: "rushroom::audit", who, why, "shards are copied into a backup, and the map can't keep the note");
+                Ok(())
+            }
+            Err(ChangeError::Refused(refusal)) => Err(tonic::Status::failed_precondition(format!(
+                "[{}] {refusal}",
+                refusal.code()
+            ))),
+        }
+    }
+
+    /// This node's own replicas and streams.
+    async fn local_status(&self) -> StatusReply {
+        let now: BTreeMap<ShardId, ShardTime> = self
+            .host
+            .clock_readings()
+            .into_iter()
+            .map(|r| (r.shard, r.now))
+            .collect();
+        let mut replicas = Vec::new();
+        for s in self.host.status() {
+            replicas.push(Replica {
+                shard: s.shard.0,
+                role: s.role.as_str().to_string(),
+                term: s.term,
+                leader: s.leader.map(|n| n.0),
+                applied: s.applied,
+                now: now.get(&s.shard).map(|n| n.0),
+                held_total_ms: s.stalled_total_ms,
+                auctions_live: s.live as u32,
+                last: s.last_log,
+            });
+        }
+        let streams = self.media.stats().into_iter().map(|s| Stream {
+            auction: s.auction,
+            viewers: s.viewers as u32,
+            origin: s.origin,
+        });
+        StatusReply {
+            node: self.shards.me.0,
+            map_epoch: self.map.borrow().epoch,
+            replicas,
+            streams: streams.collect(),
+            clock: Some(clock_status(&self.host)),
+            settings: None,
+        }
+    }
+
+    fn shard_json(&self, shard: ShardId, map: &ClusterMap, own: Option<&Replica>, reports: &ReplicaReports) -> Value {
+        let replicas: Vec<u64> = map
+            .placement
+            .get(&shard)
+            .map(|p| p.replicas.iter().map(|(n, _)| n.0).collect())
+            .unwrap_or_default();
+        let clock = self.shards.clock(shard);
+        let any = own.or(reports.get(shard));
+        json!({
+            "id": shard.0,
+            "leader": self.leader_from(reports, shard).map(|n| n.0),
+            "term": any.map(|r| r.term),
+            "replicas": replicas,
+            "auctions_live": any.map_or(0, |r| r.auctions_live),
+            "now": any.and_then(|r| r.now).or_else(|| clock.map(|c| c.now.0)),
+            "held_total_ms": any.map(|r| r.held_total_ms),
+            "role": own.map(|r| r.role.clone()),
+            "applied": own.map(|r| r.applied),
+            "behind": behind(&self.host, shard),
+        })
+    }
+}
+
+/// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
+/// timestamps around those changes.
+fn behind(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
+    let word = |b: raft_store::EpochBacklog| {
+        json!({
+            "term": b.epoch.term, "turn": b.epoch.sub_epoch, "base": b.base.0,
+            "auction": b.auction.as_str(), "stamp": b.watermark.0, "seq": b.seq,
+        })
+    };
+    host.epoch_backlogs(shard).into_iter().map(word).collect()
+}
+
+#[async_trait]
+impl Admin for NodeAdmin {
+    async fn status(&self) -> Value {
+        let map = self.map.borrow().clone();
+        let own = self.local_status().await;
+        let replicas: BTreeMap<u32, &Replica> = own.replicas.iter().map(|r| (r.shard, r)).collect();
+        let nodes: Vec<Value> = map
+            .nodes
+            .values()
+            .map(|n| {
+                json!({
+                    "id": n.id.0, "zone": n.zone, "region": n.region, "http": n.http,
+                    "alive": self.peers.is_alive(n.id), "weight": n.weight,
+                })
+            })
+            .collect();
+        // A hung peer must not block the page, so its streams are omitted after a timeout.
+        let (others, reports) = tokio::join!(
+            self.peer_statuses(map.nodes.keys().copied(), PEER_TIMEOUT),
+            self.remote_reports(&map, map.placement.keys().copied()),
+        );
+        let shards: Vec<Value> = (0..=map.shards)
+            .map(|s| self.shard_json(ShardId(s), &map, replicas.get(&s).copied(), &reports))
+            .collect();
+        let streams = others.iter().chain([&own]).flat_map(|status| {
+            let node = status.node;
+            let one =
+                move |s: &Stream| json!({"auction": s.auction, "node": node, "viewers": s.viewers, "origin": s.origin});
+            status.streams.iter().map(one)
+        });
+        let streams: Vec<Value> = streams.collect();
+        let clocks: Vec<Value> = others.iter().chain([&own]).filter_map(clock_json).collect();
+        json!({
+            "me": own.node, "demo": self.demo, "epoch": map.epoch,
+            "nodes": nodes, "shards": shards, "streams": streams,
+            "clocks": clocks,
+        })
+    }
+
+    async fn overview(&self) -> Value {
+        admin_json::overview(&self.overview(false).await)
+    }
+
+    async fn explain(&self, shard: ShardId) -> Option<Value> {
+        let map = self.map.borrow().clone();
+        map.placement.contains_key(&shard).then(|| {
+            let rules = placement::PlacementRules::default();
+            admin_json::explanation(&placement::explain(&map, shard, rules, wall_ms()))
+        })
+    }
+
+    async fn change(&self, ask: AdminChange) -> Result<Value, Value> {
+        let Some((wanted, who)) = crate::admin::encode_change(&ask.change, &ask.who) else {
+            return Err(json!({"refused": {"code": "invalid", "why": "no operator's change", "may_be_forced": false}}));
+        };
+        let request = proto::cluster::v1::ChangeRequest {
+            change: Some(wanted),
+            who,
+            force: ask.force,
+            version: ask.version,
+            dry_run: ask.dry_run,
+            newest: ask.max_cluster_version,
+        };
+        let reply = apply_change(&self.host, request).await;
+        let value = admin_json::change(&reply, ask.dry_run);
+        if reply.refused.is_some() { Err(value) } else { Ok(value) }
+    }
+
+    async fn transfer(&self, shard: ShardId, to: Option<NodeId>, ask: AdminTransfer) -> Result<NodeId, Value> {
+        let AdminTransfer { who, force, dry_run } = ask;
+        let options = TransferOptions {
+            who: &who,
+            force,
+            dry_run,
+            for_ms: None,
+        };
+        let done = NodeAdmin::transfer(self, shard, to, options).await;
+        done.map_err(|error| {
+            let reply = proto::cluster::v1::ChangeReply {
+                refused: Some(to_refusal(&error)),
+                ..proto::cluster::v1::ChangeReply::default()
+            };
+            admin_json::change(&reply, dry_run)
+        })
+    }
+
+    async fn versions(&self) -> Value {
+        admin_json::versions(&NodeAdmin::versions(self).await)
+    }
+
+    async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
+        self.backup_for_http(shard, who, dry_run).await
+    }
+
+    fn restore(&self, ask: RestoreRequest) -> BoxStream<'static, AdminProgress> {
+        self.run_restore(ask)
+    }
+
+    async fn stop_node(&self, node: NodeId) -> Result<(), PortError> {
+        if !self.demo {
+            return Err(PortError::Refused("only in a demo".into()));
+        }
+        if node == self.shards.me {
+            kill_self();
+            return Ok(());
+        }
+        self.peers.get(node)?.stop().await
+    }
+}
+
+fn clock_status(host: &Host) -> proto::cluster::v1::Clock {
+    let clock = host.clock_status();
+    proto::cluster::v1::Clock {
+        wall_ms: clock.wall.ms,
+        wall_error_ms: clock.wall.error_ms,
+        wall_off_ms: clock.wall_offset_ms,
+        voices: u32::try_from(clock.sources).unwrap_or(u32::MAX),
+        rates_ppm: clock.rates_ppm.iter().map(|(node, ppm)| (node.0, *ppm)).collect(),
+        unfit: clock
+            .problems
+            .into_iter()
+            .map(|(reason, why)| (reason.code().to_owned(), why))
+            .collect(),
+        shunned: clock.faulty_peers.iter().map(|node| node.0).collect(),
+    }
+}
+
+fn clock_json(status: &StatusReply) -> Option<Value> {
+    let clock = status.clock.as_ref()?;
+    Some(json!({
+        "node": status.node, "wall_ms": clock.wall_ms, "wall_error_ms": clock.wall_error_ms,
+        "wall_off_ms": clock.wall_off_ms, "voices": clock.voices, "rates_ppm": clock.rates_ppm,
+        "unfit": clock.unfit, "shunned": clock.shunned,
+    }))
+}
+
+/// The backend of the `Cluster` gRPC service.
+#[async_trait]
+impl crate::grpc::AdminBackend for NodeAdmin {
+    async fn status(&self) -> StatusReply {
+        self.local_status().await
+    }
+    fn settings(&self) -> Option<SettingsReport> {
+        Some(self.settings.report())
+    }
+    fn stop(&self) -> Result<(), PortError> {
+        if !self.demo {
+            return Err(PortError::Refused("only in a demo".into()));
+        }
+        kill_self();
+        Ok(())
+    }
+}

@@ -1,0 +1,185 @@
+//! The gRPC client of `rushroom admin`, connected to one node.
+
+use super::args::TlsArgs;
+use crate::admin::convert::{ClusterOverview, decode_overview};
+use crate::tls;
+use proto::cluster::v1::{self as pb, admin_client::AdminClient, cluster_client::ClusterClient};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tonic::transport::{Channel, Endpoint};
+
+/// Connect timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Request timeout. It exceeds the 10 s for which a change may wait for a leader of the meta shard.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout of a restore or unsafe recovery, which includes uploading, verifying and writing the backup.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(900);
+/// Bytes of backup data per message.
+const BACKUP_CHUNK_BYTES: usize = 1 << 20;
+/// Maximum size of a response, in bytes.
+const MAX_RESPONSE_BYTES: usize = 32 * 1024 * 1024;
+
+/// A failed admin request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RequestError {
+    #[error("{node} was not reached: {why}")]
+    Unreachable { node: String, why: String },
+    /// The node rejected the request as unauthorized or invalid.
+    #[error("refused {0}")]
+    Denied(String),
+}
+
+pub(crate) struct NodeClient {
+    node: String,
+    tls_args: TlsArgs,
+    channel: Channel,
+}
+
+impl NodeClient {
+    pub(crate) async fn connect(node: &str, tls_args: &TlsArgs) -> Result<NodeClient, RequestError> {
+        NodeClient::connect_with_timeout(node, tls_args, REQUEST_TIMEOUT).await
+    }
+
+    async fn connect_with_timeout(
+        node: &str,
+        tls_args: &TlsArgs,
+        timeout: Duration,
+    ) -> Result<NodeClient, RequestError> {
+        let failed = |why: String| RequestError::Unreachable {
+            node: node.to_owned(),
+            why,
+        };
+        let endpoint = Endpoint::from_shared(format!("http://{node}")).map_err(|error| failed(error.to_string()))?;
+        let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).timeout(timeout);
+        let tls = tls_args.load().map_err(|error| failed(error.to_string()))?;
+        let channel = tls::connect(tls.as_ref(), &endpoint).await;
+        let channel = channel.map_err(|error| failed(error_chain(&error)))?;
+        Ok(NodeClient {
+            node: node.to_owned(),
+            tls_args: tls_args.clone(),
+            channel,
+        })
+    }
+
+    /// Connects to another node with the same client certificate.
+    pub(crate) async fn connect_to(&self, node: &str) -> Result<NodeClient, RequestError> {
+        NodeClient::connect(node, &self.tls_args).await
+    }
+
+    fn admin(&self) -> AdminClient<Channel> {
+        AdminClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    fn unreachable(&self, why: impl ToString) -> RequestError {
+        RequestError::Unreachable {
+            node: self.node.clone(),
+            why: why.to_string(),
+        }
+    }
+
+    fn error_from_status(&self, status: &tonic::Status) -> RequestError {
+        use tonic::Code::{InvalidArgument, PermissionDenied};
+        match status.code() {
+            PermissionDenied | InvalidArgument => RequestError::Denied(status.message().to_owned()),
+            _ => self.unreachable(status.message()),
+        }
+    }
+
+    pub(crate) async fn overview(&self) -> Result<ClusterOverview, RequestError> {
+        let reply = self.admin().overview(pb::OverviewRequest { own: false }).await;
+        let reply = reply.map_err(|status| self.error_from_status(&status))?;
+        decode_overview(reply.into_inner()).map_err(|bad| self.unreachable(bad))
+    }
+
+    pub(crate) async fn change(&self, request: pb::ChangeRequest) -> Result<pb::ChangeReply, RequestError> {
+        let reply = self.admin().change(request).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+
+    pub(crate) async fn transfer(&self, request: pb::TransferRequest) -> Result<pb::TransferReply, RequestError> {
+        let reply = self.admin().transfer(request).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+
+    /// Fetches the cluster version and each node's build.
+    pub(crate) async fn versions(&self) -> Result<pb::VersionsReply, RequestError> {
+        let reply = self.admin().versions(pb::VersionsRequest {}).await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+
+    /// Downloads a backup of `shard`, which this node must lead. A dry run returns only the header.
+    pub(crate) async fn download_backup(
+        &self,
+        shard: u32,
+        dry_run: bool,
+    ) -> Result<(pb::ImageHead, Vec<u8>), RequestError> {
+        let failed = |status: tonic::Status| self.error_from_status(&status);
+        let mut chunks = self
+            .admin()
+            .image(pb::ImageRequest { shard, dry_run })
+            .await
+            .map_err(failed)?
+            .into_inner();
+        let first = chunks.message().await.map_err(failed)?.and_then(|chunk| chunk.part);
+        let Some(pb::image_chunk::Part::Head(head)) = first else {
+            return Err(self.unreachable("an image without a head"));
+        };
+        let mut body = Vec::new();
+        while let Some(chunk) = chunks.message().await.map_err(failed)? {
+            let Some(pb::image_chunk::Part::Data(data)) = chunk.part else {
+                return Err(self.unreachable("an image with two heads"));
+            };
+            body.extend_from_slice(&data);
+            if body.len() as u64 > head.size {
+                return Err(self.unreachable("an image longer than it said"));
+            }
+        }
+        if body.len() as u64 != head.size && !dry_run {
+            return Err(self.unreachable("an image that broke off"));
+        }
+        Ok((head, body))
+    }
+
+    /// Restores a shard on `node` from the backup `image`. Without one, runs an unsafe recovery from the node's own
+    /// replica. `sent` counts the bytes handed to the transport, for progress reports.
+    pub(crate) async fn restore(
+        &self,
+        node: &str,
+        head: pb::RefoundHead,
+        image: Option<bytes::Bytes>,
+        sent: &Arc<AtomicU64>,
+    ) -> Result<pb::RefoundReply, RequestError> {
+        let target = NodeClient::connect_with_timeout(node, &self.tls_args, RESTORE_TIMEOUT).await?;
+        let body = image.unwrap_or_default();
+        let sent = sent.clone();
+        let data = (0..body.len()).step_by(BACKUP_CHUNK_BYTES).map(move |from| {
+            let upto = (from + BACKUP_CHUNK_BYTES).min(body.len());
+            sent.store(upto as u64, Ordering::Relaxed);
+            pb::refound_chunk::Part::Data(body.slice(from..upto))
+        });
+        let parts = std::iter::once(pb::refound_chunk::Part::Head(head)).chain(data);
+        let chunks = parts.map(|part| pb::RefoundChunk { part: Some(part) });
+        let reply = target.admin().refound(futures_util::stream::iter(chunks)).await;
+        Ok(reply.map_err(|status| target.error_from_status(&status))?.into_inner())
+    }
+
+    /// Fetches the status of this node's replicas.
+    pub(crate) async fn status(&self) -> Result<pb::StatusReply, RequestError> {
+        let reply = ClusterClient::new(self.channel.clone())
+            .status(pb::StatusRequest::default())
+            .await;
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
+    }
+}
+
+/// Formats an error with its chain of sources, because tonic's top-level message is only "transport error".
+fn error_chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(inner) = cause {
+        text = format!("{text}: {inner}");
+        cause = inner.source();
+    }
+    text
+}

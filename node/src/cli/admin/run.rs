@@ -1,0 +1,462 @@
+//! Dispatches `rushroom admin` commands: sends the request, prints the response, and optionally waits for completion.
+
+use super::args::{
+    AdminArgs, AdminCommand, BackupArgs, ChangeArgs, ClusterCommand, NodeCommand, OpsCommand, OverrideArgs,
+    PlanCommand, ShardCommand,
+};
+use super::client::{NodeClient, RequestError};
+use super::{backup, restore, restore_all, rolling_restart, tables};
+use crate::admin::convert::{ClusterOverview, encode_change};
+use crate::admin::json;
+use crate::cli::{print_stderr, print_stdout};
+use anyhow::Result;
+use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
+use proto::cluster::v1 as pb;
+use std::process::ExitCode;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// Exit code for an unreachable node.
+const EXIT_UNREACHABLE: u8 = 3;
+/// Exit code for a `--wait` that timed out.
+const EXIT_WAIT_TIMEOUT: u8 = 4;
+/// How long to wait for an up-to-date cluster map before showing a possibly stale one.
+const FRESH_MAP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a node that has just started may take to get the cluster map.
+const MAP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Poll interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Wall-clock time in Unix milliseconds, for display and for expiry times.
+pub(crate) fn wall_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Runs one admin command and maps its errors to exit codes.
+pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::Shell) -> String) -> Result<ExitCode> {
+    if let AdminCommand::Completion { shell } = &args.command {
+        return print_stdout(&completion(*shell));
+    }
+    match dispatch(&args).await {
+        Err(error) => match error.downcast::<RequestError>() {
+            Ok(failure) => {
+                if let (true, RequestError::Denied(why)) = (args.json, &failure) {
+                    print_refusal_json(why)?;
+                }
+                print_stderr(&failure.to_string());
+                Ok(match failure {
+                    RequestError::Unreachable { .. } => ExitCode::from(EXIT_UNREACHABLE),
+                    RequestError::Denied(_) => ExitCode::FAILURE,
+                })
+            }
+            Err(error) => {
+                if args.json {
+                    print_refusal_json(&error.to_string())?;
+                }
+                Err(error)
+            }
+        },
+        done => done,
+    }
+}
+
+/// Prints an error of the form `[code] reason` as JSON. Prints nothing for other text.
+pub(crate) fn print_refusal_json(text: &str) -> Result<()> {
+    if let Some(refusal) = json::parse_refusal(text) {
+        print_stdout(&format!("{refusal:#}\n"))?;
+    }
+    Ok(())
+}
+
+async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
+    if let AdminCommand::Backup(BackupArgs {
+        command: Some(what), ..
+    }) = &args.command
+    {
+        return backup::inspect(what, args.json).await;
+    }
+    let client = NodeClient::connect(&args.node, &args.papers).await?;
+    // Recovery must also work through a node whose replica of shard 0 is not open.
+    if !matches!(args.command, AdminCommand::UnsafeRecover(_)) {
+        require_map(&client, &args.node).await?;
+    }
+    let session = AdminSession { args, client };
+    match &args.command {
+        AdminCommand::Status => session.show(tables::status).await,
+        AdminCommand::Node(command) => session.node(command).await,
+        AdminCommand::Plan(command) => session.plan(command).await,
+        AdminCommand::Shard(command) => session.shard(command).await,
+        AdminCommand::Cluster(ClusterCommand::Version) => session.versions().await,
+        AdminCommand::Cluster(ClusterCommand::Upgrade { to, how }) => {
+            session.change(MapChange::Upgrade(*to), how).await
+        }
+        AdminCommand::Rebalance(how) => session.change(MapChange::Rebalance, how).await,
+        AdminCommand::Pause(how) => session.change(MapChange::PauseRebalance, how).await,
+        AdminCommand::Go(how) => session.change(MapChange::ResumeRebalance, how).await,
+        AdminCommand::Ops {
+            command: OpsCommand::List,
+        } => session.show(|o| tables::ops(o, wall_ms())).await,
+        AdminCommand::RollingRestart(how) => rolling_restart::run(&session.client, how, args).await,
+        AdminCommand::Restore(what) => match what.shard {
+            Some(shard) => restore::restore(&session.client, ShardId(shard), what, args).await,
+            None => restore_all::run(&session.client, what, args).await,
+        },
+        AdminCommand::UnsafeRecover(what) => restore::recover(&session.client, what, args).await,
+        AdminCommand::Backup(what) => backup::create(&session.client, what, args.json).await,
+        AdminCommand::Completion { .. } => Ok(ExitCode::SUCCESS),
+    }
+}
+
+/// A node without a cluster map would describe an empty cluster, on which `status` and `backup --all` would succeed.
+async fn require_map(client: &NodeClient, node: &str) -> Result<()> {
+    let deadline = Instant::now() + MAP_TIMEOUT;
+    while client.status().await?.map_epoch == 0 {
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "[no_map] {node} has no cluster map yet; check that it can reach the other nodes and that they are running, \
+             or use another --node"
+        );
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+struct AdminSession<'a> {
+    args: &'a AdminArgs,
+    client: NodeClient,
+}
+
+impl AdminSession<'_> {
+    async fn show(&self, table: impl Fn(&ClusterOverview) -> String) -> Result<ExitCode> {
+        let overview = self.fresh_overview().await?;
+        self.print(&json::overview(&overview), || table(&overview))
+    }
+
+    /// Fetches an up-to-date overview. Retries briefly, because a starting node does not know the meta leader yet.
+    async fn fresh_overview(&self) -> Result<ClusterOverview, RequestError> {
+        let deadline = Instant::now() + FRESH_MAP_TIMEOUT;
+        loop {
+            let overview = self.client.overview().await?;
+            if !overview.may_be_stale {
+                return Ok(overview);
+            }
+            if Instant::now() > deadline {
+                print_stderr("the node that leads shard 0 doesn't answer: what follows may be old");
+                return Ok(overview);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn print(&self, json: &serde_json::Value, table: impl Fn() -> String) -> Result<ExitCode> {
+        if self.args.json {
+            return print_stdout(&format!("{json:#}\n"));
+        }
+        print_stdout(&table())
+    }
+
+    async fn node(&self, command: &NodeCommand) -> Result<ExitCode> {
+        match command {
+            NodeCommand::List => self.show(tables::nodes).await,
+            NodeCommand::Join { node, how } => {
+                let node = crate::config::parse_member(node).map_err(anyhow::Error::msg)?;
+                self.change(MapChange::Join(node), how).await
+            }
+            NodeCommand::Drain { id, how } => self.change(MapChange::Drain(NodeId(*id)), how).await,
+            NodeCommand::Resume { id, how } => self.change(MapChange::Resume(NodeId(*id)), how).await,
+            NodeCommand::Weight { id, weight, how } => self.change(MapChange::Weight(NodeId(*id), *weight), how).await,
+            NodeCommand::Decommission { id, how } => self.change(MapChange::Decommission(NodeId(*id)), how).await,
+        }
+    }
+
+    async fn versions(&self) -> Result<ExitCode> {
+        let reply = self.client.versions().await?;
+        self.print(&json::versions(&reply), || tables::versions(&reply))
+    }
+
+    async fn plan(&self, command: &PlanCommand) -> Result<ExitCode> {
+        match command {
+            PlanCommand::Show => {
+                let how = ChangeArgs {
+                    dry_run: true,
+                    ..ChangeArgs::default()
+                };
+                let overview = self.client.overview().await?;
+                let is_idle = overview.map.rebalance.moves.is_empty() && overview.blocked.is_empty();
+                if !self.args.json && !is_idle {
+                    print_stdout(&(tables::moves(&overview) + "\n"))?;
+                }
+                self.change(MapChange::Rebalance, &how).await
+            }
+            PlanCommand::Apply(how) => self.change(MapChange::Rebalance, how).await,
+            PlanCommand::Cancel { shard, how } => self.change(MapChange::Cancel(shard.map(ShardId)), how).await,
+            PlanCommand::History => {
+                let overview = self.fresh_overview().await?;
+                let value = json::history(&overview.map).into();
+                self.print(&value, || tables::history(&overview.map, wall_ms()))
+            }
+        }
+    }
+
+    async fn shard(&self, command: &ShardCommand) -> Result<ExitCode> {
+        match command {
+            ShardCommand::List => self.show(tables::shards).await,
+            ShardCommand::Explain { id } => {
+                let overview = self.fresh_overview().await?;
+                if *id > overview.map.shards {
+                    let refusal = placement::ChangeRejection::UnknownShard(ShardId(*id));
+                    return self.report_refusal(&pb::Refused {
+                        code: refusal.code().into(),
+                        why: refusal.to_string(),
+                        may_be_forced: false,
+                    });
+                }
+                let explanation = explain(&overview.map, ShardId(*id), PlacementRules::default(), wall_ms());
+                self.print(&json::explanation(&explanation), || {
+                    tables::explanation(&explanation, wall_ms())
+                })
+            }
+            ShardCommand::Move { id, from, to, how } => {
+                let (shard, from, to) = (ShardId(*id), NodeId(*from), NodeId(*to));
+                let owner = self.args.who.clone();
+                self.change(MapChange::Move { shard, from, to, owner }, how).await
+            }
+            ShardCommand::Pin(target) => self.set_override(target, Constraint::Pin(NodeId(target.node))).await,
+            ShardCommand::Exclude(target) => {
+                self.set_override(target, Constraint::Exclude(NodeId(target.node)))
+                    .await
+            }
+            ShardCommand::Lift { id, node, how } => {
+                self.change(MapChange::ClearOverride(ShardId(*id), NodeId(*node)), how)
+                    .await
+            }
+            ShardCommand::TransferLeader { id, to, force, dry_run } => {
+                self.transfer(*id, *to, force.clone(), *dry_run).await
+            }
+            ShardCommand::Top => self.top().await,
+        }
+    }
+
+    async fn set_override(&self, target: &OverrideArgs, wish: Constraint) -> Result<ExitCode> {
+        let o = Override {
+            shard: ShardId(target.id),
+            constraint: wish,
+            owner: self.args.who.clone(),
+            until_ms: wall_ms() + target.hours * 3_600_000,
+        };
+        self.change(MapChange::Override(o), &target.how).await
+    }
+
+    async fn transfer(&self, shard: u32, to: Option<u64>, force: Option<String>, dry_run: bool) -> Result<ExitCode> {
+        let request = pb::TransferRequest {
+            shard,
+            to,
+            who: self.args.who.clone(),
+            force,
+            dry_run,
+            for_ms: None,
+        };
+        let reply = self.client.transfer(request).await?;
+        if let Some(refused) = &reply.refused {
+            return self.report_refusal(refused);
+        }
+        let value = serde_json::json!({"shard": shard, "leader": reply.leader, "done": !dry_run});
+        let would = if dry_run { "would be" } else { "is" };
+        self.print(&value, || {
+            format!("shard {shard} {would} led by node {}\n", reply.leader)
+        })
+    }
+
+    /// Reports a rejection on stderr, and with `--json` also on stdout.
+    fn report_refusal(&self, refused: &pb::Refused) -> Result<ExitCode> {
+        if self.args.json {
+            print_stdout(&format!("{:#}\n", json::refusal_json(refused)))?;
+        }
+        print_stderr(&refusal_line(refused));
+        Ok(ExitCode::FAILURE)
+    }
+
+    /// Prints the 20 shards with the most live auctions, collected from the leaders on all reachable nodes.
+    async fn top(&self) -> Result<ExitCode> {
+        let overview = self.client.overview().await?;
+        let mut rows: Vec<(u32, u32, u64, u64)> = Vec::new();
+        for node in overview
+            .map
+            .nodes
+            .values()
+            .filter(|node| overview.alive.contains(&node.id))
+        {
+            let Ok(client) = self.client.connect_to(&node.grpc).await else {
+                continue;
+            };
+            let Ok(status) = client.status().await else { continue };
+            let led = status.replicas.iter().filter(|r| r.role == "leader" && r.shard > 0);
+            rows.extend(led.map(|r| (r.auctions_live, r.shard, node.id.0, r.held_total_ms)));
+        }
+        rows.sort_unstable_by_key(|row| std::cmp::Reverse(*row));
+        rows.truncate(20);
+        let one =
+            |r: &(u32, u32, u64, u64)| serde_json::json!({"shard": r.1, "live": r.0, "leader": r.2, "held_ms": r.3});
+        let value = rows.iter().map(one).collect::<Vec<_>>().into();
+        let cells = |r: &(u32, u32, u64, u64)| vec![r.1.to_string(), r.0.to_string(), r.2.to_string(), r.3.to_string()];
+        let cells: Vec<Vec<String>> = rows.iter().map(cells).collect();
+        self.print(&value, || {
+            tables::table(&["shard", "live", "leader", "held ms"], &cells)
+        })
+    }
+
+    async fn change(&self, change: MapChange, how: &ChangeArgs) -> Result<ExitCode> {
+        let Some((wanted, who)) = encode_change(&change, &self.args.who) else {
+            anyhow::bail!("no operator's change");
+        };
+        let request = pb::ChangeRequest {
+            change: Some(wanted),
+            who,
+            force: how.force.clone(),
+            version: how.version,
+            dry_run: how.dry_run,
+            // A manual join assumes that the node runs this build. A node that is too old stops itself.
+            newest: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
+        };
+        let reply = self.client.change(request).await?;
+        if let Some(refused) = &reply.refused {
+            return self.report_refusal(refused);
+        }
+        self.print(&json::change(&reply, how.dry_run), || {
+            tables::change(&reply, how.dry_run)
+        })?;
+        if how.wait && !how.dry_run {
+            return self.wait(how).await;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// Waits until no moves remain and only active nodes lead shards. Prints progress to stderr.
+    async fn wait(&self, how: &ChangeArgs) -> Result<ExitCode> {
+        let deadline = Instant::now() + Duration::from_secs(how.timeout);
+        let (mut peak, mut last_line) = (0, String::new());
+        loop {
+            let o = self.client.overview().await?;
+            let left = o.map.rebalance.target.len().max(o.map.rebalance.moves.len());
+            let leads = o
+                .leaders
+                .values()
+                .any(|node| o.map.node_state(*node) != placement::NodeState::Active);
+            if left == 0 && !leads {
+                print_stderr("done: the map has come true");
+                return Ok(ExitCode::SUCCESS);
+            }
+            peak = peak.max(left);
+            let line = progress_line(&o, peak, left);
+            if line != last_line {
+                print_stderr(&line);
+                last_line = line;
+            }
+            if Instant::now() > deadline {
+                print_stderr("gave up waiting; it goes on by itself (see `plan show`)");
+                return Ok(ExitCode::from(EXIT_WAIT_TIMEOUT));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Formats a rejection for the terminal.
+pub(crate) fn refusal_line(refused: &pb::Refused) -> String {
+    let hint = if refused.may_be_forced {
+        " (--force REASON overrides this)"
+    } else {
+        ""
+    };
+    format!("refused [{}]: {}{hint}", refused.code, refused.why)
+}
+
+/// Renders a progress bar.
+pub(crate) fn progress_bar(done: usize, of: usize) -> String {
+    const WIDTH: usize = 24;
+    let full = done.min(of) * WIDTH / of.max(1);
+    format!("[{}{}]", "#".repeat(full), ".".repeat(WIDTH - full))
+}
+
+/// One progress line: a bar and the moves in progress.
+fn progress_line(o: &ClusterOverview, peak: usize, left: usize) -> String {
+    let steps = o
+        .map
+        .rebalance
+        .moves
+        .iter()
+        .map(|(shard, one)| format!("{}: {}", shard.0, one.step.as_str()));
+    let steps: Vec<String> = steps.take(4).collect();
+    let waits = o
+        .blocked
+        .values()
+        .next()
+        .map_or(String::new(), |why| format!("; waits for {why}"));
+    format!(
+        "{} {left} to go; {}{waits}",
+        progress_bar(peak - left.min(peak), peak),
+        if steps.is_empty() {
+            "leaders change".into()
+        } else {
+            steps.join(", ")
+        }
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ClusterOverview, NodeId, ShardId, progress_line};
+    use placement::{MoveStep, ReplicaId, ReplicaMove};
+
+    /// An overview in which shards 1, 2, … are moving at `steps`, and shard 1 is blocked by `waits`.
+    fn overview(steps: &[MoveStep], waits: Option<&str>) -> ClusterOverview {
+        let mut overview = ClusterOverview::default();
+        for (shard, step) in (1..).map(ShardId).zip(steps) {
+            let one = ReplicaMove {
+                id: u64::from(shard.0),
+                from: None,
+                to: Some((NodeId(4), ReplicaId(9))),
+                step: *step,
+                rolling_back: false,
+                forced: None,
+                reason: String::new(),
+                started_ms: 0,
+            };
+            overview.map.rebalance.moves.insert(shard, one);
+        }
+        overview.blocked.extend(waits.map(|why| (ShardId(1), why.to_owned())));
+        overview
+    }
+
+    /// The bar is relative to the peak number of pending moves. At most four moves are listed.
+    #[test]
+    fn progress_line_lists_moves_and_blockers() {
+        let check = |steps: &[MoveStep], waits, peak, left, line: &str| {
+            assert_eq!(progress_line(&overview(steps, waits), peak, left), line);
+        };
+        check(&[], None, 0, 0, "[........................] 0 to go; leaders change");
+        check(&[], None, 4, 0, "[########################] 0 to go; leaders change");
+        let soon = Some("a live auction closes soon");
+        check(
+            &[],
+            soon,
+            4,
+            4,
+            "[........................] 4 to go; leaders change; waits for a live auction closes soon",
+        );
+        let two = [MoveStep::CaughtUp, MoveStep::LeadershipTransferred];
+        let expected = "[############............] 2 to go; 1: caught up, 2: handed over";
+        check(&two, None, 4, 2, expected);
+        check(
+            &two,
+            Some("node 4 to answer"),
+            4,
+            2,
+            &format!("{expected}; waits for node 4 to answer"),
+        );
+        let first = "1: planned, 2: planned, 3: planned, 4: planned";
+        let expected = format!("[####....................] 5 to go; {first}");
+        check(&[MoveStep::Planned; 4], None, 6, 5, &expected);
+        check(&[MoveStep::Planned; 5], None, 6, 5, &expected);
+    }
+}

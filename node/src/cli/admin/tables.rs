@@ -1,0 +1,427 @@
+//! Human-readable output of `rushroom admin`: aligned tables and relative times.
+
+use crate::admin::convert::ClusterOverview;
+use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
+use proto::cluster::v1 as pb;
+use std::fmt::Write as _;
+
+/// Renders a table with a header row. Columns fit their content, and numeric columns are right-aligned.
+pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
+    let width = |i: usize| {
+        let cells = rows
+            .iter()
+            .filter_map(|row| row.get(i))
+            .map(|cell| cell.chars().count());
+        cells.chain([head[i].len()]).max().unwrap_or(0)
+    };
+    let right = |i: usize| !rows.is_empty() && rows.iter().all(|row| row.get(i).is_some_and(|cell| is_numeric(cell)));
+    let mut out = String::new();
+    let heads: Vec<String> = head.iter().map(|word| word.to_uppercase()).collect();
+    for row in std::iter::once(&heads).chain(rows) {
+        let mut line = String::new();
+        for (i, cell) in row.iter().enumerate().take(head.len()) {
+            let pad = " ".repeat(width(i).saturating_sub(cell.chars().count()));
+            let (before, after) = if right(i) {
+                (pad.as_str(), "")
+            } else {
+                ("", pad.as_str())
+            };
+            let _ = write!(line, "{before}{cell}{after}  ");
+        }
+        let _ = writeln!(out, "{}", line.trim_end());
+    }
+    out
+}
+
+fn is_numeric(cell: &str) -> bool {
+    cell == "-" || !cell.is_empty() && cell.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '/'))
+}
+
+fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
+    nodes
+        .into_iter()
+        .map(|node| node.0.to_string())
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+fn or_dash(node: Option<u64>) -> String {
+    node.map_or("-".into(), |node| node.to_string())
+}
+
+/// Formats `then_ms` relative to `now_ms`, such as "2 min ago".
+pub(crate) fn ago(then_ms: u64, now_ms: u64) -> String {
+    match now_ms.saturating_sub(then_ms) / 1_000 {
+        s @ 0..=119 => format!("{s} s ago"),
+        s @ 120..=7_199 => format!("{} min ago", s / 60),
+        s @ 7_200..=172_799 => format!("{} h ago", s / 3_600),
+        s => format!("{} d ago", s / 86_400),
+    }
+}
+
+/// Each node's build, and whether the cluster version can be upgraded.
+pub(crate) fn versions(reply: &pb::VersionsReply) -> String {
+    let rows: Vec<Vec<String>> = reply
+        .nodes
+        .iter()
+        .map(|n| match n.answers {
+            true => vec![n.node.to_string(), n.build.clone(), n.newest.to_string()],
+            false => vec![n.node.to_string(), "doesn't answer".into(), "-".into()],
+        })
+        .collect();
+    let common = reply.nodes.iter().map(|n| if n.answers { n.newest } else { 0 }).min();
+    let next = match common {
+        Some(0) => "not all nodes answer".into(),
+        Some(common) if common > reply.cluster_version => {
+            format!("all builds know {common}: `cluster upgrade --to {common}` when nobody wants to go back")
+        }
+        _ => "no newer one is known to all builds".into(),
+    };
+    format!(
+        "cluster version {}; {next}\n\n{}",
+        reply.cluster_version,
+        table(&["node", "build", "knows up to"], &rows)
+    )
+}
+
+pub(crate) fn status(o: &ClusterOverview) -> String {
+    let map = &o.map;
+    let led = map
+        .placement
+        .keys()
+        .filter(|shard| o.leaders.contains_key(shard))
+        .count();
+    let fully_replicated = map
+        .placement
+        .values()
+        .filter(|p| p.replicas.iter().all(|r| o.alive.contains(&r.0)))
+        .count();
+    let paused = if map.rebalance.paused { ", paused" } else { "" };
+    let mut out = format!(
+        "{} shards: {led} of {} led, {fully_replicated} with all replicas answering\n{} nodes: {} answer\nmap: epoch {}, version {}{paused}\n\
+         moves: {} under way, {} shards still to go\n\n",
+        map.shards,
+        map.placement.len(),
+        map.nodes.len(),
+        o.alive.len(),
+        map.epoch,
+        map.rebalance.version,
+        map.rebalance.moves.len(),
+        map.rebalance.target.len(),
+    );
+    for (shard, fence) in &map.rebalance.fenced {
+        let (shard, node, from, why) = (shard.0, fence.node.0, fence.source.as_str(), &fence.reason);
+        let _ = writeln!(
+            out,
+            "shard {shard} is closed [shard_sealed]: to be founded anew from {from} on node {node} ({why})"
+        );
+    }
+    for warning in &o.warnings {
+        let _ = writeln!(out, "warning: {warning}");
+    }
+    if !map.rebalance.fenced.is_empty() || !o.warnings.is_empty() {
+        out += "\n";
+    }
+    out += &nodes(o);
+    if !map.rebalance.moves.is_empty() || !o.blocked.is_empty() {
+        out += "\n";
+        out += &moves(o);
+    }
+    out
+}
+
+pub(crate) fn nodes(o: &ClusterOverview) -> String {
+    let rows: Vec<Vec<String>> = o
+        .map
+        .nodes
+        .values()
+        .map(|node| {
+            let leads = o
+                .leaders
+                .iter()
+                .filter(|(s, leader)| **leader == node.id && **s != ShardId::META)
+                .count();
+            let held = o.map.shards_on(node.id).filter(|seat| seat.0 != ShardId::META).count();
+            let map = if o.leaders.get(&ShardId::META) == Some(&node.id) {
+                "leads"
+            } else if o.map.replica_on(ShardId::META, node.id).is_some() {
+                "keeps"
+            } else {
+                "follows"
+            };
+            vec![
+                node.id.0.to_string(),
+                node.zone.clone(),
+                node.region.clone(),
+                node.weight.to_string(),
+                o.map.node_state(node.id).as_str().into(),
+                if o.alive.contains(&node.id) { "yes" } else { "no" }.into(),
+                held.to_string(),
+                leads.to_string(),
+                map.into(),
+                o.map.rebalance.moves_of(node.id).to_string(),
+            ]
+        })
+        .collect();
+    table(
+        &[
+            "node", "zone", "region", "weight", "standing", "answers", "replicas", "leads", "map", "moves",
+        ],
+        &rows,
+    )
+}
+
+pub(crate) fn shards(o: &ClusterOverview) -> String {
+    let rows: Vec<Vec<String>> = o
+        .map
+        .placement
+        .iter()
+        .map(|(shard, placement)| {
+            let goal = o
+                .map
+                .rebalance
+                .target
+                .get(shard)
+                .map_or(String::new(), |nodes| node_list(nodes.iter().copied()));
+            let step = o
+                .map
+                .rebalance
+                .moves
+                .get(shard)
+                .map_or(String::new(), |one| one.step.as_str().to_owned());
+            vec![
+                if *shard == ShardId::META {
+                    "0 (map)".into()
+                } else {
+                    shard.0.to_string()
+                },
+                or_dash(o.leaders.get(shard).map(|node| node.0)),
+                node_list(placement.replicas.iter().map(|r| r.0)),
+                goal,
+                step,
+            ]
+        })
+        .collect();
+    table(&["shard", "leader", "replicas", "goal", "step"], &rows)
+}
+
+/// Moves in progress, pending moves and blocked leadership transfers.
+pub(crate) fn moves(o: &ClusterOverview) -> String {
+    let in_progress = o.map.rebalance.moves.iter().map(|(shard, one)| {
+        let back = if one.rolling_back { " (going back)" } else { "" };
+        vec![
+            shard.0.to_string(),
+            or_dash(one.from.map(|end| end.0.0)),
+            or_dash(one.to.map(|end| end.0.0)),
+            format!("{}{back}", one.step.as_str()),
+            o.blocked.get(shard).cloned().unwrap_or_default(),
+            one.reason.clone(),
+        ]
+    });
+    let open = remaining_moves(&o.map)
+        .into_iter()
+        .filter(|m| !o.map.rebalance.moves.contains_key(&m.shard))
+        .map(|m| {
+            vec![
+                m.shard.0.to_string(),
+                or_dash(m.from.map(|node| node.0)),
+                or_dash(m.to.map(|node| node.0)),
+                "to begin".into(),
+                o.blocked.get(&m.shard).cloned().unwrap_or_default(),
+                m.reason,
+            ]
+        });
+    // Shards that wait without a move: their leader is draining, but may not transfer leadership yet.
+    let moves =
+        |shard: &ShardId| o.map.rebalance.moves.contains_key(shard) || o.map.rebalance.target.contains_key(shard);
+    let led = o.blocked.iter().filter(|(shard, _)| !moves(shard)).map(|(shard, why)| {
+        let leader = o.leaders.get(shard);
+        let standing = leader.map(|node| format!("node {} is {}", node.0, o.map.node_state(*node).as_str()));
+        vec![
+            shard.0.to_string(),
+            or_dash(leader.map(|node| node.0)),
+            "-".into(),
+            "to hand over".into(),
+            why.clone(),
+            standing.unwrap_or_default(),
+        ]
+    });
+    let rows: Vec<Vec<String>> = in_progress.chain(open).chain(led).collect();
+    if rows.is_empty() {
+        return "nothing moves\n".into();
+    }
+    table(&["shard", "from", "to", "step", "waits for", "why"], &rows)
+}
+
+pub(crate) fn history(map: &ClusterMap, now_ms: u64) -> String {
+    let rows: Vec<Vec<String>> = map
+        .rebalance
+        .finished
+        .iter()
+        .rev()
+        .map(|ended| {
+            let (one, took) = (&ended.state, ended.finished_ms.saturating_sub(ended.state.started_ms));
+            vec![
+                one.id.to_string(),
+                ended.shard.0.to_string(),
+                or_dash(one.from.map(|end| end.0.0)),
+                or_dash(one.to.map(|end| end.0.0)),
+                if one.rolling_back { "taken back" } else { "done" }.into(),
+                format!("{:.1} s", took as f64 / 1_000.0),
+                ago(ended.finished_ms, now_ms),
+                one.reason.clone(),
+            ]
+        })
+        .collect();
+    table(
+        &["move", "shard", "from", "to", "outcome", "took", "ended", "why"],
+        &rows,
+    )
+}
+
+pub(crate) fn ops(o: &ClusterOverview, now_ms: u64) -> String {
+    let rows: Vec<Vec<String>> = o
+        .map
+        .rebalance
+        .audit_log
+        .iter()
+        .rev()
+        .map(|entry| {
+            vec![
+                ago(entry.at_ms, now_ms),
+                entry.actor.clone(),
+                entry.description.clone(),
+                entry.version.to_string(),
+                entry.force_reason.clone().unwrap_or_default(),
+            ]
+        })
+        .collect();
+    table(&["when", "who", "what", "version", "forced because"], &rows) + "\n" + &moves(o)
+}
+
+/// The result of a cluster change or its dry run.
+pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> String {
+    let mut out = String::new();
+    for warning in &reply.warnings {
+        let _ = writeln!(out, "note: {warning}");
+    }
+    let rows: Vec<Vec<String>> = reply
+        .moves
+        .iter()
+        .map(|m| vec![m.shard.to_string(), or_dash(m.from), or_dash(m.to), m.reason.clone()])
+        .collect();
+    if !rows.is_empty() {
+        out += &table(&["shard", "from", "to", "why"], &rows);
+    }
+    if !reply.leaders.is_empty() {
+        let _ = writeln!(out, "{} shards get another preferred leader", reply.leaders.len());
+    }
+    let next = reply.base + 1;
+    let _ = match (dry_run, rows.len()) {
+        (true, n) => writeln!(
+            out,
+            "{n} replicas would move; this is version {}: apply with --version {}",
+            reply.base, reply.base
+        ),
+        (false, 0) => writeln!(out, "stored as version {next}; nothing has to move"),
+        (false, n) => writeln!(out, "stored as version {next}; {n} replicas move"),
+    };
+    out
+}
+
+pub(crate) fn explanation(e: &PlacementExplanation, now_ms: u64) -> String {
+    let rows: Vec<Vec<String>> = e
+        .candidates
+        .iter()
+        .map(|c| {
+            let word = match (c.has_replica, c.in_target) {
+                (true, true) => "stays",
+                (true, false) => "would go",
+                (false, true) => "would come",
+                (false, false) => "",
+            };
+            vec![
+                c.rank.map_or("-".into(), |rank| rank.to_string()),
+                c.node.0.to_string(),
+                c.zone.clone(),
+                c.state.as_str().into(),
+                c.weight.to_string(),
+                c.score.map_or("-".into(), |score| format!("{score:.3}")),
+                format!("{}/{}", c.replica_count, c.load_bound),
+                word.into(),
+            ]
+        })
+        .collect();
+    let mut out = table(
+        &[
+            "rank",
+            "node",
+            "zone",
+            "standing",
+            "weight",
+            "score",
+            "held/bound",
+            "replica",
+        ],
+        &rows,
+    );
+    for o in &e.overrides {
+        let hours = o.until_ms.saturating_sub(now_ms) / 3_600_000;
+        let _ = writeln!(
+            out,
+            "override: {} node {} by {}, for {hours} h",
+            o.constraint.as_str(),
+            o.constraint.node().0,
+            o.owner
+        );
+    }
+    for void in &e.notes {
+        let _ = writeln!(out, "note: {void}");
+    }
+    if let Some(goal) = &e.target {
+        let _ = writeln!(out, "on its way to nodes {}", node_list(goal.iter().copied()));
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_fit_their_content_and_numbers_align_right() {
+        let rows = [vec!["7".into(), "seoul".into()], vec!["128".into(), "b".into()]];
+        assert_eq!(
+            table(&["shard", "zone"], &rows),
+            "SHARD  ZONE\n    7  seoul\n  128  b\n"
+        );
+    }
+
+    #[test]
+    fn a_blocked_drain_is_listed() {
+        let mut o = ClusterOverview::default();
+        assert_eq!(moves(&o), "nothing moves\n");
+        o.leaders.insert(ShardId(7), NodeId(3));
+        let standings = &mut o.map.rebalance.node_states;
+        standings.insert(NodeId(3), placement::NodeState::Draining);
+        o.blocked.insert(ShardId(7), "a live auction closes soon".into());
+        assert_eq!(
+            moves(&o),
+            "SHARD  FROM  TO  STEP          WAITS FOR                   WHY\n    \
+             7     3   -  to hand over  a live auction closes soon  node 3 is draining\n"
+        );
+    }
+
+    #[test]
+    fn relative_times_use_one_unit() {
+        for (s, expected) in [
+            (0, "0 s ago"),
+            (119, "119 s ago"),
+            (120, "2 min ago"),
+            (7_200, "2 h ago"),
+            (172_800, "2 d ago"),
+        ] {
+            assert_eq!(ago(1_000, 1_000 + s * 1_000), expected);
+        }
+    }
+}

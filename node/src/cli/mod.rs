@@ -1,0 +1,291 @@
+//! The `rushroom` command line: argument parsing, subcommand dispatch and terminal output.
+
+pub(crate) mod admin;
+pub(crate) mod reset;
+pub(crate) mod verify;
+pub(crate) mod wal;
+
+use self::admin::args::AdminArgs;
+use crate::config::{self, Environment, Flags, Source, TomlFile};
+use crate::demo::{self, DemoArgs};
+use crate::tls::{self, CertCommand};
+use crate::{app, observability::telemetry};
+use anyhow::{Context as _, Result};
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// Debug builds are marked, so that benchmarks can refuse them.
+const VERSION: &str = if cfg!(debug_assertions) {
+    concat!(env!("CARGO_PKG_VERSION"), " with assertions")
+} else {
+    env!("CARGO_PKG_VERSION")
+};
+
+/// A live auction service: rush countdowns, live video, one binary.
+#[derive(Parser)]
+#[command(name = "rushroom", version = VERSION, disable_help_subcommand = true)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Run one node, reset its data, or issue certificates.
+    #[command(args_conflicts_with_subcommands = true)]
+    Node {
+        #[command(subcommand)]
+        what: Option<NodeCommand>,
+        #[command(flatten)]
+        settings: ConfigArgs,
+        /// End hard when the process with this id is no longer the parent (a demo's children).
+        #[arg(long, value_name = "PID", hide = true)]
+        die_with: Option<u32>,
+    },
+    /// Run three nodes and a show on this machine.
+    Demo(Box<DemoArgs>),
+    /// Recompute an exported auction: chain, rules, outcome.
+    Verify {
+        /// What `GET /api/v1/auctions/{id}/export` gave.
+        file: PathBuf,
+    },
+    /// Look at a node's write-ahead log; nothing is changed.
+    #[command(subcommand)]
+    Wal(wal::WalCommand),
+    /// Print the description of the HTTP API (OpenAPI, JSON).
+    Openapi,
+    /// Print the description of the WebSocket (AsyncAPI, JSON).
+    Asyncapi,
+    /// Operate a cluster: nodes, shards, moves.
+    Admin(Box<AdminArgs>),
+    /// Work with settings.
+    Config {
+        #[command(subcommand)]
+        what: ConfigCommand,
+    },
+}
+
+#[derive(Subcommand)]
+enum NodeCommand {
+    #[command(flatten)]
+    Issue(CertCommand),
+    /// Set a stopped node's corrupt Raft data aside. At its next start, the node is rebuilt from the other replicas.
+    Reset(ConfigArgs),
+}
+
+#[derive(Subcommand)]
+enum ConfigCommand {
+    /// Check the settings and the files that they name; print all errors and warnings.
+    Check(ConfigArgs),
+    /// Print a file with every setting at its default.
+    Default,
+    /// Print the reference of settings, in Markdown.
+    Doc,
+}
+
+/// Where settings come from; flags win over RUSHROOM_* variables, those over the file.
+#[derive(Args)]
+struct ConfigArgs {
+    /// A TOML file.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// One setting, as in `--set http.listen=127.0.0.1:0`.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    sets: Vec<String>,
+}
+
+/// Parses the command line and runs the subcommand.
+pub(crate) fn run() -> Result<ExitCode> {
+    client::tls::ready();
+    match Cli::parse().command {
+        Command::Node { what: Some(what), .. } => match what {
+            NodeCommand::Issue(what) => print_stdout(&tls::issue::issue(&what)?),
+            NodeCommand::Reset(settings) => match load_config(&settings)? {
+                Some(config) => print_stdout(&crate::cli::reset::run(&config)?),
+                None => Ok(ExitCode::FAILURE),
+            },
+        },
+        Command::Node { settings, die_with, .. } => run_node(settings, die_with),
+        Command::Demo(demo) => {
+            telemetry::init_logging(
+                "warn,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error,rushroom=info,rushroom::demo::show=warn",
+            )?;
+            runtime()?.block_on(demo::run(*demo))
+        }
+        Command::Verify { file } => run_verify(&file),
+        Command::Wal(what) => wal::run(&what),
+        Command::Admin(args) => runtime()?.block_on(admin::run::run(*args, |shell| {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "rushroom", &mut script);
+            String::from_utf8_lossy(&script).into_owned()
+        })),
+        Command::Openapi => print_stdout(&(router::openapi() + "\n")),
+        Command::Asyncapi => print_stdout(&(router::asyncapi() + "\n")),
+        Command::Config { what } => match what {
+            ConfigCommand::Check(settings) => check_config(&settings),
+            ConfigCommand::Default => print_stdout(&config::default_file()),
+            ConfigCommand::Doc => print_stdout(&config::reference_table()),
+        },
+    }
+}
+
+fn check_config(settings: &ConfigArgs) -> Result<ExitCode> {
+    let Some(config) = load_config(settings)? else {
+        return Ok(ExitCode::FAILURE);
+    };
+    let (errors, warnings) = (config::preflight(&config)?, config.warnings());
+    for error in &errors {
+        print_stderr(&error.to_string());
+    }
+    for warning in &warnings {
+        print_stderr(&format!("warning: {warning}"));
+    }
+    match (errors.is_empty(), warnings.is_empty()) {
+        (false, _) => Ok(ExitCode::FAILURE),
+        (true, false) => print_stdout("settings are valid, with warnings\n"),
+        (true, true) => print_stdout("settings are good\n"),
+    }
+}
+
+fn run_verify(file: &std::path::Path) -> Result<ExitCode> {
+    let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
+    let export = verify::read(&text)?;
+    let summary = verify::verify(&export)?;
+    print_stdout(&verify::report(&export, &summary))
+}
+
+fn run_node(settings: ConfigArgs, die_with: Option<u32>) -> Result<ExitCode> {
+    if let Some(parent) = die_with {
+        exit_with_parent(parent)?;
+    }
+    let Some(config) = load_config(&settings)? else {
+        return Ok(ExitCode::FAILURE);
+    };
+    let file = settings.config.clone();
+    let reload = move || {
+        read_config(&settings)?.map_err(|errors| {
+            let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            anyhow::Error::msg(errors.join("; "))
+        })
+    };
+    runtime()?.block_on(async {
+        let telemetry = telemetry::start(&config)?;
+        let ended = app::run(config, file, reload).await;
+        telemetry.stop();
+        ended.map(|()| ExitCode::SUCCESS)
+    })
+}
+
+/// Has the kernel kill this process when its parent exits (`PR_SET_PDEATHSIG`).
+fn exit_with_parent(parent: u32) -> Result<()> {
+    use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+    set_parent_process_death_signal(Some(Signal::KILL)).context("following the parent's end")?;
+    // The parent may have exited before the signal was set.
+    let now = getppid().map(|pid| pid.as_raw_nonzero().get().cast_unsigned());
+    anyhow::ensure!(now == Some(parent), "the parent has ended already");
+    Ok(())
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_multi_thread()
+        // Alternate between Tokio's global and local queues. With the default interval, global tasks starve while local
+        // tasks wake each other, which dominated p99 bid latency with 1,000 busy sockets (docs/architecture.md). With
+        // 1, local tasks starve until the global queue is empty, which took ten seconds under load.
+        .global_queue_interval(2)
+        .enable_all()
+        .build()
+        .context("starting the runtime")
+}
+
+/// Loads the configuration. If it is invalid, prints all errors and returns `None`.
+fn load_config(settings: &ConfigArgs) -> Result<Option<config::Config>> {
+    match read_config(settings)? {
+        Ok(config) => Ok(Some(config)),
+        Err(errors) => {
+            for error in errors {
+                print_stderr(&error.to_string());
+            }
+            Ok(None)
+        }
+    }
+}
+
+/// Reads the configuration from the file, environment and flags. The inner error lists all validation errors.
+fn read_config(settings: &ConfigArgs) -> Result<Result<config::Config, Vec<config::ConfigError>>> {
+    let file = match &settings.config {
+        Some(path) => {
+            let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
+            Some(TomlFile::parse(&path.display().to_string(), &text))
+        }
+        None => None,
+    };
+    let (environment, flags) = (Environment::from_process(), Flags::parse(&settings.sets));
+    let mut sources: Vec<&dyn Source> = Vec::new();
+    sources.extend(file.as_ref().map(|f| f as &dyn Source));
+    sources.push(&environment);
+    sources.push(&flags);
+    Ok(config::read(&sources))
+}
+
+/// Prints to stdout. A broken pipe is not an error.
+pub(crate) fn print_stdout(text: &str) -> Result<ExitCode> {
+    match std::io::stdout().write_all(text.as_bytes()) {
+        Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context("writing to stdout"),
+        _ => Ok(ExitCode::SUCCESS),
+    }
+}
+
+/// Prints a line to stderr. A write error is ignored, because there is nowhere to report it.
+pub(crate) fn print_stderr(line: &str) {
+    let _ = writeln!(std::io::stderr(), "rushroom: {line}");
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::{
+        cell::Cell,
+        sync::{Arc, Barrier},
+        thread,
+    };
+
+    thread_local! {
+        /// How many tasks from the global queue this thread has run.
+        static SERVED: Cell<usize> = const { Cell::new(0) };
+    }
+
+    /// Tasks in a worker's local queue must make progress while the global queue is full.
+    #[test]
+    fn a_full_global_queue_does_not_starve_local_tasks() {
+        const GLOBAL_TASKS: usize = 10_000;
+        let runtime = super::runtime().unwrap();
+        let threads = runtime.metrics().num_workers();
+        let (held, freed) = (Arc::new(Barrier::new(threads + 1)), Arc::new(Barrier::new(threads + 1)));
+        let (sender, seen) = std::sync::mpsc::channel();
+        for _ in 0..threads {
+            let (held, freed, sender) = (held.clone(), freed.clone(), sender.clone());
+            runtime.spawn(async move {
+                let own = thread::current().id();
+                tokio::spawn(async move { sender.send((thread::current().id() == own).then(|| SERVED.get())) });
+                // Take the LIFO slot, so that the previous task has to wait in the local queue.
+                tokio::spawn(async {});
+                held.wait();
+                freed.wait();
+            });
+        }
+        held.wait();
+        for _ in 0..GLOBAL_TASKS {
+            runtime.spawn(async { SERVED.set(SERVED.get() + 1) });
+        }
+        freed.wait();
+        // Skip tasks that another worker stole, which happens when the OS deschedules a thread.
+        let before: Vec<usize> = (0..threads).filter_map(|_| seen.recv().unwrap()).collect();
+        assert!(!before.is_empty(), "nobody served their own");
+        assert!(
+            before.iter().all(|served| *served < 100),
+            "of the crowd went first: {before:?}"
+        );
+    }
+}

@@ -1,0 +1,601 @@
+//! gRPC clients for the other nodes in the cluster map, with a lazily connected channel and a ping loop for each.
+
+use super::command_stream::CommandStream;
+use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED_PONG_DELAY, convert};
+use crate::metrics;
+use archive::{Cursor, ListEntry, Record};
+use auction::{
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply,
+    account::{AccountCommand, AccountOp, AccountResult},
+    item_media,
+    moderation::ModerationResult,
+    order::{self, OrderResult},
+};
+use futures_util::stream::{BoxStream, StreamExt as _};
+use parking_lot::{Mutex, RwLock};
+use placement::{ClusterMap, Node, NodeId, ShardId};
+use proto::cluster::v1::admin_client::AdminClient;
+use proto::cluster::v1::cluster_client::ClusterClient;
+use proto::cluster::v1::{SettingsReport, StatusReply, StatusRequest, StopRequest};
+use proto::shard::v1::{self as pb, chats_client::ChatsClient, shards_client::ShardsClient};
+use raft_store::{Connector, codec::ProtoCodec as _};
+use router::{
+    ports::{ChatCommand, ChatMessage, Freshness, PortError},
+    presence::{HyperLogLog, PresenceReport, RemotePresence},
+};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request, Status};
+
+/// Connect timeout, generous for loopback or a data centre.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// HTTP/2 keepalive interval and timeout.
+const KEEP_ALIVE: Duration = Duration::from_secs(1);
+/// HTTP/2 stream window. The connection window is larger, so that a lagging feed cannot block commands.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+/// Maximum size of the response that lists a shard's auctions.
+const MAX_LIST_BYTES: usize = 64 << 20;
+
+/// The client for one other node.
+#[derive(Clone)]
+pub(crate) struct PeerClient {
+    node: NodeId,
+    address: String,
+    channel: Channel,
+    commands: CommandStream,
+    limits: GrpcLimits,
+    /// The peer counts as alive until this time (`ClockEstimates::local_us`). Each pong extends it.
+    alive_until: Arc<AtomicU64>,
+}
+
+impl PeerClient {
+    fn new(node: &Node, limits: GrpcLimits, dial: &Connector) -> Option<PeerClient> {
+        let endpoint = Endpoint::from_shared(format!("http://{}", node.grpc))
+            .inspect_err(|error| tracing::error!(node = node.id.0, %error, "a node's gRPC address can't be used"))
+            .ok()?
+            .connect_timeout(CONNECT_TIMEOUT)
+            .tcp_nodelay(true)
+            .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .http2_keep_alive_interval(KEEP_ALIVE)
+            .keep_alive_timeout(KEEP_ALIVE)
+            .keep_alive_while_idle(true);
+        let channel = dial.channel(node.id, &endpoint);
+        let link = CommandStream::spawn(channel.clone(), limits);
+        Some(PeerClient {
+            node: node.id,
+            address: node.grpc.clone(),
+            channel,
+            commands: link,
+            limits,
+            alive_until: Arc::default(),
+        })
+    }
+
+    fn shards(&self) -> ShardsClient<Channel> {
+        ShardsClient::new(self.channel.clone()).max_decoding_message_size(self.limits.message_max)
+    }
+
+    fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        request.set_timeout(self.limits.deadline);
+        request
+    }
+
+    fn port_error(&self, status: &Status) -> PortError {
+        match status.code() {
+            Code::NotFound => PortError::NotFound,
+            Code::FailedPrecondition => {
+                let hint = status
+                    .metadata()
+                    .get(LEADER_HINT_KEY)
+                    .and_then(|v| v.to_str().ok())
+                    .and_then(|v| v.parse().ok());
+                PortError::NotLeader { hint: hint.map(NodeId) }
+            }
+            Code::InvalidArgument | Code::ResourceExhausted | Code::PermissionDenied => {
+                PortError::Refused(status.message().to_string())
+            }
+            _ => PortError::Unreachable(self.node.0),
+        }
+    }
+
+    fn malformed<T>(&self, error: T) -> PortError
+    where
+        T: std::fmt::Display,
+    {
+        tracing::error!(node = self.node.0, %error, "a peer's answer can't be read");
+        PortError::Unreachable(self.node.0)
+    }
+
+    /// Forwards a command. Returns `Unknown` if no reply arrives within the deadline.
+    pub(crate) async fn submit(&self, shard: ShardId, epoch: u64, command: &Command) -> Reply {
+        let response = self.commands.submit(shard, epoch, command);
+        tokio::time::timeout(self.limits.deadline, response)
+            .await
+            .unwrap_or(Reply::Unknown)
+    }
+
+    /// Reads one auction.
+    pub(crate) async fn read(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        fresh: Freshness,
+    ) -> Result<AuctionView, PortError> {
+        let fresh = Some(match fresh {
+            Freshness::Linearizable => pb::read_request::Fresh::Linear(true),
+            Freshness::AtLeast(seq) => pb::read_request::Fresh::AtLeast(seq),
+        });
+        let request = self.request(pb::ReadRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            fresh,
+        });
+        let reply = self.shards().read(request).await.map_err(|s| self.port_error(&s))?;
+        convert::decode_view(reply.into_inner().view).map_err(|e| self.malformed(e))
+    }
+
+    /// Lists a shard's auctions that have not closed.
+    pub(crate) async fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
+        let request = self.request(pb::ListRequest { shard: shard.0 });
+        let mut client = ShardsClient::new(self.channel.clone()).max_decoding_message_size(MAX_LIST_BYTES);
+        let reply = client.list(request).await.map_err(|s| self.port_error(&s))?;
+        let views = reply.into_inner().views.into_iter().map(AuctionView::from_proto);
+        views.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
+    }
+
+    /// Lists a page of closed auctions' ids, in order.
+    pub(crate) async fn closed_ids(
+        &self,
+        shard: ShardId,
+        after: Option<&AuctionId>,
+        limit: usize,
+    ) -> Result<Vec<AuctionId>, PortError> {
+        let request = self.request(pb::OverRequest {
+            shard: shard.0,
+            after: after.map_or_else(String::new, Into::into),
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
+        });
+        let reply = self.shards().over(request).await.map_err(|s| self.port_error(&s))?;
+        let ids = reply.into_inner().auctions.into_iter();
+        let ids = ids.map(|text| AuctionId::parse(&text).ok_or_else(|| self.malformed("no id")));
+        ids.collect()
+    }
+
+    /// Reads up to `limit` events with a sequence number above `after`.
+    pub(crate) async fn events(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<Arc<Event>>, PortError> {
+        let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+        let request = self.request(pb::EventsRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            after,
+            limit,
+        });
+        let reply = self.shards().events(request).await.map_err(|s| self.port_error(&s))?;
+        let events = reply
+            .into_inner()
+            .events
+            .into_iter()
+            .map(|e| Event::from_proto(e).map(Arc::new));
+        events.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
+    }
+
+    /// Subscribes to an auction's feed. The stream ends on a disconnect or a malformed item.
+    pub(crate) async fn follow(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        from: Option<FeedPosition>,
+    ) -> Result<BoxStream<'static, FeedItem>, PortError> {
+        let from = from.map(|p| pb::Position {
+            epoch: p.epoch,
+            offset: p.offset,
+        });
+        let request = pb::FollowRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            from,
+        };
+        let mut client = self.shards();
+        let opening = tokio::time::timeout(self.limits.deadline, client.follow(request));
+        let stream = opening
+            .await
+            .map_err(|_| PortError::Unreachable(self.node.0))?
+            .map_err(|s| self.port_error(&s))?;
+        let items = stream
+            .into_inner()
+            .map(|item| convert::decode_feed_item(item.ok()?).ok());
+        Ok(items
+            .take_while(|i| std::future::ready(i.is_some()))
+            .filter_map(std::future::ready)
+            .boxed())
+    }
+
+    /// Executes an account command.
+    pub(crate) async fn account_command(
+        &self,
+        shard: ShardId,
+        account: &Id,
+        action: AccountOp,
+    ) -> Result<AccountResult, PortError> {
+        let command = AccountCommand {
+            account: account.clone(),
+            // The leader assigns the timestamp.
+            now_ms: 0,
+            op: action,
+        };
+        let request = self.request(pb::PersonRequest {
+            shard: shard.0,
+            ask: Some(command.to_proto()),
+        });
+        let reply = self.shards().person(request).await.map_err(|s| self.port_error(&s))?;
+        convert::decode_account_result(reply.into_inner()).map_err(|e| self.malformed(e))
+    }
+
+    /// Applies the command `ask`, if any, and returns the auction's order.
+    pub(crate) async fn order_command(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, PortError> {
+        let request = self.request(pb::DealRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            ask: command.map(|command| command.to_proto()),
+        });
+        let reply = self.shards().deal(request).await.map_err(|s| self.port_error(&s))?;
+        convert::decode_order_result(reply.into_inner()).map_err(|e| self.malformed(e))
+    }
+
+    /// Applies the command `ask`, if any, and returns the auction's item media.
+    pub(crate) async fn media_command(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<item_media::MediaCommand>,
+    ) -> Result<item_media::MediaResult, PortError> {
+        let request = self.request(pb::GoodsRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            ask: command.map(|command| command.to_proto()),
+        });
+        let reply = self.shards().goods(request).await.map_err(|s| self.port_error(&s))?;
+        convert::decode_media_result(reply.into_inner()).map_err(|e| self.malformed(e))
+    }
+
+    /// Queries the media processing jobs in the shards that the peer leads.
+    pub(crate) async fn jobs(
+        &self,
+        query: &item_media::JobFilter,
+        limit: usize,
+    ) -> Result<Vec<item_media::MediaJob>, PortError> {
+        let request = self.request(convert::encode_job_query(query, limit));
+        let reply = self.shards().jobs(request).await.map_err(|s| self.port_error(&s))?;
+        convert::decode_jobs(reply.into_inner()).map_err(|e| self.malformed(e))
+    }
+
+    /// Posts a chat message.
+    pub(crate) async fn post_chat(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        line: ChatMessage,
+    ) -> Result<ChatMessage, PortError> {
+        let line = Some(convert::encode_chat_message(line));
+        let request = self.request(pb::SayRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            line,
+        });
+        let reply = ChatsClient::new(self.channel.clone())
+            .say(request)
+            .await
+            .map_err(|s| self.port_error(&s))?;
+        convert::decode_chat_message(reply.into_inner()).map_err(|e| self.malformed(e))
+    }
+
+    /// Reports this edge's viewers and reactions, and returns the presence at the other edges.
+    pub(crate) async fn report_presence(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        report: PresenceReport,
+    ) -> Result<RemotePresence, PortError> {
+        let request = self.request(pb::ReactRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            felt: Some(convert::encode_reactions(report.reactions)),
+            edge: report.edge.0,
+            viewers: report.viewers,
+            came: report.unique_viewers.bytes().to_vec().into(),
+        });
+        let reply = ChatsClient::new(self.channel.clone()).react(request).await;
+        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
+        Ok(RemotePresence {
+            viewers: reply.viewers,
+            unique_viewers: HyperLogLog::from(&*reply.came),
+        })
+    }
+
+    /// Executes a chat moderation command.
+    pub(crate) async fn moderate(&self, shard: ShardId, order: ChatCommand) -> Result<ModerationResult, PortError> {
+        let request = self.request(pb::OrderRequest {
+            shard: shard.0,
+            order: Some(convert::encode_moderation(&order)),
+        });
+        let reply = ChatsClient::new(self.channel.clone()).order(request).await;
+        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
+        convert::decode_moderation_result(reply).map_err(|e| self.malformed(e))
+    }
+
+    /// Reads a page of chat or audit records from the peer's archive.
+    pub(crate) async fn archived_records(
+        &self,
+        list: &str,
+        after: Option<Cursor>,
+        limit: usize,
+    ) -> Result<Vec<Record>, PortError> {
+        let (after_ms, after_id) = after.unwrap_or_default();
+        let request = self.request(pb::NotesRequest {
+            list: list.to_owned(),
+            after_ms,
+            after_id,
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
+        });
+        let reply = ChatsClient::new(self.channel.clone()).notes(request).await;
+        let reply = reply.map_err(|s| self.port_error(&s))?;
+        Ok(convert::decode_records(list, reply.into_inner()))
+    }
+
+    /// Reads a page of each of these auction lists from the peer's archive.
+    pub(crate) async fn archived_lists(
+        &self,
+        lists: &[String],
+        after: Option<Cursor>,
+        limit: usize,
+    ) -> Result<Vec<Vec<ListEntry>>, PortError> {
+        let (after_ms, after_id) = after.unzip();
+        let request = self.request(pb::ListedRequest {
+            lists: lists.to_vec(),
+            after_ms,
+            after_id: after_id.unwrap_or_default(),
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
+        });
+        let reply = ChatsClient::new(self.channel.clone()).listed(request).await;
+        let reply = reply.map_err(|s| self.port_error(&s))?;
+        Ok(convert::decode_list_pages(reply.into_inner()))
+    }
+
+    /// Subscribes to an auction's chat.
+    pub(crate) async fn follow_chat(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: Option<(u64, u64)>,
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
+        let (chat_epoch, cseq) = after.unwrap_or_default();
+        let auction = auction.into();
+        let request = pb::ChatFollowRequest {
+            shard: shard.0,
+            auction,
+            resume: after.is_some(),
+            chat_epoch,
+            cseq,
+        };
+        let mut client = ChatsClient::new(self.channel.clone());
+        let opening = tokio::time::timeout(self.limits.deadline, client.follow(request));
+        let stream = opening
+            .await
+            .map_err(|_| PortError::Unreachable(self.node.0))?
+            .map_err(|s| self.port_error(&s))?;
+        let lines = stream
+            .into_inner()
+            .map(|line| convert::decode_chat_message(line.ok()?).ok());
+        Ok(lines
+            .take_while(|l| std::future::ready(l.is_some()))
+            .filter_map(std::future::ready)
+            .boxed())
+    }
+
+    /// Fetches the status of the peer's replicas, streams and clock.
+    pub(crate) async fn status(&self) -> Result<StatusReply, PortError> {
+        let request = self.request(StatusRequest::default());
+        let reply = ClusterClient::new(self.channel.clone())
+            .status(request)
+            .await
+            .map_err(|s| self.port_error(&s))?;
+        Ok(reply.into_inner())
+    }
+
+    /// `None` if the node does not respond, or runs a release without settings reports.
+    pub(crate) async fn settings(&self) -> Option<SettingsReport> {
+        let request = self.request(StatusRequest { settings_only: true });
+        let reply = ClusterClient::new(self.channel.clone())
+            .status(request)
+            .await
+            .ok()?
+            .into_inner();
+        reply.settings.filter(|_| reply.node == self.node.0)
+    }
+
+    /// Fetches the peer's own view of the cluster.
+    pub(crate) async fn overview(&self) -> Result<crate::admin::ClusterOverview, PortError> {
+        let request = self.request(proto::cluster::v1::OverviewRequest { own: true });
+        let reply = AdminClient::new(self.channel.clone()).overview(request).await;
+        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
+        crate::admin::decode_overview(reply).map_err(|e| self.malformed(e))
+    }
+
+    /// Kills the peer's process. Allowed only in demo mode.
+    pub(crate) async fn stop(&self) -> Result<(), PortError> {
+        let request = self.request(StopRequest { node: self.node.0 });
+        ClusterClient::new(self.channel.clone())
+            .stop(request)
+            .await
+            .map_err(|s| self.port_error(&s))?;
+        Ok(())
+    }
+
+    /// Pings for clock readings until the stream breaks. The pongs also serve as liveness heartbeats.
+    async fn ping(&self, clocks: &ClockEstimates) -> Result<(), Status> {
+        let (out, pings) = tokio::sync::mpsc::channel(1);
+        out.try_send(pb::Ping { n: 0 }).map_err(|_| Status::internal("full"))?;
+        let mut sent = clocks.local_us();
+        let mut client = self.shards();
+        let opening = tokio::time::timeout(self.limits.deadline, client.readings(ReceiverStream::new(pings)));
+        let mut pongs = opening
+            .await
+            .map_err(|_| Status::deadline_exceeded("opening"))??
+            .into_inner();
+        let mut n = 0;
+        loop {
+            let response = tokio::time::timeout(self.limits.deadline, pongs.message());
+            let pong = response.await.map_err(|_| Status::deadline_exceeded("pong"))??;
+            let Some(pong) = pong else { return Ok(()) };
+            let received = clocks.local_us();
+            if pong.n == n {
+                let readings: Vec<_> = pong.readings.iter().map(convert::decode_reading).collect();
+                clocks.record(self.node, &readings, sent, received);
+                // A quiesced peer responds less often, so it gets a longer liveness timeout.
+                let next = if readings.is_empty() {
+                    QUIESCED_PONG_DELAY
+                } else {
+                    PING_INTERVAL
+                };
+                let timeout_us = (CONNECT_TIMEOUT + PING_INTERVAL + next).as_micros() as u64;
+                self.alive_until.store(received + timeout_us, Ordering::Relaxed);
+                if !readings.is_empty() {
+                    metrics::clock_round_trip(received - sent);
+                }
+            }
+            // A quiesced peer delays its pong. Ping again at once, to get the first reading as soon as it wakes.
+            if Duration::from_micros(received - sent) < PING_INTERVAL {
+                tokio::time::sleep(PING_INTERVAL).await;
+            }
+            n += 1;
+            sent = clocks.local_us();
+            if out.send(pb::Ping { n }).await.is_err() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// The pool of clients for all other nodes.
+pub(crate) struct PeerPool {
+    me: NodeId,
+    limits: GrpcLimits,
+    dial: Connector,
+    clocks: Arc<ClockEstimates>,
+    peers: RwLock<HashMap<NodeId, (PeerClient, tokio::task::AbortHandle)>>,
+    map: watch::Receiver<Arc<ClusterMap>>,
+    // Serializes changes, so that two callers don't open two channels to one node.
+    changing: Mutex<()>,
+}
+
+impl PeerPool {
+    /// Creates the pool, and spawns a task that keeps it in sync with the cluster map.
+    pub(crate) fn start(
+        me: NodeId,
+        limits: GrpcLimits,
+        dial: Connector,
+        clocks: Arc<ClockEstimates>,
+        mut map: watch::Receiver<Arc<ClusterMap>>,
+    ) -> Arc<PeerPool> {
+        let peers = Arc::new(PeerPool {
+            me,
+            limits,
+            dial,
+            clocks,
+            peers: RwLock::default(),
+            map: map.clone(),
+            changing: Mutex::default(),
+        });
+        let weak = Arc::downgrade(&peers);
+        tokio::spawn(async move {
+            loop {
+                let newest = map.borrow_and_update().clone();
+                let Some(peers) = weak.upgrade() else { return };
+                peers.sync_with(&newest);
+                drop(peers);
+                if map.changed().await.is_err() {
+                    return;
+                }
+            }
+        });
+        peers
+    }
+
+    fn sync_with(&self, map: &ClusterMap) {
+        let _one = self.changing.lock();
+        let gone = |id: &NodeId, peer: &PeerClient| map.nodes.get(id).is_none_or(|n| n.grpc != peer.address);
+        self.peers.write().retain(|id, (peer, pinger)| {
+            let gone = gone(id, peer);
+            if gone {
+                pinger.abort();
+            }
+            !gone
+        });
+        for node in map.nodes.values().filter(|n| n.id != self.me) {
+            if self.peers.read().contains_key(&node.id) {
+                continue;
+            }
+            let Some(peer) = PeerClient::new(node, self.limits, &self.dial) else {
+                continue;
+            };
+            let pinger = tokio::spawn(ping_loop(peer.clone(), self.clocks.clone())).abort_handle();
+            self.peers.write().insert(node.id, (peer, pinger));
+        }
+    }
+
+    /// Returns the client for `node`.
+    pub(crate) fn get(&self, node: NodeId) -> Result<PeerClient, PortError> {
+        if let Some((peer, _)) = self.peers.read().get(&node) {
+            return Ok(peer.clone());
+        }
+        // The caller may have seen a newer map than the background task has.
+        let map = self.map.borrow().clone();
+        self.sync_with(&map);
+        self.peers
+            .read()
+            .get(&node)
+            .map(|(peer, _)| peer.clone())
+            .ok_or(PortError::Unreachable(node.0))
+    }
+
+    /// Whether the node responded to a recent ping. This node always counts as alive.
+    pub(crate) fn is_alive(&self, node: NodeId) -> bool {
+        let now = self.clocks.local_us();
+        let until = self
+            .peers
+            .read()
+            .get(&node)
+            .map(|(peer, _)| peer.alive_until.load(Ordering::Relaxed));
+        node == self.me || until.is_some_and(|until| now <= until)
+    }
+}
+
+async fn ping_loop(peer: PeerClient, clocks: Arc<ClockEstimates>) {
+    loop {
+        if let Err(error) = peer.ping(&clocks).await {
+            tracing::debug!(node = peer.node.0, %error, "no clock readings from a node");
+        }
+        // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
+        let soon = clocks.local_us() + CONNECT_TIMEOUT.as_micros() as u64;
+        peer.alive_until.fetch_min(soon, Ordering::Relaxed);
+        tokio::time::sleep(PING_INTERVAL).await;
+    }
+}

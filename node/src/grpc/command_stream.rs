@@ -1,0 +1,181 @@
+//! Forwards commands to one peer, batched and pipelined over a single bidirectional gRPC stream.
+//!
+//! ```text
+//!   submit --Ask (bounded)--> writer --CommandBatch--> ~~~ stream ~~~> the peer
+//!      ^                        | waiting: correlation id -> caller
+//!      '------- Reply ------- reader <--ReplyBatch-- ~~~ stream ~~~
+//! ```
+//!
+//! Commands that queue up during a write go out together in the next batch, so a burst costs few frames. Each node pair
+//! has one bounded queue. When it is full, the caller gets `Busy` immediately (load shedding).
+//!
+//! If the stream breaks, all in-flight commands resolve to `Unknown`, because they may have been applied. The next
+//! command opens a new stream without backoff, since the edge's `routing` tries other nodes first.
+//!
+//! Retries and deadlines are up to the caller, which can drop the future of `submit`.
+
+use super::{GrpcLimits, convert, trace};
+use crate::metrics;
+use auction::{Command, Reply};
+use parking_lot::Mutex;
+use placement::ShardId;
+use proto::shard::v1::{CommandBatch, CommandFrame, ReplyBatch, shards_client::ShardsClient};
+use raft_store::codec::ProtoCodec as _;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
+use tonic::transport::Channel;
+
+/// Maximum commands per batch.
+const BATCH_MAX: usize = 128;
+/// Batches queued for the transport. The queue is short, so that waiting commands form larger batches.
+const BATCHES_MAX: usize = 4;
+/// The retry delay in a `Busy` reply.
+const RETRY_AFTER_MS: u32 = 10;
+
+struct PendingCommand {
+    frame: CommandFrame,
+    reply: oneshot::Sender<Reply>,
+}
+
+type InFlight = Arc<Mutex<HashMap<u64, oneshot::Sender<Reply>>>>;
+
+/// A cheaply cloneable handle to the command stream. The link's task ends when the last handle is dropped.
+#[derive(Clone)]
+pub(super) struct CommandStream {
+    queue: mpsc::Sender<PendingCommand>,
+}
+
+impl CommandStream {
+    /// Spawns a link over `channel`. The stream opens with the first command.
+    pub(super) fn spawn(channel: Channel, limits: GrpcLimits) -> CommandStream {
+        let (pending, queue) = mpsc::channel(limits.in_flight);
+        tokio::spawn(run(channel, queue, limits));
+        CommandStream { queue: pending }
+    }
+
+    /// Sends a command and waits for the reply, without a timeout.
+    pub(super) async fn submit(&self, shard: ShardId, epoch: u64, command: &Command) -> Reply {
+        let frame = CommandFrame {
+            correlation: 0,
+            shard: shard.0,
+            epoch,
+            command: Some(command.to_proto()),
+            traceparent: trace::current(),
+        };
+        let (reply, response) = oneshot::channel();
+        match self.queue.try_send(PendingCommand { frame, reply }) {
+            Ok(()) => response.await.unwrap_or(Reply::Unknown),
+            Err(mpsc::error::TrySendError::Full(_)) => {
+                metrics::remote_command_shed();
+                Reply::Busy {
+                    retry_after_ms: RETRY_AFTER_MS,
+                }
+            }
+            Err(mpsc::error::TrySendError::Closed(_)) => Reply::Unknown,
+        }
+    }
+}
+
+async fn run(channel: Channel, mut queue: mpsc::Receiver<PendingCommand>, limits: GrpcLimits) {
+    let mut next = 1;
+    let mut first = Vec::with_capacity(BATCH_MAX);
+    while queue.recv_many(&mut first, BATCH_MAX).await > 0 {
+        let client = ShardsClient::new(channel.clone())
+            .max_decoding_message_size(limits.message_max)
+            .max_encoding_message_size(limits.message_max);
+        let in_flight = InFlight::default();
+        if let Err(error) = run_stream(client, &mut queue, &mut first, &in_flight, &mut next, limits).await {
+            tracing::debug!(%error, lost = in_flight.lock().len(), "a command stream ended");
+        }
+        // Dropping the reply senders resolves their commands as `Unknown`.
+        in_flight.lock().clear();
+        first.clear();
+    }
+}
+
+/// Runs one stream until it ends: writes batches, and concurrently dispatches replies to their callers.
+async fn run_stream(
+    mut client: ShardsClient<Channel>,
+    queue: &mut mpsc::Receiver<PendingCommand>,
+    first: &mut Vec<PendingCommand>,
+    in_flight: &InFlight,
+    next: &mut u64,
+    limits: GrpcLimits,
+) -> Result<(), tonic::Status> {
+    let (out, batches) = mpsc::channel(BATCHES_MAX);
+    // Queue the first batch before opening the stream, because the response headers come only once it has started.
+    let _ = out.try_send(batch(first, in_flight, next));
+    let opening = tokio::time::timeout(limits.deadline, client.commands(ReceiverStream::new(batches)));
+    let replies = opening
+        .await
+        .map_err(|_| tonic::Status::deadline_exceeded("opening the stream"))??
+        .into_inner();
+    let reader = dispatch_replies(replies, in_flight.clone());
+    let writer = async {
+        let mut pending = Vec::with_capacity(BATCH_MAX);
+        while queue.recv_many(&mut pending, BATCH_MAX).await > 0 {
+            fill_batch(queue, &mut pending).await;
+            if in_flight.lock().len() >= limits.in_flight {
+                // Purge the entries of cancelled callers, so that they do not count against the limit.
+                in_flight.lock().retain(|_, reply| !reply.is_closed());
+                if in_flight.lock().len() >= limits.in_flight {
+                    reject_as_busy(&mut pending);
+                    continue;
+                }
+            }
+            if out.send(batch(&mut pending, in_flight, next)).await.is_err() {
+                break;
+            }
+        }
+    };
+    tokio::select! { ended = reader => ended, () = writer => Ok(()) }
+}
+
+/// Yields once, so that tasks that are already runnable can add their commands to this batch. This saves frames and
+/// writes under load, and costs nothing on an idle node.
+async fn fill_batch(queue: &mut mpsc::Receiver<PendingCommand>, pending: &mut Vec<PendingCommand>) {
+    tokio::task::yield_now().await;
+    while pending.len() < BATCH_MAX
+        && let Ok(queued) = queue.try_recv()
+    {
+        pending.push(queued);
+    }
+}
+
+fn reject_as_busy(pending: &mut Vec<PendingCommand>) {
+    for queued in pending.drain(..) {
+        metrics::remote_command_shed();
+        let _ = queued.reply.send(Reply::Busy {
+            retry_after_ms: RETRY_AFTER_MS,
+        });
+    }
+}
+
+fn batch(pending: &mut Vec<PendingCommand>, in_flight: &InFlight, next: &mut u64) -> CommandBatch {
+    let mut in_flight = in_flight.lock();
+    let mut commands = Vec::with_capacity(pending.len());
+    for mut queued in pending.drain(..) {
+        queued.frame.correlation = *next;
+        *next += 1;
+        in_flight.insert(queued.frame.correlation, queued.reply);
+        commands.push(queued.frame);
+    }
+    metrics::remote_commands(commands.len());
+    CommandBatch { commands }
+}
+
+async fn dispatch_replies(mut replies: Streaming<ReplyBatch>, in_flight: InFlight) -> Result<(), tonic::Status> {
+    while let Some(batch) = replies.message().await? {
+        let mut in_flight = in_flight.lock();
+        for frame in batch.replies {
+            if let Some(caller) = in_flight.remove(&frame.correlation) {
+                // The caller may have been cancelled.
+                let _ = caller.send(convert::decode_reply(frame));
+            }
+        }
+    }
+    Ok(())
+}

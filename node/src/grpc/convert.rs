@@ -1,0 +1,458 @@
+//! Conversions between `shard/v1` protobuf messages and domain types. Decoding validates its input: a malformed message
+//! from a peer fails that call and never panics.
+
+use super::backend::ClockReading;
+use archive::{ListEntry, Record};
+use auction::{
+    AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict,
+    account::{Account, AccountError, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{Order, OrderResult},
+};
+use placement::ShardId;
+use proto::shard::v1 as pb;
+use raft_store::codec::{DecodeError, ProtoCodec as _, decode_actor};
+use router::ports::{ChatCommand, ChatEvent, ChatMessage, ReactionCounts};
+use std::sync::Arc;
+
+/// Encodes the reply to a command.
+pub(super) fn encode_reply(correlation: u64, reply: &Reply) -> pb::ReplyFrame {
+    use pb::reply_frame::Reply as Pb;
+    let reply = match reply {
+        Reply::Verdict(verdict) => Pb::Verdict(verdict.to_proto()),
+        Reply::NotLeader { hint, term } => Pb::NotLeader(pb::NotLeader {
+            hint: *hint,
+            term: *term,
+        }),
+        Reply::WrongEpoch { epoch } => Pb::WrongEpoch(pb::WrongEpoch { epoch: *epoch }),
+        Reply::Busy { retry_after_ms } => Pb::Busy(pb::Busy {
+            retry_after_ms: *retry_after_ms,
+        }),
+        Reply::DiskFull { retry_after_ms } => Pb::NoRoom(pb::NoRoom {
+            retry_after_ms: *retry_after_ms,
+        }),
+        Reply::NotExecuted => Pb::NotJudged(pb::NotJudged {}),
+        Reply::Unknown => Pb::Unknown(pb::Unknown {}),
+    };
+    pb::ReplyFrame {
+        correlation,
+        reply: Some(reply),
+    }
+}
+
+/// Decodes the reply to a command. A malformed one becomes `Reply::Unknown`.
+pub(super) fn decode_reply(frame: pb::ReplyFrame) -> Reply {
+    use pb::reply_frame::Reply as Pb;
+    match frame.reply {
+        Some(Pb::Verdict(verdict)) => Verdict::from_proto(verdict).map_or_else(
+            |error| {
+                tracing::error!(%error, "a peer sent a verdict that can't be read");
+                Reply::Unknown
+            },
+            Reply::Verdict,
+        ),
+        Some(Pb::NotLeader(n)) => Reply::NotLeader {
+            hint: n.hint,
+            term: n.term,
+        },
+        Some(Pb::WrongEpoch(w)) => Reply::WrongEpoch { epoch: w.epoch },
+        Some(Pb::Busy(b)) => Reply::Busy {
+            retry_after_ms: b.retry_after_ms,
+        },
+        Some(Pb::NoRoom(n)) => Reply::DiskFull {
+            retry_after_ms: n.retry_after_ms,
+        },
+        Some(Pb::NotJudged(_)) => Reply::NotExecuted,
+        Some(Pb::Unknown(_)) | None => Reply::Unknown,
+    }
+}
+
+/// Encodes the result of an account command.
+pub(super) fn encode_account_result(result: &AccountResult) -> pb::PersonReply {
+    use pb::person_reply::Told as Pb;
+    let result = match result {
+        Ok(person) => Pb::Person(person.to_proto()),
+        Err(refusal) => Pb::Refusal(*refusal as u32),
+    };
+    pb::PersonReply { told: Some(result) }
+}
+
+/// Decodes the result of an account command.
+pub(super) fn decode_account_result(reply: pb::PersonReply) -> Result<AccountResult, DecodeError> {
+    use pb::person_reply::Told as Pb;
+    match reply.told.ok_or(DecodeError::Missing("told"))? {
+        Pb::Person(person) => Ok(Ok(Arc::new(Account::from_proto(person)?))),
+        Pb::Refusal(number) => {
+            let refusal = AccountError::ALL.into_iter().find(|refusal| *refusal as u32 == number);
+            refusal.map(Err).ok_or(DecodeError::Invalid("refusal"))
+        }
+    }
+}
+
+/// Encodes an order's state, or the reason for a rejection.
+pub(super) fn encode_order_result(auction: &AuctionId, result: &OrderResult) -> pb::DealReply {
+    match result {
+        Ok(order) => pb::DealReply {
+            refusal: 0,
+            order: Some((auction.clone(), (**order).clone()).to_proto()),
+        },
+        Err(reason) => pb::DealReply {
+            refusal: u32::from(reason.number()),
+            order: None,
+        },
+    }
+}
+
+/// Decodes an order's state, or the reason for a rejection.
+pub(super) fn decode_order_result(reply: pb::DealReply) -> Result<OrderResult, DecodeError> {
+    if let Some(order) = reply.order {
+        return Ok(Ok(Arc::new(<(AuctionId, Order)>::from_proto(order)?.1)));
+    }
+    decode_reason(reply.refusal).map(Err)
+}
+
+fn decode_reason(number: u32) -> Result<Reason, DecodeError> {
+    let reason = u16::try_from(number).ok().and_then(Reason::from_number);
+    reason.ok_or(DecodeError::Invalid("refusal"))
+}
+
+/// Encodes a feed item.
+pub(super) fn encode_feed_item(item: &FeedItem) -> pb::FeedItem {
+    use pb::feed_item::Item;
+    let item = match item {
+        FeedItem::Snapshot { position, view } => {
+            let position = Some(pb::Position {
+                epoch: position.epoch,
+                offset: position.offset,
+            });
+            Item::Snapshot(pb::Snapshot {
+                position,
+                view: Some(view.to_proto()),
+            })
+        }
+        FeedItem::Event(event) => Item::Event(event.to_proto()),
+        FeedItem::Changed(view) => Item::Changed(view.to_proto()),
+    };
+    pb::FeedItem { item: Some(item) }
+}
+
+/// Decodes a feed item.
+pub(super) fn decode_feed_item(frame: pb::FeedItem) -> Result<FeedItem, DecodeError> {
+    use pb::feed_item::Item;
+    Ok(match frame.item.ok_or(DecodeError::Missing("item"))? {
+        Item::Snapshot(snapshot) => {
+            let position = snapshot.position.ok_or(DecodeError::Missing("snapshot.position"))?;
+            FeedItem::Snapshot {
+                position: FeedPosition {
+                    epoch: position.epoch,
+                    offset: position.offset,
+                },
+                view: Box::new(decode_view(snapshot.view)?),
+            }
+        }
+        Item::Event(event) => FeedItem::Event(Arc::new(Event::from_proto(event)?)),
+        Item::Changed(view) => FeedItem::Changed(Box::new(AuctionView::from_proto(view)?)),
+    })
+}
+
+/// Decodes a required auction view.
+pub(super) fn decode_view(view: Option<proto::log::v1::View>) -> Result<AuctionView, DecodeError> {
+    AuctionView::from_proto(view.ok_or(DecodeError::Missing("view"))?)
+}
+
+/// Encodes a clock reading.
+pub(super) fn encode_reading(reading: &ClockReading) -> pb::Reading {
+    pb::Reading {
+        shard: reading.shard.0,
+        term: reading.epoch.term,
+        turn: reading.epoch.sub_epoch,
+        now: reading.now.0,
+        top: reading.last_applied.0,
+        timers: reading.has_timers,
+        drains: reading.admission_credit,
+    }
+}
+
+/// Decodes a clock reading.
+pub(super) fn decode_reading(frame: &pb::Reading) -> ClockReading {
+    ClockReading {
+        shard: ShardId(frame.shard),
+        epoch: LeaderEpoch {
+            term: frame.term,
+            sub_epoch: frame.turn,
+        },
+        now: ShardTime(frame.now),
+        last_applied: ShardTime(frame.top),
+        has_timers: frame.timers,
+        admission_credit: frame.drains,
+    }
+}
+
+/// Encodes a chat moderation command.
+pub(super) fn encode_moderation(order: &ChatCommand) -> pb::order_request::Order {
+    use pb::order_request::{Announce, Order as Pb, TakeBack};
+    match order {
+        ChatCommand::Settings(command) => Pb::House(command.to_proto()),
+        ChatCommand::Delete {
+            auction,
+            actor,
+            position: place,
+        } => Pb::TakeBack(TakeBack {
+            auction: auction.into(),
+            actor: (&actor.id).into(),
+            rights: u32::from(actor.rights.0),
+            chat_epoch: place.0,
+            cseq: place.1,
+        }),
+        ChatCommand::Announce { auction, actor, line } => Pb::Announce(Announce {
+            auction: auction.into(),
+            actor: (&actor.id).into(),
+            rights: u32::from(actor.rights.0),
+            line: Some(encode_chat_message(line.clone())),
+        }),
+    }
+}
+
+/// Decodes a chat moderation command.
+pub(super) fn decode_moderation(order: Option<pb::order_request::Order>) -> Result<ChatCommand, DecodeError> {
+    use pb::order_request::Order as Pb;
+    let order = order.ok_or(DecodeError::Missing("order"))?;
+    Ok(match order {
+        Pb::House(command) => ChatCommand::Settings(moderation::ModerationCommand::from_proto(command)?),
+        Pb::TakeBack(delete) => ChatCommand::Delete {
+            auction: Id::parse(&delete.auction).ok_or(DecodeError::Invalid("auction"))?,
+            actor: decode_actor(&delete.actor, delete.rights)?,
+            position: (delete.chat_epoch, delete.cseq),
+        },
+        Pb::Announce(announcement) => ChatCommand::Announce {
+            auction: Id::parse(&announcement.auction).ok_or(DecodeError::Invalid("auction"))?,
+            actor: decode_actor(&announcement.actor, announcement.rights)?,
+            line: decode_chat_message(announcement.line.ok_or(DecodeError::Missing("line"))?)?,
+        },
+    })
+}
+
+/// Encodes a room's moderation settings, or the reason for a rejection.
+pub(super) fn encode_moderation_result(auction: &AuctionId, result: &ModerationResult) -> pb::OrderReply {
+    match result {
+        Ok(settings) => pb::OrderReply {
+            refusal: 0,
+            house: Some((auction.clone(), (**settings).clone()).to_proto()),
+        },
+        Err(reason) => pb::OrderReply {
+            refusal: u32::from(reason.number()),
+            house: None,
+        },
+    }
+}
+
+/// Decodes a room's moderation settings, or the reason for a rejection.
+pub(super) fn decode_moderation_result(reply: pb::OrderReply) -> Result<ModerationResult, DecodeError> {
+    if let Some(settings) = reply.house {
+        return Ok(Ok(Arc::new(<(AuctionId, ChatModeration)>::from_proto(settings)?.1)));
+    }
+    decode_reason(reply.refusal).map(Err)
+}
+
+/// Encodes an auction's item media, or the reason for a rejection.
+pub(super) fn encode_media_result(result: &item_media::MediaResult) -> pb::GoodsReply {
+    match result {
+        Ok(goods) => pb::GoodsReply {
+            refusal: 0,
+            goods: goods.iter().map(|item| item.to_proto()).collect(),
+        },
+        Err(reason) => pb::GoodsReply {
+            refusal: u32::from(reason.number()),
+            goods: Vec::new(),
+        },
+    }
+}
+
+/// Decodes an auction's item media, or the reason for a rejection.
+pub(super) fn decode_media_result(reply: pb::GoodsReply) -> Result<item_media::MediaResult, DecodeError> {
+    if reply.refusal != 0 {
+        return decode_reason(reply.refusal).map(Err);
+    }
+    let goods = reply.goods.into_iter().map(item_media::ItemMedia::from_proto);
+    Ok(Ok(Arc::new(goods.collect::<Result<_, _>>()?)))
+}
+
+/// Encodes a query for media processing jobs.
+pub(super) fn encode_job_query(query: &JobFilter, limit: usize) -> pb::JobsRequest {
+    use pb::jobs_request::{Place, Sought as Pb};
+    let query = match query {
+        JobFilter::Claimable => None,
+        JobFilter::ClaimableOn(node) => Some(Pb::FreeAt(*node)),
+        JobFilter::UnfinishedAfter(after) => {
+            let place = |(since_ms, id): &(u64, Id)| Place {
+                since_ms: *since_ms,
+                id: id.into(),
+            };
+            Some(Pb::Behind(after.as_ref().map(place).unwrap_or_default()))
+        }
+    };
+    pb::JobsRequest {
+        sought: query,
+        limit: u32::try_from(limit).unwrap_or(u32::MAX),
+    }
+}
+
+/// Decodes a query for media processing jobs.
+pub(super) fn decode_job_query(request: pb::JobsRequest) -> Result<JobFilter, DecodeError> {
+    use pb::jobs_request::Sought as Pb;
+    Ok(match request.sought {
+        None => JobFilter::Claimable,
+        Some(Pb::FreeAt(node)) => JobFilter::ClaimableOn(node),
+        Some(Pb::Behind(place)) if place.id.is_empty() => JobFilter::UnfinishedAfter(None),
+        Some(Pb::Behind(place)) => {
+            let id = Id::parse(&place.id).ok_or(DecodeError::Invalid("behind.id"))?;
+            JobFilter::UnfinishedAfter(Some((place.since_ms, id)))
+        }
+    })
+}
+
+/// Encodes media processing jobs.
+pub(super) fn encode_jobs(jobs: &[MediaJob]) -> pb::JobsReply {
+    let job = |job: &MediaJob| pb::jobs_reply::Job {
+        auction: (&job.auction).into(),
+        seller: (&job.seller).into(),
+        good: Some(job.media.to_proto()),
+    };
+    pb::JobsReply {
+        jobs: jobs.iter().map(job).collect(),
+    }
+}
+
+/// Decodes media processing jobs.
+pub(super) fn decode_jobs(reply: pb::JobsReply) -> Result<Vec<MediaJob>, DecodeError> {
+    let job = |job: pb::jobs_reply::Job| -> Result<MediaJob, DecodeError> {
+        Ok(MediaJob {
+            auction: Id::parse(&job.auction).ok_or(DecodeError::Invalid("job.auction"))?,
+            seller: Id::parse(&job.seller).ok_or(DecodeError::Invalid("job.seller"))?,
+            media: item_media::ItemMedia::from_proto(job.good.ok_or(DecodeError::Missing("job.good"))?)?,
+        })
+    };
+    reply.jobs.into_iter().map(job).collect()
+}
+
+/// Decodes reaction counts, dropping the kinds that this build does not know.
+pub(super) fn decode_reactions(reactions: &pb::Felt) -> ReactionCounts {
+    std::array::from_fn(|kind| reactions.counts.get(kind).copied().unwrap_or(0))
+}
+
+/// Encodes reaction counts.
+pub(super) fn encode_reactions(reactions: ReactionCounts) -> pb::Felt {
+    pb::Felt {
+        counts: reactions.to_vec(),
+    }
+}
+
+/// Encodes the archived records of one list.
+pub(super) fn encode_records(records: Vec<Record>) -> pb::NotesReply {
+    let record = |record: Record| pb::Note {
+        at_ms: record.at_ms,
+        id: record.id,
+        order: record.order,
+        body: record.body,
+    };
+    pb::NotesReply {
+        notes: records.into_iter().map(record).collect(),
+    }
+}
+
+/// Decodes the archived records of `list`.
+pub(super) fn decode_records(list: &str, reply: pb::NotesReply) -> Vec<Record> {
+    let record = |record: pb::Note| Record {
+        list: list.to_owned(),
+        at_ms: record.at_ms,
+        id: record.id,
+        order: record.order,
+        body: record.body,
+    };
+    reply.notes.into_iter().map(record).collect()
+}
+
+/// Encodes pages of archived auction lists.
+pub(super) fn encode_list_pages(pages: Vec<Vec<ListEntry>>) -> pb::ListedReply {
+    let row = |entry: ListEntry| pb::listed_reply::Row {
+        at_ms: entry.at_ms,
+        auction: String::from(&*entry.auction),
+        told: String::from(&*entry.search_fields),
+    };
+    let list = |rows: Vec<ListEntry>| pb::listed_reply::List {
+        rows: rows.into_iter().map(row).collect(),
+    };
+    pb::ListedReply {
+        lists: pages.into_iter().map(list).collect(),
+    }
+}
+
+/// Decodes pages of archived auction lists.
+pub(super) fn decode_list_pages(reply: pb::ListedReply) -> Vec<Vec<ListEntry>> {
+    let entry = |row: pb::listed_reply::Row| ListEntry {
+        at_ms: row.at_ms,
+        auction: row.auction.into(),
+        search_fields: row.told.into(),
+    };
+    let list = |list: pb::listed_reply::List| list.rows.into_iter().map(entry).collect();
+    reply.lists.into_iter().map(list).collect()
+}
+
+/// Encodes a chat message.
+pub(super) fn encode_chat_message(line: ChatMessage) -> pb::Line {
+    use pb::line::Act;
+    let gone_epoch = match line.event {
+        Some(ChatEvent::Deleted((epoch, _))) => epoch,
+        _ => 0,
+    };
+    let act = line.event.map(|act| match act {
+        ChatEvent::Deleted((_, cseq)) => Act::Gone(cseq),
+        // The auction id is a placeholder, because the subscriber knows which room it follows.
+        ChatEvent::Settings(settings) => Act::House((settings.seller.clone(), (*settings).clone()).to_proto()),
+        ChatEvent::Reactions(reactions) => Act::Felt(encode_reactions(reactions)),
+    });
+    pb::Line {
+        chat_epoch: line.chat_epoch,
+        cseq: line.cseq,
+        from: String::from(&line.from),
+        name: line.name,
+        id: String::from(&line.id),
+        text: line.text,
+        act,
+        loud: line.is_announcement,
+        gone_epoch,
+        at_ms: line.at_ms,
+    }
+}
+
+/// Decodes a chat message.
+pub(super) fn decode_chat_message(frame: pb::Line) -> Result<ChatMessage, DecodeError> {
+    use pb::line::Act;
+    let act = match frame.act {
+        None => None,
+        Some(Act::Gone(cseq)) => {
+            let epoch = if frame.gone_epoch == 0 {
+                frame.chat_epoch
+            } else {
+                frame.gone_epoch
+            };
+            Some(ChatEvent::Deleted((epoch, cseq)))
+        }
+        Some(Act::House(settings)) => Some(ChatEvent::Settings(Arc::new(
+            <(AuctionId, ChatModeration)>::from_proto(settings)?.1,
+        ))),
+        Some(Act::Felt(reactions)) => Some(ChatEvent::Reactions(decode_reactions(&reactions))),
+    };
+    Ok(ChatMessage {
+        chat_epoch: frame.chat_epoch,
+        cseq: frame.cseq,
+        from: Id::parse(&frame.from).ok_or(DecodeError::Invalid("line.from"))?,
+        name: frame.name,
+        id: Id::parse(&frame.id).ok_or(DecodeError::Invalid("line.id"))?,
+        text: frame.text,
+        event: act,
+        is_announcement: frame.loud,
+        at_ms: frame.at_ms,
+    })
+}

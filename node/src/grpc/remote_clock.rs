@@ -1,0 +1,300 @@
+//! Estimates each shard leader's clock from ping round trips (Cristian's algorithm).
+//!
+//! ```text
+//!   this node:  t0 ---- ping ---->            t1
+//!   leader:               `now`  ---- pong --->      `now` was read at some time between t0 and t1
+//! ```
+//!
+//! A reading is assigned to the midpoint of its round trip, with half the RTT as its error. Within one leader epoch the
+//! sample with the lowest RTT is used, until a newer one contradicts it. That happens after a clock stall: the clock
+//! then lags behind the prediction, and the newest sample replaces the old one.
+//!
+//! The estimate is extrapolated for at most `hold` after the last pong, and then reported as stalled (`held`). A silent
+//! leader's clock may have stalled, and viewers must not be shown less time than they have.
+//!
+//! The local time is passed in as an argument, in microseconds, which keeps the logic deterministic.
+
+use super::backend::ClockReading;
+use auction::{LeaderEpoch, ShardTime};
+use parking_lot::Mutex;
+use placement::{NodeId, ShardId};
+use router::ports::ClockEstimate;
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+/// The estimate of one shard's remote clock. All times are in microseconds.
+#[derive(Clone, Copy, Debug)]
+struct RemoteClock {
+    node: NodeId,
+    epoch: LeaderEpoch,
+    /// The local time at the midpoint of the best sample. `now` is that sample's reading.
+    sampled_at: u64,
+    sample_reading: u64,
+    /// Half the best sample's RTT.
+    half_rtt: u64,
+    /// The local time of the latest pong. `last` is its reading.
+    last_pong_at: u64,
+    last_reading: u64,
+    /// The clock is stalled: the latest reading equals the previous one.
+    is_stalled: bool,
+    /// The admission credit that the leader reported.
+    admission_credit: u32,
+}
+
+impl RemoteClock {
+    fn predict(&self, t: u64) -> u64 {
+        if t >= self.sampled_at {
+            self.sample_reading + (t - self.sampled_at)
+        } else {
+            self.sample_reading.saturating_sub(self.sampled_at - t)
+        }
+    }
+
+    /// Adds a reading `now` taken during `sent..=received`. Returns whether it is a discontinuity: it contradicts the
+    /// prediction, or the clock has stalled or resumed.
+    fn add_sample(&mut self, now: u64, sent: u64, received: u64) -> bool {
+        // Readings are truncated to milliseconds, so allow one more.
+        let slack = self.half_rtt + 1_000;
+        let agrees = now + slack >= self.predict(sent) && now <= self.predict(received) + slack;
+        let err = (received - sent) / 2;
+        // Age out the best sample, because clock rates drift and network paths change.
+        let age_bonus = sent.saturating_sub(self.sampled_at) / 2_000;
+        if !agrees || err <= self.half_rtt + age_bonus {
+            (self.sampled_at, self.sample_reading, self.half_rtt) = (sent + err, now, err);
+        }
+        let is_stalled = now == self.last_reading && received.saturating_sub(self.last_pong_at) > 20_000;
+        let changed = !agrees || is_stalled != self.is_stalled;
+        self.is_stalled = is_stalled;
+        (self.last_pong_at, self.last_reading) = (received, now);
+        changed
+    }
+
+    fn estimate(&self, t: u64, stale_after: u64) -> ClockEstimate {
+        let stale = t.saturating_sub(self.last_pong_at) > stale_after;
+        let now = if self.is_stalled || stale {
+            self.last_reading
+        } else {
+            self.predict(t).max(self.last_reading)
+        };
+        ClockEstimate {
+            now: ShardTime(now / 1_000),
+            err_ms: (self.half_rtt.div_ceil(1_000)) as u32,
+            stalled: stale || self.is_stalled,
+            // Rounded up to just after the time at which silence counts as a stall.
+            stalls_in_ms: (!stale && !self.is_stalled)
+                .then(|| ((self.last_pong_at + stale_after).saturating_sub(t) / 1_000) as u32 + 1),
+        }
+    }
+}
+
+/// This node's estimates of all shard clocks. One mutex suffices, because it guards only a little arithmetic.
+pub(crate) struct ClockEstimates {
+    started: Instant,
+    stale_after: u64,
+    by_shard: Mutex<HashMap<ShardId, RemoteClock>>,
+    /// Counts clock discontinuities across all shards.
+    changes: watch::Sender<u64>,
+}
+
+impl ClockEstimates {
+    /// Creates an empty set of estimates. One that gets no reading for `hold` counts as stalled.
+    pub(crate) fn new(stale_after: Duration) -> ClockEstimates {
+        ClockEstimates {
+            started: Instant::now(),
+            stale_after: stale_after.as_micros() as u64,
+            by_shard: Mutex::default(),
+            changes: watch::Sender::new(0),
+        }
+    }
+
+    /// Subscribes to discontinuities in any shard's clock.
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
+    /// Notifies subscribers that a local replica saw a leader change, before the new leader's first reading.
+    pub(crate) fn notify_leader_change(&self) {
+        self.changes.send_modify(|n| *n = n.wrapping_add(1));
+    }
+
+    /// Local monotonic time in microseconds.
+    pub(crate) fn local_us(&self) -> u64 {
+        self.started.elapsed().as_micros() as u64
+    }
+
+    /// Records readings that `node` took between the local times `sent` and `received`. A quiesced node has none.
+    pub(crate) fn record(&self, node: NodeId, readings: &[ClockReading], sent: u64, received: u64) {
+        let mut changed = false;
+        let mut by_shard = self.by_shard.lock();
+        if readings.is_empty() {
+            // Reset the admission credit, because a value left by an old overload understates the node's capacity.
+            let of_node = by_shard.values_mut().filter(|f| f.node == node);
+            of_node.for_each(|f| f.admission_credit = 0);
+        }
+        for reading in readings {
+            let (now, err) = (reading.now.0 * 1_000, (received - sent) / 2);
+            match by_shard.get_mut(&reading.shard) {
+                // Ignore a reading from an older epoch: it comes from a deposed leader.
+                Some(old) if old.epoch > reading.epoch => {}
+                Some(old) if old.epoch == reading.epoch => {
+                    changed |= old.add_sample(now, sent, received);
+                    old.admission_credit = reading.admission_credit;
+                }
+                _ => {
+                    let fresh = RemoteClock {
+                        node,
+                        epoch: reading.epoch,
+                        sampled_at: sent + err,
+                        sample_reading: now,
+                        half_rtt: err,
+                        last_pong_at: received,
+                        last_reading: now,
+                        is_stalled: false,
+                        admission_credit: reading.admission_credit,
+                    };
+                    by_shard.insert(reading.shard, fresh);
+                    changed = true;
+                }
+            }
+        }
+        drop(by_shard);
+        if changed {
+            self.changes.send_modify(|n| *n = n.wrapping_add(1));
+        }
+    }
+
+    /// Estimates a shard's clock at the local time `t`.
+    pub(crate) fn estimate(&self, shard: ShardId, t: u64) -> Option<ClockEstimate> {
+        self.by_shard
+            .lock()
+            .get(&shard)
+            .map(|f| f.estimate(t, self.stale_after))
+    }
+
+    /// The shard's admission credit: how many commands its leader can drain in `lanes.lane_ms`.
+    pub(crate) fn admission_credit(&self, shard: ShardId) -> Option<u32> {
+        let by_shard = self.by_shard.lock();
+        by_shard
+            .get(&shard)
+            .map(|f| f.admission_credit)
+            .filter(|drains| *drains > 0)
+    }
+
+    /// The leader and term of the shard's latest reading, or `None` if that is older than `hold`.
+    pub(crate) fn leader(&self, shard: ShardId, t: u64) -> Option<(NodeId, u64)> {
+        let by_shard = self.by_shard.lock();
+        by_shard
+            .get(&shard)
+            .filter(|f| t.saturating_sub(f.last_pong_at) <= self.stale_after)
+            .map(|f| (f.node, f.epoch.term))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    /// Feeds (sent, received, reading) samples in ms, and expects (time, error, stalled) at `ask`.
+    fn check(samples: &[(u64, u64, u64)], at_ms: u64, expect: (u64, u32, bool)) {
+        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        for (sent, received, now) in samples {
+            clocks.record(NodeId(2), &[reading(1, *now)], sent * 1_000, received * 1_000);
+        }
+        let read = clocks.estimate(ShardId(1), at_ms * 1_000).unwrap();
+        assert_eq!(
+            (read.now.0, read.err_ms, read.stalled),
+            expect,
+            "{samples:?} at {at_ms}"
+        );
+    }
+
+    fn reading(term: u64, now: u64) -> ClockReading {
+        let office = LeaderEpoch { term, sub_epoch: 0 };
+        ClockReading {
+            shard: ShardId(1),
+            epoch: office,
+            now: ShardTime(now),
+            last_applied: ShardTime(now),
+            has_timers: true,
+            admission_credit: 400,
+        }
+    }
+
+    #[test]
+    fn the_lowest_rtt_sample_wins_until_it_is_contradicted() {
+        check(&[(0, 10, 1_000)], 15, (1_010, 5, false));
+        // A consistent sample with a higher RTT changes nothing.
+        check(&[(0, 10, 1_000), (100, 160, 1_140)], 160, (1_155, 5, false));
+        // One with a lower RTT replaces the estimate.
+        check(&[(0, 60, 1_000), (100, 104, 1_102)], 104, (1_104, 2, false));
+        // The clock stalled in between, so the newest sample wins.
+        check(&[(0, 10, 1_000), (100, 160, 1_020)], 160, (1_050, 30, false));
+        // A stalled clock is not extrapolated.
+        check(&[(0, 10, 1_000), (100, 110, 1_000)], 150, (1_000, 5, true));
+        // A silent leader counts as stalled at its last reading.
+        check(&[(0, 10, 1_000)], 211, (1_000, 5, true));
+    }
+
+    /// Like `check`, but expects the number of discontinuities and the time until silence counts as a stall.
+    fn check_changes(samples: &[(u64, u64, u64)], at_ms: u64, expect: (u64, Option<u32>)) {
+        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        for (sent, received, now) in samples {
+            clocks.record(NodeId(2), &[reading(1, *now)], sent * 1_000, received * 1_000);
+        }
+        let read = clocks.estimate(ShardId(1), at_ms * 1_000).unwrap();
+        assert_eq!(
+            (*clocks.changes().borrow(), read.stalls_in_ms),
+            expect,
+            "{samples:?} at {at_ms}"
+        );
+    }
+
+    #[test]
+    fn only_discontinuities_notify_subscribers() {
+        check_changes(&[(0, 10, 1_000)], 10, (1, Some(201)));
+        check_changes(
+            &[(0, 10, 1_000), (60, 70, 1_060), (120, 130, 1_121)],
+            140,
+            (1, Some(191)),
+        );
+        // A past stall, an ongoing stall, and a resumed clock.
+        check_changes(&[(0, 10, 1_000), (100, 110, 1_020)], 110, (2, Some(201)));
+        check_changes(&[(0, 10, 1_000), (60, 70, 1_000)], 80, (2, None));
+        check_changes(
+            &[(0, 10, 1_000), (60, 70, 1_000), (120, 130, 1_040)],
+            130,
+            (3, Some(201)),
+        );
+        check_changes(&[(0, 10, 1_000)], 211, (1, None));
+    }
+
+    #[test]
+    fn admission_credit_resets_when_the_node_quiesces() {
+        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        clocks.record(NodeId(1), &[reading(3, 500)], 0, 2_000);
+        clocks.record(NodeId(2), &[], 2_000, 4_000);
+        assert_eq!(
+            clocks.admission_credit(ShardId(1)),
+            Some(400),
+            "another node's rest says nothing"
+        );
+        clocks.record(NodeId(1), &[], 4_000, 6_000);
+        assert_eq!(clocks.admission_credit(ShardId(1)), None);
+        clocks.record(NodeId(1), &[reading(3, 900)], 6_000, 8_000);
+        assert_eq!(clocks.admission_credit(ShardId(1)), Some(400));
+    }
+
+    #[test]
+    fn readings_from_an_older_epoch_are_ignored() {
+        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        clocks.record(NodeId(1), &[reading(3, 500)], 0, 2_000);
+        clocks.record(NodeId(2), &[reading(4, 400)], 10_000, 12_000);
+        clocks.record(NodeId(1), &[reading(3, 900)], 20_000, 22_000);
+        assert_eq!(clocks.leader(ShardId(1), 23_000), Some((NodeId(2), 4)));
+        assert_eq!(clocks.estimate(ShardId(1), 12_000).unwrap().now, ShardTime(401));
+        assert_eq!(clocks.leader(ShardId(1), 300_000), None);
+        assert_eq!(clocks.leader(ShardId(2), 0), None);
+    }
+}

@@ -1,0 +1,263 @@
+//! Writes, lists, reads and verifies the backups in one object store location.
+
+use super::manifest::{FORMAT, MAX_MANIFEST_BYTES, sha256};
+use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, cluster};
+use crate::{config::MAX_SHARDS, storage::location};
+use bytes::Bytes;
+use futures_util::TryStreamExt as _;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
+use raft_store::VerifiedBackup;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Maximum size of a part, in bytes.
+const MAX_PART_BYTES: usize = 8 << 20;
+/// Maximum size of a backup that is read back, in bytes.
+const MAX_BACKUP_BYTES: u64 = 4 << 30;
+const MANIFEST: &str = "manifest.json";
+/// The directory of the cluster manifests.
+const CLUSTER: &str = "cluster";
+
+/// One backup directory found by `list`.
+#[derive(Clone, Debug)]
+pub(crate) struct BackupEntry {
+    /// The path below the location: shard directory, then backup directory.
+    pub(crate) name: String,
+    /// `None` if the backup is unfinished. `Err` with the reason if the manifest is corrupt.
+    pub(crate) manifest: Option<Result<BackupManifest, String>>,
+}
+
+/// A backup location: an object store and a path prefix.
+pub(crate) struct BackupStore {
+    store: Arc<dyn ObjectStore>,
+    prefix: Path,
+    /// Maximum size of a part that is written. Tests lower it.
+    pub(super) part_bytes: usize,
+}
+
+impl BackupStore {
+    /// Opens the location at `url`. See `location::open` for the syntax.
+    pub(crate) fn open(url: &str) -> Result<BackupStore, BackupError> {
+        let (store, prefix) = location::open(url)?;
+        Ok(BackupStore::new(store, prefix))
+    }
+
+    /// Validates `url` without creating anything.
+    pub(crate) fn validate_url(url: &str) -> Result<(), BackupError> {
+        Ok(location::validate_url(url)?)
+    }
+
+    pub(super) fn new(store: Arc<dyn ObjectStore>, prefix: Path) -> BackupStore {
+        BackupStore {
+            store,
+            prefix,
+            part_bytes: MAX_PART_BYTES,
+        }
+    }
+
+    fn path(&self, name: &str) -> Path {
+        name.split('/').fold(self.prefix.clone(), |path, part| path.join(part))
+    }
+
+    /// Writes the parts of a backup and then its manifest. Returns the backup's name and the manifest.
+    pub(crate) async fn put(
+        &self,
+        shard: u32,
+        shards: u32,
+        summary: &VerifiedBackup,
+        body: &Bytes,
+        taken_ms: u64,
+    ) -> Result<(String, BackupManifest), BackupError> {
+        let name = format!("shard-{shard:04}/{taken_ms:018}-{:020}", summary.index);
+        let dir = self.path(&name);
+        let mut parts = Vec::new();
+        for (n, from) in (0..body.len()).step_by(self.part_bytes).enumerate() {
+            let chunk = body.slice(from..(from + self.part_bytes).min(body.len()));
+            let part = BackupPart {
+                name: format!("part-{n:05}"),
+                bytes: chunk.len() as u64,
+                sha256: sha256(&chunk),
+            };
+            let path = dir.clone().join(part.name.as_str());
+            self.store.put(&path, PutPayload::from_bytes(chunk)).await?;
+            parts.push(part);
+        }
+        let manifest = BackupManifest {
+            format: FORMAT.into(),
+            shard,
+            shards,
+            index: summary.index,
+            top: summary.top,
+            auctions: summary.auctions,
+            events: summary.events,
+            digest: hex::encode(summary.digest),
+            taken_ms,
+            bytes: body.len() as u64,
+            parts,
+            seal: String::new(),
+        };
+        let (manifest, bytes) = manifest.encode()?;
+        let only_new = PutOptions::from(PutMode::Create);
+        let path = dir.join(MANIFEST);
+        self.store.put_opts(&path, PutPayload::from(bytes), only_new).await?;
+        Ok((name, manifest))
+    }
+
+    /// Declares a backup of all shards, before the first of them is stored.
+    pub(crate) async fn begin_cluster_backup(&self, shards: u32, taken_ms: u64) -> Result<(), BackupError> {
+        let manifest = ClusterManifest {
+            format: cluster::FORMAT.into(),
+            shards,
+            taken_ms,
+        };
+        let bytes = serde_json::to_vec_pretty(&manifest).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        let path = self.path(&format!("{CLUSTER}/{taken_ms:018}.json"));
+        self.store.put_opts(&path, bytes.into(), PutMode::Create.into()).await?;
+        Ok(())
+    }
+
+    /// The manifest of the newest `backup --all` in this location.
+    pub(crate) async fn latest_cluster_backup(&self) -> Result<Option<ClusterManifest>, BackupError> {
+        let objects = self.store.list(Some(&self.path(CLUSTER)));
+        let paths: Vec<Path> = objects.map_ok(|object| object.location).try_collect().await?;
+        let Some(path) = paths.into_iter().filter(|path| path.extension() == Some("json")).max() else {
+            return Ok(None);
+        };
+        let corrupt = |what: String| BackupError::Corrupt(format!("{path}: {what}"));
+        let bytes = self.read_object(&path, MAX_MANIFEST_BYTES as u64).await?;
+        let manifest: ClusterManifest = serde_json::from_slice(&bytes).map_err(|error| corrupt(error.to_string()))?;
+        let named_after_it = path.filename() == Some(format!("{:018}.json", manifest.taken_ms).as_str());
+        if manifest.format != cluster::FORMAT || !named_after_it || !(1..=MAX_SHARDS).contains(&manifest.shards) {
+            return Err(corrupt(format!("not a valid {} manifest", cluster::FORMAT)));
+        }
+        Ok(Some(manifest))
+    }
+
+    /// Lists the backups, including unfinished ones, oldest first within each shard.
+    pub(crate) async fn list(&self, shard: Option<u32>) -> Result<Vec<BackupEntry>, BackupError> {
+        let within = match shard {
+            Some(shard) => self.path(&format!("shard-{shard:04}")),
+            None => self.prefix.clone(),
+        };
+        let mut found: BTreeMap<String, bool> = BTreeMap::new();
+        let mut objects = self.store.list(Some(&within));
+        while let Some(object) = objects.try_next().await? {
+            let Some(parts) = object.location.prefix_match(&self.prefix) else {
+                continue;
+            };
+            let parts: Vec<String> = parts.map(|part| part.as_ref().to_owned()).collect();
+            let [shard, own, file] = parts.as_slice() else { continue };
+            if shard.starts_with("shard-") {
+                let is_finished = found.entry(format!("{shard}/{own}")).or_default();
+                *is_finished |= file == MANIFEST;
+            }
+        }
+        let mut listed = Vec::new();
+        for (name, is_finished) in found {
+            if !is_finished {
+                listed.push(BackupEntry { name, manifest: None });
+                continue;
+            }
+            let manifest = match self.manifest(&name).await {
+                Ok(manifest) => Some(Ok(manifest)),
+                // Deleted since the listing, for example by a lifecycle rule.
+                Err(BackupError::Missing(_)) => None,
+                Err(error @ BackupError::Corrupt(_)) => Some(Err(error.to_string())),
+                Err(error) => return Err(error),
+            };
+            listed.push(BackupEntry { name, manifest });
+        }
+        Ok(listed)
+    }
+
+    /// Reads and validates a manifest, and checks that it belongs to the directory `name`.
+    pub(crate) async fn manifest(&self, name: &str) -> Result<BackupManifest, BackupError> {
+        let bytes = self
+            .read_object(&self.path(name).join(MANIFEST), MAX_MANIFEST_BYTES as u64)
+            .await?;
+        let in_name = |error| match error {
+            BackupError::Corrupt(what) => BackupError::Corrupt(format!("{name}: {what}")),
+            other => other,
+        };
+        let manifest = BackupManifest::decode(&bytes).map_err(in_name)?;
+        let own = format!(
+            "shard-{:04}/{:018}-{:020}",
+            manifest.shard, manifest.taken_ms, manifest.index
+        );
+        if own != name {
+            return Err(BackupError::Corrupt(format!("{name}: its manifest is of {own}")));
+        }
+        Ok(manifest)
+    }
+
+    async fn read_object(&self, path: &Path, max: u64) -> Result<Bytes, BackupError> {
+        let got = self.store.get(path).await.map_err(|error| match error {
+            object_store::Error::NotFound { .. } => BackupError::Missing(path.to_string()),
+            other => BackupError::Store(other),
+        })?;
+        if got.meta.size > max {
+            let size = got.meta.size;
+            return Err(BackupError::Corrupt(format!(
+                "{path}: {size} bytes, and {max} at most were put"
+            )));
+        }
+        Ok(got.bytes().await?)
+    }
+
+    /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
+    pub(crate) async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, Bytes), BackupError> {
+        let manifest = self.manifest(name).await?;
+        let corrupt = |what: String| BackupError::Corrupt(format!("{name}: {what}"));
+        if manifest.bytes > MAX_BACKUP_BYTES {
+            return Err(corrupt(format!("{} bytes are beyond every image", manifest.bytes)));
+        }
+        let dir = self.path(name);
+        let mut body = Vec::with_capacity(manifest.bytes as usize);
+        for part in &manifest.parts {
+            let bytes = match self
+                .read_object(&dir.clone().join(part.name.as_str()), part.bytes)
+                .await
+            {
+                Err(BackupError::Missing(path)) => return Err(corrupt(format!("{path} is gone"))),
+                other => other?,
+            };
+            if bytes.len() as u64 != part.bytes {
+                return Err(corrupt(format!(
+                    "{} has {} of {} bytes",
+                    part.name,
+                    bytes.len(),
+                    part.bytes
+                )));
+            }
+            if sha256(&bytes) != part.sha256 {
+                return Err(corrupt(format!("{} fails its checksum", part.name)));
+            }
+            body.extend_from_slice(&bytes);
+        }
+        let body = Bytes::from(body);
+        let state = body.clone();
+        let summary = tokio::task::spawn_blocking(move || raft_store::verify_backup(state)).await;
+        let summary = summary
+            .map_err(|error| corrupt(error.to_string()))?
+            .map_err(|error| corrupt(format!("what it holds is not sound: {error}")))?;
+        let declared = (
+            manifest.index,
+            manifest.top,
+            manifest.auctions,
+            manifest.events,
+            manifest.digest.clone(),
+        );
+        let actual = (
+            summary.index,
+            summary.top,
+            summary.auctions,
+            summary.events,
+            hex::encode(summary.digest),
+        );
+        if declared != actual {
+            return Err(corrupt(format!("it says {declared:?}, and holds {actual:?}")));
+        }
+        Ok((manifest, summary, body))
+    }
+}

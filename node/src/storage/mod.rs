@@ -1,0 +1,5 @@
+//! Object storage for backups, recordings and item media. The WAL and snapshots belong to `raft-store`.
+
+pub(crate) mod backup;
+pub(crate) mod location;
+pub(crate) mod recordings;

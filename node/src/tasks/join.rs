@@ -1,0 +1,138 @@
+//! Joins an existing cluster, and keeps this node's addresses in the cluster map up to date.
+//!
+//! ```text
+//!   cluster.join --Change{join}--> any node --> meta shard: adds this node, which follows the map as replica R
+//!   DIR/raft/joined: R     written before the log records R, so that a crash in between does not join twice
+//! ```
+//!
+//! At startup every node, including an initial member, compares its addresses with the map. If they differ, it reports
+//! them to a peer, which it can reach even though the peer cannot reach it yet.
+//!
+//! Joining assigns no shards. The mover does that once the node responds.
+
+use crate::config::Config;
+use crate::tls::{self, Tls};
+use anyhow::{Context as _, Result, bail};
+use placement::{ClusterMap, Node, NodeId, ReplicaId};
+use proto::cluster::v1::{self as pb, admin_client::AdminClient, change_request::Change};
+use raft_store::codec::ProtoCodec as _;
+use std::{io::Write as _, path::Path, sync::Arc, time::Duration};
+use tokio::sync::watch;
+
+/// Connect and request timeout. Committing a change may take 10 s.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Retry delay after no node accepted the address change.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// Joins the cluster if necessary. Returns this node's meta shard replica id, or `None` for an initial member.
+pub(crate) async fn ensure_joined(config: &Config, tls: Option<&Tls>) -> Result<Option<ReplicaId>> {
+    if config.cluster_join.is_empty() {
+        return Ok(None);
+    }
+    let path = config.node_dir.join("raft").join("joined");
+    match std::fs::read_to_string(&path) {
+        Ok(text) => {
+            let id = text
+                .trim()
+                .parse()
+                .with_context(|| format!("reading {}", path.display()))?;
+            return Ok(Some(ReplicaId(id)));
+        }
+        // An initial member that has data, and names a peer in case it loses that data.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && path.with_file_name("format").exists() => {
+            return Ok(None);
+        }
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+        Err(error) => return Err(error).with_context(|| format!("reading {}", path.display())),
+    }
+    let replica = request_join(config, tls)
+        .await
+        .with_context(|| format!("joining by {}", config.cluster_join))?;
+    persist_replica_id(&path, replica).with_context(|| format!("writing {}", path.display()))?;
+    tracing::info!(replica = replica.0, by = %config.cluster_join, "joined");
+    Ok(Some(replica))
+}
+
+async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
+    let me = config.own_member().context("this node has no address")?;
+    let id = me.id;
+    match change(&config.cluster_join, tls, Change::Join(me.to_proto()), id).await {
+        Ok(map) => map.newest_meta_replica(id).context("the map doesn't know this node"),
+        // The id has replicas, but this directory has none. The cluster refuses again if a node with that id is running.
+        Err(error)
+            if error
+                .downcast_ref()
+                .is_some_and(|Refused(refusal)| refusal.code == "taken") =>
+        {
+            let channel = connect(&config.cluster_join, tls).await?;
+            raft_store::request_rejoin(channel, &me)
+                .await
+                .map_err(anyhow::Error::msg)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("refused [{}]: {}", .0.code, .0.why)]
+struct Refused(pb::Refused);
+
+async fn connect(address: &str, tls: Option<&Tls>) -> Result<tonic::transport::Channel> {
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?;
+    let endpoint = endpoint.connect_timeout(REQUEST_TIMEOUT).timeout(REQUEST_TIMEOUT);
+    Ok(tls::connect(tls, &endpoint).await?)
+}
+
+/// Sends a change about node `me` to the node at `address`, and returns the resulting cluster map.
+async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) -> Result<ClusterMap> {
+    let channel = connect(address, tls).await?;
+    let request = pb::ChangeRequest {
+        change: Some(change),
+        who: format!("node {}", me.0),
+        newest: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
+        ..pb::ChangeRequest::default()
+    };
+    let reply = AdminClient::new(channel).change(request).await;
+    let reply = reply
+        .map_err(|status| anyhow::anyhow!("{}", status.message()))?
+        .into_inner();
+    if let Some(refused) = reply.refused {
+        bail!(Refused(refused));
+    }
+    Ok(ClusterMap::from_proto(reply.map.context("an answer without a map")?)?)
+}
+
+/// Updates this node's addresses in the cluster map if they have changed. Retries until it succeeds.
+pub(crate) async fn update_address(me: Node, tls: Option<Tls>, mut maps: watch::Receiver<Arc<ClusterMap>>) {
+    let addresses = |node: &Node| [node.grpc.clone(), node.http.clone(), node.trunk.clone()];
+    while maps.wait_for(|map| map.nodes.contains_key(&me.id)).await.is_ok() {
+        let map = maps.borrow().clone();
+        if map
+            .nodes
+            .get(&me.id)
+            .is_some_and(|known| addresses(known) == addresses(&me))
+        {
+            return;
+        }
+        // Try peers first: while they cannot reach this node, it knows neither the latest map nor the leader.
+        let others = map.nodes.values().filter(|node| node.id != me.id);
+        for address in others.chain([&me]).map(|node| &node.grpc) {
+            match change(address, tls.as_ref(), Change::Address(me.to_proto()), me.id).await {
+                Ok(_) => return tracing::info!(grpc = %me.grpc, http = %me.http, "the cluster knows the new addresses"),
+                Err(error) => tracing::warn!(by = %address, %error, "telling where this node is now"),
+            }
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+fn persist_replica_id(path: &Path, replica: ReplicaId) -> std::io::Result<()> {
+    let dir = path.parent().unwrap_or(Path::new("."));
+    std::fs::create_dir_all(dir)?;
+    let temporary = path.with_extension("tmp");
+    let mut file = std::fs::File::create(&temporary)?;
+    writeln!(file, "{}", replica.0)?;
+    file.sync_all()?;
+    std::fs::rename(&temporary, path)?;
+    std::fs::File::open(dir)?.sync_all()
+}

@@ -1,0 +1,7 @@
+//! Background tasks of a running node. `app` spawns them, and they are aborted when the node stops.
+
+pub(crate) mod archiver;
+pub(crate) mod join;
+pub(crate) mod readiness;
+pub(crate) mod settings_monitor;
+pub(crate) mod stream_reaper;

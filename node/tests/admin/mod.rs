@@ -1,0 +1,6 @@
+//! The admin CLI and HTTP API.
+
+pub(crate) mod busy_shard;
+pub(crate) mod cli;
+pub(crate) mod five_nodes;
+pub(crate) mod http;

@@ -1,0 +1,6 @@
+//! Bids, orders, exports and the archive.
+
+pub(crate) mod archive;
+pub(crate) mod bad_input;
+pub(crate) mod export_verification;
+pub(crate) mod orders;

@@ -1,0 +1,6 @@
+//! Item media, live streams and recordings.
+
+pub(crate) mod drain;
+pub(crate) mod item_media;
+pub(crate) mod orphaned_streams;
+pub(crate) mod recordings;

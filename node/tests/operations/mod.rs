@@ -1,0 +1,9 @@
+//! Configuration, readiness, monitoring and optional services.
+
+pub(crate) mod config;
+pub(crate) mod monitoring;
+pub(crate) mod readiness;
+pub(crate) mod redis;
+pub(crate) mod service_outages;
+pub(crate) mod single_node;
+pub(crate) mod trace;

@@ -1,0 +1,9 @@
+//! Crashes, disk faults, backups and disaster recovery.
+
+pub(crate) mod backup;
+pub(crate) mod cluster_backup;
+pub(crate) mod disk_faults;
+pub(crate) mod lost_disk;
+pub(crate) mod restart;
+pub(crate) mod unsafe_recovery;
+pub(crate) mod wal_cli;

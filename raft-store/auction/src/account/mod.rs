@@ -1,0 +1,699 @@
+//! User accounts and their sessions, as replicated by a shard.
+//!
+//! An account's id is derived from its identity provider and subject (`issuer`, `subject`) and selects its shard, so
+//! sign-in needs no directory. `Accounts::apply` is deterministic: the time is an argument.
+//!
+//! Sessions use refresh token rotation with reuse detection. A `turn` is a token's generation:
+//!
+//! ```text
+//!   SignIn --> session, turn 0 --Turn{0}--> turn 1 --Turn{1}--> turn 2 …      one refresh token per turn
+//!                                             |
+//!                      Turn{0} again: soon --> turn 1 again (the response was lost)
+//!                                     later -> the token was copied: the session is revoked
+//! ```
+//!
+//! A refresh token is (account, session, turn), signed by the cluster. The shard stores only the counter, so a log or
+//! backup is not enough to sign in. The edge handles signatures and identity providers, display names reach other users
+//! in tokens, and there are no passwords.
+
+mod link;
+mod push;
+mod session;
+
+pub use link::{LINKS_MAX, LinkOp, LinkedIdentity};
+pub use push::{ENDPOINT_MAX, PushSubscription};
+pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};
+
+use crate::{
+    Id, Rights,
+    digest_map::{DigestMap, Digestible},
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    string::String,
+    sync::Arc,
+    vec::Vec,
+};
+use sha2::{Digest, Sha256};
+
+/// Maximum number of related auctions per account. The oldest is evicted first.
+pub const RELATED_AUCTIONS_MAX: usize = 500;
+/// Maximum length in bytes of an issuer, subject, name, device or reason.
+pub const TEXT_MAX: usize = 512;
+
+/// An account's default rights.
+pub const DEFAULT_RIGHTS: Rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
+
+/// The account of a user who signed in through an identity provider.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Account {
+    /// Derived from issuer and subject.
+    pub id: Id,
+    /// The identity provider. Empty if the account was erased.
+    pub issuer: String,
+    /// The user's stable, unique id at the provider.
+    pub subject: String,
+    /// The display name.
+    pub name: String,
+    /// Unix time at which the account was created.
+    pub created_ms: u64,
+    /// The user's rights, initially `DEFAULT_RIGHTS`. A user who can neither bid nor sell is a viewer.
+    pub rights: Rights,
+    /// The ban reason, if the user is banned.
+    pub ban_reason: Option<String>,
+    /// The user's sessions, by id.
+    pub sessions: BTreeMap<Id, Session>,
+    /// Auctions that the user watches, bids in or sells in.
+    pub auctions: BTreeMap<Id, AuctionRef>,
+    /// If set, this record is only an alias that points to that account.
+    pub alias_of: Option<Id>,
+    /// Other identities that can sign in to this account.
+    pub linked: BTreeMap<Id, LinkedIdentity>,
+    /// The id of the record for the user's handle, a unique short name.
+    pub handle: Option<Id>,
+}
+
+/// A user's relation to one auction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct AuctionRef {
+    /// The kinds of relation.
+    pub relations: Relations,
+    /// Unix time at which the first relation was added.
+    pub since_ms: u64,
+}
+
+/// A bit set of relations between a user and an auction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Relations(pub u8);
+
+impl Relations {
+    /// The auction is on the user's watchlist.
+    pub const WATCHES: Relations = Relations(1);
+    /// The user has bid.
+    pub const BIDS: Relations = Relations(1 << 1);
+    /// The user is the seller.
+    pub const SELLS: Relations = Relations(1 << 2);
+
+    /// Whether any of `other` is in `self`.
+    #[must_use]
+    pub const fn any(self, other: Relations) -> bool {
+        self.0 & other.0 != 0
+    }
+}
+
+/// A command on an account.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AccountCommand {
+    /// The account's id.
+    pub account: Id,
+    /// The leader's wall time.
+    pub now_ms: u64,
+    /// The operation.
+    pub op: AccountOp,
+}
+
+/// An operation on an account.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AccountOp {
+    /// Reads the account. Never written to the log.
+    Read,
+    /// Opens a session for a user whom a provider has authenticated. Creates the account on first sign-in.
+    SignIn {
+        /// The identity provider.
+        issuer: String,
+        /// The user's id at the provider.
+        subject: String,
+        /// The initial display name.
+        name: String,
+        /// The new session's id. A retry with the same id is idempotent.
+        session: Id,
+        /// A human-readable description of the device.
+        device: String,
+        /// The session's idle timeout.
+        idle_timeout_ms: u64,
+    },
+    /// Rotates a session's refresh token.
+    Refresh {
+        /// The session.
+        session: Id,
+        /// The generation of the presented token.
+        generation: u32,
+        /// The idle timeout from now on.
+        idle_timeout_ms: u64,
+    },
+    /// Ends one session, or all.
+    SignOut {
+        /// The session to end, or `None` for all.
+        session: Option<Id>,
+    },
+    /// Changes the display name.
+    Rename {
+        /// The new name.
+        name: String,
+    },
+    /// Sets the user's rights (operators only).
+    SetRights {
+        /// The complete set. `MEMBER` is always added.
+        rights: Rights,
+    },
+    /// Bans or unbans the user (operators only).
+    Ban {
+        /// The ban reason. `None` lifts the ban.
+        reason: Option<String>,
+    },
+    /// Erases the user's data. A ban and revoked rights are kept, to protect other users.
+    Erase,
+    /// Updates the user's relations to an auction.
+    Relate {
+        /// The auction.
+        auction: Id,
+        /// Relations to add.
+        add: Relations,
+        /// Relations to remove.
+        drop: Relations,
+    },
+    /// An operation on linked identities.
+    Link(LinkOp),
+    /// Sets or removes a session's Web Push subscription.
+    SetPush {
+        /// The session.
+        session: Id,
+        /// The subscription. `None` removes it.
+        to: Option<PushSubscription>,
+    },
+}
+
+impl AccountOp {
+    /// Whether the first version of accounts already supported this operation.
+    #[must_use]
+    pub fn is_in_first_version(&self) -> bool {
+        !matches!(
+            self,
+            AccountOp::Relate { .. } | AccountOp::Link(_) | AccountOp::SetPush { .. }
+        )
+    }
+}
+
+/// Why an account command was rejected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub enum AccountError {
+    /// There is no such account.
+    NotFound = 1,
+    /// The session has ended.
+    SessionEnded,
+    /// A stale refresh token was presented. The session is now revoked for every holder.
+    TokenReused,
+    /// The user is banned.
+    Banned,
+    /// A string exceeds its length limit.
+    TooLong,
+    /// The identity has its own account or is linked to another.
+    Taken,
+    /// The account has the maximum number of linked identities.
+    TooMany,
+}
+
+impl AccountError {
+    /// Every rejection reason.
+    pub const ALL: [AccountError; 7] = [
+        AccountError::NotFound,
+        AccountError::SessionEnded,
+        AccountError::TokenReused,
+        AccountError::Banned,
+        AccountError::TooLong,
+        AccountError::Taken,
+        AccountError::TooMany,
+    ];
+}
+
+/// The updated account, or the rejection reason.
+pub type AccountResult = Result<Arc<Account>, AccountError>;
+
+impl Account {
+    fn apply(&mut self, op: &AccountOp, now: u64) -> Result<(), AccountError> {
+        self.sessions.retain(|_, session| session.expires_ms > now);
+        let grants_access = match op {
+            AccountOp::SignIn { .. } | AccountOp::Refresh { .. } => true,
+            AccountOp::Link(link) => link.grants_access(),
+            _ => false,
+        };
+        if grants_access && self.ban_reason.is_some() {
+            return Err(AccountError::Banned);
+        }
+        match op {
+            AccountOp::Read => {}
+            // An alias: the response's `leads` names the account to sign in to.
+            AccountOp::SignIn { .. } if self.alias_of.is_some() => {}
+            AccountOp::SignIn {
+                issuer,
+                subject,
+                name,
+                session,
+                device,
+                idle_timeout_ms,
+            } => {
+                // The first sign-in, or the first since the account was erased.
+                if self.issuer.is_empty() {
+                    (self.name, self.created_ms) = (name.clone(), now);
+                }
+                (self.issuer, self.subject) = (issuer.clone(), subject.clone());
+                self.open_session(session, device, now, *idle_timeout_ms);
+            }
+            AccountOp::Refresh {
+                session,
+                generation,
+                idle_timeout_ms,
+            } => return self.refresh(session, *generation, now, *idle_timeout_ms),
+            AccountOp::SignOut { session: Some(session) } => drop(self.sessions.remove(session)),
+            AccountOp::SignOut { session: None } => self.sessions.clear(),
+            AccountOp::Rename { name } => self.name.clone_from(name),
+            AccountOp::SetRights { rights } => self.rights = Rights::MEMBER.and(*rights),
+            AccountOp::Ban { reason } => {
+                self.ban_reason.clone_from(reason);
+                if reason.is_some() {
+                    self.sessions.clear();
+                }
+            }
+            AccountOp::Erase => {
+                self.erase_links();
+                let (ban_reason, linked) = (self.ban_reason.take(), core::mem::take(&mut self.linked));
+                // Staff roles are dropped, and revoked rights stay revoked.
+                let rights = Rights(self.rights.0 & DEFAULT_RIGHTS.0);
+                *self = Account::new(&self.id, self.created_ms);
+                (self.ban_reason, self.linked, self.rights) = (ban_reason, linked, rights);
+            }
+            AccountOp::Relate { auction, add, drop } => self.relate(auction, *add, *drop, now),
+            AccountOp::Link(link) => return self.apply_link(link, now),
+            AccountOp::SetPush { session, to } => return self.set_push(session, to.as_ref()),
+        }
+        Ok(())
+    }
+
+    fn new(id: &Id, now: u64) -> Account {
+        Account {
+            id: id.clone(),
+            issuer: String::new(),
+            subject: String::new(),
+            name: String::new(),
+            created_ms: now,
+            rights: DEFAULT_RIGHTS,
+            ban_reason: None,
+            sessions: BTreeMap::new(),
+            auctions: BTreeMap::new(),
+            alias_of: None,
+            linked: BTreeMap::new(),
+            handle: None,
+        }
+    }
+
+    fn relate(&mut self, auction: &Id, add: Relations, drop: Relations, now: u64) {
+        let known = self.auctions.get(auction).copied();
+        let since_ms = known.map_or(now, |related| related.since_ms);
+        let relations = Relations((known.map_or(0, |related| related.relations.0) | add.0) & !drop.0);
+        if relations == Relations::default() {
+            self.auctions.remove(auction);
+            return;
+        }
+        if known.is_none() && self.auctions.len() >= RELATED_AUCTIONS_MAX {
+            let oldest = self.auctions.iter().min_by_key(|(_, related)| related.since_ms);
+            if let Some(oldest) = oldest.map(|(id, _)| id.clone()) {
+                self.auctions.remove(&oldest);
+            }
+        }
+        self.auctions
+            .insert(auction.clone(), AuctionRef { relations, since_ms });
+    }
+
+    /// Whether the record holds nothing worth keeping.
+    fn is_empty(&self) -> bool {
+        self.issuer.is_empty() && self.ban_reason.is_none() && self.alias_of.is_none() && self.rights == DEFAULT_RIGHTS
+    }
+}
+
+impl Digestible for Account {
+    fn entry_digest(&self, _: &Id) -> [u8; 32] {
+        let mut hash = Sha256::new();
+        let mut text = |text: &str| {
+            hash.update((text.len() as u64).to_le_bytes());
+            hash.update(text.as_bytes());
+        };
+        for part in [self.id.as_str(), &self.issuer, &self.subject, &self.name] {
+            text(part);
+        }
+        text(self.ban_reason.as_deref().unwrap_or("-"));
+        for (id, session) in &self.sessions {
+            text(id.as_str());
+            text(&session.device);
+            session
+                .push
+                .iter()
+                .flat_map(PushSubscription::texts)
+                .for_each(&mut text);
+        }
+        self.auctions.keys().for_each(|auction| text(auction.as_str()));
+        self.alias_of.iter().for_each(|to| text(to.as_str()));
+        self.handle.iter().for_each(|place| {
+            text("handle");
+            text(place.as_str());
+        });
+        for (identity, linked) in &self.linked {
+            for part in [identity.as_str(), &linked.issuer, &linked.subject] {
+                text(part);
+            }
+        }
+        let mut word = |word: u64| hash.update(word.to_le_bytes());
+        for number in [
+            self.created_ms,
+            u64::from(self.rights.0),
+            u64::from(self.ban_reason.is_some()),
+        ] {
+            word(number);
+        }
+        for session in self.sessions.values() {
+            let Session {
+                refreshed_ms: turned_ms,
+                created_ms: since_ms,
+                expires_ms: ends_ms,
+                ..
+            } = session;
+            for number in [u64::from(session.generation), *turned_ms, *since_ms, *ends_ms] {
+                word(number);
+            }
+        }
+        for related in self.auctions.values() {
+            word(u64::from(related.relations.0));
+            word(related.since_ms);
+        }
+        self.linked.values().for_each(|linked| word(linked.since_ms));
+        hash.finalize().into()
+    }
+}
+
+impl AccountOp {
+    fn is_within_limits(&self) -> bool {
+        let texts: [&str; 4] = match self {
+            AccountOp::SetPush { to: Some(push), .. } => return push.is_within_limits(),
+            AccountOp::SignIn {
+                issuer,
+                subject,
+                name,
+                device,
+                ..
+            } => [issuer, subject, name, device],
+            AccountOp::Link(link) => link.texts(),
+            AccountOp::Rename { name } => [name, "", "", ""],
+            AccountOp::Ban { reason: Some(reason) } => [reason, "", "", ""],
+            _ => [""; 4],
+        };
+        texts.iter().all(|text| text.len() <= TEXT_MAX)
+    }
+}
+
+/// All accounts of a shard.
+#[derive(Clone, Debug, Default)]
+pub struct Accounts {
+    all: DigestMap<Account>,
+    /// An index of the accounts in `all` that have a push subscription.
+    push_subscribers: BTreeSet<Id>,
+}
+
+impl Accounts {
+    /// Restores the accounts from a snapshot.
+    #[must_use]
+    pub fn from_snapshot(accounts: Vec<Account>) -> Accounts {
+        let push_subscribers = accounts.iter().filter(|account| account.has_push_subscription());
+        let push_subscribers = push_subscribers.map(|account| account.id.clone()).collect();
+        let all = DigestMap::from_entries(accounts.into_iter().map(|account| (account.id.clone(), account)));
+        Accounts { all, push_subscribers }
+    }
+
+    /// Looks up an account.
+    #[must_use]
+    pub fn get(&self, id: &Id) -> Option<&Arc<Account>> {
+        self.all.get(id)
+    }
+
+    /// All accounts, by id.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<Account>> {
+        self.all.iter().map(|(_, account)| account)
+    }
+
+    /// The accounts that have a push subscription.
+    pub fn push_subscribers(&self) -> impl Iterator<Item = &Arc<Account>> {
+        self.push_subscribers.iter().filter_map(|id| self.all.get(id))
+    }
+
+    /// Applies an account command.
+    pub fn apply(&mut self, command: &AccountCommand) -> AccountResult {
+        if !command.op.is_within_limits() {
+            return Err(AccountError::TooLong);
+        }
+        let mut account = match (self.all.get(&command.account), &command.op) {
+            (Some(known), _) => (**known).clone(),
+            (None, AccountOp::SignIn { .. } | AccountOp::Link(LinkOp::SetAlias { .. })) => {
+                Account::new(&command.account, command.now_ms)
+            }
+            (None, _) => return Err(AccountError::NotFound),
+        };
+        let result = account.apply(&command.op, command.now_ms);
+        let account = Arc::new(account);
+        if account.has_push_subscription() {
+            self.push_subscribers.insert(account.id.clone());
+        } else {
+            self.push_subscribers.remove(&account.id);
+        }
+        if account.is_empty() {
+            self.all.remove(&command.account);
+        } else {
+            // Stored even after a rejection, which may have revoked a session.
+            self.all.insert(command.account.clone(), account.clone());
+        }
+        result.map(|()| account)
+    }
+
+    /// The checksum of all accounts. Zero if there are none.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
+        self.all.digest()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use alloc::{format, string::ToString as _};
+
+    const WEEK: u64 = 7 * 86_400_000;
+
+    fn id(text: &str) -> Id {
+        Id::parse(text).unwrap()
+    }
+
+    fn sign_in(session: &str) -> AccountOp {
+        AccountOp::SignIn {
+            issuer: "https://id.example".into(),
+            subject: "ann".into(),
+            name: "Ann".into(),
+            session: id(session),
+            device: "a browser".into(),
+            idle_timeout_ms: WEEK,
+        }
+    }
+
+    fn refresh(session: &str, refresh: u32) -> AccountOp {
+        AccountOp::Refresh {
+            session: id(session),
+            generation: refresh,
+            idle_timeout_ms: WEEK,
+        }
+    }
+
+    fn apply(accounts: &mut Accounts, now_ms: u64, op: AccountOp) -> AccountResult {
+        accounts.apply(&AccountCommand {
+            account: id("m-ann"),
+            now_ms,
+            op,
+        })
+    }
+
+    /// Runs rotations of (time, presented generation, expected current generation or rejection).
+    fn check(rotations: &[(u64, u32, Result<u32, AccountError>)]) {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        for (at, presented, expect) in rotations {
+            let result = apply(&mut accounts, *at, refresh("s", *presented))
+                .map(|account| account.sessions[&id("s")].generation);
+            assert_eq!(result, *expect, "turn {presented} at {at} of {rotations:?}");
+        }
+    }
+
+    #[test]
+    fn refresh_token_is_single_use_outside_the_grace_period() {
+        check(&[(10, 0, Ok(1)), (20, 1, Ok(2)), (30, 2, Ok(3))]);
+        check(&[(10, 0, Ok(1)), (10 + REFRESH_GRACE_MS, 0, Ok(1)), (50_000, 1, Ok(2))]);
+        // Reuse revokes the session for both the thief and the owner.
+        check(&[
+            (10, 0, Ok(1)),
+            (11 + REFRESH_GRACE_MS, 0, Err(AccountError::TokenReused)),
+            (60_000, 1, Err(AccountError::SessionEnded)),
+        ]);
+        check(&[(10, 0, Ok(1)), (20, 1, Ok(2)), (30, 0, Err(AccountError::TokenReused))]);
+        check(&[(10, 7, Err(AccountError::TokenReused))]);
+        check(&[(WEEK, 0, Err(AccountError::SessionEnded))]);
+        check(&[(WEEK - 1, 0, Ok(1)), (2 * WEEK - 2, 1, Ok(2))]);
+    }
+
+    #[test]
+    fn least_recently_used_session_is_evicted() {
+        let mut accounts = Accounts::default();
+        for n in 0..SESSIONS_MAX as u64 {
+            apply(&mut accounts, n, sign_in(&format!("s{n}"))).unwrap();
+        }
+        apply(&mut accounts, 100, refresh("s0", 0)).unwrap();
+        let account = apply(&mut accounts, 200, sign_in("new")).unwrap();
+        let has = |session: &str| account.sessions.contains_key(&id(session));
+        assert_eq!(
+            (account.sessions.len(), has("s0"), has("s1"), has("new")),
+            (SESSIONS_MAX, true, false, true)
+        );
+        assert_eq!(
+            apply(&mut accounts, 300, sign_in("new")).unwrap(),
+            account,
+            "asked again"
+        );
+        let account = apply(&mut accounts, 400, AccountOp::SignOut { session: None }).unwrap();
+        assert!(account.sessions.is_empty());
+    }
+
+    #[test]
+    fn ban_survives_erasure() {
+        let mut accounts = Accounts::default();
+        assert_eq!(apply(&mut accounts, 0, AccountOp::Erase), Err(AccountError::NotFound));
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        let reason = Some("shill bids".to_string());
+        apply(&mut accounts, 1, AccountOp::Ban { reason }).unwrap();
+        assert_eq!(apply(&mut accounts, 2, refresh("s", 0)), Err(AccountError::Banned));
+        apply(&mut accounts, 3, AccountOp::Erase).unwrap();
+        let left = accounts.get(&id("m-ann")).unwrap();
+        assert_eq!((left.name.as_str(), left.subject.as_str()), ("", ""));
+        assert_eq!(apply(&mut accounts, 4, sign_in("t")), Err(AccountError::Banned));
+        // Once the ban is lifted, the erased record is removed.
+        apply(&mut accounts, 5, AccountOp::Ban { reason: None }).unwrap();
+        assert!(accounts.get(&id("m-ann")).is_none());
+    }
+
+    #[test]
+    fn revoked_rights_survive_erasure() {
+        let mut accounts = Accounts::default();
+        let grant = |rights| AccountOp::SetRights { rights };
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        let seller = Rights::MEMBER.and(Rights::SELLER);
+        let grant_operator = grant(Rights::SELLER.and(Rights::OPERATOR));
+        let account = apply(&mut accounts, 1, grant_operator).unwrap();
+        assert_eq!(account.rights, seller.and(Rights::OPERATOR), "a member all the same");
+        let erased = apply(&mut accounts, 2, AccountOp::Erase).unwrap();
+        assert_eq!((erased.rights, erased.name.as_str()), (seller, ""));
+        let again = apply(&mut accounts, 3, sign_in("t")).unwrap();
+        assert_eq!(
+            (again.rights, again.name.as_str(), again.created_ms),
+            (seller, "Ann", 3)
+        );
+        // With default rights restored, erasing removes the record.
+        apply(&mut accounts, 4, grant(DEFAULT_RIGHTS)).unwrap();
+        apply(&mut accounts, 5, AccountOp::Erase).unwrap();
+        assert!(accounts.get(&id("m-ann")).is_none());
+    }
+
+    #[test]
+    fn chosen_name_survives_sign_in_and_long_names_are_rejected() {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        apply(&mut accounts, 1, AccountOp::Rename { name: "Anna".into() }).unwrap();
+        assert_eq!(
+            apply(&mut accounts, 2, sign_in("t")).unwrap().name,
+            "Anna",
+            "not the provider's again"
+        );
+        let name = "x".repeat(TEXT_MAX + 1);
+        assert_eq!(
+            apply(&mut accounts, 3, AccountOp::Rename { name }),
+            Err(AccountError::TooLong)
+        );
+    }
+
+    #[test]
+    fn relations_accumulate_and_the_oldest_auction_is_evicted() {
+        let mut accounts = Accounts::default();
+        apply(&mut accounts, 0, sign_in("s")).unwrap();
+        let relate = |auction: &str, add, drop| AccountOp::Relate {
+            auction: id(auction),
+            add,
+            drop,
+        };
+        let none = Relations::default();
+        apply(&mut accounts, 1, relate("first", Relations::BIDS, none)).unwrap();
+        let account = apply(&mut accounts, 2, relate("first", Relations::WATCHES, none)).unwrap();
+        assert_eq!(
+            (
+                account.auctions[&id("first")].relations.0,
+                account.auctions[&id("first")].since_ms
+            ),
+            (3, 1)
+        );
+        let account = apply(&mut accounts, 3, relate("first", none, Relations(3))).unwrap();
+        assert!(account.auctions.is_empty());
+        for n in 0..=RELATED_AUCTIONS_MAX as u64 {
+            apply(
+                &mut accounts,
+                10 + n,
+                relate(&format!("lot{n}"), Relations::SELLS, none),
+            )
+            .unwrap();
+        }
+        let account = accounts.get(&id("m-ann")).unwrap();
+        assert_eq!(
+            (account.auctions.len(), account.auctions.contains_key(&id("lot0"))),
+            (RELATED_AUCTIONS_MAX, false)
+        );
+    }
+
+    #[test]
+    fn every_operation_changes_the_digest() {
+        let mut accounts = Accounts::default();
+        let mut seen = alloc::vec![accounts.digest()];
+        assert_eq!(seen[0], [0; 32]);
+        let grant = AccountOp::SetRights {
+            rights: Rights::MODERATOR,
+        };
+        let reason = Some("-".to_string());
+        let ops = [
+            sign_in("s"),
+            refresh("s", 0),
+            refresh("s", 1),
+            AccountOp::Rename { name: "A".into() },
+            grant,
+            AccountOp::Relate {
+                auction: id("lot"),
+                add: Relations::WATCHES,
+                drop: Relations::default(),
+            },
+            AccountOp::SetPush {
+                session: id("s"),
+                to: Some(PushSubscription::default()),
+            },
+            AccountOp::Ban { reason },
+        ];
+        for (now, op) in (1..).zip(ops) {
+            apply(&mut accounts, now, op.clone()).unwrap();
+            let digest = accounts.digest();
+            assert!(!seen.contains(&digest), "{op:?}");
+            assert_eq!(
+                Accounts::from_snapshot(accounts.iter().map(|p| (**p).clone()).collect()).digest(),
+                digest
+            );
+            seen.push(digest);
+        }
+    }
+}

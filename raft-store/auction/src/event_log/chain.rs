@@ -1,0 +1,300 @@
+//! The hash chain that makes an auction's event log tamper-evident.
+//!
+//! ```text
+//!   h_0 = "0000000000000000" + auction                               (text; only used as the prefix of h_1's input)
+//!   h_s = SHA-256( h_{s-1} | seq | ty | idem | bidder | amt | ct | dl )   h as 64 hex digits, decimal integers, "|" between
+//! ```
+//!
+//! The fields of each event's canonical line (an empty cell is `""`):
+//!
+//! | ty | idem | bidder | amt | ct | dl |
+//! |---|---|---|---|---|---|
+//! | open | digest of the fixed terms | the seller | | its time | `ends_at` after it |
+//! | bid that leads at its own amount | the command's id | the bidder | the amount = the visible price | | |
+//! | bid outbid by a proxy bid | id | the bidder | `amount/price/leader` | | |
+//! | raise | id | the leader | the visible price (the maximum stays hidden) | | |
+//! | bid or raise with a commitment | id | the bidder | `amount/price/leader/seal` | | |
+//! | pause, resume, extend, held, stream | digest of its details | | | | |
+//! | close | if cancelled, digest of its details | the winner, if sold | the final price, 0 if not sold | | the final deadline |
+//!
+//! `bound` defines the digests (64 hex digits) and their inputs. Except for the two forms of `amt` with slashes, lines
+//! follow `rushroom-history/1` exactly, so a checker for that format can verify a production log. The longer forms are
+//! needed because a price or leader outside the line could be altered without breaking the chain.
+
+use crate::{Event, EventKind, Id, Outcome, event_log::commitment::EventDetails};
+use sha2::{Digest, Sha256};
+
+/// A SHA-256 hash.
+pub type Hash = [u8; 32];
+
+/// The all-zero hash reported before the first event.
+#[must_use]
+pub const fn genesis() -> Hash {
+    [0; 32]
+}
+
+/// The fields of an event's canonical line.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ChainLine<'a> {
+    /// The event's number.
+    pub seq: u64,
+    /// Its type.
+    pub ty: &'a str,
+    /// The command's id, or a digest in its place.
+    pub idem: IdField<'a>,
+    /// Bidder or winner, or empty.
+    pub bidder: &'a str,
+    /// The amount field.
+    pub amt: AmountField<'a>,
+    /// The event's shard time.
+    pub ct: u64,
+    /// The deadline.
+    pub dl: u64,
+}
+
+/// The contents of the `idem` field.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum IdField<'a> {
+    /// Nothing.
+    Empty,
+    /// The command's id.
+    Id(&'a str),
+    /// The digest of the data that has no field of its own.
+    Digest(Hash),
+}
+
+/// The contents of the `amt` field.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AmountField<'a> {
+    /// Nothing.
+    Empty,
+    /// An amount.
+    Money(u64),
+    /// A bid that a proxy bid outbid: (amount, price, leading bidder).
+    Outbid(u64, u64, &'a str),
+    /// A proxy bid: (amount, price, leading bidder, commitment to the maximum).
+    Proxy(u64, u64, &'a str, &'a Hash),
+}
+
+/// The canonical line of an event.
+#[must_use]
+pub fn line(event: &Event) -> ChainLine<'_> {
+    let (bidder, amt) = match &event.kind {
+        EventKind::Bid {
+            amount,
+            commitment: Some(commitment),
+            ..
+        } => (
+            text_of(&event.actor),
+            AmountField::Proxy(*amount, event.price, text_of(&event.leader), commitment),
+        ),
+        EventKind::Raise {
+            commitment: Some(commitment),
+        } => (
+            text_of(&event.actor),
+            AmountField::Proxy(event.price, event.price, text_of(&event.leader), commitment),
+        ),
+        EventKind::Bid { amount, .. } if event.leader == event.actor && *amount == event.price => {
+            (text_of(&event.actor), AmountField::Money(*amount))
+        }
+        EventKind::Bid { amount, .. } => (
+            text_of(&event.actor),
+            AmountField::Outbid(*amount, event.price, text_of(&event.leader)),
+        ),
+        EventKind::Raise { commitment: None } => (text_of(&event.actor), AmountField::Money(event.price)),
+        EventKind::Close { outcome: Outcome::Sold } => (text_of(&event.leader), AmountField::Money(event.price)),
+        EventKind::Close { .. } => ("", AmountField::Money(0)),
+        EventKind::Open(opening) => (opening.seller.as_str(), AmountField::Empty),
+        EventKind::Pause { .. }
+        | EventKind::Resume { .. }
+        | EventKind::Extend { .. }
+        | EventKind::ClockStall { .. }
+        | EventKind::Stream { .. } => ("", AmountField::Empty),
+    };
+    ChainLine {
+        seq: event.seq,
+        ty: event.kind.type_name(),
+        idem: id_field(event),
+        bidder,
+        amt,
+        ct: event.shard_time.0,
+        dl: event.ends_at.0,
+    }
+}
+
+/// The digest in the event's `idem` field, if any. It is published so that verifiers can rebuild the line.
+#[must_use]
+pub fn digest(event: &Event) -> Option<Hash> {
+    match id_field(event) {
+        IdField::Digest(digest) => Some(digest),
+        IdField::Empty | IdField::Id(_) => None,
+    }
+}
+
+fn id_field(event: &Event) -> IdField<'_> {
+    let mut details = EventDetails {
+        seq: event.seq,
+        ty: event.kind.type_name(),
+        actor: event.actor.as_ref().map(Id::as_str),
+        id: event.id.as_ref().map(Id::as_str),
+        ..EventDetails::default()
+    };
+    match &event.kind {
+        EventKind::Bid { .. } | EventKind::Raise { .. } => {
+            return event.id.as_ref().map_or(IdField::Empty, |id| IdField::Id(id.as_str()));
+        }
+        EventKind::Open(opening) => return IdField::Digest(opening.terms_digest),
+        EventKind::Pause { until, .. } => details.until = until.map(|until| until.0),
+        EventKind::Resume { duration_ms: dms }
+        | EventKind::Extend { duration_ms: dms }
+        | EventKind::ClockStall { duration_ms: dms } => details.dms = Some(*dms),
+        EventKind::Stream { node, stream } => (details.node, details.stream) = (*node, Some(stream.as_str())),
+        EventKind::Close { .. } => {}
+    }
+    details.digest().map_or(IdField::Empty, IdField::Digest)
+}
+
+fn text_of(id: &Option<Id>) -> &str {
+    id.as_ref().map_or("", Id::as_str)
+}
+
+/// Hashes a line onto the chain. `previous` is `None` for the first line.
+#[must_use]
+pub fn hash_line(auction: &str, previous: Option<&Hash>, line: &ChainLine<'_>) -> Hash {
+    let mut buffer = CanonicalText::new();
+    match previous {
+        Some(hash) => buffer.hex(hash),
+        None => {
+            buffer.text("0000000000000000");
+            buffer.text(auction);
+        }
+    }
+    buffer.number_field(line.seq);
+    buffer.field(line.ty);
+    match line.idem {
+        IdField::Empty => buffer.field(""),
+        IdField::Id(id) => buffer.field(id),
+        IdField::Digest(digest) => buffer.hash_field(Some(&digest)),
+    }
+    buffer.field(line.bidder);
+    buffer.text("|");
+    match line.amt {
+        AmountField::Empty => {}
+        AmountField::Money(amount) => buffer.number(amount),
+        AmountField::Outbid(amount, price, leader) => {
+            buffer.numbers("/", [amount, price]);
+            buffer.text("/");
+            buffer.text(leader);
+        }
+        AmountField::Proxy(amount, price, leader, commitment) => {
+            buffer.numbers("/", [amount, price]);
+            buffer.text("/");
+            buffer.text(leader);
+            buffer.text("/");
+            buffer.hex(commitment);
+        }
+    }
+    buffer.number_field(line.ct);
+    buffer.number_field(line.dl);
+    buffer.finish()
+}
+
+/// Hashes an event onto the chain.
+#[must_use]
+pub fn hash(previous: Option<&Hash>, event: &Event) -> Hash {
+    hash_line(event.auction.as_str(), previous, &line(event))
+}
+
+/// Fits any line with valid ids, so that a typical event is hashed in one call without allocating.
+const BUFFER_BYTES: usize = 512;
+
+/// A buffered SHA-256 writer for canonical text.
+pub(crate) struct CanonicalText {
+    bytes: [u8; BUFFER_BYTES],
+    len: usize,
+    hash: Sha256,
+}
+
+impl CanonicalText {
+    pub(crate) fn new() -> CanonicalText {
+        CanonicalText {
+            bytes: [0; BUFFER_BYTES],
+            len: 0,
+            hash: Sha256::new(),
+        }
+    }
+
+    pub(crate) fn text(&mut self, text: &str) {
+        self.raw(text.as_bytes());
+    }
+
+    fn raw(&mut self, bytes: &[u8]) {
+        if self.len + bytes.len() > BUFFER_BYTES {
+            self.hash.update(&self.bytes[..self.len]);
+            self.len = 0;
+        }
+        match self.bytes.get_mut(self.len..self.len + bytes.len()) {
+            Some(free) => {
+                free.copy_from_slice(bytes);
+                self.len += bytes.len();
+            }
+            None => self.hash.update(bytes),
+        }
+    }
+
+    pub(crate) fn field(&mut self, text: &str) {
+        self.raw(b"|");
+        self.text(text);
+    }
+
+    /// Writes a separator, then the hash as 64 hex digits if there is one.
+    pub(crate) fn hash_field(&mut self, hash: Option<&Hash>) {
+        self.raw(b"|");
+        if let Some(hash) = hash {
+            self.hex(hash);
+        }
+    }
+
+    /// Writes numbers separated by `between`.
+    pub(crate) fn numbers(&mut self, separator: &str, numbers: impl IntoIterator<Item = u64>) {
+        for (index, number) in numbers.into_iter().enumerate() {
+            self.text(if index == 0 { "" } else { separator });
+            self.number(number);
+        }
+    }
+
+    pub(crate) fn number_field(&mut self, number: u64) {
+        self.raw(b"|");
+        self.number(number);
+    }
+
+    fn number(&mut self, number: u64) {
+        let mut digits = [0; 20];
+        let mut at = digits.len();
+        let mut rest = number;
+        loop {
+            at -= 1;
+            digits[at] = b'0' + (rest % 10) as u8;
+            rest /= 10;
+            if rest == 0 {
+                break;
+            }
+        }
+        self.raw(&digits[at..]);
+    }
+
+    fn hex(&mut self, hash: &Hash) {
+        const DIGITS: &[u8; 16] = b"0123456789abcdef";
+        let mut text = [0; 64];
+        for (pair, byte) in text.chunks_exact_mut(2).zip(hash) {
+            pair[0] = DIGITS[usize::from(byte >> 4)];
+            pair[1] = DIGITS[usize::from(byte & 15)];
+        }
+        self.raw(&text);
+    }
+
+    pub(crate) fn finish(mut self) -> Hash {
+        self.hash.update(&self.bytes[..self.len]);
+        self.hash.finalize().into()
+    }
+}

@@ -1,0 +1,4 @@
+//! Hashing primitives whose output is the same on every replica and in every build.
+
+pub(crate) mod stable;
+pub(crate) mod table;

@@ -1,0 +1,210 @@
+//! The state machine's input: commands, and the log entries that carry them.
+
+use crate::{ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime, rules::terms::Definition};
+use alloc::{boxed::Box, string::String, vec::Vec};
+
+/// One actor's request to change one auction.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Command {
+    /// The target auction. It selects the shard and the leader's command queue.
+    pub auction: AuctionId,
+    /// The sender, with the rights that the edge verified from their token.
+    pub actor: Actor,
+    /// The idempotency key: a retry with the same id gets the original verdict. `None` for the leader's own commands.
+    pub id: Option<Id>,
+    /// A shard time no later than the first attempt with this id, unchanged on retries. It tells the shard that it may
+    /// already have dropped a rejection of this id (`once`). `None`: unknown, so the command is treated as new.
+    pub first_sent: Option<ShardTime>,
+    /// The requested operation.
+    pub action: Action,
+}
+
+/// The full idempotency key under which a verdict is stored.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct IdempotencyKey {
+    /// The auction.
+    pub auction: AuctionId,
+    /// The actor's id.
+    pub actor: Id,
+    /// The command's id.
+    pub id: Id,
+}
+
+/// An authenticated user and their rights.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Actor {
+    /// The user id, or `system` for the leader's own commands.
+    pub id: Id,
+    /// The rights that their token grants.
+    pub rights: Rights,
+}
+
+/// A set of rights, as bits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Rights(pub u16);
+
+impl Rights {
+    /// Signed in through an identity provider (not a guest).
+    pub const MEMBER: Rights = Rights(1);
+    /// May bid.
+    pub const BIDDER: Rights = Rights(1 << 1);
+    /// May create and run auctions of their own.
+    pub const SELLER: Rights = Rights(1 << 2);
+    /// May moderate.
+    pub const MODERATOR: Rights = Rights(1 << 3);
+    /// May operate the cluster and freeze any auction.
+    pub const OPERATOR: Rights = Rights(1 << 4);
+    /// The cluster itself.
+    pub const SYSTEM: Rights = Rights(1 << 5);
+    /// Has read-only access to the operator views.
+    pub const AUDITOR: Rights = Rights(1 << 6);
+
+    /// Whether all of `other` is in `self`.
+    #[must_use]
+    pub const fn has(self, other: Rights) -> bool {
+        self.0 & other.0 == other.0
+    }
+
+    /// The union of both sets.
+    #[must_use]
+    pub const fn and(self, other: Rights) -> Rights {
+        Rights(self.0 | other.0)
+    }
+}
+
+/// An operation on an auction.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// Creates a draft. Rejected if the definition is invalid or the id is taken.
+    Create(Box<Definition>),
+    /// Replaces the definition, if `version` is current and the auction is not live yet.
+    Edit {
+        /// The definition version that the editor saw.
+        version: u32,
+        /// The new definition.
+        definition: Box<Definition>,
+    },
+    /// Schedules an automatic start at a wall-clock time.
+    Schedule {
+        /// Unix milliseconds.
+        start_wall_ms: u64,
+    },
+    /// Goes live now. The Raft leader sends it with the schedule's version, the seller with `None`.
+    Start {
+        /// The schedule version that came due, or `None` for a manual start.
+        schedule_version: Option<u32>,
+    },
+    /// A bid of exactly this amount.
+    Bid {
+        /// Minor units.
+        amount: Money,
+    },
+    /// A proxy bid: the shard bids for the actor up to a hidden maximum.
+    MaxBid {
+        /// Minor units; hidden.
+        maximum: Money,
+        /// Random salt from the edge for the commitment to the maximum. Without it the maximum could be brute-forced.
+        salt: [u8; 32],
+    },
+    /// Stops the countdown for a set time (>= 1 s) or until resumed.
+    Pause {
+        /// Milliseconds, or `None` until `Resume`.
+        for_ms: Option<u64>,
+    },
+    /// Ends a pause.
+    Resume,
+    /// Extends the deadline.
+    Extend {
+        /// Milliseconds, 1..=86,400,000.
+        ms: u64,
+    },
+    /// Cancels the auction. This cannot be undone.
+    Cancel {
+        /// Shown to bidders.
+        reason: String,
+    },
+    /// The seller's stream started, or moved to another node.
+    StreamUp {
+        /// The node that ingests the stream.
+        node: u64,
+        /// The stream's id: a new one for each publication.
+        stream: Id,
+    },
+    /// The seller's stream ended.
+    StreamDown {
+        /// The stream that ended. Has no effect unless it is the current stream.
+        stream: Id,
+    },
+    /// Requests approval to bid.
+    RequestApproval,
+    /// Approves or bans a bidder.
+    SetApproval {
+        /// The bidder.
+        bidder: Id,
+        /// The new status. `None` clears it.
+        status: Option<ApprovalStatus>,
+    },
+    /// Deletes a draft, leaving a tombstone that keeps its id taken.
+    Delete {
+        /// The definition version that the sender saw. `None` skips the check.
+        version: Option<u32>,
+    },
+}
+
+impl Action {
+    /// The lowest rules version that supports this action and its arguments.
+    #[must_use]
+    pub fn min_rules_version(&self) -> u32 {
+        match self {
+            Action::Create(definition) | Action::Edit { definition, .. } => definition.terms.min_rules_version(),
+            Action::RequestApproval | Action::SetApproval { .. } => crate::rules::terms::RULES_V3,
+            _ => 1,
+        }
+    }
+}
+
+/// A command with the time at which it reached the shard's leader.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TimedCommand {
+    /// The arrival time, at which the command executes.
+    pub arrived: ShardTime,
+    /// The command.
+    pub command: Command,
+}
+
+/// A clock stall: the shard's clock stayed at `stamp` for `lost_ms` of real time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ClockStall {
+    /// The shard time at which the clock stalled.
+    pub at: ShardTime,
+    /// The real time that was not counted.
+    pub lost_ms: u64,
+}
+
+/// The leader's estimate of wall time. A majority of the nodes' clocks were within `error_ms` of it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct WallTime {
+    /// Unix milliseconds.
+    pub ms: u64,
+    /// The error bound, in either direction.
+    pub error_ms: u64,
+}
+
+/// One log entry of a shard. Entry 0 is the marker that opens a leader epoch, and entries 1, 2, 3 … follow.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ShardEntry {
+    /// The leader epoch that proposed the entry.
+    pub epoch: LeaderEpoch,
+    /// The entry's sequence number within its epoch.
+    pub seq: u64,
+    /// The shard time at which the leader built the entry. No command's `arrived` is later.
+    pub at: ShardTime,
+    /// Auctions with a backlog, each with the arrival time of its oldest queued command.
+    pub backlog: Vec<(AuctionId, ShardTime)>,
+    /// New clock stalls.
+    pub stalls: Vec<ClockStall>,
+    /// The commands. Those of one auction are in arrival order.
+    pub commands: Vec<TimedCommand>,
+    /// Wall time, set on entries that start or cancel an auction. It is informational and affects no rule.
+    pub wall: Option<WallTime>,
+}

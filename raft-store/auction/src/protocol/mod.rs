@@ -1,0 +1,5 @@
+//! The state machine's inputs and outputs: commands, log entries, verdicts and views.
+
+pub mod command;
+pub mod reply;
+pub mod view;

@@ -1,0 +1,222 @@
+//! Read-only queries on a shard, for the leader's admission control, the proposer's timers and API reads.
+//!
+//! Results reflect applied entries only. The caller must account for queued and in-flight commands. Most queries are
+//! one hash or index lookup. `count` and those that list auctions scan the shard.
+
+use crate::{
+    AuctionId, AuctionView, BodyHash, Command, DedupResult, Event, Id, LeaderEpoch, Phase, Reason, Shard, ShardTime,
+    Verdict,
+    hash::stable::body_hash,
+    rules::phase::{Access, check_access},
+    shard::{dedup_result, finalized},
+    state::{auction::Auction, idempotency::HashedKey},
+};
+use alloc::{sync::Arc, vec::Vec};
+
+impl Shard {
+    /// The current shard time: the highest timestamp applied.
+    #[must_use]
+    pub fn time(&self) -> ShardTime {
+        self.time
+    }
+
+    /// The current leader epoch.
+    #[must_use]
+    pub fn epoch(&self) -> LeaderEpoch {
+        self.epoch
+    }
+
+    /// The sequence number that the next entry of this epoch must have.
+    #[must_use]
+    pub fn next_entry_seq(&self) -> u64 {
+        self.entry_seq.saturating_add(1)
+    }
+
+    /// The number of timestamps that had to be clamped. Must stay 0.
+    #[must_use]
+    pub fn clamped(&self) -> u64 {
+        self.clamped
+    }
+
+    /// The earliest due timer of all auctions.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<ShardTime> {
+        self.timers.first().map(|timer| timer.0)
+    }
+
+    /// Whether a timer is due in `(after, upto]`. `None` means no lower bound.
+    #[must_use]
+    pub fn has_timer_within(&self, after: Option<ShardTime>, upto: ShardTime) -> bool {
+        let from = after.map_or(ShardTime(0), |after| after.plus(1));
+        from <= upto && self.timers.range((from, 0)..=(upto, usize::MAX)).next().is_some()
+    }
+
+    /// Whether any timer is pending.
+    #[must_use]
+    pub fn has_timers(&self) -> bool {
+        !self.timers.is_empty()
+    }
+
+    /// An auction's next timer.
+    #[must_use]
+    pub fn next_timer(&self, auction: &AuctionId) -> Option<ShardTime> {
+        self.get(auction)?.next_timer()
+    }
+
+    /// An auction's watermark, or the shard's `top` for an unknown auction.
+    #[must_use]
+    pub fn watermark(&self, auction: &AuctionId) -> ShardTime {
+        self.slot(auction).map_or(self.time, |slot| self.watermark_of(slot))
+    }
+
+    /// The auctions whose watermark is below `base` (at most `top`). A new leader epoch lists them in `behind`.
+    pub fn lagging_below(&self, base: ShardTime) -> impl Iterator<Item = (AuctionId, ShardTime)> + '_ {
+        let lagging = self.lagging.iter().map(|&slot| &self.auctions[slot]);
+        lagging
+            .filter(move |a| a.watermark < base)
+            .map(|a| (a.id.clone(), a.watermark))
+    }
+
+    /// Looks up a command id in the idempotency table.
+    #[must_use]
+    pub fn lookup_command(&self, auction: &AuctionId, actor: &Id, id: &Id, body: BodyHash) -> Option<DedupResult> {
+        let auction = self.get(auction)?;
+        let record = auction
+            .idempotency
+            .get(HashedKey::new(actor, id), self.time, self.rejection_retention_ms())?;
+        Some(dedup_result(auction, record, body, self.time))
+    }
+
+    /// A rejection that the leader need not log: `expired`, `low` and `closed` are permanent, and `rate` means that the
+    /// actor has reached the limit on logged rejections. Call `known` first.
+    #[must_use]
+    pub fn early_rejection(&self, command: &Command) -> Option<Verdict> {
+        let auction = self.get(&command.auction)?;
+        let unexpired = || {
+            auction
+                .idempotency
+                .unexpired_rejections(&command.actor.id, self.time, self.rejection_retention_ms())
+        };
+        let full = || (command.id.is_some() && unexpired() >= self.limits.per_actor_max).then_some(Reason::Rate);
+        let reason = self.permanent_rejection(auction, command).or_else(full)?;
+        Some(auction.verdict(Err(reason), self.watermark(&command.auction)))
+    }
+
+    /// The reason why a command with an unknown id would be rejected at any later log position, if there is one.
+    fn permanent_rejection(&self, auction: &Auction, command: &Command) -> Option<Reason> {
+        // Use the auction's watermark, not `top`: its queued commands can have any time from the watermark on.
+        let too_old = || self.may_have_expired(command, self.watermark(&command.auction));
+        let closed = (self.rules() >= finalized::RULES_V2).then(|| auction.closed_rejection(&command.action));
+        let hopeless = || auction.permanent_bid_rejection(&command.actor, &command.action);
+        closed
+            .flatten()
+            .or_else(hopeless)
+            .or_else(|| too_old().then_some(Reason::Expired))
+    }
+
+    /// A command's verdict, if no later log entry can change whether it is accepted. Any replica can return it:
+    /// - The id was already executed, and this is its verdict.
+    /// - The id is unknown here, but the bid is already too low, the command too old, or the auction closed. It will be
+    ///   rejected at any later log position, though possibly for another reason.
+    ///
+    /// `rate` does not qualify, because an earlier attempt with the same id may still be accepted.
+    #[must_use]
+    pub fn final_verdict(&self, command: &Command) -> Option<Verdict> {
+        let auction = self.get(&command.auction)?;
+        let found = command.id.as_ref().and_then(|id| {
+            let body = body_hash(&command.action);
+            self.lookup_command(&command.auction, &command.actor.id, id, body)
+        });
+        if let Some(found) = found {
+            return Some(found.into_verdict());
+        }
+        let reason = self.permanent_rejection(auction, command)?;
+        Some(auction.verdict(Err(reason), self.watermark(&command.auction)))
+    }
+
+    /// An auction's detail view, if it is in memory.
+    #[must_use]
+    pub fn view(&self, auction: &AuctionId) -> Option<AuctionView> {
+        self.get(auction).map(Auction::detail_view)
+    }
+
+    /// The auction's seller, if its phase allows this kind of access.
+    #[must_use]
+    pub fn seller(&self, auction: &AuctionId, access: Access) -> Option<&Id> {
+        let open = self.get(auction).filter(|a| check_access(a.phase, access).is_ok());
+        open.map(|a| &a.definition.seller)
+    }
+
+    /// The seller of an auction in memory, in any phase. Replicas page out independently, so `apply` must not use this.
+    #[must_use]
+    pub fn seller_in_memory(&self, auction: &AuctionId) -> Option<&Id> {
+        self.get(auction).map(|a| &a.definition.seller)
+    }
+
+    /// Whether `who` is banned from an auction that is in memory.
+    #[must_use]
+    pub fn is_banned(&self, auction: &AuctionId, bidder: &Id) -> bool {
+        self.get(auction)
+            .is_some_and(|a| a.bidders.check_may_bid(bidder, false).is_err())
+    }
+
+    /// Detail views of all auctions that are not cold, by id.
+    pub fn views(&self) -> impl Iterator<Item = AuctionView> + '_ {
+        let warm = self.finalized.warm().map(|finalized| &finalized.auction);
+        let mut all: Vec<&Auction> = self.auctions.iter().chain(warm).collect();
+        all.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        all.into_iter().map(Auction::detail_view)
+    }
+
+    /// List views of the auctions that are not closed, by id.
+    pub fn unclosed_views(&self) -> impl Iterator<Item = AuctionView> + '_ {
+        let unclosed = self.auctions.iter().filter(|a| !matches!(a.phase, Phase::Closed(_)));
+        let mut all: Vec<&Auction> = unclosed.collect();
+        all.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        all.into_iter().map(Auction::list_view)
+    }
+
+    /// The streams recorded as up, as (auction, node, stream id).
+    pub fn streams<'a>(&'a self) -> impl Iterator<Item = (&'a AuctionId, u64, &'a Id)> + 'a {
+        let up = |auction: &'a Auction| Some((&auction.id, auction.stream.as_ref()?));
+        self.auctions
+            .iter()
+            .filter_map(up)
+            .map(|(auction, (node, stream))| (auction, *node, stream))
+    }
+
+    /// Up to `many` ids of closed auctions that are not cold, in order, starting after `after`.
+    #[must_use]
+    pub fn closed_ids(&self, after: Option<&AuctionId>, limit: usize) -> Vec<AuctionId> {
+        let warm = self.finalized.warm().map(|finalized| &finalized.auction);
+        let closed = self.auctions.iter().filter(|a| matches!(a.phase, Phase::Closed(_)));
+        let ids = closed.chain(warm).map(|a| &a.id);
+        let mut ids: Vec<&AuctionId> = ids.filter(|id| after.is_none_or(|after| *id > after)).collect();
+        ids.sort_unstable();
+        ids.into_iter().take(limit).cloned().collect()
+    }
+
+    /// How many auctions there are, and how many of them are live or paused.
+    #[must_use]
+    pub fn count(&self) -> (usize, usize) {
+        (
+            self.auctions.len() + usize::try_from(self.finalized.len()).unwrap_or(usize::MAX),
+            self.auctions.iter().filter(|a| a.is_open()).count(),
+        )
+    }
+
+    /// Up to `limit` events after version `after`. `None` if the auction is not in memory.
+    #[must_use]
+    pub fn events(&self, auction: &AuctionId, after: u64, limit: usize) -> Option<&[Arc<Event>]> {
+        let events = &self.get(auction)?.events;
+        let from = usize::try_from(after).map_or(events.len(), |after| after.min(events.len()));
+        Some(&events[from..from + limit.min(events.len() - from)])
+    }
+
+    /// Scheduled auctions as (auction, wall time of the start, schedule version), earliest first.
+    pub fn scheduled(&self) -> impl Iterator<Item = (AuctionId, u64, u32)> + '_ {
+        self.starts
+            .iter()
+            .map(|&(wall, slot)| (self.auctions[slot].id.clone(), wall, self.auctions[slot].version))
+    }
+}

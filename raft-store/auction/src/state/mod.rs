@@ -1,0 +1,5 @@
+//! The mutable state of one auction, and the execution of commands on it.
+
+pub(crate) mod auction;
+pub(crate) mod execute;
+pub(crate) mod idempotency;

@@ -1,0 +1,402 @@
+//! Protobuf encoding of accounts and their commands (`auction::account`).
+
+use super::{DecodeError, ProtoCodec, parse_id, required};
+use auction::{
+    Rights,
+    account::{
+        Account, AccountCommand, AccountOp, AuctionRef, LinkOp, LinkedIdentity, PushSubscription, Relations, Session,
+    },
+};
+use proto::log::v1 as pb;
+
+pub(super) fn rights(bits: u32) -> Result<Rights, DecodeError> {
+    u16::try_from(bits)
+        .map(Rights)
+        .map_err(|_| DecodeError::Invalid("rights"))
+}
+
+fn relations(bits: u32) -> Result<Relations, DecodeError> {
+    u8::try_from(bits)
+        .map(Relations)
+        .map_err(|_| DecodeError::Invalid("ties"))
+}
+
+impl ProtoCodec for AccountCommand {
+    type Proto = pb::PersonAsk;
+
+    fn to_proto(&self) -> pb::PersonAsk {
+        use pb::person_ask::{self as ask, Wish as Pb};
+        let op = match self.op.clone() {
+            AccountOp::Read => Pb::Look(ask::Look {}),
+            AccountOp::SignIn {
+                issuer,
+                subject,
+                name,
+                session,
+                device,
+                idle_timeout_ms: lasts_ms,
+            } => Pb::SignIn(ask::SignIn {
+                issuer,
+                subject,
+                name,
+                session: (&session).into(),
+                device,
+                lasts_ms,
+            }),
+            AccountOp::Refresh {
+                session,
+                generation: turn,
+                idle_timeout_ms: lasts_ms,
+            } => Pb::Turn(ask::Turn {
+                session: (&session).into(),
+                turn,
+                lasts_ms,
+            }),
+            AccountOp::SignOut { session } => Pb::SignOut(ask::SignOut {
+                session: session.as_ref().map(Into::into),
+            }),
+            AccountOp::Rename { name } => Pb::Rename(name),
+            AccountOp::SetRights { rights } => Pb::Grant(u32::from(rights.0)),
+            AccountOp::Ban { reason } => Pb::Block(ask::Block { reason }),
+            AccountOp::Erase => Pb::Erase(ask::Erase {}),
+            AccountOp::Relate { auction, add, drop } => Pb::Note(ask::Note {
+                auction: (&auction).into(),
+                add: u32::from(add.0),
+                drop: u32::from(drop.0),
+            }),
+            AccountOp::Link(link) => Pb::Link(link.to_proto()),
+            AccountOp::SetPush { session, to } => Pb::Push(ask::Push {
+                session: (&session).into(),
+                to: to.as_ref().map(ProtoCodec::to_proto),
+            }),
+        };
+        pb::PersonAsk {
+            person: (&self.account).into(),
+            now_ms: self.now_ms,
+            wish: Some(op),
+        }
+    }
+
+    fn from_proto(proto: pb::PersonAsk) -> Result<AccountCommand, DecodeError> {
+        use pb::person_ask::Wish as Pb;
+        let op = match required(proto.wish, "wish")? {
+            Pb::Look(_) => AccountOp::Read,
+            Pb::SignIn(ask) => AccountOp::SignIn {
+                issuer: ask.issuer,
+                subject: ask.subject,
+                name: ask.name,
+                session: parse_id(&ask.session, "session")?,
+                device: ask.device,
+                idle_timeout_ms: ask.lasts_ms,
+            },
+            Pb::Turn(ask) => AccountOp::Refresh {
+                session: parse_id(&ask.session, "session")?,
+                generation: ask.turn,
+                idle_timeout_ms: ask.lasts_ms,
+            },
+            Pb::SignOut(ask) => AccountOp::SignOut {
+                session: super::optional_id(ask.session, "session")?,
+            },
+            Pb::Rename(name) => AccountOp::Rename { name },
+            Pb::Grant(bits) => AccountOp::SetRights { rights: rights(bits)? },
+            Pb::Block(ask) => AccountOp::Ban { reason: ask.reason },
+            Pb::Erase(_) => AccountOp::Erase,
+            Pb::Note(ask) => AccountOp::Relate {
+                auction: parse_id(&ask.auction, "auction")?,
+                add: relations(ask.add)?,
+                drop: relations(ask.drop)?,
+            },
+            Pb::Link(link) => AccountOp::Link(LinkOp::from_proto(link)?),
+            Pb::Push(ask) => AccountOp::SetPush {
+                session: parse_id(&ask.session, "session")?,
+                to: ask.to.map(PushSubscription::from_proto).transpose()?,
+            },
+        };
+        Ok(AccountCommand {
+            account: parse_id(&proto.person, "person")?,
+            now_ms: proto.now_ms,
+            op,
+        })
+    }
+}
+
+impl ProtoCodec for PushSubscription {
+    type Proto = pb::PersonPush;
+
+    fn to_proto(&self) -> pb::PersonPush {
+        let PushSubscription {
+            endpoint,
+            key,
+            auth,
+            vapid_key: ours,
+        } = self.clone();
+        pb::PersonPush {
+            endpoint,
+            key,
+            auth,
+            ours,
+        }
+    }
+
+    fn from_proto(proto: pb::PersonPush) -> Result<PushSubscription, DecodeError> {
+        let pb::PersonPush {
+            endpoint,
+            key,
+            auth,
+            ours,
+        } = proto;
+        Ok(PushSubscription {
+            endpoint,
+            key,
+            auth,
+            vapid_key: ours,
+        })
+    }
+}
+
+impl ProtoCodec for LinkOp {
+    type Proto = pb::PersonLinkAsk;
+
+    fn to_proto(&self) -> pb::PersonLinkAsk {
+        use pb::person_link_ask::{self as ask, Link as Pb};
+        let link = match self.clone() {
+            LinkOp::Add {
+                identity,
+                issuer,
+                subject,
+            } => Pb::Add(pb::PersonLink {
+                identity: (&identity).into(),
+                issuer,
+                subject,
+                since_ms: 0,
+            }),
+            LinkOp::Remove { identity } => Pb::Drop((&identity).into()),
+            LinkOp::SignIn {
+                by,
+                session,
+                device,
+                idle_timeout_ms: lasts_ms,
+            } => Pb::Enter(ask::Enter {
+                by: (&by).into(),
+                session: (&session).into(),
+                device,
+                lasts_ms,
+            }),
+            LinkOp::SetAlias { to, from } => Pb::Lead(ask::Lead {
+                to: to.as_ref().map(Into::into),
+                from: from.as_ref().map(Into::into),
+            }),
+            LinkOp::SetHandle { handle } => Pb::Handle(ask::Handle {
+                place: handle.as_ref().map(Into::into),
+            }),
+        };
+        pb::PersonLinkAsk { link: Some(link) }
+    }
+
+    fn from_proto(proto: pb::PersonLinkAsk) -> Result<LinkOp, DecodeError> {
+        use pb::person_link_ask::Link as Pb;
+        Ok(match required(proto.link, "link")? {
+            Pb::Add(link) => LinkOp::Add {
+                identity: parse_id(&link.identity, "identity")?,
+                issuer: link.issuer,
+                subject: link.subject,
+            },
+            Pb::Drop(identity) => LinkOp::Remove {
+                identity: parse_id(&identity, "identity")?,
+            },
+            Pb::Enter(ask) => LinkOp::SignIn {
+                by: parse_id(&ask.by, "by")?,
+                session: parse_id(&ask.session, "session")?,
+                device: ask.device,
+                idle_timeout_ms: ask.lasts_ms,
+            },
+            Pb::Lead(ask) => LinkOp::SetAlias {
+                to: super::optional_id(ask.to, "to")?,
+                from: super::optional_id(ask.from, "from")?,
+            },
+            Pb::Handle(ask) => LinkOp::SetHandle {
+                handle: super::optional_id(ask.place, "place")?,
+            },
+        })
+    }
+}
+
+impl ProtoCodec for Account {
+    type Proto = pb::Person;
+
+    fn to_proto(&self) -> pb::Person {
+        let session = |(id, session): (&auction::Id, &Session)| pb::PersonSession {
+            id: id.into(),
+            turn: session.generation,
+            turned_ms: session.refreshed_ms,
+            since_ms: session.created_ms,
+            ends_ms: session.expires_ms,
+            device: session.device.clone(),
+            push: session.push.as_ref().map(ProtoCodec::to_proto),
+        };
+        let lot = |(auction, lot): (&auction::Id, &AuctionRef)| pb::PersonLot {
+            auction: auction.into(),
+            ties: u32::from(lot.relations.0),
+            since_ms: lot.since_ms,
+        };
+        let link = |(identity, linked): (&auction::Id, &LinkedIdentity)| pb::PersonLink {
+            identity: identity.into(),
+            issuer: linked.issuer.clone(),
+            subject: linked.subject.clone(),
+            since_ms: linked.since_ms,
+        };
+        pb::Person {
+            id: (&self.id).into(),
+            issuer: self.issuer.clone(),
+            subject: self.subject.clone(),
+            name: self.name.clone(),
+            since_ms: self.created_ms,
+            rights: u32::from(self.rights.0),
+            blocked: self.ban_reason.clone(),
+            sessions: self.sessions.iter().map(session).collect(),
+            lots: self.auctions.iter().map(lot).collect(),
+            leads: self.alias_of.as_ref().map(Into::into),
+            linked: self.linked.iter().map(link).collect(),
+            handle: self.handle.as_ref().map(Into::into),
+        }
+    }
+
+    fn from_proto(proto: pb::Person) -> Result<Account, DecodeError> {
+        let session = |session: pb::PersonSession| {
+            let known = Session {
+                generation: session.turn,
+                refreshed_ms: session.turned_ms,
+                created_ms: session.since_ms,
+                expires_ms: session.ends_ms,
+                device: session.device,
+                push: session.push.map(PushSubscription::from_proto).transpose()?,
+            };
+            Ok((parse_id(&session.id, "session")?, known))
+        };
+        let lot = |lot: pb::PersonLot| {
+            let known = AuctionRef {
+                relations: relations(lot.ties)?,
+                since_ms: lot.since_ms,
+            };
+            Ok((parse_id(&lot.auction, "auction")?, known))
+        };
+        let link = |link: pb::PersonLink| {
+            let known = LinkedIdentity {
+                issuer: link.issuer,
+                subject: link.subject,
+                since_ms: link.since_ms,
+            };
+            Ok((parse_id(&link.identity, "identity")?, known))
+        };
+        Ok(Account {
+            id: parse_id(&proto.id, "person")?,
+            issuer: proto.issuer,
+            subject: proto.subject,
+            name: proto.name,
+            created_ms: proto.since_ms,
+            rights: rights(proto.rights)?,
+            ban_reason: proto.blocked,
+            sessions: proto
+                .sessions
+                .into_iter()
+                .map(session)
+                .collect::<Result<_, DecodeError>>()?,
+            auctions: proto.lots.into_iter().map(lot).collect::<Result<_, DecodeError>>()?,
+            alias_of: super::optional_id(proto.leads, "leads")?,
+            linked: proto.linked.into_iter().map(link).collect::<Result<_, DecodeError>>()?,
+            handle: super::optional_id(proto.handle, "handle")?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use auction::{Id, account::Accounts};
+
+    /// One of each account command, ordered so that most succeed.
+    fn operations() -> Vec<AccountOp> {
+        let id = |text: &str| Id::parse(text).unwrap();
+        let text = |text: &str| text.to_owned();
+        vec![
+            AccountOp::Read,
+            AccountOp::SignIn {
+                issuer: text("https://id.example"),
+                subject: text("ann"),
+                name: text("안나"),
+                session: id("s"),
+                device: text("a browser"),
+                idle_timeout_ms: 9_000,
+            },
+            AccountOp::Refresh {
+                session: id("s"),
+                generation: 0,
+                idle_timeout_ms: 8_000,
+            },
+            AccountOp::SignOut { session: Some(id("t")) },
+            AccountOp::Rename { name: text("Ann") },
+            AccountOp::SetRights {
+                rights: Rights::MODERATOR,
+            },
+            AccountOp::Relate {
+                auction: id("lot"),
+                add: Relations::BIDS,
+                drop: Relations::WATCHES,
+            },
+            AccountOp::Link(LinkOp::Add {
+                identity: id("m-eve"),
+                issuer: text("https://other.example"),
+                subject: text("eve"),
+            }),
+            AccountOp::Link(LinkOp::SignIn {
+                by: id("m-eve"),
+                session: id("u"),
+                device: text("a phone"),
+                idle_timeout_ms: 7_000,
+            }),
+            AccountOp::Link(LinkOp::Remove { identity: id("m-eve") }),
+            AccountOp::SetPush {
+                session: id("u"),
+                to: Some(PushSubscription {
+                    endpoint: text("https://push.example/1"),
+                    key: text("key"),
+                    auth: text("auth"),
+                    vapid_key: text("ours"),
+                }),
+            },
+            AccountOp::SetPush {
+                session: id("u"),
+                to: None,
+            },
+            AccountOp::Link(LinkOp::SetHandle {
+                handle: Some(id("h-ann")),
+            }),
+            AccountOp::Ban { reason: None },
+            AccountOp::Ban { reason: Some(text("")) },
+            AccountOp::SignOut { session: None },
+            AccountOp::Erase,
+            AccountOp::Link(LinkOp::SetAlias {
+                to: Some(id("m-bob")),
+                from: Some(id("m-kim")),
+            }),
+            AccountOp::Link(LinkOp::SetAlias { to: None, from: None }),
+        ]
+    }
+
+    #[test]
+    fn commands_and_resulting_state_round_trip() {
+        let mut people = Accounts::default();
+        for op in operations() {
+            let ask = AccountCommand {
+                account: Id::parse("m-ann").unwrap(),
+                now_ms: 7,
+                op,
+            };
+            assert_eq!(AccountCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
+            if let Ok(person) = people.apply(&ask) {
+                assert_eq!(Account::from_bytes(person.to_bytes()).unwrap(), *person, "{ask:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,263 @@
+//! Protobuf encoding of item media and their commands (`auction::item_media`).
+
+use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
+use auction::{
+    AuctionId, Id,
+    item_media::{Gallery, ItemMedia, JobStatus, MediaAction, MediaCommand, MediaKind},
+};
+use proto::log::v1 as pb;
+use std::sync::Arc;
+
+fn kind(number: u32) -> Result<MediaKind, DecodeError> {
+    let kind = MediaKind::ALL.into_iter().find(|kind| *kind as u32 == number);
+    kind.ok_or(DecodeError::Invalid("kind"))
+}
+
+impl ProtoCodec for MediaCommand {
+    type Proto = pb::GoodsAsk;
+
+    fn to_proto(&self) -> pb::GoodsAsk {
+        use pb::goods_ask::{Add, Arrange, Fail, Step as Pb, Work};
+        let work = |id: Id, node, for_ms, done_ppm| Work {
+            id: (&id).into(),
+            node,
+            for_ms,
+            done_ppm,
+        };
+        let step = match self.action.clone() {
+            MediaAction::Add {
+                id,
+                kind,
+                name,
+                node,
+                lease_ms: for_ms,
+            } => Pb::Add(Add {
+                id: (&id).into(),
+                kind: kind as u32,
+                name,
+                node,
+                for_ms,
+            }),
+            MediaAction::Delete { id } => Pb::Drop((&id).into()),
+            MediaAction::Retry { id } => Pb::Again((&id).into()),
+            MediaAction::Reorder { ids } => Pb::Arrange(Arrange {
+                ids: ids.iter().map(Into::into).collect(),
+            }),
+            MediaAction::Claim {
+                id,
+                node,
+                lease_ms: for_ms,
+            } => Pb::Take(work(id, node, for_ms, 0)),
+            MediaAction::RenewLease {
+                id,
+                node,
+                lease_ms: for_ms,
+                progress_ppm: done_ppm,
+            } => Pb::Go(work(id, node, for_ms, done_ppm)),
+            MediaAction::Postpone { id, node } => Pb::PutOff(work(id, node, 0, 0)),
+            MediaAction::Complete { id, node, detail: said } => Pb::Ready(Fail {
+                id: (&id).into(),
+                node,
+                said,
+                for_good: false,
+            }),
+            MediaAction::Fail {
+                id,
+                node,
+                error: why,
+                permanent: for_good,
+            } => Pb::Fail(Fail {
+                id: (&id).into(),
+                node,
+                said: why,
+                for_good,
+            }),
+        };
+        pb::GoodsAsk {
+            auction: (&self.auction).into(),
+            actor: (&self.actor.id).into(),
+            rights: u32::from(self.actor.rights.0),
+            now_ms: self.now_ms,
+            step: Some(step),
+        }
+    }
+
+    fn from_proto(proto: pb::GoodsAsk) -> Result<MediaCommand, DecodeError> {
+        use pb::goods_ask::Step as Pb;
+        let of = |text: &str| parse_id(text, "good");
+        let step = match required(proto.step, "step")? {
+            Pb::Add(add) => MediaAction::Add {
+                id: of(&add.id)?,
+                kind: kind(add.kind)?,
+                name: add.name,
+                node: add.node,
+                lease_ms: add.for_ms,
+            },
+            Pb::Drop(id) => MediaAction::Delete { id: of(&id)? },
+            Pb::Again(id) => MediaAction::Retry { id: of(&id)? },
+            Pb::Arrange(order) => MediaAction::Reorder {
+                ids: order.ids.iter().map(|id| of(id)).collect::<Result<_, _>>()?,
+            },
+            Pb::Take(work) => MediaAction::Claim {
+                id: of(&work.id)?,
+                node: work.node,
+                lease_ms: work.for_ms,
+            },
+            Pb::Go(work) => MediaAction::RenewLease {
+                id: of(&work.id)?,
+                node: work.node,
+                lease_ms: work.for_ms,
+                progress_ppm: work.done_ppm,
+            },
+            Pb::PutOff(work) => MediaAction::Postpone {
+                id: of(&work.id)?,
+                node: work.node,
+            },
+            Pb::Ready(end) => MediaAction::Complete {
+                id: of(&end.id)?,
+                node: end.node,
+                detail: end.said,
+            },
+            Pb::Fail(end) => MediaAction::Fail {
+                id: of(&end.id)?,
+                node: end.node,
+                error: end.said,
+                permanent: end.for_good,
+            },
+        };
+        Ok(MediaCommand {
+            auction: parse_id(&proto.auction, "auction")?,
+            actor: decode_actor(&proto.actor, proto.rights)?,
+            now_ms: proto.now_ms,
+            action: step,
+        })
+    }
+}
+
+impl ProtoCodec for ItemMedia {
+    type Proto = pb::Good;
+
+    fn to_proto(&self) -> pb::Good {
+        pb::Good {
+            id: (&self.id).into(),
+            kind: self.kind as u32,
+            name: self.name.clone(),
+            stage: self.status as u32,
+            node: self.node,
+            until_ms: self.until_ms,
+            tries: self.attempts,
+            done_ppm: self.progress_ppm,
+            said: self.detail.clone(),
+        }
+    }
+
+    fn from_proto(proto: pb::Good) -> Result<ItemMedia, DecodeError> {
+        let stage = JobStatus::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
+        Ok(ItemMedia {
+            id: parse_id(&proto.id, "good")?,
+            kind: kind(proto.kind)?,
+            name: proto.name,
+            status: stage.ok_or(DecodeError::Invalid("stage"))?,
+            node: proto.node,
+            until_ms: proto.until_ms,
+            attempts: proto.tries,
+            progress_ppm: proto.done_ppm,
+            detail: proto.said,
+        })
+    }
+}
+
+impl ProtoCodec for (AuctionId, Gallery) {
+    type Proto = pb::Gallery;
+
+    fn to_proto(&self) -> pb::Gallery {
+        let (auction, gallery) = self;
+        pb::Gallery {
+            auction: auction.into(),
+            seller: (&gallery.seller).into(),
+            goods: gallery.items.iter().map(ProtoCodec::to_proto).collect(),
+        }
+    }
+
+    fn from_proto(proto: pb::Gallery) -> Result<(AuctionId, Gallery), DecodeError> {
+        let gallery = Gallery {
+            seller: parse_id(&proto.seller, "seller")?,
+            items: Arc::new(super::decode_all(proto.goods)?),
+        };
+        Ok((parse_id(&proto.auction, "auction")?, gallery))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use auction::{Actor, Rights, item_media::Galleries};
+
+    #[test]
+    fn commands_and_resulting_state_round_trip() {
+        let id = |text: &str| Id::parse(text).unwrap();
+        let (of, node, for_ms) = (|| id("a"), 3, 100);
+        let steps = [
+            MediaAction::Add {
+                id: of(),
+                kind: MediaKind::Video,
+                name: "film.mp4".into(),
+                node,
+                lease_ms: for_ms,
+            },
+            MediaAction::RenewLease {
+                id: of(),
+                node,
+                lease_ms: for_ms,
+                progress_ppm: 9,
+            },
+            MediaAction::Fail {
+                id: of(),
+                node,
+                error: "no".into(),
+                permanent: false,
+            },
+            MediaAction::Claim {
+                id: of(),
+                node,
+                lease_ms: for_ms,
+            },
+            MediaAction::Postpone { id: of(), node },
+            MediaAction::Claim {
+                id: of(),
+                node,
+                lease_ms: for_ms,
+            },
+            MediaAction::Retry { id: of() },
+            MediaAction::Complete {
+                id: of(),
+                node,
+                detail: "{}".into(),
+            },
+            MediaAction::Reorder {
+                ids: vec![of(), id("b")],
+            },
+            MediaAction::Delete { id: of() },
+        ];
+        let (mut galleries, seller) = (Galleries::default(), id("sel"));
+        for (n, step) in steps.into_iter().enumerate() {
+            let rights = Rights::SYSTEM.and(Rights::OPERATOR);
+            let ask = MediaCommand {
+                auction: id("lot"),
+                actor: Actor {
+                    id: seller.clone(),
+                    rights,
+                },
+                now_ms: n as u64 * 1_000_000,
+                action: step,
+            };
+            assert_eq!(MediaCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
+            galleries.apply(&ask, |_| Some(&seller)).unwrap();
+            for (auction, gallery) in galleries.iter() {
+                let one = (auction.clone(), gallery.clone());
+                assert_eq!(<(AuctionId, Gallery)>::from_bytes(one.to_bytes()).unwrap(), one);
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Protobuf encoding of chat moderation settings and commands (`auction::moderation`).
+
+use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
+use auction::{
+    AuctionId, Id,
+    moderation::{ChatModeration, ModerationAction, ModerationCommand},
+};
+use proto::log::v1 as pb;
+
+impl ProtoCodec for ModerationCommand {
+    type Proto = pb::HouseAsk;
+
+    fn to_proto(&self) -> pb::HouseAsk {
+        use pb::house_ask::{self as ask, Order as Pb};
+        let order = match self.action.clone() {
+            ModerationAction::SlowMode { interval_s: s } => Pb::SlowS(s),
+            ModerationAction::Mute {
+                user: who,
+                duration_ms: for_ms,
+            } => Pb::Quiet(ask::Quiet {
+                who: (&who).into(),
+                for_ms,
+            }),
+            ModerationAction::SetModerator { user: who, enabled: is } => Pb::Host(ask::Host { who: (&who).into(), is }),
+            ModerationAction::Pin { text } => Pb::Pin(text),
+            ModerationAction::BanWord { word, enabled: is } => Pb::Word(ask::Word { word, is }),
+        };
+        pb::HouseAsk {
+            auction: (&self.auction).into(),
+            actor: (&self.actor.id).into(),
+            rights: u32::from(self.actor.rights.0),
+            now_ms: self.now_ms,
+            order: Some(order),
+        }
+    }
+
+    fn from_proto(proto: pb::HouseAsk) -> Result<ModerationCommand, DecodeError> {
+        use pb::house_ask::Order as Pb;
+        let order = match required(proto.order, "order")? {
+            Pb::SlowS(s) => ModerationAction::SlowMode { interval_s: s },
+            Pb::Quiet(ask) => ModerationAction::Mute {
+                user: parse_id(&ask.who, "who")?,
+                duration_ms: ask.for_ms,
+            },
+            Pb::Host(ask) => ModerationAction::SetModerator {
+                user: parse_id(&ask.who, "who")?,
+                enabled: ask.is,
+            },
+            Pb::Pin(text) => ModerationAction::Pin { text },
+            Pb::Word(ask) => ModerationAction::BanWord {
+                word: ask.word,
+                enabled: ask.is,
+            },
+        };
+        Ok(ModerationCommand {
+            auction: parse_id(&proto.auction, "auction")?,
+            actor: decode_actor(&proto.actor, proto.rights)?,
+            now_ms: proto.now_ms,
+            action: order,
+        })
+    }
+}
+
+impl ProtoCodec for (AuctionId, ChatModeration) {
+    type Proto = pb::House;
+
+    fn to_proto(&self) -> pb::House {
+        let (auction, house) = self;
+        let quiet = |(who, until): (&Id, &u64)| pb::house::Quiet {
+            who: who.into(),
+            until_ms: *until,
+        };
+        pb::House {
+            auction: auction.into(),
+            seller: (&house.seller).into(),
+            slow_s: house.slow_mode_s,
+            quiet: house.muted.iter().map(quiet).collect(),
+            hosts: house.moderators.iter().map(Into::into).collect(),
+            pinned: house.pinned.clone(),
+            words: house.banned_words.iter().cloned().collect(),
+        }
+    }
+
+    fn from_proto(proto: pb::House) -> Result<(AuctionId, ChatModeration), DecodeError> {
+        let quiet = |one: pb::house::Quiet| Ok((parse_id(&one.who, "who")?, one.until_ms));
+        let house = ChatModeration {
+            seller: parse_id(&proto.seller, "seller")?,
+            slow_mode_s: proto.slow_s,
+            muted: proto.quiet.into_iter().map(quiet).collect::<Result<_, DecodeError>>()?,
+            moderators: proto
+                .hosts
+                .iter()
+                .map(|who| parse_id(who, "host"))
+                .collect::<Result<_, _>>()?,
+            pinned: proto.pinned,
+            banned_words: proto.words.into_iter().collect(),
+        };
+        Ok((parse_id(&proto.auction, "auction")?, house))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use auction::{Actor, Rights, moderation::ChatModerations};
+
+    #[test]
+    fn commands_and_resulting_state_round_trip() {
+        let id = |text: &str| Id::parse(text).unwrap();
+        let (mut houses, seller) = (ChatModerations::default(), id("sel"));
+        for order in [
+            ModerationAction::SlowMode { interval_s: 7 },
+            ModerationAction::Mute {
+                user: id("bob"),
+                duration_ms: 9,
+            },
+            ModerationAction::SetModerator {
+                user: id("ann"),
+                enabled: true,
+            },
+            ModerationAction::Pin { text: "안녕".into() },
+            ModerationAction::BanWord {
+                word: "광고".into(),
+                enabled: true,
+            },
+        ] {
+            let actor = Actor {
+                id: seller.clone(),
+                rights: Rights::SELLER,
+            };
+            let (auction, now_ms) = (id("lot"), 5);
+            let ask = ModerationCommand {
+                auction,
+                actor,
+                now_ms,
+                action: order,
+            };
+            assert_eq!(ModerationCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
+            houses.apply(&ask, |_| Some(&seller)).unwrap();
+        }
+        let said = (id("lot"), (*houses.get(&id("lot"), &seller)).clone());
+        assert_eq!(
+            <(AuctionId, ChatModeration)>::from_bytes(said.to_bytes()).unwrap(),
+            said
+        );
+    }
+}

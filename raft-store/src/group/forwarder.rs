@@ -1,0 +1,122 @@
+//! The proposal forwarder, and the lease renewal that precedes each proposal.
+//!
+//! openraft rejects proposals if no quorum has acknowledged the leader within the lease, which is the normal state of a
+//! quiesced shard. The forwarder then sends one heartbeat and waits for a quorum. That costs a round trip and wakes all
+//! replicas.
+//!
+//! The forwarder is a single task, so proposals are logged in call order (see `group`). It does not retry: without a
+//! quorum the proposal is rejected, and the client retries.
+
+use super::Proposal;
+use crate::{
+    group::quiescence::Quiescence,
+    metrics,
+    server::RaftHandle,
+    state::cluster_version::ClusterVersion,
+    types::{EncodedPayload, LeaderId},
+};
+use openraft::{
+    Instant as _, ServerState, async_runtime::watch::WatchReceiver, impls::ProgressResponder, vote::RaftLeaderId,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::mpsc;
+
+/// Wakes a quiesced leader and renews its lease, so that openraft accepts its proposals.
+#[derive(Clone)]
+pub(super) struct LeaseKeeper {
+    pub(super) raft: RaftHandle,
+    pub(super) quiescence: Arc<Quiescence>,
+    pub(super) lease: Duration,
+    pub(super) cluster_version: Arc<ClusterVersion>,
+}
+
+/// The state of this replica's leader lease.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LeaseState {
+    /// Not the leader. openraft rejects the proposal itself.
+    NotLeader,
+    /// The leader is the only voter.
+    SoleVoter,
+    /// A quorum acknowledged the leader recently.
+    Fresh,
+    /// The leader has no recent quorum acknowledgement.
+    Stale,
+}
+
+impl LeaseKeeper {
+    fn lease_state(&self) -> LeaseState {
+        let (leads, voters) = {
+            let server = self.raft.server_metrics();
+            let server = server.borrow_watched();
+            let voters = server.membership_config.voter_ids().count();
+            (server.state == ServerState::Leader, voters)
+        };
+        let fresh = || {
+            let data = self.raft.data_metrics();
+            let acked = data.borrow_watched().last_quorum_acked;
+            acked.is_some_and(|at| at.elapsed() < self.lease * 2 / 3)
+        };
+        match leads {
+            false => LeaseState::NotLeader,
+            true if voters == 1 => LeaseState::SoleVoter,
+            true if fresh() => LeaseState::Fresh,
+            true => LeaseState::Stale,
+        }
+    }
+
+    /// If the lease is stale, sends a heartbeat and waits up to one lease period for a quorum.
+    pub(super) async fn renew(&self) {
+        match self.lease_state() {
+            LeaseState::NotLeader | LeaseState::Fresh => return,
+            // A sole voter sends no message that would wake it, and its clock would appear stalled.
+            LeaseState::SoleVoter => {
+                if self.quiescence.is_quiesced() && self.quiescence.wake() {
+                    metrics::wakeup("proposal");
+                }
+                return;
+            }
+            LeaseState::Stale => {}
+        }
+        if self.quiescence.wake() {
+            metrics::wakeup("proposal");
+        }
+        // An error means that the group has stopped, which the proposal then reports.
+        let _ = self.raft.trigger().heartbeat().await;
+        let mut data = self.raft.data_metrics();
+        let acked = async {
+            while self.lease_state() == LeaseState::Stale {
+                if data.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        let _ = tokio::time::timeout(self.lease, acked).await;
+    }
+}
+
+/// Submits proposals to openraft in order, until the group is dropped.
+pub(super) async fn forward_proposals(lease_keeper: LeaseKeeper, id: u64, mut waiting: mpsc::Receiver<Proposal>) {
+    let raft = lease_keeper.raft.clone();
+    while let Some(Proposal {
+        term,
+        payload,
+        accepted,
+    }) = waiting.recv().await
+    {
+        lease_keeper.renew().await;
+        let (responder, outcome) = ProgressResponder::complete_only();
+        let leader = LeaderId::new(term, id);
+        let submitted = raft
+            .write(EncodedPayload::encode_in_format(
+                payload,
+                lease_keeper.cluster_version.entry_format(),
+            ))
+            .with_leader(leader)
+            .responder(responder)
+            .await;
+        if submitted.is_ok() {
+            // The proposal stands even if its proposer is gone.
+            let _ = accepted.send(outcome);
+        }
+    }
+}

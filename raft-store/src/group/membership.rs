@@ -1,0 +1,312 @@
+//! Raft membership changes and leadership transfer, which a group's leader performs for `mover`.
+//!
+//! Each change is conditional on the log id of the membership that it was planned against. That rejects stale changes,
+//! whether a repeated step or one from a deposed mover.
+//!
+//! Leadership is transferred before a leader is demoted. A transfer takes milliseconds, and an election hundreds.
+//!
+//! `placement::reconciler` decides what to change, and when.
+
+use crate::{
+    group::Group,
+    proposer::ProposerHandle,
+    state::replicated_log::{Leadership, ReplicatedLog},
+    types::{LogId, ReplicaNode, TypeConfig},
+};
+use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics, raft::Precondition};
+use placement::{GroupOp, NodeId, ObservedGroup, ReplicaId};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use tokio::time::Instant;
+
+/// Timeout of a membership change. The change may still commit, so the mover checks again.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of a leadership transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a transfer waits for its preferred target to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(10);
+/// Maximum lag in entries of a transfer candidate. It allows for the entries in flight on a busy shard.
+const MAX_CANDIDATE_LAG: u64 = 64;
+
+/// A leadership transfer in progress. openraft cannot cancel one: the leader accepts no proposals and sends no
+/// heartbeats for the remainder of its term. If the target does not take over, another must be chosen.
+pub(crate) struct LeaderTransfer {
+    term: u64,
+    /// The latest target replica.
+    to: u64,
+    at: Instant,
+}
+
+impl LeaderTransfer {
+    /// Whether this replica still leads in the term in which the transfer began.
+    fn is_current(&self, known: Leadership) -> bool {
+        known.leading && known.term == self.term
+    }
+}
+
+/// A group that this node leads.
+pub(crate) struct LedGroup {
+    pub(crate) facts: ObservedGroup,
+    /// The log id of the current membership.
+    pub(crate) membership_log_id: Option<LogId>,
+}
+
+impl Group {
+    /// The leader's view of the group, or `None` if this replica is not the leader.
+    pub(crate) fn leader_report(&self, me: NodeId, closes_in_ms: Option<u64>) -> Option<LedGroup> {
+        if !self.leadership().borrow().leading {
+            return None;
+        }
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let ids = |set: &BTreeSet<u64>| set.iter().copied().map(ReplicaId).collect();
+        let facts = ObservedGroup {
+            leader: me,
+            voters: membership.get_joint_config().iter().map(ids).collect(),
+            learners: membership.learner_ids().map(ReplicaId).collect(),
+            pending: is_pending(&metrics),
+            lag: lag(&metrics),
+            closes_in_ms,
+        };
+        Some(LedGroup {
+            facts,
+            membership_log_id: *metrics.membership_config.log_id(),
+        })
+    }
+
+    /// Each follower's node and its lag in entries. Empty unless this replica leads.
+    pub(crate) fn follower_lags(&self) -> Vec<(NodeId, u64)> {
+        if !self.leadership().borrow().leading {
+            return Vec::new();
+        }
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let lag = lag(&metrics);
+        let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.id);
+        // A follower without a match index lags by the whole log.
+        let all = metrics.last_log_index.unwrap_or(0);
+        others
+            .map(|(id, member)| (member.node(), lag.get(&ReplicaId(*id)).copied().unwrap_or(all)))
+            .collect()
+    }
+
+    /// Changes the membership, provided that its log id is still `seen`.
+    pub(crate) async fn change_membership(
+        &self,
+        work: GroupOp,
+        expected_membership: Option<LogId>,
+    ) -> Result<(), String> {
+        let present = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (
+                *metrics.membership_config.log_id(),
+                metrics.membership_config.voter_ids().collect::<BTreeSet<_>>(),
+            )
+        };
+        if present.0 != expected_membership {
+            return Err("its members have changed meanwhile".into());
+        }
+        let (change, retain) = match work {
+            GroupOp::AddLearner(replica, node) => {
+                let nodes = BTreeMap::from([(replica.0, ReplicaNode(node.0))]);
+                (ChangeMembers::AddNodes(nodes), true)
+            }
+            GroupOp::Promote(replica) => (ChangeMembers::AddVoterIds([replica.0].into()), true),
+            GroupOp::Remove {
+                replica,
+                keep_as_learner: keep,
+            } if present.1.contains(&replica.0) => (ChangeMembers::RemoveVoters([replica.0].into()), keep),
+            GroupOp::Remove { replica, .. } => (ChangeMembers::RemoveNodes([replica.0].into()), true),
+            // An empty change completes a joint configuration, leaving only its new voter set.
+            GroupOp::LeaveJoint => (ChangeMembers::AddVoterIds(BTreeSet::new()), true),
+            GroupOp::TransferLeadership(_) => return Err("no change of members".into()),
+        };
+        let guard: Precondition<TypeConfig> = Precondition::LastMembershipLogId {
+            last_membership_log_id: expected_membership,
+        };
+        self.renew_lease().await;
+        let changed = self.raft.change_membership_if(change, retain, [guard]);
+        match tokio::time::timeout(CHANGE_TIMEOUT, changed).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("no majority answered in time".into()),
+        }
+    }
+
+    /// Transfers leadership to a caught-up voter on a node that satisfies `fit`, preferably `wished`. Admission pauses
+    /// during the transfer, and resumes if it fails.
+    pub(crate) async fn transfer_leadership(
+        &self,
+        proposer: Option<&ProposerHandle>,
+        preferred: Option<NodeId>,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) -> Result<(), String> {
+        if !self.leadership().borrow().leading {
+            return Err("it doesn't lead".into());
+        }
+        // Check for a candidate before pausing admission.
+        if !self.has_eligible_voter(&is_eligible) {
+            return Err("no other voter is fit to lead".into());
+        }
+        if let Some(proposer) = proposer {
+            proposer.pause_and_drain().await;
+        }
+        let done = match self.choose_successor(preferred, is_eligible).await {
+            Some(target) => self.start_transfer(target).await,
+            None => Err("no other voter has the whole log".into()),
+        };
+        if let (Err(_), Some(proposer)) = (&done, proposer) {
+            proposer.resume_admission();
+        }
+        done
+    }
+
+    /// Chooses the successor. Admission is paused, so lagging voters catch up within moments. Without that wait, all of
+    /// a node's leaderships would go to its fastest peer.
+    async fn choose_successor(&self, preferred: Option<NodeId>, is_eligible: impl Fn(NodeId) -> bool) -> Option<u64> {
+        if !self.has_eligible_voter(&is_eligible) {
+            return None;
+        }
+        // A previous target that failed to take over is the last choice.
+        let previous_target = self.transfer_target();
+        let preferred = preferred.filter(|target| is_eligible(*target));
+        let best = || {
+            let is_preferred = |node| preferred.is_none_or(|target| target == node);
+            self.caught_up_voter(|voter, node| {
+                is_preferred(node) && Some(voter) != previous_target && is_eligible(node)
+            })
+        };
+        let mut data = self.raft.data_metrics();
+        let caught_up = async {
+            loop {
+                if let Some(successor) = best() {
+                    return Some(successor);
+                }
+                data.changed().await.ok()?;
+            }
+        };
+        let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
+        waited
+            .ok()
+            .flatten()
+            .or_else(|| self.caught_up_voter(|voter, node| Some(voter) != previous_target && is_eligible(node)))
+            .or_else(|| self.caught_up_voter(|_, node| is_eligible(node)))
+    }
+
+    /// Whether a node's replica lags by at most `MAX_CANDIDATE_LAG` entries, and no membership change is in progress.
+    pub(crate) fn is_nearly_caught_up(&self, node: NodeId) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if is_pending(&metrics) || metrics.membership_config.membership().get_joint_config().len() > 1 {
+            return false;
+        }
+        let lag = lag(&metrics);
+        let mut members = metrics.membership_config.nodes();
+        let there = members.find(|(_, member)| member.node() == node);
+        there.is_some_and(|(replica, _)| {
+            lag.get(&ReplicaId(*replica))
+                .is_some_and(|entries| *entries <= MAX_CANDIDATE_LAG)
+        })
+    }
+
+    async fn start_transfer(&self, to: u64) -> Result<(), String> {
+        let mut leadership = self.leadership();
+        // Record it first, because the caller may drop this future.
+        *self.transfer.lock() = Some(LeaderTransfer {
+            term: leadership.borrow().term,
+            to,
+            at: Instant::now(),
+        });
+        self.raft
+            .trigger()
+            .transfer_leader(to)
+            .await
+            .map_err(|error| error.to_string())?;
+        let stepped_down = leadership.wait_for(|leadership| !leadership.leading);
+        match tokio::time::timeout(TRANSFER_TIMEOUT, stepped_down).await {
+            Ok(_) => Ok(()),
+            Err(_) => Err("the other replica didn't take over in time".into()),
+        }
+    }
+
+    /// The target of the latest transfer, while this replica still leads.
+    fn transfer_target(&self) -> Option<u64> {
+        let pending = self.transfer.lock();
+        let pending = pending
+            .as_ref()
+            .filter(|pending| pending.is_current(self.current_leadership()));
+        pending.map(|pending| pending.to)
+    }
+
+    /// Whether a transfer has timed out, leaving this leader unable to work. Returns `true` once per timeout, and the
+    /// caller must then choose another target.
+    pub(crate) fn transfer_timed_out(&self) -> bool {
+        let mut pending = self.transfer.lock();
+        let Some(pending) = pending
+            .as_mut()
+            .filter(|pending| pending.is_current(self.current_leadership()))
+        else {
+            return false;
+        };
+        let timed_out = pending.at.elapsed() >= TRANSFER_TIMEOUT;
+        if timed_out {
+            pending.at = Instant::now();
+        }
+        timed_out
+    }
+
+    /// Whether another voter, caught up or not, is on a node that satisfies `fit`.
+    pub(crate) fn has_eligible_voter(&self, is_eligible: impl Fn(NodeId) -> bool) -> bool {
+        let mut others = self
+            .voters()
+            .into_iter()
+            .flatten()
+            .filter(|(voter, _)| *voter != self.id);
+        others.any(|(_, node)| is_eligible(node))
+    }
+
+    /// The voters and their nodes, as two sets during joint consensus. Returns a copy, because holding the metrics
+    /// borrow while callers take other locks can deadlock with openraft's writer.
+    pub(crate) fn voters(&self) -> Vec<Vec<(u64, NodeId)>> {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let members = &metrics.membership_config;
+        let with_node = |voter: &u64| Some((*voter, members.get_node(voter)?.node()));
+        let sets = members.membership().get_joint_config().iter();
+        sets.map(|set| set.iter().filter_map(with_node).collect()).collect()
+    }
+
+    /// A fully caught-up voter that satisfies `fit`.
+    fn caught_up_voter(&self, is_eligible: impl Fn(u64, NodeId) -> bool) -> Option<u64> {
+        let lag = lag(&self.raft.metrics().borrow_watched());
+        let is_caught_up = |voter: u64| voter != self.id && lag.get(&ReplicaId(voter)) == Some(&0);
+        let mut voters = self.voters().into_iter().flatten();
+        let successor = voters.find(|(voter, node)| is_caught_up(*voter) && is_eligible(*voter, *node));
+        successor.map(|(voter, _)| voter)
+    }
+}
+
+/// Whether the current membership is not committed yet.
+fn is_pending(metrics: &RaftMetrics<TypeConfig>) -> bool {
+    let made = metrics.membership_config.log_id().map(|id| id.index);
+    made > metrics.local_committed.map(|id| id.index)
+}
+
+/// Each replica's lag in entries, where its match index is known.
+fn lag(metrics: &RaftMetrics<TypeConfig>) -> BTreeMap<ReplicaId, u64> {
+    let last = metrics.last_log_index.unwrap_or(0);
+    let Some(matched) = metrics.replication.as_ref() else {
+        return BTreeMap::new();
+    };
+    let known = matched
+        .iter()
+        .filter_map(|(replica, id)| Some((*replica, id.as_ref()?.index)));
+    known
+        .map(|(replica, index)| (ReplicaId(replica), last.saturating_sub(index)))
+        .collect()
+}

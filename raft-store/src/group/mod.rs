@@ -1,0 +1,573 @@
+//! The local replica of one Raft group: wraps openraft and provides proposals, `ReadIndex` and leadership updates.
+//!
+//! ```text
+//!   Proposer --propose--> queue --> forwarder task --write().with_leader(term)--> openraft
+//!                                                                                   |
+//!   applied, or refused, or unknown  <--------------- responder --------------------'
+//! ```
+//!
+//! `propose` must fix an entry's log position when it is *called*, but openraft fixes it when its future is *polled*.
+//! So one forwarder task submits proposals in call order, without waiting for results.
+//!
+//! `with_leader` fences a proposal with the proposer's term. openraft checks it before appending, so an entry from an
+//! old term is rejected instead of being logged in a newer one. Never use `client_write*`, which has no such fence.
+//!
+//! Only `ForwardToLeader` proves that nothing was logged. Every other failure has an *unknown* outcome: another leader
+//! may have committed a discarded entry, and the same holds after a shutdown.
+//!
+//! A restarted leader does not resume its old term (`enable_leader_restore` is off), because a leader epoch's
+//! timestamps must not continue in another process.
+//!
+//! A quiesced leader's openraft lease has expired, so the forwarder renews it with a heartbeat before it proposes.
+//!
+//! Lease reads are not used, and `pulse` replaces openraft's own ticks.
+
+pub(crate) mod compaction;
+mod forwarder;
+pub(crate) mod membership;
+pub(crate) mod network;
+pub(crate) mod pager;
+pub(crate) mod quiescence;
+pub(crate) mod vote_log_hints;
+
+use crate::{
+    config::RaftOptions,
+    group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
+    host::ReadError,
+    recovery::force_new_group,
+    server::RaftHandle,
+    state::{
+        ReplicatedState,
+        cluster_version::ClusterVersion,
+        machine::{AppliedReplica, StateMachine, run_blocking},
+        replicated_log::{Leadership, ProposeError, ReplicatedLog},
+    },
+    storage::{
+        cold::{ColdDir, ColdStore},
+        disk::Disk,
+        log_store::{LogStore, RecoveredLog},
+        snapshot::{SnapshotDir, SnapshotFile},
+        wal::Wal,
+    },
+    transport::peers::PeerConnections,
+    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
+};
+use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
+use forwarder::{LeaseKeeper, forward_proposals};
+use futures_util::future::BoxFuture;
+use openraft::{
+    Config, ServerState, SnapshotPolicy,
+    async_runtime::watch::WatchReceiver,
+    errors::ClientWriteError,
+    metrics::RaftServerMetrics,
+    raft::{ClientWriteResult, ReadPolicy},
+    type_config::alias::OneshotReceiverOf,
+};
+use parking_lot::{Mutex, RwLock};
+use placement::{NodeId, ShardId};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
+};
+use tokio::sync::{mpsc, oneshot, watch};
+
+/// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.
+const PROPOSALS_MAX: usize = 1024;
+/// Commit timeout of `decree`. It is shorter than a remote caller's RPC timeout.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+type WriteReceiver = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
+
+struct Proposal {
+    term: u64,
+    payload: Payload,
+    /// Receives the outcome channel once openraft has accepted the proposal. Dropped if it never does.
+    accepted: oneshot::Sender<WriteReceiver>,
+}
+
+/// Resources shared by all groups of a node.
+#[derive(Clone)]
+pub(crate) struct GroupContext {
+    pub(crate) wal: Wal,
+    pub(crate) peers: Arc<PeerConnections>,
+    pub(crate) snapshots: SnapshotDir,
+    /// The directory for cold auctions.
+    pub(crate) cold: ColdDir,
+    /// Free bytes that must remain after receiving a snapshot.
+    pub(crate) low_water_bytes: u64,
+    pub(crate) raft: RaftOptions,
+    pub(crate) limits: RejectionLimits,
+    /// Receives the reason when this node must stop.
+    pub(crate) failed: watch::Sender<Option<String>>,
+    /// The active cluster version.
+    pub(crate) cluster_version: Arc<ClusterVersion>,
+    /// The host's start time, and the origin of all replicas' timers.
+    pub(crate) started_at: tokio::time::Instant,
+    /// Incremented on each leadership change in any group.
+    pub(crate) leadership_changes: watch::Sender<u64>,
+    /// Incremented whenever a quiesced replica wakes.
+    pub(crate) wakeups: watch::Sender<u64>,
+    /// Incremented whenever a corrupt cold record stops a replica.
+    pub(crate) corruptions: watch::Sender<u64>,
+}
+
+/// A group's replica on this node.
+pub(crate) struct Group {
+    pub(crate) shard: ShardId,
+    pub(crate) id: u64,
+    pub(crate) raft: RaftHandle,
+    pub(crate) log: LogStore,
+    pub(crate) replica: Arc<AppliedReplica>,
+    pub(crate) quiescence: Arc<Quiescence>,
+    snapshot_file: SnapshotFile,
+    /// The directory for incoming snapshots, which must leave `low_water_bytes` bytes free.
+    pub(crate) snapshots: SnapshotDir,
+    pub(crate) low_water_bytes: u64,
+    leadership: watch::Sender<Leadership>,
+    proposals: mpsc::Sender<Proposal>,
+    lease_keeper: LeaseKeeper,
+    /// The last leadership transfer that this replica started.
+    pub(crate) transfer: Mutex<Option<LeaderTransfer>>,
+    /// Log positions from granted votes.
+    vote_hints: Arc<VoteLogHints>,
+    /// Set by a deliberate shutdown.
+    stopping: OnceLock<()>,
+    failed: watch::Sender<Option<String>>,
+}
+
+/// Why a group failed to open.
+pub(crate) enum GroupOpenError {
+    /// The replica is corrupt and stays closed until it is rebuilt from its peers. Carries its recovered WAL state.
+    Corrupt(String, Option<RecoveredLog>),
+    /// A fatal error for the whole node.
+    Fatal(String),
+}
+
+impl From<String> for GroupOpenError {
+    fn from(why: String) -> GroupOpenError {
+        GroupOpenError::Fatal(why)
+    }
+}
+
+impl Group {
+    /// Recovers and starts the replica. It serves no RPC until the host registers it in `GroupRegistry`.
+    ///
+    /// The future is boxed, like that of `Host::open_in`. An unboxed future is compiled where it is awaited, which
+    /// would instantiate all of openraft again in each binary.
+    pub(crate) fn open(
+        context: &GroupContext,
+        shard: ShardId,
+        id: u64,
+        recovered: Option<RecoveredLog>,
+    ) -> BoxFuture<'_, Result<Arc<Group>, GroupOpenError>> {
+        Box::pin(Group::recover(context, shard, id, recovered))
+    }
+
+    async fn recover(
+        context: &GroupContext,
+        shard: ShardId,
+        id: u64,
+        recovered: Option<RecoveredLog>,
+    ) -> Result<Arc<Group>, GroupOpenError> {
+        let file = SnapshotFile::new(&context.snapshots, shard.0);
+        let (log, cold) = open_storage(context, shard, id, recovered).await?;
+        let (limits, machine_log, machine_file) = (context.limits, log.clone(), file.clone());
+        let machine = run_blocking(move || StateMachine::open(machine_log, machine_file, limits, cold)).await;
+        let machine = machine.map_err(|error| error.to_string())?;
+        let replica = machine.replica();
+        let openraft_config = Arc::new(openraft_config(&context.raft)?);
+        let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
+        let vote_hints: Arc<VoteLogHints> = Arc::default();
+        let network = GroupNetwork {
+            peers: context.peers.clone(),
+            group: shard.0,
+            quiescence: quiescence.clone(),
+            cold: replica.cold.clone(),
+            vote_hints: vote_hints.clone(),
+        };
+        let started = RaftHandle::new(id, openraft_config, network, log.clone(), machine).await;
+        let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;
+        let (proposals, waiting) = mpsc::channel(PROPOSALS_MAX);
+        let leadership = watch::channel(Leadership::default()).0;
+        let stopping = OnceLock::new();
+        let lease_keeper = LeaseKeeper {
+            raft: raft.clone(),
+            quiescence: quiescence.clone(),
+            lease: context.raft.election_max,
+            cluster_version: context.cluster_version.clone(),
+        };
+        let group = Group {
+            shard,
+            id,
+            raft,
+            log,
+            replica,
+            quiescence,
+            snapshot_file: file,
+            snapshots: context.snapshots.clone(),
+            low_water_bytes: context.low_water_bytes,
+            leadership,
+            proposals,
+            lease_keeper: lease_keeper.clone(),
+            transfer: Mutex::default(),
+            vote_hints,
+            stopping,
+            failed: context.failed.clone(),
+        };
+        let group = Arc::new(group);
+        tokio::spawn(forward_proposals(lease_keeper, id, waiting));
+        tokio::spawn(publish_leadership(
+            group.clone(),
+            context.leadership_changes.clone(),
+            context.corruptions.clone(),
+        ));
+        Ok(group)
+    }
+
+    /// Reports a fatal error to the host. The first reason wins.
+    pub(crate) fn fail(&self, why: &str) {
+        self.failed.send_if_modified(|present| {
+            let first = present.is_none();
+            present.get_or_insert(format!("shard {}: {why}", self.shard.0));
+            first
+        });
+    }
+
+    /// Compares another replica's state digest at `index` with the local one. A mismatch is fatal and returns `false`.
+    pub(crate) fn compare_digest(&self, index: u64, digest: &[u8]) -> bool {
+        // A digest of another length comes from another build and cannot be compared.
+        let Ok(digest) = digest.try_into() else { return true };
+        match self.replica.consistency.lock().record_leader(index, digest) {
+            Ok(()) => true,
+            Err(diverged) => {
+                tracing::error!(shard = self.shard.0, %diverged, "this replica stops");
+                self.fail(&diverged.to_string());
+                false
+            }
+        }
+    }
+
+    /// The node that hosts `replica`, according to the group's membership.
+    pub(crate) fn node_of(&self, replica: u64) -> Option<NodeId> {
+        let metrics = self.raft.server_metrics();
+        let members = metrics.borrow_watched().membership_config.clone();
+        members.get_node(&replica).map(|member| member.node())
+    }
+
+    /// The current leadership, as known to this replica.
+    pub(crate) fn current_leadership(&self) -> Leadership {
+        *self.leadership.borrow()
+    }
+
+    /// Sets the initial membership, unless the group has one. Every initial member may call this with the same
+    /// `members`.
+    pub(crate) async fn initialize(&self, members: BTreeMap<u64, ReplicaNode>) -> Result<(), String> {
+        if self.raft.is_initialized().await.map_err(|error| error.to_string())? {
+            return Ok(());
+        }
+        self.raft.initialize(members).await.map_err(|error| error.to_string())
+    }
+
+    /// Renews the leader lease if necessary. For writes that bypass `write`.
+    pub(crate) async fn renew_lease(&self) {
+        self.lease_keeper.renew().await;
+    }
+
+    /// Proposes one payload; see `port::ReplicatedLog::propose`.
+    pub(crate) fn write(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
+        let (accepted, outcome) = oneshot::channel();
+        if self
+            .proposals
+            .try_send(Proposal {
+                term,
+                payload,
+                accepted,
+            })
+            .is_err()
+        {
+            let refused = ProposeError::NotLeader {
+                hint: None,
+                term: self.leadership.borrow().term,
+            };
+            return Box::pin(std::future::ready(Err(refused)));
+        }
+        let leadership = self.leadership.subscribe();
+        Box::pin(async move {
+            let outcome = outcome.await.map_err(|_| ProposeError::Unknown)?;
+            match outcome.await {
+                Ok(Ok(response)) => Ok(response.data),
+                Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(ProposeError::NotLeader {
+                    hint: forward.leader_node.map(ReplicaNode::node),
+                    term: leadership.borrow().term,
+                }),
+                Ok(Err(_)) | Err(_) => Err(ProposeError::Unknown),
+            }
+        })
+    }
+
+    /// Proposes a payload that is safe to retry, with a timeout: a leader without a quorum would never respond.
+    pub(crate) async fn write_with_timeout(&self, term: u64, payload: Payload) -> Result<ApplyResponse, ProposeError> {
+        let written = tokio::time::timeout(WRITE_TIMEOUT, self.write(term, payload));
+        written.await.unwrap_or(Err(ProposeError::Unknown))
+    }
+
+    /// `ReadIndex`: confirms leadership and waits until all entries committed before the call are applied.
+    pub(crate) async fn read_index(&self, timeout: Duration) -> Result<(), Option<NodeId>> {
+        let confirmed = async {
+            self.vote_hints.wait_until_expired().await;
+            let read = self
+                .raft
+                .get_read_linearizer(ReadPolicy::ReadIndex)
+                .await
+                .map_err(|_| ())?;
+            read.try_await_ready(&self.raft, Some(timeout))
+                .await
+                .map_err(|_| ())?
+                .map_err(|_| ())
+        };
+        match tokio::time::timeout(timeout, confirmed).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(())) | Err(_) => {
+                let known = *self.leadership.borrow();
+                Err(known.leader.filter(|_| !known.leading))
+            }
+        }
+    }
+
+    /// Stops the replica. The shared WAL stays open.
+    pub(crate) async fn shutdown(&self) {
+        let _ = self.stopping.set(());
+        if let Err(error) = self.raft.shutdown().await {
+            tracing::error!(shard = self.shard.0, %error, "the group ended badly");
+        }
+        let file = self.snapshot_file.clone();
+        // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
+        let _ = run_blocking(move || {
+            file.close();
+            Ok(())
+        })
+        .await;
+    }
+}
+
+/// Classifies an openraft start failure. openraft applies committed entries during startup, and corruption found then
+/// closes only this replica, as it does at run time.
+fn classify_start_error(
+    replica: &AppliedReplica,
+    log: &LogStore,
+    id: u64,
+    error: &impl std::fmt::Display,
+) -> GroupOpenError {
+    match replica.corruption.get() {
+        Some(why) => GroupOpenError::Corrupt(why.clone(), Some(log.to_recovered(id).mark_corrupt(why))),
+        None => GroupOpenError::Fatal(error.to_string()),
+    }
+}
+
+impl ReplicatedLog for Group {
+    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>> {
+        let written = self.write(term, payload);
+        Box::pin(async move {
+            match written.await? {
+                ApplyResponse::Entry(applied) => Ok(applied),
+                // The response does not match the proposal, so its outcome is unknown.
+                _ => Err(ProposeError::Unknown),
+            }
+        })
+    }
+
+    fn state(&self) -> &RwLock<ReplicatedState> {
+        &self.replica.state
+    }
+
+    fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.subscribe()
+    }
+
+    fn top_received_at(&self) -> Instant {
+        *self.replica.top_received_at.lock()
+    }
+
+    fn find_cold(&self, auction: &AuctionId, below: u64) -> Option<u64> {
+        self.replica.cold.find(auction, below)
+    }
+
+    fn load_cold(&self, number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
+        let replica = self.replica.clone();
+        Box::pin(async move { replica.load_cold(number).await })
+    }
+}
+
+/// Opens the replica's log and cold store, both consistent with its snapshot.
+async fn open_storage(
+    context: &GroupContext,
+    shard: ShardId,
+    id: u64,
+    recovered: Option<RecoveredLog>,
+) -> Result<(LogStore, ColdStore), GroupOpenError> {
+    let opened = async {
+        let snapshot = check_snapshot(context, shard, id, recovered.as_ref()).await?;
+        let file = SnapshotFile::new(&context.snapshots, shard.0);
+        io::Result::Ok((snapshot, open_cold_store(context, shard, id, file).await?))
+    };
+    let (snapshot, cold) = match opened.await {
+        Ok(opened) => opened,
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            let why = error.to_string();
+            return Err(GroupOpenError::Corrupt(
+                why.clone(),
+                recovered.map(|recovered| recovered.mark_corrupt(&why)),
+            ));
+        }
+        Err(error) => return Err(error.to_string().into()),
+    };
+    let log = LogStore::open(shard.0, id, context.wal.clone(), recovered, &context.raft).await?;
+    log.reconcile(snapshot).await.map_err(|error| error.to_string())?;
+    Ok((log, cold))
+}
+
+/// Opens the replica's cold store at the extent recorded in its snapshot.
+async fn open_cold_store(context: &GroupContext, shard: ShardId, id: u64, file: SnapshotFile) -> io::Result<ColdStore> {
+    let place = context.cold.clone();
+    run_blocking(move || {
+        let cold = file
+            .read()?
+            .map_or_else(ColdSummary::default, |(_, stored)| stored.cold);
+        ColdStore::open(place.disk, &place.dir, shard.0, id, &cold)
+    })
+    .await
+}
+
+/// Removes a snapshot file that belongs to another replica, and checks that the snapshot covers the purged log. Returns
+/// the snapshot's last log id. `InvalidData` means that the replica is corrupt.
+async fn check_snapshot(
+    context: &GroupContext,
+    shard: ShardId,
+    id: u64,
+    recovered: Option<&RecoveredLog>,
+) -> io::Result<Option<LogId>> {
+    let place = context.clone();
+    let file = SnapshotFile::new(&context.snapshots, shard.0);
+    // In that case any snapshot file was left by another replica.
+    let foreign = recovered.and_then(RecoveredLog::owner) != Some(id);
+    let snapshot = run_blocking(move || {
+        if foreign {
+            file.remove()?;
+            return Ok(None);
+        }
+        force_new_group::adopt_staged_snapshot(&place, shard, id)?;
+        let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
+        if last.is_some() {
+            // The previous process may have died between the rename and its fsync. The log is about to be purged up to here.
+            place.snapshots.disk.sync_dir(&place.snapshots.dir)?;
+        }
+        Ok(last)
+    });
+    let snapshot = snapshot.await?;
+    if !foreign && recovered.and_then(RecoveredLog::purged) > snapshot {
+        let problem = if snapshot.is_some() { "outdated" } else { "missing" };
+        let why = format!(
+            "[log_without_snapshot] shard {}: the snapshot in {} is {problem}, and replica {id}'s log no longer has the \
+             entries that it covered",
+            shard.0,
+            context.snapshots.dir.display()
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    }
+    Ok(snapshot)
+}
+
+fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
+    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let openraft_config = Config {
+        cluster_name: "rushroom".into(),
+        // `pulse` ticks all groups together, and triggers heartbeats and elections.
+        enable_tick: false,
+        // Without ticks this is only the heartbeat RPC deadline, which must fit in the lease. A deadline as short as
+        // the heartbeat period makes every response late on a busy machine, and the leader loses its lease.
+        heartbeat_interval: ms(options.election_max) * 2 / 3,
+        election_timeout_min: ms(options.election_max) - 1,
+        // The leader lease.
+        election_timeout_max: ms(options.election_max),
+        install_snapshot_timeout: ms(options.snapshot_timeout),
+        enable_pre_vote: Some(options.pre_vote),
+        enable_leader_restore: Some(false),
+        max_payload_entries: options.append_entries_max,
+        // `janitor` triggers snapshots and purges by size in bytes.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX / 2,
+        // Any excess waits in the bounded queue in front of the group.
+        api_channel_size: Some(options.group_queue),
+        notification_channel_size: Some(options.group_queue),
+        state_machine_channel_size: Some(256),
+        // Sizes statistics that are unused here. The default reserves 144 KiB per replica.
+        log_stage_capacity: Some(1),
+        api_batch_capacity: 256,
+        ..Config::default()
+    };
+    openraft_config.validate().map_err(|error| error.to_string())
+}
+
+/// Publishes leadership changes to the proposer and the host, and reports an unexpected stop to the host.
+async fn publish_leadership(
+    group: Arc<Group>,
+    leadership_changes: watch::Sender<u64>,
+    corruptions: watch::Sender<u64>,
+) {
+    let mut server = group.raft.server_metrics();
+    let mut data = group.raft.data_metrics();
+    loop {
+        let applied = data.borrow_watched().last_applied;
+        let known = leadership(&server.borrow_watched(), applied, group.id);
+        let changed = group.leadership.send_if_modified(|present| {
+            let changed = *present != known;
+            *present = known;
+            changed
+        });
+        if changed {
+            leadership_changes.send_modify(|count| *count += 1);
+        }
+        // The applied index changes constantly, so only a newly elected leader watches it.
+        let waits = known.elected && !known.leading;
+        let changed = tokio::select! {
+            changed = server.changed() => changed,
+            changed = data.changed(), if waits => changed,
+        };
+        if changed.is_err() {
+            break;
+        }
+    }
+    group.leadership.send_modify(|known| {
+        (known.elected, known.leading) = (false, false);
+        known.leader = None;
+    });
+    if group.replica.corruption.get().is_some() && group.shard != ShardId::META {
+        // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
+        corruptions.send_modify(|count| *count += 1);
+    } else if group.stopping.get().is_none() {
+        let why = match &group.raft.metrics().borrow_watched().running_state {
+            Ok(()) => "stopped".to_owned(),
+            Err(fatal) => fatal.to_string(),
+        };
+        tracing::error!(shard = group.shard.0, %why, "a replica stopped by itself");
+        group.fail(&why);
+    }
+}
+
+/// Derives `Leadership` from openraft's metrics.
+///
+/// A new leader's first entry is a no-op. Until it is applied, the state may lack entries from earlier terms. The
+/// leader may already propose, because its entries are ordered after them (`wake` checks that a quorum responds).
+fn leadership(metrics: &RaftServerMetrics<TypeConfig>, applied: Option<LogId>, me: u64) -> Leadership {
+    let vote = metrics.vote;
+    let node = |replica| metrics.membership_config.get_node(&replica).map(|member| member.node());
+    let elected = metrics.state == ServerState::Leader && vote.committed && vote.leader_id.node_id == me;
+    Leadership {
+        term: vote.leader_id.term,
+        elected,
+        leading: elected && applied.is_some_and(|id| id.leader_id == vote.leader_id),
+        leader: metrics.current_leader.and_then(node),
+    }
+}

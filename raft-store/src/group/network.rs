@@ -1,0 +1,715 @@
+//! openraft's network layer: the Raft RPC client, on top of the shared streams in `peers` and the encoding in `wire`.
+//!
+//! Appends are pipelined, with up to `append_window` in flight. Responses arrive in request order, because one stream
+//! carries them and the follower's `stream_append` keeps the order. Each pipeline is a numbered *session*, so that the
+//! follower does not mix in late requests of an older one.
+//!
+//! openraft announces each commit at once in an empty append. Under load the next entry follows closely with the same
+//! commit index. So an empty append is delayed by `COMMIT_NOTIFY_DELAY`, and dropped if an entry comes first. That halves the
+//! requests, responses and group wake-ups on three nodes.
+//!
+//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit (`snapshot::snapshot_limiter`).
+//! The sender first queries how much the peer already has, so an interrupted transfer resumes.
+//!
+//! Every transport error maps to `Unreachable`, which makes openraft back off. In particular, a pre-vote that cannot be
+//! delivered is not granted.
+
+use crate::{
+    codec::{DecodeError, raft_proto},
+    group::{
+        quiescence::{LogComparison, Quiescence},
+        vote_log_hints::VoteLogHints,
+    },
+    metrics,
+    state::machine::run_blocking,
+    storage::{cold::ColdStore, snapshot::VerifiedSnapshot},
+    transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
+    types::{LogId, ReplicaNode, SnapshotData, SnapshotMeta, TypeConfig, Vote},
+};
+use futures_util::{
+    Stream, StreamExt,
+    future::{Either, select},
+    stream,
+};
+use openraft::{
+    OptionalSend, RaftNetworkFactory,
+    base::{BoxFuture, BoxStream},
+    errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
+    network::{Backoff, RPCOption, RaftNetworkV2},
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
+    },
+    type_config::alias::SnapshotOf,
+};
+use placement::NodeId;
+use proto::raft::v1::{self as pb, raft_client::RaftClient, request, response};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, timeout},
+};
+use tokio_stream::wrappers::ReceiverStream;
+
+/// How long a commit notification waits to piggyback on an entry. Without one, a follower's feed lags by this much.
+const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(2);
+
+/// Creates the clients from one group to its other replicas.
+#[derive(Clone)]
+pub(crate) struct GroupNetwork {
+    pub(crate) peers: Arc<PeerConnections>,
+    pub(crate) group: u32,
+    /// Every outgoing message wakes the group.
+    pub(crate) quiescence: Arc<Quiescence>,
+    /// Cold records, which are sent along with a snapshot because it does not contain them.
+    pub(crate) cold: Arc<ColdStore>,
+    /// Log positions from granted votes.
+    pub(crate) vote_hints: Arc<VoteLogHints>,
+}
+
+impl GroupNetwork {
+    fn client(&self, target: u64, home: &ReplicaNode, class: TrafficClass) -> ReplicaClient {
+        ReplicaClient {
+            peers: self.peers.clone(),
+            group: self.group,
+            quiescence: self.quiescence.clone(),
+            cold: self.cold.clone(),
+            vote_hints: self.vote_hints.clone(),
+            target,
+            node: home.node(),
+            class,
+        }
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
+    type Network = ReplicaClient;
+
+    async fn new_client(&mut self, target: u64, node: &ReplicaNode) -> ReplicaClient {
+        self.client(target, node, TrafficClass::Append)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &ReplicaNode) -> ReplicaClient {
+        self.client(target, node, TrafficClass::Control)
+    }
+
+    async fn new_snapshot_client(&mut self, target: u64, node: &ReplicaNode) -> ReplicaClient {
+        self.client(target, node, TrafficClass::Snapshot)
+    }
+}
+
+/// The RPC client for one remote replica.
+pub(crate) struct ReplicaClient {
+    peers: Arc<PeerConnections>,
+    group: u32,
+    quiescence: Arc<Quiescence>,
+    cold: Arc<ColdStore>,
+    vote_hints: Arc<VoteLogHints>,
+    target: u64,
+    node: NodeId,
+    class: TrafficClass,
+}
+
+type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
+
+fn unreachable(error: impl ToString) -> Unreachable<TypeConfig> {
+    Unreachable::from_string(error)
+}
+
+fn decode_error(error: DecodeError) -> RPCError<TypeConfig> {
+    unreachable(error).into()
+}
+
+fn unexpected_response() -> RPCError<TypeConfig> {
+    unreachable("an answer to another question").into()
+}
+
+impl From<CallError> for RPCError<TypeConfig> {
+    fn from(error: CallError) -> Self {
+        unreachable(error).into()
+    }
+}
+
+/// The next append session number, shared by all groups.
+static SESSION: AtomicU64 = AtomicU64::new(1);
+
+impl ReplicaClient {
+    /// Wakes the group, unless the message is for a lost node. openraft keeps retrying a replica that lacks entries,
+    /// which would prevent quiescence until that node returns.
+    fn wake_group(&self) {
+        if !self.peers.is_lost(self.node) {
+            self.quiescence.wake();
+        }
+    }
+
+    fn start_call(&self, class: TrafficClass, body: request::Body, ttl: Duration) -> Result<PendingCall, CallError> {
+        self.wake_group();
+        self.peers.call(self.node, class, self.group, self.target, body, ttl)
+    }
+
+    async fn control(&self, body: request::Body) -> Result<response::Body, CallError> {
+        self.start_call(TrafficClass::Control, body, self.peers.options().rpc_timeout)?
+            .response()
+            .await
+    }
+
+    /// Records how the logs compare, from a rejected vote.
+    fn record_log_comparison(&self, sent_request: &VoteRequest<TypeConfig>, response: &VoteResponse<TypeConfig>) {
+        if response.vote_granted {
+            return;
+        }
+        if response.last_log_id > sent_request.last_log_id {
+            self.quiescence.set_log_comparison(LogComparison::Shorter);
+        } else if response.last_log_id < sent_request.last_log_id
+            && response.vote.leader_id.term >= sent_request.vote.leader_id.term
+        {
+            // The rejection is due to a vote for a candidate that cannot win, not to a leader lease.
+            self.quiescence.set_log_comparison(LogComparison::Longer);
+            self.peers.ticker_wakeup().notify_one();
+        }
+    }
+
+    /// The request's last entry, if the peer's vote showed that it has them all. This short-circuits a new leader's
+    /// probes.
+    fn known_match(&self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+        self.vote_hints.last_known(self.target, request, Instant::now())
+    }
+
+    /// Sends the part of a snapshot that the peer lacks, and waits until it is installed.
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        meta: &SnapshotMeta,
+        stored: Arc<VerifiedSnapshot>,
+    ) -> Result<Vote, CallError> {
+        self.wake_group();
+        let stall_timeout = self.peers.options().snapshot_timeout;
+        let mut client = RaftClient::new(self.peers.channel(self.node, TrafficClass::Snapshot)?);
+        let head = pb::SnapshotHead {
+            group: self.group,
+            to: self.target,
+            vote: Some(raft_proto::vote_to(&vote)),
+            meta: Some(raft_proto::snapshot_meta_to(meta, &stored.cold)),
+            size: stored.size,
+            crc32c: stored.crc32c,
+            cold_bytes: self.cold.bytes(),
+        };
+        let progress = timeout(stall_timeout, client.snapshot_have(head.clone())).await;
+        let progress = progress
+            .map_err(|_| CallError::Timeout(stall_timeout))?
+            .map_err(status_error)?
+            .into_inner();
+        let have = progress.have;
+        if have > 0 {
+            metrics::snapshot_resumed();
+            tracing::info!(
+                group = self.group,
+                have,
+                of = stored.size,
+                "a snapshot goes on where it was"
+            );
+        }
+        let (chunks, stream) = mpsc::channel(1);
+        let answer = std::pin::pin!(client.snapshot(ReceiverStream::new(stream)));
+        let streamed = std::pin::pin!(self.stream_chunks(head, stored, progress, chunks));
+        let reply = match select(answer, streamed).await {
+            Either::Left((reply, _)) => reply,
+            Either::Right((streamed, answer)) => {
+                streamed?;
+                timeout(stall_timeout, answer)
+                    .await
+                    .map_err(|_| CallError::Timeout(stall_timeout))?
+            }
+        };
+        let reply = reply.map_err(status_error)?.into_inner();
+        raft_proto::vote_from(reply.vote).map_err(|error| CallError::Refused(error.to_string()))
+    }
+
+    /// Streams the missing cold records and then the snapshot file, under the rate limit shared by all transfers.
+    async fn stream_chunks(
+        &self,
+        head: pb::SnapshotHead,
+        stored: Arc<VerifiedSnapshot>,
+        progress: pb::SnapshotHere,
+        chunks: mpsc::Sender<pb::SnapshotChunk>,
+    ) -> Result<(), CallError> {
+        use pb::snapshot_chunk::Part;
+        let (stall_timeout, len) = (
+            self.peers.options().snapshot_timeout,
+            self.peers.options().snapshot_chunk_bytes,
+        );
+        let chunks = &chunks;
+        let send_chunk = |part| async move {
+            let sent = chunks
+                .send_timeout(pb::SnapshotChunk { part: Some(part) }, stall_timeout)
+                .await;
+            sent.map_err(|_| CallError::Unreachable("the snapshot is taken in no further".into()))
+        };
+        let (size, mut at) = (head.size, progress.have);
+        send_chunk(Part::Head(head)).await?;
+        for number in progress.cold..stored.cold.count {
+            let store = self.cold.clone();
+            let record = run_blocking(move || store.read_encoded(number))
+                .await
+                .map_err(read_error)?;
+            let (mut from, size) = (0, record.len() as u64);
+            while from < size {
+                let data = record.slice(from as usize..record.len().min(from as usize + len));
+                self.peers.snapshot_limiter.acquire(data.len()).await;
+                metrics::snapshot_sent(data.len());
+                let piece = pb::ColdPiece {
+                    number,
+                    size,
+                    at: from,
+                    crc32c: crc32c::crc32c(&data),
+                    data,
+                };
+                from += piece.data.len() as u64;
+                send_chunk(Part::Cold(piece)).await?;
+            }
+        }
+        while at < size {
+            let file = stored.clone();
+            let read = run_blocking(move || file.read_chunk(at, len)).await;
+            let data = read.map_err(read_error)?;
+            self.peers.snapshot_limiter.acquire(data.len()).await;
+            metrics::snapshot_sent(data.len());
+            let piece = pb::SnapshotPiece {
+                at,
+                crc32c: crc32c::crc32c(&data),
+                data,
+            };
+            at += piece.data.len() as u64;
+            send_chunk(Part::Piece(piece)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn read_error(error: std::io::Error) -> CallError {
+    CallError::Refused(format!("reading the snapshot: {error}"))
+}
+
+fn status_error(status: tonic::Status) -> CallError {
+    CallError::Unreachable(format!("{}: {}", status.code(), status.message()))
+}
+
+impl RaftNetworkV2<TypeConfig> for ReplicaClient {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        _option: RPCOption,
+    ) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
+        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+        let body = request::Body::Append(raft_proto::append_to(&rpc, 0));
+        let answer = self
+            .start_call(self.class, body, self.peers.options().rpc_timeout)?
+            .response()
+            .await?;
+        let response::Body::Append(appended) = answer else {
+            return Err(unexpected_response());
+        };
+        Ok(match raft_proto::appended_from(appended).map_err(decode_error)? {
+            Ok(matched) if matched == last => AppendEntriesResponse::Success,
+            Ok(matched) => AppendEntriesResponse::PartialSuccess(matched),
+            Err(error) => AppendEntriesResponse::from(Err(error)),
+        })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<TypeConfig>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        if self.class == TrafficClass::Control {
+            // Heartbeats are not pipelined.
+            return openraft::network::stream_append_sequential(self, input, option);
+        }
+        let pipeline = Pipeline {
+            session: SESSION.fetch_add(1, Ordering::Relaxed),
+            client: self,
+            input: Some(input),
+            in_flight: VecDeque::new(),
+            delayed: DelayedCommit::default(),
+        };
+        let answers = stream::unfold(Some(pipeline), |pipeline| async move {
+            let mut pipeline = pipeline?;
+            let answer = pipeline.next().await?;
+            // After an error or a conflict, openraft starts a new session.
+            let continues = matches!(answer, Ok(Ok(_)));
+            Some((answer, continues.then_some(pipeline)))
+        });
+        let answers: BoxStream<'s, _> = answers.boxed();
+        Box::pin(async move { Ok(answers) })
+    }
+
+    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, _option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {
+        match self
+            .control(request::Body::Vote(raft_proto::vote_request_to(&rpc)))
+            .await?
+        {
+            response::Body::Vote(response) => {
+                let response = raft_proto::vote_response_from(response).map_err(decode_error)?;
+                self.record_log_comparison(&rpc, &response);
+                self.vote_hints.record(self.target, &rpc, &response, Instant::now());
+                Ok(response)
+            }
+            _ => Err(unexpected_response()),
+        }
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        _option: RPCOption,
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        match self
+            .control(request::Body::PreVote(raft_proto::vote_request_to(&rpc)))
+            .await?
+        {
+            response::Body::PreVote(response) => raft_proto::vote_response_from(response).map_err(decode_error),
+            _ => Err(unexpected_response()),
+        }
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let sent = self.send_snapshot(vote, &snapshot.meta, snapshot.snapshot.0);
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = sent => match sent {
+                Ok(vote) => Ok(SnapshotResponse::new(vote)),
+                Err(error) => {
+                    metrics::snapshot_failed();
+                    tracing::info!(group = self.group, node = self.node.0, %error, "a snapshot wasn't sent whole");
+                    Err(StreamingError::Unreachable(unreachable(error)))
+                }
+            },
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        req: TransferLeaderRequest<TypeConfig>,
+        _option: RPCOption,
+    ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
+        match self
+            .control(request::Body::Transfer(raft_proto::transfer_to(&req)))
+            .await?
+        {
+            response::Body::Transfer(response) => raft_proto::transferred_from(response).map_err(decode_error),
+            _ => Err(unexpected_response()),
+        }
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        let options = self.peers.options();
+        // A longer backoff avoids offering a snapshot thirty times a second to a peer without space for it.
+        let pause = match self.class {
+            TrafficClass::Snapshot => options.snapshot_backoff,
+            TrafficClass::Control | TrafficClass::Append => options.backoff,
+        };
+        Some(Backoff::new(std::iter::repeat(pause)))
+    }
+}
+
+/// One session of pipelined appends.
+struct Pipeline<'s, S> {
+    client: &'s ReplicaClient,
+    session: u64,
+    /// `None` once the request stream has ended.
+    input: Option<S>,
+    in_flight: VecDeque<PendingCall>,
+    delayed: DelayedCommit,
+}
+
+/// A delayed commit notification (an empty append), and the time to send it unless an entry replaces it.
+#[derive(Default)]
+struct DelayedCommit(Option<(AppendEntriesRequest<TypeConfig>, Instant)>);
+
+impl DelayedCommit {
+    /// Returns the request if it must be sent now, and otherwise holds it back.
+    fn offer(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        now: Instant,
+    ) -> Option<AppendEntriesRequest<TypeConfig>> {
+        if !request.entries.is_empty() {
+            // Its commit index supersedes the delayed notification.
+            self.0 = None;
+            return Some(request);
+        }
+        // A newer notification keeps the deadline of the one that it replaces.
+        let until = self.until().unwrap_or(now + COMMIT_NOTIFY_DELAY);
+        self.0 = Some((request, until));
+        None
+    }
+
+    fn until(&self) -> Option<Instant> {
+        self.0.as_ref().map(|(_, until)| *until)
+    }
+
+    fn flush(&mut self) -> Option<AppendEntriesRequest<TypeConfig>> {
+        self.0.take().map(|(request, _)| request)
+    }
+}
+
+impl<S> Pipeline<'_, S>
+where
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
+{
+    /// Returns the next response in order, and sends requests while it waits.
+    async fn next(&mut self) -> Option<RpcResult<StreamAppendResult<TypeConfig>>> {
+        loop {
+            let Pipeline {
+                client,
+                input,
+                in_flight,
+                delayed,
+                ..
+            } = self;
+            let more = input.is_some();
+            let has_capacity = in_flight.len() < client.peers.options().append_window;
+            let until = delayed.until();
+            let to_send = tokio::select! {
+                biased;
+                Some(answer) = oldest_response(in_flight) => {
+                    in_flight.pop_front();
+                    return Some(decode_append_response(answer));
+                }
+                request = next_request(input), if has_capacity && more => match request {
+                    Some(request) if in_flight.is_empty() && let Some(last) = client.known_match(&request) => {
+                        return Some(Ok(Ok(Some(last))));
+                    }
+                    Some(request) => delayed.offer(request, Instant::now()),
+                    None => {
+                        self.input = None;
+                        self.delayed.flush()
+                    }
+                },
+                () = sleep_until(until), if until.is_some() => delayed.flush(),
+                else => return None,
+            };
+            if let Some(Err(error)) = to_send.map(|request| self.send(&request)) {
+                return Some(Err(error.into()));
+            }
+        }
+    }
+
+    fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), CallError> {
+        let body = request::Body::Append(raft_proto::append_to(request, self.session));
+        let call = self
+            .client
+            .start_call(TrafficClass::Append, body, self.client.peers.options().append_timeout)?;
+        self.in_flight.push_back(call);
+        Ok(())
+    }
+}
+
+async fn sleep_until(when: Option<Instant>) {
+    match when {
+        Some(when) => tokio::time::sleep_until(when).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// The response to the oldest request, or `None` at once if none is in flight.
+async fn oldest_response(in_flight: &mut VecDeque<PendingCall>) -> Option<Result<response::Body, CallError>> {
+    Some(in_flight.front_mut()?.response().await)
+}
+
+async fn next_request<S: Stream + Unpin>(input: &mut Option<S>) -> Option<S::Item> {
+    input.as_mut()?.next().await
+}
+
+fn decode_append_response(answer: Result<response::Body, CallError>) -> RpcResult<StreamAppendResult<TypeConfig>> {
+    match answer? {
+        response::Body::Append(appended) => raft_proto::appended_from(appended).map_err(decode_error),
+        _ => Err(unexpected_response()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used)]
+
+    use super::*;
+    use crate::config::RaftOptions;
+    use crate::transport::peers::fake;
+    use crate::types::{LeaderId, LogEntry, LogId, LogPayload};
+    use openraft::vote::RaftLeaderId as _;
+
+    /// The network of group 1.
+    fn network(peers: Arc<PeerConnections>) -> GroupNetwork {
+        let woken = tokio::sync::watch::Sender::new(0);
+        GroupNetwork {
+            peers,
+            group: 1,
+            quiescence: Arc::new(Quiescence::new(Instant::now(), woken)),
+            cold: Arc::new(ColdStore::empty()),
+            vote_hints: Arc::default(),
+        }
+    }
+
+    /// Entries are sent at once. A commit notification is delayed, and dropped if a later request supersedes it.
+    #[test]
+    fn commit_notification_waits_to_piggyback_on_an_entry() {
+        let leader_id = LeaderId::new(1, 1);
+        let id = |index| LogId { leader_id, index };
+        let request = |commit, entry: Option<u64>| AppendEntriesRequest::<TypeConfig> {
+            vote: Vote {
+                leader_id,
+                committed: true,
+            },
+            prev_log_id: None,
+            entries: Vec::from_iter(entry.map(|index| LogEntry {
+                log_id: id(index),
+                payload: LogPayload::Blank,
+            })),
+            leader_commit: Some(id(commit)),
+        };
+        let commit = |request: AppendEntriesRequest<TypeConfig>| request.leader_commit.map(|id| id.index);
+        let (mut delayed, began) = (DelayedCommit::default(), Instant::now());
+        let ms = |ms| began + Duration::from_millis(ms);
+        assert_eq!(delayed.offer(request(1, Some(1)), began).and_then(commit), Some(1));
+        assert_eq!(delayed.until(), None, "entries wait for nothing");
+        assert!(delayed.offer(request(2, None), began).is_none());
+        assert!(delayed.offer(request(3, None), ms(1)).is_none());
+        assert_eq!(
+            delayed.until(),
+            Some(began + COMMIT_NOTIFY_DELAY),
+            "newer word goes when the older would have"
+        );
+        assert_eq!(delayed.flush().and_then(commit), Some(3));
+        assert_eq!(delayed.until(), None);
+        assert!(delayed.offer(request(4, None), ms(5)).is_none());
+        assert_eq!(delayed.offer(request(5, Some(2)), ms(6)).and_then(commit), Some(5));
+        assert!(delayed.flush().is_none(), "what rested was said by what came");
+    }
+
+    /// openraft's default grants a pre-vote without sending it. A partitioned node would then campaign repeatedly, and
+    /// depose a healthy leader on its return.
+    #[tokio::test]
+    async fn undeliverable_vote_requests_are_not_granted() {
+        let peers = Arc::new(PeerConnections::new(
+            RaftOptions::default(),
+            crate::Connector::default(),
+        ));
+        // A port that was just released, so nothing listens on it.
+        let free = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap();
+        peers.set_addresses([(NodeId(2), free.to_string())]);
+        let mut network = network(peers);
+        let option = || RPCOption::new(Duration::from_millis(50));
+        let request = || VoteRequest::new(Vote::new(2, 1), None);
+        for node in [2, 3] {
+            let mut client = network.new_client(5, &ReplicaNode(node)).await;
+            let pre_vote = client.pre_vote(request(), option()).await;
+            assert!(
+                matches!(pre_vote, Err(RPCError::Unreachable(_))),
+                "node {node}: {pre_vote:?}"
+            );
+            let vote = client.vote(request(), option()).await;
+            assert!(matches!(vote, Err(RPCError::Unreachable(_))), "node {node}: {vote:?}");
+        }
+    }
+
+    /// An append of one entry.
+    fn append(index: u64) -> AppendEntriesRequest<TypeConfig> {
+        let leader_id = LeaderId::new(1, 1);
+        let entry = LogEntry {
+            log_id: LogId { leader_id, index },
+            payload: LogPayload::Blank,
+        };
+        AppendEntriesRequest {
+            vote: Vote {
+                leader_id,
+                committed: true,
+            },
+            prev_log_id: None,
+            entries: vec![entry],
+            leader_commit: None,
+        }
+    }
+
+    /// A response that acknowledges the request's last entry.
+    fn matched(sent: &pb::Request) -> pb::Response {
+        let Some(request::Body::Append(append)) = sent.body.clone() else {
+            panic!("no append: {sent:?}")
+        };
+        let last = append.entries.last().and_then(|entry| entry.log_id);
+        let result = Ok(last.map(|id| raft_proto::log_id_from(id).unwrap()));
+        pb::Response {
+            call: sent.call,
+            body: Some(response::Body::Append(raft_proto::appended_to(&result))),
+        }
+    }
+
+    /// Sends `appends` to a follower that responds only once the window is full, newest first. Checks the number of
+    /// calls per frame, and that openraft still gets the responses in order.
+    async fn check(window: usize, appends: u64, sizes: &[usize]) {
+        let what = format!("{appends} appends, a window of {window}");
+        let options = RaftOptions {
+            append_window: window,
+            ..fake::options_without_timeouts()
+        };
+        let peers = Arc::new(PeerConnections::new(options, crate::Connector::default()));
+        let mut frames = fake::listen(&peers, NodeId(2)).await;
+        let mut client = network(peers).new_client(5, &ReplicaNode(2)).await;
+        let follower = async {
+            let (mut seen, mut in_flight, mut left) = (Vec::new(), Vec::new(), appends as usize);
+            while left > 0 {
+                let frame = frames.next().await;
+                seen.push(frame.requests.len());
+                in_flight.extend(frame.requests.iter().map(matched));
+                if in_flight.len() >= window.min(left) {
+                    left -= in_flight.len();
+                    frame.respond(in_flight.drain(..).rev().collect());
+                }
+            }
+            seen
+        };
+        let leader = async {
+            let input = stream::iter((1..=appends).map(append));
+            let answers = client
+                .stream_append(input, RPCOption::new(fake::HANG_TIMEOUT))
+                .await
+                .unwrap();
+            let index = |answer: RpcResult<StreamAppendResult<TypeConfig>>| answer.unwrap().unwrap().unwrap().index;
+            answers.map(index).collect::<Vec<u64>>().await
+        };
+        let (seen, acked) = tokio::join!(follower, leader);
+        assert_eq!(seen, sizes, "{what}");
+        assert_eq!(acked, Vec::from_iter(1..=appends), "{what}");
+    }
+
+    #[tokio::test]
+    async fn appends_are_pipelined_and_acknowledged_in_order() {
+        // The call that opens the link is sent alone.
+        check(1, 3, &[1, 1, 1]).await;
+        check(2, 3, &[1, 1, 1]).await;
+        check(4, 4, &[1, 3]).await;
+        check(4, 5, &[1, 3, 1]).await;
+        check(4, 10, &[1, 3, 4, 2]).await;
+        check(32, 10, &[1, 9]).await;
+    }
+}

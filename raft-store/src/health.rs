@@ -1,0 +1,343 @@
+//! Node health: whether this node should lead, and which commands it should admit.
+//!
+//! A node that is slow or low on disk space can still follow, vote and serve requests, but should not lead. Health
+//! checks report problems through `NodeHealth::set`, and the consequences follow from that one set:
+//!
+//! ```text
+//!   disk: low, full, stalled, errors --.                .--> heartbeats: peers avoid it, and campaign first
+//!                                      +--> Fitness ----+--> it transfers its leaderships (`host::care`)
+//!   clock: rate, step, wall time ------'                +--> readiness, metrics
+//!                                                       '--> Intake: which commands are admitted (`clock::office`)
+//! ```
+//!
+//! This is a preference, not a fence: if no other node is healthy, an unhealthy one keeps leading. A failed WAL write
+//! is different, and stops the node (`wal`).
+//!
+//! `DiskProbe` is the sans-IO disk probe. It keeps reporting a stall for a while after it ends (hysteresis), or
+//! leaderships would flap with every slow fsync.
+
+use crate::storage::wal::DiskPressure;
+use auction::Action;
+use std::{collections::BTreeSet, time::Duration};
+use tokio::{sync::watch, time::Instant};
+
+/// A health problem that disqualifies a node from leading.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum HealthProblem {
+    /// The WAL disk is nearly full.
+    DiskLow,
+    /// The WAL disk is full, and the reserve is in use.
+    DiskFull,
+    /// A WAL batch is taking too long, or recently did.
+    DiskStalled,
+    /// Preparing a WAL segment failed with an I/O error. No acknowledged data is affected yet.
+    DiskErrors,
+    /// The monotonic clock runs at a different rate from the peers'.
+    ClockRate,
+    /// The monotonic clock jumped.
+    ClockStep,
+    /// The wall clock is far from the peers'.
+    WallTime,
+}
+
+impl HealthProblem {
+    /// The disk problems.
+    pub const DISK: [HealthProblem; 4] = [
+        HealthProblem::DiskLow,
+        HealthProblem::DiskFull,
+        HealthProblem::DiskStalled,
+        HealthProblem::DiskErrors,
+    ];
+
+    /// All problems.
+    pub const ALL: [HealthProblem; 7] = [
+        HealthProblem::DiskLow,
+        HealthProblem::DiskFull,
+        HealthProblem::DiskStalled,
+        HealthProblem::DiskErrors,
+        HealthProblem::ClockRate,
+        HealthProblem::ClockStep,
+        HealthProblem::WallTime,
+    ];
+
+    /// The code used in metrics and APIs.
+    #[must_use]
+    pub fn code(self) -> &'static str {
+        match self {
+            HealthProblem::DiskLow => "disk_low",
+            HealthProblem::DiskFull => "disk_full",
+            HealthProblem::DiskStalled => "disk_stalled",
+            HealthProblem::DiskErrors => "disk_ailing",
+            HealthProblem::ClockRate => "clock_rate",
+            HealthProblem::ClockStep => "clock_step",
+            HealthProblem::WallTime => "wall_time",
+        }
+    }
+
+    /// A description for operators.
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        match self {
+            HealthProblem::DiskLow => "the log's disk is nearly full: no new auctions, leaderships go elsewhere",
+            HealthProblem::DiskFull => {
+                "the log's disk is full and its reserve in use: no bids, leaderships go elsewhere"
+            }
+            HealthProblem::DiskStalled => "the log's disk hangs: leaderships go elsewhere",
+            HealthProblem::DiskErrors => "the log's disk fails to prepare a file: leaderships go elsewhere",
+            HealthProblem::ClockRate => {
+                "the monotonic clock runs at another rate than the peers': leaderships go elsewhere"
+            }
+            HealthProblem::ClockStep => "the monotonic clock jumped: leaderships go elsewhere",
+            HealthProblem::WallTime => "the wall clock is far from the peers': leaderships go elsewhere",
+        }
+    }
+
+    /// Whether clients should be routed to another node. Low disk space or a faulty clock does not require that,
+    /// because shards led elsewhere use their leader's clock.
+    #[must_use]
+    pub fn affects_readiness(self) -> bool {
+        matches!(
+            self,
+            HealthProblem::DiskFull | HealthProblem::DiskStalled | HealthProblem::DiskErrors
+        )
+    }
+}
+
+/// The admission level: which commands a shard accepts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+#[repr(u8)]
+pub enum AdmissionLevel {
+    /// All commands.
+    #[default]
+    All = 0,
+    /// No creating, editing or scheduling of auctions.
+    NoNewAuctions = 1,
+    /// Also no bids or starts. Closes, pauses, cancellations, stream updates and membership changes continue.
+    NoBids = 2,
+}
+
+impl AdmissionLevel {
+    /// The level for a set of health problems.
+    #[must_use]
+    pub fn for_problems(problems: &BTreeSet<HealthProblem>) -> AdmissionLevel {
+        if problems.contains(&HealthProblem::DiskFull) {
+            AdmissionLevel::NoBids
+        } else if problems.contains(&HealthProblem::DiskLow) {
+            AdmissionLevel::NoNewAuctions
+        } else {
+            AdmissionLevel::All
+        }
+    }
+
+    /// Decodes a discriminant. An unknown value gives the strictest level.
+    #[must_use]
+    pub fn from_number(n: u8) -> AdmissionLevel {
+        match n {
+            0 => AdmissionLevel::All,
+            1 => AdmissionLevel::NoNewAuctions,
+            _ => AdmissionLevel::NoBids,
+        }
+    }
+
+    /// Whether this level admits `action`.
+    #[must_use]
+    pub fn admits(self, action: &Action) -> bool {
+        match action {
+            Action::Create(_) | Action::Edit { .. } | Action::Schedule { .. } => self == AdmissionLevel::All,
+            Action::Start { .. } | Action::Bid { .. } | Action::MaxBid { .. } => self < AdmissionLevel::NoBids,
+            Action::RequestApproval | Action::SetApproval { .. } => self < AdmissionLevel::NoBids,
+            // These wind auctions down, or keep live ones consistent.
+            Action::Pause { .. }
+            | Action::Resume
+            | Action::Extend { .. }
+            | Action::Cancel { .. }
+            | Action::Delete { .. }
+            | Action::StreamUp { .. }
+            | Action::StreamDown { .. } => true,
+        }
+    }
+}
+
+/// The node's current health problems, as a watchable set.
+#[derive(Debug)]
+pub(crate) struct NodeHealth {
+    problems: watch::Sender<BTreeSet<HealthProblem>>,
+}
+
+impl Default for NodeHealth {
+    fn default() -> NodeHealth {
+        NodeHealth {
+            problems: watch::channel(BTreeSet::new()).0,
+        }
+    }
+}
+
+impl NodeHealth {
+    /// Raises or clears a problem.
+    pub(crate) fn set(&self, problem: HealthProblem, present: bool) {
+        self.problems.send_if_modified(|problems| {
+            let changed = if present {
+                problems.insert(problem)
+            } else {
+                problems.remove(&problem)
+            };
+            if changed {
+                crate::metrics::degraded(problem, present);
+                let why = problem.description();
+                if present {
+                    tracing::warn!(reason = problem.code(), why, "this node had better not lead");
+                } else {
+                    tracing::info!(reason = problem.code(), "a reason not to lead is gone");
+                }
+            }
+            changed
+        });
+    }
+
+    /// Whether the node is healthy.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.problems.borrow().is_empty()
+    }
+
+    /// The current problems.
+    pub(crate) fn problems(&self) -> BTreeSet<HealthProblem> {
+        self.problems.borrow().clone()
+    }
+
+    /// Watches the set of problems.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeSet<HealthProblem>> {
+        self.problems.subscribe()
+    }
+}
+
+/// When a disk counts as stalled.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DiskStallOptions {
+    /// A WAL batch that takes this long is a stall.
+    pub after: Duration,
+    /// The problem clears after this long without a stall.
+    pub clear: Duration,
+}
+
+impl Default for DiskStallOptions {
+    fn default() -> DiskStallOptions {
+        DiskStallOptions {
+            after: Duration::from_secs(1),
+            clear: Duration::from_secs(10),
+        }
+    }
+}
+
+/// The disk health probe.
+pub(crate) struct DiskProbe {
+    options: DiskStallOptions,
+    stalled_at: Option<Instant>,
+}
+
+impl DiskProbe {
+    pub(crate) fn new(options: DiskStallOptions) -> DiskProbe {
+        DiskProbe {
+            options,
+            stalled_at: None,
+        }
+    }
+
+    /// The disk's problems at `now`. `stalled` is the age of the WAL batch in progress. `ailing` is whether preparing a
+    /// segment failed for a reason other than lack of space.
+    pub(crate) fn check(
+        &mut self,
+        now: Instant,
+        pressure: DiskPressure,
+        stalled: Duration,
+        has_errors: bool,
+    ) -> BTreeSet<HealthProblem> {
+        if stalled >= self.options.after {
+            self.stalled_at = Some(now);
+        }
+        let is_recent = |at: Instant| now.saturating_duration_since(at) < self.options.clear;
+        let is_stalled = self.stalled_at.is_some_and(is_recent);
+        let found = [
+            (pressure == DiskPressure::Low, HealthProblem::DiskLow),
+            (pressure == DiskPressure::Reserve, HealthProblem::DiskFull),
+            (is_stalled, HealthProblem::DiskStalled),
+            (has_errors, HealthProblem::DiskErrors),
+        ];
+        found
+            .into_iter()
+            .filter_map(|(present, why)| present.then_some(why))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used)]
+
+    use super::*;
+    use auction::Id;
+
+    #[test]
+    fn disk_probe_reports_low_space_errors_and_stalls() {
+        let ms = Duration::from_millis;
+        let options = DiskStallOptions {
+            after: ms(1_000),
+            clear: ms(10_000),
+        };
+        let began = Instant::now();
+        let mut probe = DiskProbe::new(options);
+        // (time, pressure, batch age, ailing, expected problems)
+        for (at, pressure, stalled, has_errors, why) in [
+            (0, DiskPressure::Normal, 0, false, vec![]),
+            (50, DiskPressure::Normal, 999, false, vec![]),
+            (
+                100,
+                DiskPressure::Normal,
+                1_000,
+                false,
+                vec![HealthProblem::DiskStalled],
+            ),
+            (10_099, DiskPressure::Normal, 0, false, vec![HealthProblem::DiskStalled]),
+            (10_100, DiskPressure::Normal, 0, false, vec![]),
+            (10_150, DiskPressure::Low, 0, false, vec![HealthProblem::DiskLow]),
+            (10_200, DiskPressure::Reserve, 0, false, vec![HealthProblem::DiskFull]),
+            (10_250, DiskPressure::Normal, 0, true, vec![HealthProblem::DiskErrors]),
+            (
+                10_300,
+                DiskPressure::Low,
+                2_000,
+                true,
+                vec![
+                    HealthProblem::DiskLow,
+                    HealthProblem::DiskStalled,
+                    HealthProblem::DiskErrors,
+                ],
+            ),
+        ] {
+            let found = probe.check(began + ms(at), pressure, ms(stalled), has_errors);
+            assert_eq!(found, why.into_iter().collect(), "at {at}");
+        }
+    }
+
+    #[test]
+    fn admission_level_tightens_as_the_disk_fills() {
+        let bid = Action::Bid { amount: 1 };
+        let start = Action::Start { schedule_version: None };
+        let schedule = Action::Schedule { start_wall_ms: 1 };
+        let cancel = Action::Cancel { reason: String::new() };
+        let down = Action::StreamDown {
+            stream: Id::parse("s").unwrap(),
+        };
+        for (why, new, bids) in [
+            (vec![], true, true),
+            (vec![HealthProblem::DiskStalled], true, true),
+            (vec![HealthProblem::DiskLow], false, true),
+            (vec![HealthProblem::DiskLow, HealthProblem::DiskFull], false, false),
+        ] {
+            let level = AdmissionLevel::for_problems(&why.iter().copied().collect());
+            assert_eq!(level, AdmissionLevel::from_number(level as u8));
+            assert_eq!(level.admits(&schedule), new, "{why:?}");
+            assert_eq!((level.admits(&bid), level.admits(&start)), (bids, bids), "{why:?}");
+            assert!(level.admits(&cancel) && level.admits(&down), "{why:?}");
+        }
+    }
+}

@@ -1,0 +1,283 @@
+//! Applies an operator's change to the cluster map, with optimistic concurrency at the leader of shard 0.
+//!
+//! ```text
+//!   any node: plan(local map, change) --> returned (dry run), or stored at the leader of shard 0 by compare-and-set
+//!                  ^---------------- conflict: plan again, unless the operator specified a map version
+//! ```
+//!
+//! Planning needs no leader, because the compare-and-set rejects a plan made from a stale map. The same write records
+//! who requested the change and why any safety check was overridden, so every change has an audit entry.
+//!
+//! The admin API authorizes the caller.
+
+use super::{Host, replicas::HostHandle};
+use crate::{
+    rebalance::{
+        reconciler::wall_ms,
+        rpc::{MoveClient, MovesService, NodeReport, StoreMapError},
+    },
+    state::replicated_log::ReplicatedLog,
+};
+use placement::{
+    AuditEntry, ChangeRejection, ClusterMap, GroupOp, MapChange, NodeId, NodeState, ObservedCluster, Plan, ShardId,
+    TEXT_MAX, check_safe_to_stop, check_safe_to_transfer, plan,
+};
+use proto::cluster::v1::moves_server::MovesServer;
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Timeout for storing a change.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Delay before a retry.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// An operator's request to change the cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ChangeRequest {
+    /// The change.
+    pub change: MapChange,
+    /// The requester, for the audit log.
+    pub requester: String,
+    /// A reason for overriding the safety checks that allow it.
+    pub force: Option<String>,
+    /// Apply the change only if the map has this version.
+    pub version: Option<u64>,
+    /// Plan the change without storing it.
+    pub dry_run: bool,
+    /// For a joining node, the highest cluster version that its build supports.
+    pub max_cluster_version: u32,
+}
+
+/// A node's build.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NodeVersion {
+    /// The node.
+    pub node: NodeId,
+    /// Its build name and the highest cluster version that it supports, or `None` if it is unreachable.
+    pub build: Option<(String, u32)>,
+}
+
+/// Why a change failed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ChangeError {
+    /// The planner or a safety check refused it.
+    #[error("{0}")]
+    Refused(ChangeRejection),
+    /// There is no map yet, or shard 0 has no reachable leader.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The change may have been stored. Check the map before retrying.
+    #[error("the outcome is unknown: {0}")]
+    Unknown(String),
+}
+
+impl Host {
+    /// The gRPC service for other nodes' movers. Mount it next to `raft_service`.
+    #[must_use]
+    pub fn moves_service(&self) -> MovesServer<MovesService> {
+        let here = Arc::new(HostHandle(Arc::downgrade(&self.inner)));
+        MovesServer::new(MovesService {
+            handler: here.clone(),
+            admission: here,
+        })
+    }
+
+    pub(super) fn move_client(&self) -> MoveClient {
+        MoveClient {
+            me: self.node(),
+            handler: Arc::new(HostHandle(Arc::downgrade(&self.inner))),
+            peers: self.inner.context.peers.clone(),
+        }
+    }
+
+    /// What blocks each shard move. Empty unless this node leads shard 0.
+    #[must_use]
+    pub fn move_blockers(&self) -> BTreeMap<ShardId, String> {
+        self.inner.move_blockers.borrow().clone()
+    }
+
+    /// Plans a change and, unless it is a dry run, stores it. Returns what was planned.
+    ///
+    /// # Errors
+    /// See `ChangeError`.
+    pub async fn apply_change(&self, request: ChangeRequest) -> Result<Plan, ChangeError> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let mut maps = self.map();
+        let mut hint = None;
+        loop {
+            let map = maps.borrow_and_update().clone();
+            if map.epoch == 0 {
+                return Err(ChangeError::Unavailable("this node has no map yet".into()));
+            }
+            if let Some(of) = request.version
+                && of != map.rebalance.version
+            {
+                let now = map.rebalance.version;
+                return Err(ChangeError::Refused(ChangeRejection::StalePlan {
+                    base: of,
+                    current: now,
+                }));
+            }
+            let rules = self.inner.options.moves.rules;
+            let now_ms = wall_ms();
+            self.check_builds(&map, &request).await.map_err(ChangeError::Refused)?;
+            let planned =
+                plan(&map, &request.change, rules, now_ms, request.force.as_deref()).map_err(ChangeError::Refused)?;
+            self.check_stop(&map, &request).await.map_err(ChangeError::Refused)?;
+            if request.dry_run {
+                return Ok(planned);
+            }
+            let mut next = planned.map.clone();
+            let audit_entry = audit_entry(&request, now_ms, next.rebalance.version);
+            next.rebalance.append_audit(audit_entry.clone());
+            match self.store_map(hint.take(), planned.base, next).await {
+                Ok(()) => {
+                    log_audit_entry(&audit_entry);
+                    let stored = maps.wait_for(|map| map.rebalance.version > planned.base);
+                    let _ = tokio::time::timeout(deadline.saturating_duration_since(Instant::now()), stored).await;
+                    return Ok(planned);
+                }
+                Err(StoreMapError::Unknown(why)) => return Err(ChangeError::Unknown(why)),
+                Err(StoreMapError::NotLeader(other)) => hint = other,
+                Err(StoreMapError::Stale) => {}
+            }
+            if Instant::now() >= deadline {
+                return Err(ChangeError::Unavailable("shard 0 has no leader that answers".into()));
+            }
+            // Wait for a newer map or a new leader.
+            let _ = tokio::time::timeout(RETRY_DELAY, maps.changed()).await;
+        }
+    }
+
+    /// Queries the build of every node that is neither lost nor decommissioned.
+    pub async fn node_versions(&self) -> Vec<NodeVersion> {
+        let map = self.map().borrow().clone();
+        let gone = |node: &NodeId| matches!(map.node_state(*node), NodeState::Lost | NodeState::Decommissioned);
+        let here = map.nodes.keys().copied().filter(|node| !gone(node));
+        let reports = self.move_client().poll_all(here).await.into_iter();
+        let version = |(node, report): (NodeId, Option<NodeReport>)| NodeVersion {
+            node,
+            build: report.map(|report| (report.build, report.max_cluster_version)),
+        };
+        reports.map(version).collect()
+    }
+
+    /// Checks that every build involved supports the required cluster version. A node may be downgraded after this
+    /// check; it then stops itself when it learns of the new version.
+    async fn check_builds(&self, map: &placement::ClusterMap, request: &ChangeRequest) -> Result<(), ChangeRejection> {
+        let too_old = |node, newest, wanted| ChangeRejection::BuildTooOld { node, newest, wanted };
+        match &request.change {
+            MapChange::Join(node) | MapChange::Rejoin { node, .. }
+                if request.max_cluster_version.max(1) < map.cluster_version() =>
+            {
+                Err(too_old(
+                    node.id,
+                    request.max_cluster_version.max(1),
+                    map.cluster_version(),
+                ))
+            }
+            MapChange::Upgrade(to) => {
+                for NodeVersion { node, build: known } in self.node_versions().await {
+                    let (_, newest) = known.ok_or(ChangeRejection::Unreachable(node))?;
+                    if newest < *to {
+                        return Err(too_old(node, newest, *to));
+                    }
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that a node can be stopped safely. `force` overrides the check.
+    async fn check_stop(&self, map: &ClusterMap, request: &ChangeRequest) -> Result<(), ChangeRejection> {
+        match (&request.change, &request.force) {
+            (MapChange::Restart(node), None) => {
+                check_safe_to_stop(map, &self.collect_facts(map).await, &self.inner.options.moves, *node)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Collects the current status of every reachable node.
+    async fn collect_facts(&self, map: &ClusterMap) -> ObservedCluster {
+        let reports = self.move_client().poll_all(map.nodes.keys().copied()).await;
+        let mut facts = ObservedCluster::default();
+        for (node, report) in reports.into_iter().filter_map(|(node, report)| Some((node, report?))) {
+            facts.open_replicas.insert(node, report.replicas);
+            let led = report.led.into_iter().map(|(shard, led)| (shard, led.facts));
+            facts.groups.extend(led);
+        }
+        facts
+    }
+
+    async fn store_map(
+        &self,
+        hint: Option<NodeId>,
+        expected: u64,
+        map: placement::ClusterMap,
+    ) -> Result<(), StoreMapError> {
+        let local = self.inner.replica(ShardId::META);
+        let leader = local.and_then(|local| local.group.leadership().borrow().leader);
+        let Some(node) = hint.or(leader) else {
+            return Err(StoreMapError::NotLeader(None));
+        };
+        self.move_client().store_map(node, expected, map).await
+    }
+
+    /// Checks with the leader that a leadership transfer would not be disruptive.
+    ///
+    /// # Errors
+    /// If it would be, or the leader is unreachable.
+    pub async fn check_leader_transfer(&self, shard: ShardId, leader: NodeId) -> Result<(), ChangeRejection> {
+        let report = self
+            .move_client()
+            .poll(leader)
+            .await
+            .ok_or(ChangeRejection::Unreachable(leader))?;
+        match report.led.get(&shard) {
+            Some(led) => check_safe_to_transfer(shard, &led.facts, &self.inner.options.moves),
+            None => Err(ChangeRejection::WouldLoseQuorum(
+                shard,
+                "it has no leader that answers".into(),
+            )),
+        }
+    }
+
+    /// Transfers a shard's leadership from `leader` to `to`, or to any eligible node.
+    ///
+    /// # Errors
+    /// The reason why the transfer failed.
+    pub async fn transfer_leadership(&self, shard: ShardId, leader: NodeId, to: Option<NodeId>) -> Result<(), String> {
+        self.move_client()
+            .execute(leader, shard, GroupOp::TransferLeadership(to), None)
+            .await
+    }
+}
+
+/// Writes to the audit log. The map keeps only the latest entries, so the nodes' logs are the full record.
+fn log_audit_entry(audit_entry: &AuditEntry) {
+    let AuditEntry {
+        actor: who,
+        description: what,
+        force_reason: why,
+        version,
+        ..
+    } = audit_entry;
+    let forced = why.as_deref().unwrap_or_default();
+    tracing::info!(target: "rushroom::audit", who, what, forced, version, "done");
+}
+
+fn audit_entry(request: &ChangeRequest, at_ms: u64, version: u64) -> AuditEntry {
+    let truncate = |text: &str| text.chars().take(TEXT_MAX).collect::<String>();
+    AuditEntry {
+        at_ms,
+        actor: truncate(&request.requester),
+        description: truncate(&request.change.to_string()),
+        force_reason: request.force.as_deref().map(truncate),
+        version,
+    }
+}

@@ -1,0 +1,92 @@
+//! The archiver's view of local replicas: change notifications, and the auctions to catch up on.
+
+use super::{Host, ReadError};
+use crate::state::feed::ChangeTracker;
+use auction::{AuctionId, order::Order};
+use placement::ShardId;
+use std::{collections::HashSet, sync::Arc};
+
+/// Upper bound on wall-clock skew between leaders, whose clocks timestamp order changes.
+const MAX_CLOCK_SKEW_MS: u64 = 60_000;
+
+/// Auctions that may have changed since the archiver's last position.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PendingChanges {
+    /// The shard's feed epoch. A position from another epoch is invalid.
+    pub epoch: u64,
+    /// The current number of cold auctions. A caller that has processed `auctions` has processed all of them.
+    pub cold_count: u64,
+    /// Auctions that can still change, and those that became final or whose order changed since that position.
+    pub auctions: Vec<AuctionId>,
+}
+
+impl Host {
+    /// Subscribes to changes of a shard's auctions. Returns `None` if this node has no replica.
+    #[must_use]
+    pub fn changes(&self, shard: ShardId) -> Option<Arc<ChangeTracker>> {
+        let local = self.inner.replica(shard)?;
+        Some(local.group.replica.feed.changes())
+    }
+
+    /// The local replica's feed epoch and number of cold auctions.
+    #[must_use]
+    pub fn archive_position(&self, shard: ShardId) -> Option<(u64, u64)> {
+        let local = self.inner.replica(shard)?;
+        let replica = &local.group.replica;
+        let cold_count = replica.state.read().shard.cold().count;
+        Some((replica.feed.epoch(), cold_count))
+    }
+
+    /// Local read of an auction's order. Returns `None` if the auction did not sell.
+    ///
+    /// # Errors
+    /// If this node has no replica, or the auction is unreadable.
+    pub async fn local_order(&self, shard: ShardId, auction: &AuctionId) -> Result<Option<Arc<Order>>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        local.group.replica.order(auction).await
+    }
+
+    /// The auctions to catch up on for a caller that has processed the first `settled` cold auctions of feed epoch
+    /// `epoch`, and all orders as of wall time `at_ms`.
+    ///
+    /// # Errors
+    /// If this node has no replica of the shard.
+    pub fn pending_changes(
+        &self,
+        shard: ShardId,
+        epoch: u64,
+        cold_count: u64,
+        at_ms: u64,
+    ) -> Result<PendingChanges, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let replica = &local.group.replica;
+        let now = replica.feed.epoch();
+        // After an epoch change, start from the beginning.
+        let (cold_count, at_ms) = if now == epoch { (cold_count, at_ms) } else { (0, 0) };
+        let (mut auctions, count) = {
+            let state = replica.state.read();
+            let unfinished = state.shard.unclosed_views().map(|view| view.id);
+            let finished = state.shard.closed_ids(None, usize::MAX);
+            let since = at_ms.saturating_sub(MAX_CLOCK_SKEW_MS);
+            let changed_orders = state.orders.iter().filter(|(_, order)| order.changed_ms >= since);
+            let changed_orders = changed_orders.map(|(auction, _)| auction.clone());
+            (
+                unfinished.chain(finished).chain(changed_orders).collect::<Vec<_>>(),
+                state.shard.cold().count,
+            )
+        };
+        // In the order in which they became final.
+        let mut cold = replica.cold.ids(None, usize::MAX, count);
+        cold.retain(|(_, number)| *number >= cold_count);
+        cold.sort_unstable_by_key(|(_, number)| *number);
+        auctions.splice(0..0, cold.into_iter().map(|(id, _)| id));
+        // An auction with an order can be listed twice.
+        let mut listed = HashSet::new();
+        auctions.retain(|auction| listed.insert(auction.clone()));
+        Ok(PendingChanges {
+            epoch: now,
+            cold_count: count,
+            auctions,
+        })
+    }
+}

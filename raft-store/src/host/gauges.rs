@@ -1,0 +1,93 @@
+//! Shard health gauges for alerting, computed at scrape time.
+//!
+//! ```text
+//!   Prometheus --GET /metrics--> node: Host::measure(): leaderships, lag, closed replicas, the map --> gauges
+//! ```
+//!
+//! Computing on demand keeps the gauges current and costs nothing on a node that is not scraped. It does not wake
+//! quiesced shards.
+//!
+//! A leaderless shard must be visible even if no node has a replica of it. So each node reports every shard in its map,
+//! with 0 where it is not the leader. Lag is reported per node to limit cardinality; `rushroom admin shard list` has
+//! the detail.
+//!
+//! Counters and latencies are recorded where the events happen.
+
+use super::{Host, HostInner, LocalReplica};
+use crate::{
+    metrics,
+    state::{cluster_version, replicated_log::ReplicatedLog},
+};
+use auction::item_media::JobStatus;
+use placement::{ClusterMap, NodeId, NodeState, ShardId};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+impl Host {
+    /// Updates this node's shard gauges. Call it just before rendering the metrics.
+    pub fn update_gauges(&self) {
+        let map = self.inner.map.borrow().clone();
+        if map.epoch == 0 {
+            return;
+        }
+        let locals = self.inner.replicas();
+        let leading =
+            |local: &&Arc<LocalReplica>| local.group.leadership().borrow().leading && self.inner.has_majority(local);
+        let led: BTreeSet<ShardId> = locals.iter().filter(leading).map(|local| local.group.shard).collect();
+        for shard in map.placement.keys() {
+            metrics::leads(*shard, led.contains(shard));
+        }
+        for stage in JobStatus::UNFINISHED {
+            let ours = locals.iter().filter(|local| led.contains(&local.group.shard));
+            let counts = ours.map(|local| local.group.replica.state.read().item_media.count_by_status(stage));
+            metrics::pending_media_jobs(stage, counts.sum());
+        }
+        // Start from 0, so that a node without lag does not keep its previous value.
+        let mut lag: BTreeMap<NodeId, u64> = map.nodes.keys().map(|node| (*node, 0)).collect();
+        for (node, entries) in locals.iter().flat_map(|local| local.group.follower_lags()) {
+            let most = lag.entry(node).or_default();
+            *most = entries.max(*most);
+        }
+        for (node, entries) in lag.into_iter().filter(|(node, _)| *node != self.node()) {
+            metrics::replication_lag(node, entries);
+        }
+        metrics::offline_replicas(self.inner.offline_replicas(&map));
+        metrics::versions(map.cluster_version(), cluster_version::MAX_CLUSTER_VERSION);
+        metrics::cluster_map(
+            map.rebalance.version,
+            expected_peers(&map, self.node()),
+            map.rebalance.paused,
+        );
+    }
+}
+
+impl HostInner {
+    /// Whether a quorum of the group's voters is on live nodes. A quiesced leader never contacts its followers, so it
+    /// keeps its role after losing them, although it cannot commit.
+    fn has_majority(&self, local: &LocalReplica) -> bool {
+        let is_alive = |(id, node): &&(u64, NodeId)| *id == local.group.id || self.liveness.is_alive(*node);
+        let sets = local.group.voters();
+        sets.iter()
+            .all(|set| set.iter().filter(is_alive).count() * 2 > set.len())
+    }
+
+    /// Number of replicas that are assigned to this node but not open.
+    fn offline_replicas(&self, map: &ClusterMap) -> usize {
+        let open = |(shard, replica): &(ShardId, placement::ReplicaId)| {
+            self.replica(*shard).is_some_and(|local| local.group.id == replica.0)
+        };
+        map.assigned_replicas(self.options.node)
+            .filter(|local| !open(local))
+            .count()
+    }
+}
+
+/// Number of peers that should be reachable.
+fn expected_peers(map: &ClusterMap, me: NodeId) -> usize {
+    let state = |node: &NodeId| map.rebalance.node_states.get(node).copied().unwrap_or_default();
+    let is_expected =
+        |node: &&NodeId| **node != me && !matches!(state(node), NodeState::Lost | NodeState::Decommissioned);
+    map.nodes.keys().filter(is_expected).count()
+}

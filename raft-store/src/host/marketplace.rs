@@ -1,0 +1,258 @@
+//! Accounts, chat moderation, orders and item media. Their commands use the Raft log but bypass the shard's clock.
+
+use super::{Host, ReadError, read_barrier};
+use crate::{
+    state::{cluster_version, replicated_log::ProposeError},
+    storage::cold::AuctionLocation,
+    types::{ApplyResponse, Payload},
+};
+use auction::{
+    AuctionId, Id, Reason,
+    account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+};
+use placement::ShardId;
+use std::sync::Arc;
+
+impl Host {
+    /// Executes an account command on `shard`, or returns its refusal. Safe to retry after a lost response.
+    ///
+    /// # Errors
+    /// If this node is not the leader, there is no quorum, or the cluster version is below 3 (no accounts).
+    pub async fn execute_account_op(
+        &self,
+        shard: ShardId,
+        account: Id,
+        op: AccountOp,
+    ) -> Result<AccountResult, ReadError> {
+        if op == AccountOp::Read {
+            let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+            let group = &local.group;
+            read_barrier(group).await?;
+            let state = group.replica.state.read();
+            return Ok(state.accounts.get(&account).cloned().ok_or(AccountError::NotFound));
+        }
+        let command = AccountCommand {
+            account,
+            now_ms: self.wall_ms(),
+            op,
+        };
+        let min_version = if command.op.is_in_first_version() {
+            cluster_version::ACCOUNTS_VERSION
+        } else {
+            cluster_version::ORDERS_VERSION
+        };
+        match self
+            .commit_payload(shard, min_version, Payload::Account(command))
+            .await?
+        {
+            ApplyResponse::Account(result) => Ok(result),
+            _ => Err(ReadError::Unavailable),
+        }
+    }
+
+    /// Accounts with push notifications enabled, in the shards that this node leads.
+    #[must_use]
+    pub fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        let locals = self.inner.replicas();
+        let mut all = Vec::new();
+        for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
+            all.extend(local.group.replica.state.read().accounts.push_subscribers().cloned());
+        }
+        all
+    }
+
+    /// Local read of a room's chat moderation settings.
+    ///
+    /// # Errors
+    /// `NotFound` if the replica has no such auction. `Closed` if the auction is cold, which also ends its chat.
+    pub fn chat_moderation(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
+        let local = self.inner.replica(shard).ok_or(Reason::NotFound)?;
+        let found = local.group.replica.locate(auction, |state| {
+            let seller = state.shard.seller_in_memory(auction)?;
+            Some(state.moderation.get(auction, seller))
+        });
+        match found {
+            AuctionLocation::Memory(moderation) => Ok(moderation),
+            AuctionLocation::Cold(_) | AuctionLocation::Lost => Err(Reason::Closed),
+            AuctionLocation::Absent => Err(Reason::NotFound),
+        }
+    }
+
+    /// Local read of whether `who` is banned from an auction.
+    #[must_use]
+    pub fn is_banned(&self, shard: ShardId, auction: &AuctionId, who: &Id) -> bool {
+        let local = self.inner.replica(shard);
+        local.is_some_and(|local| local.group.replica.state.read().shard.is_banned(auction, who))
+    }
+
+    /// Executes a chat moderation action.
+    ///
+    /// # Errors
+    /// As `person`.
+    pub async fn moderate_chat(
+        &self,
+        shard: ShardId,
+        command: moderation::ModerationCommand,
+    ) -> Result<ModerationResult, ReadError> {
+        let now_ms = self.wall_ms();
+        let command = moderation::ModerationCommand { now_ms, ..command };
+        let min_version = if command.action.is_in_first_version() {
+            cluster_version::ACCOUNTS_VERSION
+        } else {
+            cluster_version::ORDERS_VERSION
+        };
+        match self
+            .commit_payload(shard, min_version, Payload::Moderation(command))
+            .await?
+        {
+            ApplyResponse::Moderation(result) => Ok(result),
+            _ => Err(ReadError::Unavailable),
+        }
+    }
+
+    /// Returns a sale's order after applying the command `ask`. Without a command, this is a linearizable read.
+    ///
+    /// # Errors
+    /// As for `person`. An inner `NotFound` means that the auction did not sell.
+    pub async fn execute_order_command(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, ReadError> {
+        let Some(command) = command else {
+            let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+            read_barrier(&local.group).await?;
+            let order = local.group.replica.order(auction).await?;
+            return Ok(order.ok_or(Reason::NotFound));
+        };
+        let now_ms = self.wall_ms();
+        let command = order::OrderCommand { now_ms, ..command };
+        match self
+            .commit_payload(shard, cluster_version::ORDERS_VERSION, Payload::Order(command))
+            .await?
+        {
+            ApplyResponse::Order(result) => Ok(result),
+            _ => Err(ReadError::Unavailable),
+        }
+    }
+
+    /// Orders with an outstanding payment operation, in the shards that this node leads.
+    #[must_use]
+    pub fn orders_awaiting_payment_op(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+        let mut all = Vec::new();
+        for local in self
+            .inner
+            .replicas()
+            .iter()
+            .filter(|local| local.group.current_leadership().leading)
+        {
+            all.extend(local.group.replica.state.read().orders.uncleared());
+        }
+        all
+    }
+
+    /// Returns an item's media after applying the command `ask`. Without a command, this is a local read.
+    ///
+    /// # Errors
+    /// As for `person`. An inner `NotFound` means that the item has no media.
+    pub async fn execute_media_command(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<item_media::MediaCommand>,
+    ) -> Result<item_media::MediaResult, ReadError> {
+        let Some(command) = command else {
+            let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+            let state = local.group.replica.state.read();
+            let gallery = state.item_media.get(auction);
+            return Ok(gallery.map(|gallery| gallery.items.clone()).ok_or(Reason::NotFound));
+        };
+        let now_ms = self.wall_ms();
+        let command = item_media::MediaCommand { now_ms, ..command };
+        match self
+            .commit_payload(shard, cluster_version::ORDERS_VERSION, Payload::ItemMedia(command))
+            .await?
+        {
+            ApplyResponse::ItemMedia(result) => Ok(result),
+            _ => Err(ReadError::Unavailable),
+        }
+    }
+
+    /// Local read of the media processing jobs that a worker can claim.
+    #[must_use]
+    pub fn claimable_media_jobs(&self) -> Vec<MediaJob> {
+        let now_ms = self.wall_ms();
+        let mut claimable = Vec::new();
+        for local in self.inner.replicas() {
+            claimable.extend(
+                local
+                    .group
+                    .replica
+                    .state
+                    .read()
+                    .item_media
+                    .jobs(&JobFilter::Claimable, now_ms),
+            );
+        }
+        claimable
+    }
+
+    /// The first `limit` media processing jobs that match the filter, in the shards that this node leads.
+    #[must_use]
+    pub fn media_jobs(&self, filter: &JobFilter, limit: usize) -> Vec<MediaJob> {
+        let (now_ms, locals) = (self.wall_ms(), self.inner.replicas());
+        let mut jobs = Vec::new();
+        for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
+            jobs.extend(local.group.replica.state.read().item_media.jobs(filter, now_ms));
+        }
+        item_media::first_page(jobs, limit)
+    }
+
+    /// Cluster wall time: the median of the nodes' clocks.
+    #[must_use]
+    pub fn wall_ms(&self) -> u64 {
+        self.inner.liveness.cluster_time().wall().ms
+    }
+
+    /// Commits a payload that bypasses the shard's clock. This node must be the leader.
+    async fn commit_payload(
+        &self,
+        shard: ShardId,
+        min_version: u32,
+        payload: Payload,
+    ) -> Result<ApplyResponse, ReadError> {
+        self.check_cluster_version(min_version, &payload)?;
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let leadership = local.group.current_leadership();
+        if !leadership.leading {
+            return Err(ReadError::NotLeader {
+                hint: leadership.leader,
+            });
+        }
+        let logged = local.group.write_with_timeout(leadership.term, payload).await;
+        logged.map_err(|error| match error {
+            ProposeError::NotLeader { .. } => ReadError::NotLeader { hint: None },
+            ProposeError::Unknown => ReadError::Unavailable,
+        })
+    }
+
+    /// Rejects a payload below cluster version `since`, because older builds cannot decode it and would stop.
+    fn check_cluster_version(&self, min_version: u32, payload: &Payload) -> Result<(), ReadError> {
+        let version = self.inner.map.borrow().cluster_version();
+        if version >= min_version {
+            return Ok(());
+        }
+        let what = match payload {
+            Payload::Order(_) => "orders",
+            Payload::ItemMedia(_) => "pictures and films",
+            Payload::Moderation(_) => "rules of rooms",
+            _ => "accounts",
+        };
+        tracing::warn!(version, needs = min_version, what, "this waits for `cluster upgrade`");
+        Err(ReadError::Unavailable)
+    }
+}

@@ -1,0 +1,574 @@
+//! The multi-Raft host: owns this node's replicas of all groups, and is the crate's entry point.
+//!
+//! ```text
+//!   open: lock the directory --> recover the WAL --> start shard 0 --> (map) --> start the assigned shards
+//!   new map: close and open replicas (`seats`); the leader of shard 0 moves replicas (`mover`)
+//!   shutdown: transfer leaderships --> stop proposers --> stop groups --> close the WAL
+//! ```
+//!
+//! A host serves only its own replicas and never forwards. A request sent to the wrong node fails with a leader hint,
+//! and the caller (`router`) retries there. One `Host` is one node; tests run several in one process.
+
+mod admin;
+mod admission;
+mod archive_source;
+mod gauges;
+mod health_monitor;
+mod marketplace;
+mod open;
+mod replicas;
+mod restore;
+mod types;
+
+pub use admin::{ChangeError, ChangeRequest, NodeVersion};
+pub use archive_source::PendingChanges;
+pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
+pub use types::{ClockReading, DIVERGED, GroupStatus, OpenError, ReadConsistency, ReadError, Role};
+
+use crate::{
+    clock::ClockStatus,
+    config::Options,
+    group::{Group, GroupContext},
+    health::{HealthProblem, NodeHealth},
+    liveness::NodeLiveness,
+    proposer::ProposerHandle,
+    server::{GroupRegistry, MESSAGE_MAX, RaftService},
+    state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog},
+    storage::{env::IoEnv, log_store::RecoveredLog, wal},
+};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
+use futures_util::{
+    future::{BoxFuture, join_all},
+    stream::BoxStream,
+};
+use openraft::{ServerState, async_runtime::watch::WatchReceiver};
+use parking_lot::{Mutex, RwLock};
+use placement::{ClusterMap, NodeId, ShardId};
+use proto::raft::v1::raft_server::RaftServer;
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fs::File,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
+use tokio::{sync::watch, task::JoinSet};
+
+/// How long a read waits for a quorum, or for the requested version.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// This node's replicas. Cheap to clone.
+#[derive(Clone)]
+pub struct Host {
+    inner: Arc<HostInner>,
+}
+
+/// A local replica and its proposer. Shard 0 has no proposer, because it has no clock.
+pub(crate) struct LocalReplica {
+    pub(crate) group: Arc<Group>,
+    pub(crate) proposer: Option<ProposerHandle>,
+}
+
+struct HostInner {
+    options: Options,
+    context: GroupContext,
+    admission: Mutex<admission::AdmissionState>,
+    /// Recovered WAL state of the groups that are not open.
+    closed_logs: Mutex<HashMap<u32, RecoveredLog>>,
+    replicas: RwLock<BTreeMap<ShardId, Arc<LocalReplica>>>,
+    /// Incremented whenever a replica opens or closes.
+    replicas_version: AtomicU64,
+    registry: GroupRegistry,
+    liveness: Arc<NodeLiveness>,
+    health: Arc<NodeHealth>,
+    map: watch::Sender<Arc<ClusterMap>>,
+    /// The map version that `seats` reflects, or `u64::MAX` before the first map.
+    reconciled_version: AtomicU64,
+    /// What blocks each shard move. Filled only while this node leads shard 0.
+    move_blockers: watch::Sender<BTreeMap<ShardId, String>>,
+    tasks: Mutex<JoinSet<()>>,
+    /// Tasks that hold a reference to the replica of shard 0.
+    meta_tasks: Mutex<JoinSet<()>>,
+    /// Serializes restores and unsafe recoveries on this node.
+    recovery_lock: tokio::sync::Mutex<()>,
+    /// File lock that keeps other processes out of the data directory.
+    _lock: Option<File>,
+}
+
+impl HostInner {
+    fn replica(&self, shard: ShardId) -> Option<Arc<LocalReplica>> {
+        self.replicas.read().get(&shard).cloned()
+    }
+
+    fn replicas(&self) -> Vec<Arc<LocalReplica>> {
+        self.replicas.read().values().cloned().collect()
+    }
+}
+
+/// `ReadIndex` barrier: confirms that this replica leads and has applied every entry committed before the call.
+async fn read_barrier(group: &Group) -> Result<(), ReadError> {
+    group.read_index(READ_TIMEOUT).await.map_err(|hint| match hint {
+        Some(hint) => ReadError::NotLeader { hint: Some(hint) },
+        None => ReadError::Unavailable,
+    })
+}
+
+/// Reads an auction at version `seq` or later. A follower waits to catch up. A confirmed leader fails at once, because
+/// no newer version exists.
+async fn read_at_least(group: &Group, auction: &AuctionId, seq: u64) -> Result<AuctionView, ReadError> {
+    let mut applied = group.replica.applied.subscribe();
+    let mut is_confirmed_leader = false;
+    let read_at_least = async {
+        loop {
+            applied.borrow_and_update();
+            match group.replica.view(auction).await? {
+                Some((view, _)) if view.seq >= seq => return Ok(view),
+                // The auction is final. Waiting would only reread its record after every entry.
+                Some((_, false)) => return Err(ReadError::Behind),
+                None if is_confirmed_leader => return Err(ReadError::NotFound),
+                Some(_) if is_confirmed_leader => return Err(ReadError::Behind),
+                _ => {}
+            }
+            is_confirmed_leader = group.current_leadership().leading && read_barrier(group).await.is_ok();
+            if !is_confirmed_leader {
+                applied.changed().await.map_err(|_| ReadError::Unavailable)?;
+            }
+        }
+    };
+    let timed_out = Err(ReadError::Behind);
+    tokio::time::timeout(READ_TIMEOUT, read_at_least)
+        .await
+        .unwrap_or(timed_out)
+}
+
+impl Host {
+    /// Recovers the data in `options.dir` and starts this node's groups. Peer connections are opened lazily.
+    ///
+    /// # Errors
+    /// If the data directory is locked, unreadable or corrupt.
+    pub async fn open(options: Options) -> Result<Host, OpenError> {
+        Host::open_in(options, IoEnv::real()).await
+    }
+
+    /// Like `open`, in a real or simulated environment.
+    ///
+    /// # Errors
+    /// If the data directory is locked, unreadable or corrupt.
+    pub fn open_in(options: Options, env: IoEnv) -> BoxFuture<'static, Result<Host, OpenError>> {
+        Box::pin(open::open(options, env))
+    }
+
+    /// The Raft gRPC service for peers. Mount it on the server at this node's `grpc` address.
+    #[must_use]
+    pub fn raft_service(&self) -> RaftServer<RaftService> {
+        let service = RaftService {
+            groups: self.inner.registry.clone(),
+            liveness: self.inner.liveness.clone(),
+        };
+        RaftServer::new(service)
+            .max_decoding_message_size(MESSAGE_MAX)
+            .max_encoding_message_size(MESSAGE_MAX)
+    }
+
+    /// The local replica of `shard`, if there is one.
+    pub(crate) fn group(&self, shard: ShardId) -> Option<Arc<Group>> {
+        self.inner.replica(shard).map(|local| local.group.clone())
+    }
+
+    /// This node's id.
+    #[must_use]
+    pub fn node(&self) -> NodeId {
+        self.inner.options.node
+    }
+
+    /// Watches the latest cluster map known to this node. Epoch 0 means that there is none yet.
+    #[must_use]
+    pub fn map(&self) -> watch::Receiver<Arc<ClusterMap>> {
+        self.inner.map.subscribe()
+    }
+
+    /// Watches free space on the WAL disk. Below `Normal`, callers should reject bids early.
+    #[must_use]
+    pub fn disk_pressure(&self) -> watch::Receiver<wal::DiskPressure> {
+        self.inner.context.wal.pressure()
+    }
+
+    /// How long the current WAL batch has been in progress, or zero if the WAL is idle. A leader with a stalled disk
+    /// should transfer its leadership.
+    #[must_use]
+    pub fn disk_stall_duration(&self) -> Duration {
+        self.inner.context.wal.stall_duration()
+    }
+
+    /// Watches the health problems that disqualify this node from leading. The set is empty on a healthy node.
+    #[must_use]
+    pub fn health_problems(&self) -> watch::Receiver<BTreeSet<HealthProblem>> {
+        self.inner.health.subscribe()
+    }
+
+    /// This node's clock skew relative to its peers.
+    #[must_use]
+    pub fn clock_status(&self) -> ClockStatus {
+        self.inner.liveness.cluster_time().status()
+    }
+
+    /// Whether the node has a cluster map and each of its groups has a known leader.
+    #[must_use]
+    pub fn ready(&self) -> bool {
+        let map = self.inner.map.borrow().clone();
+        let locals = self.inner.replicas.read();
+        let led = |shard| {
+            locals
+                .get(&shard)
+                .is_some_and(|local| local.group.current_leadership().leader.is_some())
+        };
+        // A new or rebuilt node first replays maps from before it was admitted.
+        let admitted = |meta: &Arc<LocalReplica>| meta.group.id <= map.last_replica_id;
+        locals.get(&ShardId::META).is_some_and(admitted)
+            && map
+                .shards_on(self.node())
+                .all(|(shard, _)| led(shard) || map.is_fenced(shard))
+    }
+
+    /// Submits a command to the local replica of `shard`. It is never forwarded to another node.
+    pub async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply {
+        let map = self.inner.map.borrow().clone();
+        if epoch != map.epoch {
+            return Reply::WrongEpoch { epoch: map.epoch };
+        }
+        let local = self.inner.replica(shard);
+        if let Some(local) = &local
+            && !mutant_skips_dedup()
+        {
+            match local.group.replica.cold_verdict(&command).await {
+                // The auction is final, so the leader would return the same verdict.
+                Ok(Some(verdict)) => return Reply::Verdict(verdict),
+                Ok(None) => {}
+                // Do not log it: a replica that cannot read the cold record either could not apply it.
+                Err(_) => return Reply::NotExecuted,
+            }
+        }
+        match local.as_ref().and_then(|local| local.proposer.as_ref()) {
+            Some(proposer) => proposer.submit(command).await,
+            None => Reply::NotLeader {
+                hint: map.preferred_leader(shard).map(|node| node.0),
+                term: 0,
+            },
+        }
+    }
+
+    /// A command's verdict, if the local replica can determine it without the leader. See `Shard::local_verdict`.
+    #[must_use]
+    pub fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
+        let local = self.inner.replica(shard)?;
+        let state = local.group.replica.state.read();
+        state.shard.final_verdict(command)
+    }
+
+    /// Reports that a command for `shard` is being forwarded to a remote leader. A quiesced local replica wakes and
+    /// requests a heartbeat, so a dead leader is detected as quickly as in an active shard.
+    pub fn note_forwarded_command(&self, shard: ShardId) {
+        if let Some(local) = self.inner.replica(shard) {
+            self.inner.liveness.probe_leader(&local.group);
+        }
+    }
+
+    /// The auction, if the local replica knows that it is final. A final auction never changes, so no quorum is needed.
+    pub async fn read_final(&self, shard: ShardId, auction: &AuctionId) -> Option<AuctionView> {
+        self.inner.replica(shard)?.group.replica.final_view(auction).await
+    }
+
+    /// Reads an auction at the requested consistency level.
+    ///
+    /// # Errors
+    /// See `ReadError`.
+    pub async fn read(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        consistency: ReadConsistency,
+    ) -> Result<AuctionView, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let group = &local.group;
+        let view = || group.replica.view(auction);
+        let found = |view: Option<(AuctionView, bool)>| view.map(|view| view.0).ok_or(ReadError::NotFound);
+        match consistency {
+            #[cfg(feature = "sim")]
+            ReadConsistency::Linearizable if crate::testing::is_enabled(crate::testing::Mutant::StaleRead) => {
+                found(view().await?)
+            }
+            ReadConsistency::Linearizable => {
+                // Most reads are of final auctions, which never change and need no `ReadIndex` round.
+                if let Some(view) = group.replica.final_view(auction).await {
+                    return Ok(view);
+                }
+                read_barrier(group).await?;
+                found(view().await?)
+            }
+            ReadConsistency::AtLeast(0) => found(view().await?),
+            ReadConsistency::AtLeast(seq) => read_at_least(group, auction, seq).await,
+        }
+    }
+
+    /// Local read of a shard's unfinished auctions, ordered by id.
+    ///
+    /// # Errors
+    /// If this node has no replica of the shard.
+    pub fn list_unfinished(&self, shard: ShardId) -> Result<Vec<AuctionView>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let views = local.group.replica.state.read().shard.unclosed_views().collect();
+        Ok(views)
+    }
+
+    /// Local read of a shard's active seller streams, as (auction, node, stream).
+    ///
+    /// # Errors
+    /// If this node has no replica of the shard.
+    pub fn streams(&self, shard: ShardId) -> Result<Vec<(AuctionId, u64, Id)>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let state = local.group.replica.state.read();
+        let owned = |(auction, node, stream): (&AuctionId, u64, &Id)| (auction.clone(), node, stream.clone());
+        Ok(state.shard.streams().map(owned).collect())
+    }
+
+    /// Up to `limit` ids of a shard's finished auctions after `after`, in order. Includes cold auctions.
+    ///
+    /// # Errors
+    /// If this node has no replica of the shard.
+    pub fn list_finished(
+        &self,
+        shard: ShardId,
+        after: Option<&AuctionId>,
+        limit: usize,
+    ) -> Result<Vec<AuctionId>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        Ok(local.group.replica.closed_ids(after, limit))
+    }
+
+    /// Local read of up to `limit` of an auction's events after version `after`.
+    ///
+    /// # Errors
+    /// If the replica or the auction is not on this node, or the auction is unreadable.
+    pub async fn events(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<Arc<Event>>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let events = local.group.replica.events(auction, after, limit).await?;
+        events.ok_or(ReadError::NotFound)
+    }
+
+    /// Subscribes to an auction's feed. The feed resumes without a gap after `from`, or starts with a snapshot.
+    ///
+    /// # Errors
+    /// If the replica or the auction is not on this node, or the auction is unreadable.
+    pub async fn subscribe(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        from: Option<FeedPosition>,
+    ) -> Result<BoxStream<'static, FeedItem>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        let log: Arc<dyn ReplicatedLog> = local.group.clone();
+        local.group.replica.feed.subscribe(log, auction, from).await
+    }
+
+    /// Clock readings of the shards that this node leads. Skips quiesced shards, whose clocks nothing waits on.
+    #[must_use]
+    pub fn clock_readings(&self) -> Vec<ClockReading> {
+        let locals = self.inner.replicas();
+        let awake = locals.iter().filter(|local| !local.group.quiescence.is_quiesced());
+        let readings = awake.filter_map(|local| {
+            let reading = local.proposer.as_ref()?.reading()?;
+            Some(ClockReading {
+                shard: local.group.shard,
+                epoch: reading.epoch,
+                now: reading.now,
+                top: reading.top,
+                has_timers: reading.has_timers,
+                credit: reading.credit,
+            })
+        });
+        readings.collect()
+    }
+
+    /// If all local replicas are quiesced, returns a receiver that changes when one wakes.
+    #[must_use]
+    pub fn wakeups_if_quiesced(&self) -> Option<watch::Receiver<u64>> {
+        // Subscribe before checking, so that a concurrent wake-up is not missed.
+        let wakeups = self.inner.context.wakeups.subscribe();
+        let locals = self.inner.replicas.read();
+        locals
+            .values()
+            .all(|local| local.group.quiescence.is_quiesced())
+            .then_some(wakeups)
+    }
+
+    /// The local replica's applied index and state digest. This reads the whole state: use it for consistency checks,
+    /// not for status pages.
+    #[must_use]
+    pub fn digest(&self, shard: ShardId) -> Option<(u64, [u8; 32])> {
+        let local = self.inner.replica(shard)?;
+        let state = local.group.replica.state.read();
+        Some((state.applied, state.digest()))
+    }
+
+    /// The status of every local replica. Cheap, because it computes no digest.
+    #[must_use]
+    pub fn status(&self) -> Vec<GroupStatus> {
+        self.inner.replicas().iter().map(|local| status(local)).collect()
+    }
+
+    /// Auctions that had a backlog at a shard's recent leader changes. Covers only the epoch markers that the local
+    /// replica applied itself.
+    #[must_use]
+    pub fn epoch_backlogs(&self, shard: ShardId) -> Vec<EpochBacklog> {
+        let local = self.inner.replica(shard);
+        local.map_or_else(Vec::new, |local| local.group.replica.backlog_audit.lock().all())
+    }
+
+    /// The term and leader of each local group, as known to the local replica.
+    #[must_use]
+    pub fn leaders(&self) -> Vec<(ShardId, u64, Option<NodeId>)> {
+        let leader = |local: &Arc<LocalReplica>| {
+            let known = local.group.current_leadership();
+            (local.group.shard, known.term, known.leader)
+        };
+        self.inner.replicas().iter().map(leader).collect()
+    }
+
+    /// Whether the failure detector considers `node` alive.
+    #[must_use]
+    pub fn is_peer_alive(&self, node: NodeId) -> bool {
+        self.inner.liveness.is_alive(node)
+    }
+
+    /// A counter that increments whenever a local replica sees a leadership change.
+    #[must_use]
+    pub fn leadership_changes(&self) -> watch::Receiver<u64> {
+        self.inner.context.leadership_changes.subscribe()
+    }
+
+    /// Resolves with the reason when the node must stop, because the disk failed or a replica stopped unexpectedly.
+    pub async fn failed(&self) -> String {
+        let mut groups = self.inner.context.failed.subscribe();
+        let mut wal = self.inner.context.wal.failed();
+        let why = |failed: Result<watch::Ref<'_, Option<String>>, _>| match failed {
+            Ok(why) => why.clone().unwrap_or_default(),
+            Err(_) => "the host has been closed".to_owned(),
+        };
+        tokio::select! {
+            failed = wal.wait_for(Option::is_some) => why(failed),
+            failed = groups.wait_for(Option::is_some) => why(failed),
+        }
+    }
+
+    /// Whether a write to the WAL has failed.
+    #[must_use]
+    pub fn disk_failed(&self) -> bool {
+        self.inner.context.wal.failed().borrow().is_some()
+    }
+
+    /// Graceful shutdown: transfers leaderships, then stops all groups and the WAL.
+    pub async fn shutdown(&self) {
+        self.inner.liveness.announce_shutdown();
+        let locals = self.inner.replicas();
+        let liveness = &self.inner.liveness;
+        let led = locals.iter().filter(|local| local.group.current_leadership().leading);
+        join_all(led.map(|local| local.transfer_leadership(None, |node| liveness.can_lead(node)))).await;
+        self.halt().await;
+    }
+
+    /// Stops all groups and the WAL without transferring leaderships. Peers detect the loss and hold elections.
+    pub async fn halt(&self) {
+        // From here on no replica opens and no snapshot starts.
+        let mut tasks = std::mem::take(&mut *self.inner.tasks.lock());
+        tasks.shutdown().await;
+        let mut tasks = std::mem::take(&mut *self.inner.meta_tasks.lock());
+        tasks.shutdown().await;
+        let locals = self.inner.replicas();
+        for local in &locals {
+            if let Some(proposer) = &local.proposer {
+                proposer.shutdown().await;
+            }
+        }
+        // End the peers' streams, so that the gRPC server can stop and no RPC reaches a stopped group.
+        self.inner.registry.close();
+        join_all(locals.iter().map(|local| local.group.shutdown())).await;
+        let wal = self.inner.context.wal.clone();
+        // This joins a thread. It fails only after a panic there, which the panic hook has logged.
+        let _ = run_blocking(move || {
+            wal.close();
+            Ok(())
+        })
+        .await;
+    }
+}
+
+impl LocalReplica {
+    /// If this replica leads, transfers leadership to a node that satisfies `fit`, preferably `wished`.
+    pub(crate) async fn transfer_leadership(
+        &self,
+        preferred: Option<NodeId>,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) -> Result<(), String> {
+        let done = self
+            .group
+            .transfer_leadership(self.proposer.as_ref(), preferred, is_eligible)
+            .await;
+        tracing::debug!(shard = self.group.shard.0, ?done, "handed over");
+        done
+    }
+}
+
+/// Whether the injected bug that skips the check for final auctions is on (simulation only). The state machine rejects
+/// such commands too.
+fn mutant_skips_dedup() -> bool {
+    #[cfg(feature = "sim")]
+    return crate::testing::is_enabled(crate::testing::Mutant::AdmissionSkipsDedup);
+    #[cfg(not(feature = "sim"))]
+    false
+}
+
+fn status(local: &LocalReplica) -> GroupStatus {
+    let metrics = local.group.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let role = match (&metrics.running_state, metrics.state) {
+        (Err(_), _) | (_, ServerState::Shutdown) => Role::Stopped,
+        (_, ServerState::Leader) => Role::Leader,
+        (_, ServerState::Candidate) => Role::Candidate,
+        (_, ServerState::Follower) => Role::Follower,
+        (_, ServerState::Learner) => Role::Learner,
+    };
+    let leader = metrics
+        .current_leader
+        .and_then(|id| metrics.membership_config.get_node(&id).map(|member| member.node()));
+    let state = local.group.replica.state.read();
+    GroupStatus {
+        shard: local.group.shard,
+        role,
+        term: metrics.current_term,
+        clamped: state.shard.clamped(),
+        leader,
+        applied: state.applied,
+        last_log: metrics.last_log_index.unwrap_or(0),
+        snapshot: metrics.snapshot.as_ref().map_or(0, |id| id.index),
+        purged: metrics.purged.as_ref().map_or(0, |id| id.index),
+        top: state.shard.time(),
+        stalled_total_ms: local.proposer.as_ref().map_or(0, ProposerHandle::stalled_total_ms),
+        auctions: state.shard.count().0 as u64,
+        live: state.shard.count().1 as u64,
+        cold: state.shard.cold().count,
+        quiesced: local.group.quiescence.is_quiesced(),
+        replicas: metrics
+            .membership_config
+            .nodes()
+            .map(|(_, member)| member.node())
+            .collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,304 @@
+//! Opens and removes local replicas to match the cluster map, and handles the mover's requests to this node.
+//!
+//! ```text
+//!   new map --> replicas no longer assigned here: stop them, end their feeds, delete their data
+//!           --> newly assigned replicas: open them; initial members initialize the group, others wait to be added
+//! ```
+//!
+//! Removal writes a tombstone to the WAL (a creation record with replica id 0), so it survives a crash. Replica ids are
+//! never reused: a later replica of the shard on this node has a new one.
+
+use super::{HostInner, LocalReplica, open::open_replica};
+use crate::{
+    group::GroupOpenError,
+    rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
+    state::{cluster_version, machine::run_blocking, replicated_log::ReplicatedLog},
+    storage::{
+        cold,
+        log_store::{LogStore, RecoveredLog},
+        snapshot::SnapshotFile,
+    },
+    types::{ApplyResponse, LogId, MetaCommand, Payload},
+};
+use futures_util::future::BoxFuture;
+use placement::{ClusterMap, GroupOp, NodeId, ReplicaId, ShardId};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak, atomic::Ordering},
+};
+
+/// Reconciles the open replicas with the map.
+pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap) -> Result<(), String> {
+    let me = inner.options.node;
+    let open: Vec<Arc<LocalReplica>> = inner.replicas();
+    for local in open {
+        let shard = local.group.shard;
+        if map.is_fenced(shard) {
+            tracing::warn!(shard = shard.0, "[shard_sealed] closed until it is founded anew");
+            close_replica(inner, &local).await;
+            continue;
+        }
+        match map.assigned_replica(shard, me) {
+            _ if shard == ShardId::META => {}
+            Some(assigned) if assigned == ReplicaId(local.group.id) => {}
+            // The move that replaced a corrupt replica was rolled back. The old replica's data is gone, and it must not
+            // restart empty. Keeping the newer replica on disk prevents that.
+            Some(older) if older < ReplicaId(local.group.id) => close_replica(inner, &local).await,
+            _ => remove_replica(inner, &local).await?,
+        }
+    }
+    for (shard, replica) in map.assigned_replicas(me) {
+        if shard == ShardId::META || inner.replica(shard).is_some() || map.is_fenced(shard) {
+            continue;
+        }
+        if inner.closed_replica_id(shard) > Some(replica) {
+            // The map is stale (replayed after a restart), or a move was rolled back. A newer map will follow.
+            continue;
+        }
+        if inner.predates_data_dir(shard, replica) {
+            // The mover sees that it stays closed, and replaces it.
+            continue;
+        }
+        let corruption = inner.wal_corruption(shard, replica);
+        if let Some(why) = corruption {
+            // Other local replicas are unaffected. This one is rebuilt when the map assigns it a new id.
+            tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica is hurt and stays shut");
+            continue;
+        }
+        match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
+            Ok(_) => {}
+            Err(GroupOpenError::Fatal(why)) => return Err(why),
+            Err(GroupOpenError::Corrupt(why, closed_log)) => {
+                tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica's stored data is missing or corrupt; it stays closed until it is rebuilt from its peers");
+                inner
+                    .closed_logs
+                    .lock()
+                    .extend(closed_log.map(|closed_log| (shard.0, closed_log)));
+            }
+        }
+    }
+    for (shard, replica) in inner.unassigned_closed_replicas(map) {
+        delete_replica_data(inner, shard).await?;
+        inner.closed_logs.lock().remove(&shard.0);
+        tracing::info!(
+            shard = shard.0,
+            replica = replica.0,
+            "a replica went while it was closed"
+        );
+    }
+    Ok(())
+}
+
+async fn stop_replica(inner: &Arc<HostInner>, local: &LocalReplica) {
+    let group = &local.group;
+    inner.replicas.write().remove(&group.shard);
+    inner.replicas_version.fetch_add(1, Ordering::Release);
+    // Watchers of the leaderships must forget this replica, or they would keep reporting the last leader that it saw.
+    inner.context.leadership_changes.send_modify(|changes| *changes += 1);
+    inner.registry.remove(group.shard.0);
+    if let Some(proposer) = &local.proposer {
+        proposer.shutdown().await;
+    }
+    group.shutdown().await;
+    group.replica.feed.close();
+}
+
+/// Closes a replica but keeps its data, so that it can be reopened.
+pub(super) async fn close_replica(inner: &Arc<HostInner>, local: &LocalReplica) {
+    stop_replica(inner, local).await;
+    let group = &local.group;
+    inner
+        .closed_logs
+        .lock()
+        .insert(group.shard.0, group.log.to_recovered(group.id));
+}
+
+/// Closes replicas that hit a corrupt cold record while applying their log. Like replicas found corrupt at startup,
+/// they stay closed until the map assigns new ones to this node.
+pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
+    for local in inner.replicas() {
+        let group = &local.group;
+        let Some(why) = group.replica.corruption.get() else {
+            continue;
+        };
+        tracing::error!(shard = group.shard.0, replica = group.id, %why, "a replica's stored data is corrupt; it is closed until it is rebuilt from its peers");
+        stop_replica(inner, &local).await;
+        let closed_log = group.log.to_recovered(group.id).mark_corrupt(why);
+        inner.closed_logs.lock().insert(group.shard.0, closed_log);
+    }
+}
+
+async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(), String> {
+    LogStore::discard(shard.0, &inner.context.wal)
+        .await
+        .map_err(|error| format!("throwing a replica away: {error}"))?;
+    let file = SnapshotFile::new(&inner.context.snapshots, shard.0);
+    let cold_dir = inner.context.cold.clone();
+    run_blocking(move || {
+        file.remove()?;
+        cold::clear(&cold_dir.disk, &cold_dir.dir, shard.0)
+    })
+    .await
+    .map_err(|error| format!("throwing a snapshot away: {error}"))
+}
+
+async fn remove_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<(), String> {
+    let group = &local.group;
+    stop_replica(inner, local).await;
+    delete_replica_data(inner, group.shard).await?;
+    tracing::info!(shard = group.shard.0, replica = group.id, "a replica has moved away");
+    Ok(())
+}
+
+/// The local handler for the mover's requests.
+pub(super) struct HostHandle(pub(super) Weak<HostInner>);
+
+impl MoveHandler for HostHandle {
+    fn report(&self) -> NodeReport {
+        self.0
+            .upgrade()
+            .map_or_else(NodeReport::default, |inner| inner.node_report())
+    }
+
+    fn execute(
+        &self,
+        shard: ShardId,
+        work: GroupOp,
+        expected_membership: Option<LogId>,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        let inner = self.0.clone();
+        Box::pin(async move {
+            let inner = inner.upgrade().ok_or("this node is stopping")?;
+            let local = inner.replica(shard).ok_or("no replica of that shard here")?;
+            match work {
+                GroupOp::TransferLeadership(to) => {
+                    local
+                        .transfer_leadership(to, |node| inner.liveness.can_lead(node))
+                        .await
+                }
+                work => local.group.change_membership(work, expected_membership).await,
+            }
+        })
+    }
+
+    fn store_map(&self, expected: u64, map: ClusterMap) -> BoxFuture<'static, Result<(), StoreMapError>> {
+        let inner = self.0.clone();
+        Box::pin(async move {
+            let local = inner.upgrade().and_then(|inner| inner.replica(ShardId::META));
+            let group = local
+                .map(|local| local.group.clone())
+                .ok_or(StoreMapError::NotLeader(None))?;
+            let known = *group.leadership().borrow();
+            if !known.leading {
+                return Err(StoreMapError::NotLeader(known.leader));
+            }
+            let map = Box::new(map);
+            let command = Payload::Meta(MetaCommand::UpdateMap { expected, map });
+            match group.write_with_timeout(known.term, command).await {
+                Ok(ApplyResponse::Meta { stored: true, .. }) => Ok(()),
+                Ok(_) => Err(StoreMapError::Stale),
+                Err(crate::ProposeError::NotLeader { hint, .. }) => Err(StoreMapError::NotLeader(hint)),
+                Err(crate::ProposeError::Unknown) => Err(StoreMapError::Unknown(
+                    "no majority of shard 0 has answered: it may be stored, or may not".into(),
+                )),
+            }
+        })
+    }
+}
+
+impl HostInner {
+    /// The corruption in the WAL that prevents this replica from opening, if any.
+    pub(super) fn wal_corruption(&self, shard: ShardId, replica: ReplicaId) -> Option<String> {
+        let closed_log = self.closed_logs.lock();
+        closed_log.get(&shard.0)?.corruption(replica.0).map(str::to_owned)
+    }
+
+    /// Whether a replica belongs to a previous data directory of this node, and so may have voted or acknowledged there.
+    ///
+    /// Replica ids only increase, and a directory gets its meta replica first. So any lower id without a log here is older
+    /// than the directory.
+    fn predates_data_dir(&self, shard: ShardId, replica: ReplicaId) -> bool {
+        let older = |meta: Arc<LocalReplica>| replica.0 < meta.group.id;
+        self.closed_replica_id(shard) != Some(replica) && self.replica(ShardId::META).is_none_or(older)
+    }
+
+    /// The id of the shard's closed replica in the WAL, if any.
+    pub(super) fn closed_replica_id(&self, shard: ShardId) -> Option<ReplicaId> {
+        self.closed_logs
+            .lock()
+            .get(&shard.0)
+            .and_then(RecoveredLog::owner)
+            .map(ReplicaId)
+    }
+
+    /// Closed replicas that the map no longer assigns to this node. The map must have issued their ids, which rules out
+    /// a stale map.
+    fn unassigned_closed_replicas(&self, map: &ClusterMap) -> Vec<(ShardId, ReplicaId)> {
+        let closed_log = self.closed_logs.lock();
+        let created = closed_log
+            .iter()
+            .filter_map(|(shard, closed_log)| Some((ShardId(*shard), ReplicaId(closed_log.owner()?))));
+        let me = self.options.node;
+        let is_unassigned = |(shard, replica): &(ShardId, ReplicaId)| {
+            *shard != ShardId::META
+                && !map.is_fenced(*shard)
+                && map.assigned_replica(*shard, me).is_none()
+                && replica.0 <= map.last_replica_id
+        };
+        created.filter(is_unassigned).collect()
+    }
+
+    fn node_report(&self) -> NodeReport {
+        let me = self.options.node;
+        // Read before the seats: the mover takes a replica that is missing at the current version for lost.
+        let version = self.reconciled_version.load(Ordering::Acquire);
+        let locals = self.replicas();
+        let led = locals.iter().filter_map(|local| {
+            let led = local.group.leader_report(me, next_timer_in_ms(local))?;
+            Some((local.group.shard, led))
+        });
+        let closed_log = self.closed_logs.lock();
+        let closed = closed_log.iter().filter_map(|(shard, closed_log)| {
+            let replica = ReplicaId(closed_log.owner()?);
+            Some((ShardId(*shard), (replica, closed_log.last_term_and_index())))
+        });
+        let closed = closed.collect();
+        drop(closed_log);
+        NodeReport {
+            closed,
+            map_version: version,
+            led: led.collect(),
+            max_cluster_version: cluster_version::MAX_CLUSTER_VERSION,
+            build: cluster_version::BUILD_VERSION.into(),
+            replicas: locals
+                .iter()
+                .map(|local| (local.group.shard, ReplicaId(local.group.id)))
+                .collect(),
+            tails: locals
+                .iter()
+                .map(|local| (local.group.shard, local.group.log.last_term_and_index()))
+                .collect(),
+        }
+    }
+
+    /// The initial membership of a group. Empty unless the shard still has its bootstrap placement.
+    fn initial_membership(&self, map: &ClusterMap, shard: ShardId) -> BTreeMap<u64, crate::types::ReplicaNode> {
+        let first = crate::bootstrap::meta_shard::initial_map(&self.options.initial_members, map.shards);
+        let mut created: Vec<(NodeId, ReplicaId)> = first.replicas_of(shard).to_vec();
+        let mut present: Vec<(NodeId, ReplicaId)> = map.replicas_of(shard).to_vec();
+        created.sort_unstable();
+        present.sort_unstable();
+        let same = created == present && !map.rebalance.moves.contains_key(&shard);
+        let members = present
+            .iter()
+            .map(|(node, replica)| (replica.0, crate::types::ReplicaNode(node.0)));
+        if same { members.collect() } else { BTreeMap::new() }
+    }
+}
+
+/// Milliseconds of shard time until the next timer of a shard that this node leads.
+fn next_timer_in_ms(local: &LocalReplica) -> Option<u64> {
+    let reading = local.proposer.as_ref()?.reading()?;
+    let due = local.group.replica.state.read().shard.next_deadline()?;
+    Some(due.0.saturating_sub(reading.now.0))
+}

@@ -1,0 +1,633 @@
+//! Operator-driven restore from a backup, and unsafe recovery from a surviving replica after permanent quorum loss.
+//!
+//! Both rebuild the shard as a one-voter group on this node, like etcd's `--force-new-cluster`.
+//!
+//! ```text
+//!   checks --> Seal: fence the shard in the map (new replica id, audit entry) --> every reachable node closes it
+//!     --> force_new_group::plant: write the replica --> Found: make it the only one --> it leads; the mover adds more
+//! ```
+//!
+//! A crash in between leaves the shard fenced. No node opens it, `[shard_sealed]` reports that, and repeating the call
+//! resumes the recovery. The fence comes first and deletions come last, so no existing data is lost before `RecoveredLog`.
+//!
+//! **Shard 0** cannot be fenced, because the map cannot change without its quorum. This node recovers it alone. The new
+//! map names the new replica, has the next version, and holds the audit entry. Other nodes follow shard 0 through
+//! replicas of the old group and would never receive that map, so they must be stopped first, and reset.
+//!
+//! **Split brain.** An unreachable node may be partitioned instead of dead. Two histories then continue until it
+//! receives the new map. Only the operator can assert that the other nodes are gone, which is why a reason is required.
+//!
+//! **A partly corrupt survivor.** Unreadable cold auctions are listed before anything is closed. Recovery drops them
+//! only on explicit request (`RestoreSource::PartialSurvivor`). The new state records them in `state::LostAuctions`, so they read as lost.
+//!
+//! Backups are taken by `node::backup`.
+
+use super::{ChangeError, ChangeRequest, Host, HostInner, open, replicas};
+use crate::{
+    rebalance::{reconciler::wall_ms, rpc::NodeReport},
+    recovery::{
+        backup::{self, VerifiedBackup},
+        force_new_group::{self, is_restored},
+    },
+    state::{LostAuctions, ReplicatedState, cluster_version, machine::run_blocking},
+    storage::log_store::RecoveredLog,
+    types::ReplicaNode,
+};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use placement::{
+    AuditEntry, ClusterMap, MapChange, NodeId, Placement, RecoveryFence, RecoverySource, ReplicaId, ShardId, TEXT_MAX,
+};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Timeout for other nodes to close a fenced shard, and for this node to become its leader.
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Poll interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The data source for a restore or unsafe recovery.
+#[derive(Clone, Debug)]
+pub enum RestoreSource {
+    /// A shard backup.
+    Backup(Bytes),
+    /// The local replica, which must be fully readable.
+    Survivor,
+    /// The local replica, dropping any unreadable cold auctions.
+    PartialSurvivor,
+}
+
+/// A recovery plan: the validated source.
+#[derive(Debug)]
+pub struct RecoveryPlan {
+    /// Summary of the verified backup, or `None` if the source is the local replica.
+    pub backup: Option<VerifiedBackup>,
+    /// Unreadable cold auctions of the local replica, which the recovery would lose.
+    pub lost: LostAuctions,
+    state: Option<ReplicatedState>,
+}
+
+/// The result of a restore or unsafe recovery.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RecoveryOutcome {
+    /// The new replica's id.
+    pub replica: ReplicaId,
+    /// The applied index from which the log continues.
+    pub index: u64,
+    /// The shard time from which the clock continues.
+    pub top: u64,
+    /// Number of auctions in the shard.
+    pub auctions: u64,
+    /// The new feed epoch.
+    pub epoch: u64,
+    /// Cold auctions lost in this or an earlier recovery.
+    pub lost: LostAuctions,
+}
+
+/// Why a restore or unsafe recovery failed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum RecoveryError {
+    /// A quorum of the shard's replicas is still reachable.
+    #[error("[quorum_there] {reachable} of {total} replicas of shard {} answer: nothing is lost that a majority has", shard.0)]
+    QuorumAvailable {
+        /// The shard.
+        shard: ShardId,
+        /// Number of reachable replicas.
+        reachable: usize,
+        /// Total number of replicas.
+        total: usize,
+    },
+    /// These nodes are still running, and would keep using the old map.
+    #[error(
+        "[others_answer] nodes {0:?} answer too, and would never hear of a map that is founded here: stop them, and run `rushroom node reset` on each before it starts again"
+    )]
+    OtherNodesRunning(Vec<u64>),
+    /// Another survivor has a more recent log.
+    #[error("[shorter_log] node {} has the shard's log up to {theirs}, this one up to {ours}: recover it there", node.0)]
+    ShorterLog {
+        /// That survivor's node.
+        node: NodeId,
+        /// Its last log index.
+        theirs: u64,
+        /// The local last log index.
+        ours: u64,
+    },
+    /// The map change was refused, or shard 0 did not commit it.
+    #[error("{}{what}", change_error_code(what))]
+    MapChange {
+        /// The underlying error.
+        what: ChangeError,
+    },
+    /// The backup failed verification.
+    #[error("[image_unsound] {0}")]
+    InvalidBackup(String),
+    /// The backup is of another shard or cluster, so requests for its auctions would never be routed here.
+    #[error("[other_shard] auction {auction} of the image belongs to shard {}", belongs.0)]
+    OtherShard {
+        /// An auction that does not belong to this shard.
+        auction: String,
+        /// The shard that it belongs to.
+        belongs: ShardId,
+    },
+    /// Some of the survivor's cold auctions are unreadable.
+    #[error("[unreadable] {0} can't be read here, and would be lost: they must be given up by a word of its own")]
+    Unreadable(LostAuctions),
+    /// There is no data to recover from.
+    #[error("[nothing_here] {0}")]
+    NoData(String),
+    /// The shard may hold data, so the operator must give a reason.
+    #[error("[gives_up] shard {} isn't known to be empty: say why it may be replaced", .0.0)]
+    NotEmpty(ShardId),
+    /// Another recovery is running on this node, or a step timed out.
+    #[error("[unavailable] {0}; the same call goes on where this one stopped")]
+    Unavailable(String),
+    /// An I/O error.
+    #[error("[disk] {0}")]
+    Disk(String),
+}
+
+fn change_error_code(error: &ChangeError) -> String {
+    match error {
+        ChangeError::Refused(refusal) => format!("[{}] ", refusal.code()),
+        ChangeError::Unavailable(_) => "[unavailable] ".into(),
+        ChangeError::Unknown(_) => "[unknown] ".into(),
+    }
+}
+
+fn io(error: std::io::Error) -> RecoveryError {
+    RecoveryError::Disk(error.to_string())
+}
+
+impl RecoveryError {
+    /// The machine-readable error code.
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        match self {
+            RecoveryError::QuorumAvailable { .. } => "quorum_there",
+            RecoveryError::OtherNodesRunning(_) => "others_answer",
+            RecoveryError::ShorterLog { .. } => "shorter_log",
+            RecoveryError::MapChange {
+                what: ChangeError::Refused(refusal),
+            } => refusal.code(),
+            RecoveryError::MapChange {
+                what: ChangeError::Unknown(_),
+            } => "unknown",
+            RecoveryError::MapChange { .. } | RecoveryError::Unavailable(_) => "unavailable",
+            RecoveryError::InvalidBackup(_) => "image_unsound",
+            RecoveryError::OtherShard { .. } => "other_shard",
+            RecoveryError::Unreadable(_) => "unreadable",
+            RecoveryError::NoData(_) => "nothing_here",
+            RecoveryError::NotEmpty(_) => "gives_up",
+            RecoveryError::Disk(_) => "disk",
+        }
+    }
+}
+
+impl Host {
+    /// Restores or recovers a shard on this node. `why` is the operator's reason, required unless the shard is empty.
+    ///
+    /// # Errors
+    /// See `RecoveryError`. The shard may stay fenced after an error; repeating the call resumes the recovery.
+    pub async fn recover_shard(
+        &self,
+        shard: ShardId,
+        source: RestoreSource,
+        who: &str,
+        why: Option<&str>,
+    ) -> Result<RecoveryOutcome, RecoveryError> {
+        // Validate before closing anything: a bad backup must not cost the shard its replicas.
+        let plan = self.plan_recovery(shard, &source, why).await?;
+        self.execute_recovery(shard, plan, who, why).await
+    }
+
+    /// Like `refound`, but executes a plan from `weigh` without reading or verifying the source again.
+    ///
+    /// # Errors
+    /// See `refound`.
+    pub async fn execute_recovery(
+        &self,
+        shard: ShardId,
+        plan: RecoveryPlan,
+        who: &str,
+        why: Option<&str>,
+    ) -> Result<RecoveryOutcome, RecoveryError> {
+        let inner = &self.inner;
+        let Ok(_exclusive) = inner.recovery_lock.try_lock() else {
+            return Err(RecoveryError::Unavailable("another shard is being founded here".into()));
+        };
+        if shard == ShardId::META {
+            return self.recover_meta(who, why.unwrap_or_default()).await;
+        }
+        let map = self.map().borrow().clone();
+        let RecoveryPlan {
+            state: backup, lost, ..
+        } = plan;
+        if !map.is_fenced(shard) {
+            // Other replicas may have come back since the plan was made.
+            self.check_recovery_needed(&map, shard, backup.is_none(), why.is_some())
+                .await?;
+        }
+        let origin = backup
+            .as_ref()
+            .map_or(RecoverySource::Survivor, |_| RecoverySource::Backup);
+        let fence = self
+            .fence_shard(shard, origin, who, why.unwrap_or("it is empty"))
+            .await?;
+        let before = inner.closed_logs.lock().remove(&shard.0);
+        let written = match backup {
+            Some(state) => write_replica(inner, shard, &fence, state, before.as_ref()).await,
+            None if is_restored(before.as_ref(), fence.replica) => Ok(before.clone().unwrap_or_default()),
+            None => write_replica_from_survivor(inner, shard, &fence, &map, before.clone(), &lost).await,
+        };
+        let after = match &written {
+            Ok(log) => Some(log.clone()),
+            Err(_) => before,
+        };
+        if let Some(log) = after {
+            inner.closed_logs.lock().insert(shard.0, log);
+        }
+        written?;
+        let without = (!lost.is_empty()).then(|| truncate(&format!("without {lost}")));
+        self.commit_change(MapChange::FinishRecovery(shard), who, without.as_deref())
+            .await?;
+        let outcome = self.wait_until_leading(shard, fence.replica).await?;
+        self.report_lost_auctions(shard, &outcome, who).await;
+        Ok(outcome)
+    }
+
+    /// Writes each lost auction to the audit log. The old replica's cold files are released if nothing was lost.
+    /// Otherwise they are set aside, because they are the last copy.
+    async fn report_lost_auctions(&self, shard: ShardId, outcome: &RecoveryOutcome, who: &str) {
+        for (auction, what) in &outcome.lost.auctions {
+            tracing::warn!(target: "rushroom::audit", who, shard = shard.0, %auction, what, "founded without it");
+        }
+        let Some(local) = self.inner.replica(shard) else { return };
+        let (cold, is_complete) = (local.group.replica.cold.clone(), outcome.lost.is_empty());
+        let kept = run_blocking(move || {
+            if is_complete {
+                cold.remove_predecessors();
+                return Ok(());
+            }
+            cold.quarantine_predecessors()
+        });
+        if let Err(error) = kept.await {
+            tracing::error!(shard = shard.0, %error, "what is left of lost auctions couldn't be set aside: copy the folder `cold`");
+        }
+    }
+
+    /// Dry run: checks the preconditions and validates the source, without changing anything.
+    ///
+    /// # Errors
+    /// Those errors of `refound` that can be detected in advance.
+    pub async fn plan_recovery(
+        &self,
+        shard: ShardId,
+        source: &RestoreSource,
+        why: Option<&str>,
+    ) -> Result<RecoveryPlan, RecoveryError> {
+        let backup = match source {
+            RestoreSource::Backup(body) => Some(verify_backup(body.clone()).await?),
+            RestoreSource::Survivor | RestoreSource::PartialSurvivor => None,
+        };
+        if shard == ShardId::META {
+            return match (backup, why) {
+                (None, Some(_)) => self.check_meta_recovery().await.map(|()| RecoveryPlan {
+                    backup: None,
+                    lost: LostAuctions::default(),
+                    state: None,
+                }),
+                (None, None) => Err(RecoveryError::NotEmpty(shard)),
+                (Some(_), _) => Err(RecoveryError::NoData(
+                    "shard 0 is the map of a cluster that was; a new cluster is born with its own".into(),
+                )),
+            };
+        }
+        let map = self.map().borrow().clone();
+        if let Some((_, state)) = &backup {
+            let is_foreign = |view: &auction::AuctionView| map.shard_of(view.id.as_str()) != shard;
+            if let Some(foreign) = state.shard.views().find(is_foreign) {
+                let belongs = map.shard_of(foreign.id.as_str());
+                let auction = foreign.id.to_string();
+                return Err(RecoveryError::OtherShard { auction, belongs });
+            }
+            let is_foreign = |account: &&Arc<auction::account::Account>| map.shard_of(account.id.as_str()) != shard;
+            if let Some(foreign) = state.accounts.iter().find(is_foreign) {
+                let (auction, belongs) = (foreign.id.to_string(), map.shard_of(foreign.id.as_str()));
+                return Err(RecoveryError::OtherShard { auction, belongs });
+            }
+        }
+        if !map.is_fenced(shard) {
+            self.check_recovery_needed(&map, shard, backup.is_none(), why.is_some())
+                .await?;
+        }
+        let lost = match source {
+            RestoreSource::Backup(_) => LostAuctions::default(),
+            RestoreSource::Survivor | RestoreSource::PartialSurvivor => self.unreadable_auctions(&map, shard).await?,
+        };
+        if !lost.is_empty() && !matches!(source, RestoreSource::PartialSurvivor) {
+            return Err(RecoveryError::Unreadable(lost));
+        }
+        let (backup, state) = backup.unzip();
+        Ok(RecoveryPlan { backup, lost, state })
+    }
+
+    /// The unreadable cold auctions of the local replica, open or closed. Skips one that this recovery already wrote.
+    async fn unreadable_auctions(&self, map: &ClusterMap, shard: ShardId) -> Result<LostAuctions, RecoveryError> {
+        let inner = &self.inner;
+        let open = inner.replica(shard).map(|local| local.group.id);
+        let Some(replica) = open.or_else(|| Some(inner.closed_replica_id(shard)?.0)) else {
+            return Ok(LostAuctions::default());
+        };
+        let fence = map.rebalance.fenced.get(&shard);
+        if fence.is_some_and(|fence| is_restored(inner.closed_logs.lock().get(&shard.0), fence.replica)) {
+            return Ok(LostAuctions::default());
+        }
+        force_new_group::unreadable_auctions(&inner.context, shard, replica)
+            .await
+            .map_err(io)
+    }
+
+    /// Refuses to discard data that a quorum, or a survivor with a more recent log, still has.
+    async fn check_recovery_needed(
+        &self,
+        map: &ClusterMap,
+        shard: ShardId,
+        survivor: bool,
+        reason: bool,
+    ) -> Result<(), RecoveryError> {
+        let replicas = map.replicas_of(shard).to_vec();
+        let reports = self.poll_reachable(replicas.iter().map(|replica| replica.0)).await;
+        let open = |(node, replica): &&(NodeId, ReplicaId)| {
+            reports
+                .get(node)
+                .is_some_and(|report| report.replicas.get(&shard) == Some(replica))
+        };
+        let reachable = replicas.iter().filter(open).count();
+        if !survivor {
+            let led = reports.values().any(|report| report.led.contains_key(&shard));
+            let has_accounts =
+                |local: Arc<super::LocalReplica>| local.group.replica.state.read().accounts.iter().next().is_some();
+            let empty = self
+                .status()
+                .iter()
+                .any(|group| group.shard == shard && group.auctions == 0)
+                && !self.inner.replica(shard).is_some_and(has_accounts);
+            return if reason || (led && empty) {
+                Ok(())
+            } else {
+                Err(RecoveryError::NotEmpty(shard))
+            };
+        }
+        if !reason {
+            return Err(RecoveryError::NotEmpty(shard));
+        }
+        if reachable * 2 > replicas.len() {
+            let total = replicas.len();
+            return Err(RecoveryError::QuorumAvailable {
+                shard,
+                reachable,
+                total,
+            });
+        }
+        // A closed replica does not count towards a quorum, but its log may still hold acknowledged entries.
+        let tail = |(node, report): (&NodeId, &NodeReport)| {
+            let closed = report.closed.get(&shard);
+            let closed = closed.filter(|(replica, _)| replicas.contains(&(*node, *replica)));
+            let open = report.tails.get(&shard).copied();
+            open.max(closed.map(|(_, tail)| *tail)).unwrap_or_default()
+        };
+        let ours = reports.get_key_value(&self.node()).map(tail).unwrap_or_default();
+        let longest = reports.iter().map(|entry| (tail(entry), *entry.0)).max();
+        match longest.filter(|(theirs, _)| *theirs > ours) {
+            Some((theirs, node)) => Err(RecoveryError::ShorterLog {
+                node,
+                theirs: theirs.1,
+                ours: ours.1,
+            }),
+            None => Ok(()),
+        }
+    }
+
+    async fn poll_reachable(&self, nodes: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, NodeReport> {
+        let client = self.move_client();
+        let reports = nodes.map(|node| {
+            let client = &client;
+            async move { Some((node, client.poll(node).await?)) }
+        });
+        join_all(reports).await.into_iter().flatten().collect()
+    }
+
+    async fn commit_change(&self, change: MapChange, who: &str, force: Option<&str>) -> Result<u64, RecoveryError> {
+        let request = ChangeRequest {
+            change,
+            requester: who.to_owned(),
+            force: force.map(str::to_owned),
+            version: None,
+            dry_run: false,
+            max_cluster_version: cluster_version::MAX_CLUSTER_VERSION,
+        };
+        let plan = self
+            .apply_change(request)
+            .await
+            .map_err(|what| RecoveryError::MapChange { what })?;
+        Ok(plan.base + 1)
+    }
+
+    /// Fences the shard, and waits until every reachable node has closed it.
+    async fn fence_shard(
+        &self,
+        shard: ShardId,
+        from: RecoverySource,
+        who: &str,
+        why: &str,
+    ) -> Result<RecoveryFence, RecoveryError> {
+        let node = self.node();
+        let version = self
+            .commit_change(MapChange::BeginRecovery { shard, node, from }, who, Some(why))
+            .await?;
+        let until = Instant::now() + STEP_TIMEOUT;
+        let late = |who: String| RecoveryError::Unavailable(format!("{who} hasn't closed shard {} yet", shard.0));
+        loop {
+            let map = self.map().borrow().clone();
+            let reports = self.poll_reachable(map.nodes.keys().copied()).await;
+            let open = reports
+                .iter()
+                .find(|(_, report)| report.map_version < version || report.replicas.contains_key(&shard));
+            let fence = map.rebalance.fenced.get(&shard).filter(|fence| fence.node == node);
+            match (open, fence) {
+                (None, Some(fence)) => return Ok(fence.clone()),
+                (Some((node, _)), _) if Instant::now() > until => return Err(late(format!("node {}", node.0))),
+                (None, None) if Instant::now() > until => return Err(late("this node".into())),
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Waits until the new replica leads.
+    async fn wait_until_leading(&self, shard: ShardId, replica: ReplicaId) -> Result<RecoveryOutcome, RecoveryError> {
+        let until = Instant::now() + STEP_TIMEOUT;
+        loop {
+            let local = self.inner.replica(shard).filter(|local| local.group.id == replica.0);
+            if let Some(local) = local
+                && local.group.current_leadership().leading
+            {
+                let state = local.group.replica.state.read();
+                return Ok(RecoveryOutcome {
+                    replica,
+                    index: state.applied,
+                    top: state.shard.time().0,
+                    auctions: state.shard.count().0 as u64,
+                    epoch: state.feed_epoch,
+                    lost: state.lost_auctions.clone(),
+                });
+            }
+            if Instant::now() > until {
+                return Err(RecoveryError::Unavailable(format!("shard {} isn't led yet", shard.0)));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Checks that no other node is running, because it would keep using the old map.
+    async fn check_meta_recovery(&self) -> Result<(), RecoveryError> {
+        let map = self.map().borrow().clone();
+        if map.epoch == 0 {
+            // Without a map this node knows no peers to check, and it is still opening its replicas.
+            let what = ChangeError::Unavailable("this node is still opening its replicas".into());
+            return Err(RecoveryError::MapChange { what });
+        }
+        self.check_recovery_needed(&map, ShardId::META, true, true).await?;
+        let others = self
+            .poll_reachable(map.nodes.keys().copied().filter(|node| *node != self.node()))
+            .await;
+        if !others.is_empty() {
+            return Err(RecoveryError::OtherNodesRunning(
+                others.keys().map(|node| node.0).collect(),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Unsafe recovery of shard 0 from the local replica.
+    async fn recover_meta(&self, who: &str, why: &str) -> Result<RecoveryOutcome, RecoveryError> {
+        let inner = &self.inner;
+        self.check_meta_recovery().await?;
+        let local = inner
+            .replica(ShardId::META)
+            .ok_or_else(|| RecoveryError::NoData("no replica of shard 0 is open here".into()))?;
+        let mut tasks = std::mem::take(&mut *inner.meta_tasks.lock());
+        tasks.shutdown().await;
+        replicas::close_replica(inner, &local).await;
+        let before = inner
+            .closed_logs
+            .lock()
+            .get(&ShardId::META.0)
+            .cloned()
+            .unwrap_or_default();
+        let done = write_meta_replica(inner, before.clone(), who, why).await;
+        let replica = match &done {
+            Ok((_, replica)) => *replica,
+            Err(_) => ReplicaId(local.group.id),
+        };
+        let log = done.as_ref().map_or(before, |(log, _)| log.clone());
+        inner.closed_logs.lock().insert(ShardId::META.0, log);
+        // Reopen in either case: the new replica on success, otherwise the old one.
+        open::open_meta(inner, replica.0, BTreeMap::<u64, ReplicaNode>::new())
+            .await
+            .map_err(|error| RecoveryError::Disk(error.to_string()))?;
+        done?;
+        self.wait_until_leading(ShardId::META, replica).await
+    }
+}
+
+fn truncate(text: &str) -> String {
+    text.chars().take(TEXT_MAX).collect()
+}
+
+async fn verify_backup(body: Bytes) -> Result<(VerifiedBackup, ReplicatedState), RecoveryError> {
+    let read = tokio::task::spawn_blocking(move || backup::decode_backup(body));
+    let read = read
+        .await
+        .map_err(|error| RecoveryError::InvalidBackup(error.to_string()))?;
+    read.map_err(|error| RecoveryError::InvalidBackup(error.to_string()))
+}
+
+async fn write_replica(
+    inner: &Arc<HostInner>,
+    shard: ShardId,
+    fence: &RecoveryFence,
+    mut state: ReplicatedState,
+    before: Option<&RecoveredLog>,
+) -> Result<RecoveredLog, RecoveryError> {
+    state.record_history_gap(fence.source, fence.since_ms);
+    let placement = (fence.node, fence.replica);
+    force_new_group::write_single_voter_replica(&inner.context, shard, placement, state, before)
+        .await
+        .map_err(io)
+}
+
+/// Writes the new replica from the state of the local one, which is closed by now.
+async fn write_replica_from_survivor(
+    inner: &Arc<HostInner>,
+    shard: ShardId,
+    fence: &RecoveryFence,
+    map: &ClusterMap,
+    before: Option<RecoveredLog>,
+    plan: &LostAuctions,
+) -> Result<RecoveredLog, RecoveryError> {
+    let nothing = || RecoveryError::NoData(format!("this node has no replica of shard {}", shard.0));
+    let ours = map.replica_on(shard, fence.node).ok_or_else(nothing)?;
+    let before = before.filter(|log| log.owner() == Some(ours.0)).ok_or_else(nothing)?;
+    let (state, before, lost) = force_new_group::load_survivor(&inner.context, shard, before)
+        .await
+        .map_err(io)?;
+    if !lost.is_subset_of(plan) {
+        // More auctions are unreadable than the operator agreed to lose.
+        return Err(RecoveryError::Unreadable(lost));
+    }
+    write_replica(inner, shard, fence, state, Some(&before)).await
+}
+
+/// Writes a new replica of shard 0, whose map lists that replica as the only member.
+async fn write_meta_replica(
+    inner: &Arc<HostInner>,
+    before: RecoveredLog,
+    who: &str,
+    why: &str,
+) -> Result<(RecoveredLog, ReplicaId), RecoveryError> {
+    let me = inner.options.node;
+    let (mut state, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
+        .await
+        .map_err(io)?;
+    let known = state.map.take();
+    let known = known.ok_or_else(|| RecoveryError::NoData("this node has no map".into()))?;
+    let mut map = (*known).clone();
+    let replica = map.allocate_replica_id();
+    let replicas = vec![(me, replica)];
+    map.placement.insert(ShardId::META, Placement { replicas });
+    map.epoch += 1;
+    map.rebalance.version += 1;
+    map.rebalance.meta_learners.remove(&me);
+    map.rebalance.target.remove(&ShardId::META);
+    map.rebalance.moves.remove(&ShardId::META);
+    let audit_entry = AuditEntry {
+        at_ms: wall_ms(),
+        actor: truncate(who),
+        description: format!(
+            "shard 0: founded anew from what node {} had, up to entry {}",
+            me.0, state.applied
+        ),
+        force_reason: Some(truncate(why)),
+        version: map.rebalance.version,
+    };
+    map.rebalance.append_audit(audit_entry);
+    state.map = Some(Arc::new(map));
+    state.record_history_gap(RecoverySource::Survivor, wall_ms());
+    let log =
+        force_new_group::write_single_voter_replica(&inner.context, ShardId::META, (me, replica), state, Some(&before))
+            .await;
+    Ok((log.map_err(io)?, replica))
+}

@@ -1,0 +1,412 @@
+//! Coalesced node heartbeats (pulses), and the shared ticker that replaces per-group Raft timers.
+//!
+//! With openraft's timers, each idle replica costs a tick every 10 ms and a heartbeat every 50 ms, so they are
+//! disabled. Instead each node sends one heartbeat to every other node. One task ticks all local replicas, twice per
+//! heartbeat, and performs the actions that `watch` returns.
+//!
+//! ```text
+//!   node A                                   node B
+//!   tick --Pulse{life, asks, wake}---------> renews A's lease; handles its quiesce requests
+//!     |  <-------Pulse{life, answers}------- tick
+//!     '--> Raft heartbeats of all groups that need one, batched into one frame per peer
+//! ```
+//!
+//! **Quiescence.** An idle leader requests that its live followers quiesce. A follower agrees only if it has the
+//! leader's exact vote and last index, has applied everything, and has no pending timer. Once all agree, the leader
+//! quiesces too. The group then sends nothing, and a tick only checks one flag. It wakes:
+//!
+//! - on any proposal, or any message of the group except those sent to a dead node (`rest`);
+//! - at each follower, when the leader's node dies or restarts. The followers then campaign in succession order;
+//! - at the leader, when a follower's node returns, so that the follower learns the leader before it campaigns;
+//! - at every replica, five seconds before a scheduled start, by cluster wall time.
+//!
+//! **A dead leader is always detected.** A quiesced follower monitors its leader's node. Leadership moves only through
+//! votes, and a vote request is a message, which wakes the group. So either that node is alive in the same incarnation,
+//! and the leader with it, or the follower campaigns. A live auction's timer prevents quiescence.
+//!
+//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::fleet`). A node with a faulty clock
+//! or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
+//!
+//! Elections and wake-ups are limited per tick, which avoids a thundering herd when a node fails or returns.
+//!
+//! Sans-IO modules decide: `lives` (failure detector), `watch` (election timer) and `balance` (leader rebalancing).
+
+pub(crate) mod election_timer;
+pub(crate) mod failure_detector;
+mod leader_balancer;
+mod replica_status;
+mod ticker;
+
+use crate::{
+    clock::cluster_time::ClusterTime,
+    codec::raft_proto,
+    config::RaftOptions,
+    group::{Group, GroupContext},
+    host::LocalReplica,
+    metrics,
+    proposer::ProposerHandle,
+    server::GroupRegistry,
+    state::cluster_version::{self, ClusterVersion},
+    transport::peers::PeerConnections,
+};
+use failure_detector::FailureDetector;
+use parking_lot::Mutex;
+use placement::NodeId;
+use proto::raft::v1 as pb;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
+};
+use tokio::{sync::watch as news, time::Instant};
+
+pub(crate) use ticker::{HostView, quiesced_heartbeat_interval, run};
+
+/// Quiesce requests and state digests to send with the next heartbeat to each node.
+type Outbox = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
+
+/// Sends this node's heartbeats and processes those of its peers.
+pub(crate) struct NodeLiveness {
+    me: NodeId,
+    started_at: Instant,
+    options: election_timer::Options,
+    /// In milliseconds.
+    wake_ahead: u64,
+    balancer_options: leader_balancer::Options,
+    raft: RaftOptions,
+    peers: Arc<PeerConnections>,
+    groups: GroupRegistry,
+    cluster_version: Arc<ClusterVersion>,
+    detector: Mutex<FailureDetector>,
+    cluster_time: ClusterTime,
+    /// Nodes that appeared, returned or restarted since the last tick.
+    newly_alive: Mutex<BTreeSet<NodeId>>,
+    /// Responses to quiesce requests since the last tick.
+    quiesce_responses: Mutex<Vec<pb::RestAnswer>>,
+    leaving: AtomicBool,
+    /// Maximum interval until the next heartbeat while all local replicas are quiesced, and otherwise 0.
+    next_ms: AtomicU32,
+    wakeups: news::Sender<u64>,
+}
+
+impl NodeLiveness {
+    pub(crate) fn new(
+        me: NodeId,
+        context: &GroupContext,
+        groups: GroupRegistry,
+        cluster_time: ClusterTime,
+    ) -> NodeLiveness {
+        let raft = &context.raft;
+        let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let options = election_timer::Options {
+            heartbeat_ms: ms(raft.heartbeat).max(2),
+            fresh_ack_ms: ms(raft.election_max) / 2,
+            lease_ms: ms(raft.election_max),
+            stagger_ms: ms(raft.election_min) / 2,
+            quiesce_after_ms: ms(raft.quiesce_after),
+        };
+        NodeLiveness {
+            me,
+            started_at: context.started_at,
+            options,
+            wake_ahead: ms(raft.wake_ahead),
+            balancer_options: leader_balancer::Options {
+                min_uptime_idle: ms(raft.leader_return_after),
+                ..leader_balancer::Options::default()
+            },
+            raft: raft.clone(),
+            peers: context.peers.clone(),
+            groups,
+            cluster_version: context.cluster_version.clone(),
+            detector: Mutex::new(FailureDetector::new(options.heartbeat_ms, options.lease_ms, 0)),
+            cluster_time,
+            newly_alive: Mutex::default(),
+            quiesce_responses: Mutex::default(),
+            leaving: AtomicBool::new(false),
+            next_ms: AtomicU32::new(0),
+            wakeups: context.wakeups.clone(),
+        }
+    }
+
+    fn now(&self) -> u64 {
+        u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Announces to all peers that this node is shutting down.
+    pub(crate) fn announce_shutdown(&self) {
+        self.leaving.store(true, Ordering::Relaxed);
+        self.broadcast(BTreeMap::new());
+    }
+
+    /// Whether this node is about to stop.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.leaving.load(Ordering::Relaxed)
+    }
+
+    /// Sets the announced heartbeat interval of a fully quiesced node. `None` means that a replica is active.
+    fn set_announced_interval(&self, next: Option<u64>) {
+        let ms = next.map_or(0, |ms| u32::try_from(ms).unwrap_or(u32::MAX));
+        self.next_ms.store(ms, Ordering::Relaxed);
+    }
+
+    /// Whether this node is healthy enough to lead.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.cluster_time.health().is_healthy()
+    }
+
+    /// Cluster time and clock skew detection.
+    pub(crate) fn cluster_time(&self) -> &ClusterTime {
+        &self.cluster_time
+    }
+
+    /// Whether a peer is eligible to lead: alive, not shutting down, and with a healthy clock and disk.
+    pub(crate) fn can_lead(&self, node: NodeId) -> bool {
+        let detector = self.detector.lock();
+        !detector.is_leaving(node)
+            && !detector.is_unhealthy(node)
+            && !self.cluster_time.is_faulty(node)
+            && matches!(
+                detector.liveness(self.now(), node),
+                failure_detector::PeerLiveness::Alive { .. }
+            )
+    }
+
+    /// Whether the failure detector considers `node` alive.
+    pub(crate) fn is_alive(&self, node: NodeId) -> bool {
+        matches!(
+            self.detector.lock().liveness(self.now(), node),
+            failure_detector::PeerLiveness::Alive { .. }
+        )
+    }
+
+    fn heartbeat(&self) -> pb::NodePulse {
+        pb::NodePulse {
+            node: self.me.0,
+            life: self.cluster_time.incarnation(),
+            leaving: self.is_leaving(),
+            cluster_version: self.cluster_version.current(),
+            newest: cluster_version::MAX_CLUSTER_VERSION,
+            unfit: !self.is_healthy(),
+            next_ms: self.next_ms.load(Ordering::Relaxed),
+            ..pb::NodePulse::default()
+        }
+    }
+
+    /// Sends a heartbeat to every peer, with its part of `out`.
+    fn broadcast(&self, mut out: Outbox) {
+        for node in self.peers.nodes() {
+            if node != self.me {
+                let (asks, marks) = out.remove(&node).unwrap_or_default();
+                let heartbeat = pb::NodePulse {
+                    asks,
+                    marks,
+                    ..self.heartbeat()
+                };
+                self.send(node, heartbeat);
+            }
+        }
+    }
+
+    /// Records that a peer opened a heartbeat stream.
+    pub(crate) fn stream_opened(&self, node: NodeId) {
+        self.detector.lock().stream_opened(node);
+    }
+
+    /// Records that a peer's heartbeat stream closed.
+    pub(crate) fn stream_closed(&self, node: NodeId) {
+        let exited = self.detector.lock().stream_closed(self.now(), node);
+        if exited {
+            self.on_peer_exit(node);
+        }
+    }
+
+    /// Records that a connection to a peer was refused.
+    fn connection_refused(&self, node: NodeId) {
+        let exited = self.detector.lock().connection_refused(self.now(), node);
+        if exited {
+            self.on_peer_exit(node);
+        }
+    }
+
+    fn on_peer_exit(&self, node: NodeId) {
+        tracing::info!(node = node.0, "a node's process has ended");
+        self.tick_now();
+    }
+
+    /// Triggers a tick immediately.
+    pub(crate) fn tick_now(&self) {
+        self.peers.ticker_wakeup().notify_one();
+    }
+
+    /// Sends a heartbeat to one node, with a fresh clock sample.
+    fn send(&self, node: NodeId, heartbeat: pb::NodePulse) {
+        let clock = Some(self.cluster_time.sample_for(node));
+        self.peers.send_heartbeat(node, pb::NodePulse { clock, ..heartbeat });
+    }
+
+    /// Handles a peer's heartbeat.
+    pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodePulse) {
+        let node = NodeId(heartbeat.node);
+        if !self
+            .cluster_version
+            .accepts_peer(node, heartbeat.cluster_version, heartbeat.newest)
+        {
+            return;
+        }
+        // Do this first, because any delay counts as round-trip time.
+        self.cluster_time.record_sample(node, heartbeat.life, heartbeat.clock);
+        let status = failure_detector::HeartbeatStatus {
+            incarnation: heartbeat.life,
+            leaving: heartbeat.leaving,
+            unhealthy: heartbeat.unfit,
+            next_interval_ms: heartbeat.next_ms.into(),
+        };
+        let effect = self.detector.lock().record_heartbeat(self.now(), node, status);
+        if effect.newly_alive {
+            tracing::debug!(node = node.0, "a node is here");
+            self.peers.mark_alive(node);
+            self.newly_alive.lock().insert(node);
+        }
+        if effect.cluster_woke {
+            self.tick_now();
+        }
+        for shard in &heartbeat.wake {
+            if let Some(group) = self.groups.get(*shard) {
+                self.wake_group(&group, "asked");
+            }
+        }
+        for mark in &heartbeat.marks {
+            if let Ok(group) = self.groups.find(mark.group, mark.to) {
+                group.compare_digest(mark.index, &mark.digest);
+            }
+        }
+        if !heartbeat.answers.is_empty() {
+            self.quiesce_responses.lock().extend(heartbeat.answers);
+        }
+        if !heartbeat.asks.is_empty() {
+            let answers = heartbeat
+                .asks
+                .into_iter()
+                .map(|request| self.handle_quiesce_request(node, request))
+                .collect();
+            self.send(
+                node,
+                pb::NodePulse {
+                    answers,
+                    ..self.heartbeat()
+                },
+            );
+        }
+    }
+
+    /// Handles a leader's request to quiesce a local replica.
+    fn handle_quiesce_request(&self, from: NodeId, request: pb::RestAsk) -> pb::RestAnswer {
+        let quiesced = self.groups.find(request.group, request.to).is_ok_and(|group| {
+            let seen = group.quiescence.activity_count();
+            let is_caught_up = raft_proto::vote_from(request.vote).is_ok_and(|vote| {
+                let last = request.last.map(raft_proto::log_id_from).transpose();
+                last.is_ok_and(|last| replica_status::is_caught_up_with(&group, from, &vote, last))
+            });
+            is_caught_up
+                && replica_status::digest_matches(&group, &request)
+                && group.quiescence.try_quiesce(seen, self.wake_at(&group))
+        });
+        pb::RestAnswer {
+            group: request.group,
+            ask: request.ask,
+            rests: quiesced,
+        }
+    }
+
+    /// The wall time at which a shard must wake for its next scheduled start.
+    fn wake_at(&self, group: &Group) -> u64 {
+        let state = group.replica.state.read();
+        let next = state.shard.scheduled().next();
+        next.map_or(u64::MAX, |(_, start, _)| start.saturating_sub(self.wake_ahead))
+    }
+
+    /// Whether the shard is idle: nothing queued or in flight, no pending timer, and no imminent start.
+    fn is_idle(&self, local: &LocalReplica, wall: u64) -> bool {
+        let state = local.group.replica.state.read();
+        let next = state.shard.scheduled().next();
+        let near = next.is_some_and(|(_, start, _)| start <= wall.saturating_add(2 * self.wake_ahead));
+        !near && !state.shard.has_timers() && local.proposer.as_ref().is_none_or(ProposerHandle::is_idle)
+    }
+
+    /// Wakes a local replica whose leader is alive. If it is the leader, it sends a Raft heartbeat.
+    fn wake_group(&self, group: &Arc<Group>, why: &'static str) {
+        if group.quiescence.wake_with_live_leader() {
+            metrics::wakeup(why);
+        }
+        if group.current_leadership().leading {
+            group.quiescence.reject_votes_for(self.options.lease_ms);
+            let group = group.clone();
+            // An error means that the group has stopped, which `group` reports to the host.
+            tokio::spawn(async move { drop(group.raft.trigger().heartbeat().await) });
+        }
+    }
+
+    /// Called when a command is forwarded to a remote leader. A quiesced replica wakes and requests a heartbeat. It
+    /// then detects a dead leader within one lease, instead of at the slow heartbeat rate of a quiesced node.
+    pub(crate) fn probe_leader(&self, group: &Group) {
+        // This runs for every forwarded command, so an active shard only checks one flag.
+        if !group.quiescence.is_quiesced() {
+            return;
+        }
+        let leader = group.current_leadership();
+        let Some(node) = leader.leader.filter(|_| !leader.leading) else {
+            return;
+        };
+        if group.quiescence.wake_with_live_leader() {
+            metrics::wakeup("wanted");
+            let wake = vec![group.shard.0];
+            self.send(
+                node,
+                pb::NodePulse {
+                    wake,
+                    ..self.heartbeat()
+                },
+            );
+        }
+    }
+
+    /// Leader stickiness for quiesced groups. Returns `true` if a vote request must be rejected because the leader is
+    /// alive, and prompts that leader to send a heartbeat.
+    pub(crate) fn rejects_vote(&self, group: &Arc<Group>) -> bool {
+        let leader = group.current_leadership();
+        let fresh = |node| {
+            self.detector
+                .lock()
+                .is_fresh(self.now(), node, self.options.fresh_ack_ms)
+        };
+        let leader_is_alive =
+            group.quiescence.is_quiesced() && leader.leader.is_some_and(|node| leader.leading || fresh(node));
+        let was_quiesced = if leader_is_alive {
+            group.quiescence.wake_with_live_leader()
+        } else {
+            group.quiescence.wake()
+        };
+        if !was_quiesced {
+            return group.quiescence.rejects_votes();
+        }
+        metrics::wakeup("vote");
+        if leader.leading {
+            self.wake_group(group, "vote");
+            return true;
+        }
+        if let Some(node) = leader.leader.filter(|_| leader_is_alive) {
+            group.quiescence.reject_votes_for(self.options.lease_ms);
+            let wake = vec![group.shard.0];
+            self.send(
+                node,
+                pb::NodePulse {
+                    wake,
+                    ..self.heartbeat()
+                },
+            );
+        }
+        leader_is_alive
+    }
+}

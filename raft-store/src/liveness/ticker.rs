@@ -1,0 +1,722 @@
+//! The ticker: one task that drives the timers of all local replicas and sends the node's heartbeats.
+//!
+//! ```text
+//!   tick: expire leases --> take quiesce responses --> send Raft heartbeats to returning nodes
+//!         --> each replica: watch --> heartbeat, quiesce, campaign or rebalance
+//!   a peer's process exits: tick at once
+//!   every second tick (every tick on a calm node): a heartbeat to each peer, with its quiesce requests
+//! ```
+//!
+//! A quiesced replica costs one flag check per tick. It gets a full check when a peer's state changes, and once a
+//! second for scheduled starts. While *all* replicas are quiesced the node is *calm*: it skips the replicas and sends
+//! heartbeats at half rate. After three of those, and while all peers are calm too, it drops to a tenth of the rate. A
+//! replica that wakes ends this and triggers an immediate heartbeat, so the peers speed up too.
+//!
+//! `pulse` handles incoming heartbeats. The decisions are made in `lives`, `watch` and `balance`.
+
+use super::{
+    NodeLiveness, Outbox,
+    election_timer::{ElectionTimer, TimerAction},
+    failure_detector,
+    leader_balancer::{LeaderBalancer, MisplacedLeader},
+    replica_status::{self, ReplicaRole},
+};
+use crate::{
+    codec::raft_proto, config::RaftOptions, group::Group, host::LocalReplica, metrics, proposer::ProposerHandle,
+    types::Vote,
+};
+use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
+use placement::{ClusterMap, NodeId, NodeState, ShardId};
+use proto::raft::v1 as pb;
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+/// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
+const FULL_SCAN_MS: u64 = 1_000;
+/// Heartbeat interval multiplier of a node that just became calm, while it announces the slower rate.
+const ANNOUNCING_MULTIPLIER: u32 = 2;
+/// Number of heartbeats that make that announcement.
+const ANNOUNCING_TICKS: u32 = 3;
+/// Heartbeat interval multiplier after the announcement.
+const QUIESCED_MULTIPLIER: u32 = 10;
+/// Milliseconds between attempts to transfer a shard whose clock stalls too often. Long, as the next leader's may too.
+const STALL_TRANSFER_BACKOFF_MS: u64 = 60_000;
+
+/// The heartbeat interval of a node that has been calm for a while.
+pub(crate) fn quiesced_heartbeat_interval(raft: &RaftOptions) -> Duration {
+    raft.heartbeat * QUIESCED_MULTIPLIER
+}
+
+/// The ticker's state for one replica.
+struct TrackedReplica {
+    local: Arc<LocalReplica>,
+    timer: ElectionTimer,
+    /// The time of the outstanding quiesce request, and the replica's `stirs` count then.
+    quiesce_requested: Option<(u64, u64)>,
+    /// Index of the latest state digest sent to the followers.
+    digest_index: u64,
+    /// When this node last tried to transfer the shard because of clock stalls.
+    last_stall_transfer: Option<u64>,
+    /// The replica's vote when it was last seen as a follower.
+    follower_vote: Option<Vote>,
+}
+
+/// The ticker's state.
+struct Ticker {
+    liveness: Arc<NodeLiveness>,
+    replicas: BTreeMap<ShardId, TrackedReplica>,
+    /// Time of the last full check, in milliseconds. `spoke` is that of the last heartbeat.
+    last_full_scan: u64,
+    last_heartbeat: u64,
+    /// Whether this tick also checks quiesced groups.
+    full_scan: bool,
+    /// All replicas are quiesced, and no Raft heartbeat is queued.
+    quiesced: bool,
+    /// Ticks since the node became calm.
+    quiesced_ticks: u32,
+    /// The failure detector's change count at the last full check.
+    seen_changes: u64,
+    /// Shards led here that must send a heartbeat, because a follower's node returned.
+    heartbeat_queue: VecDeque<ShardId>,
+    out: Outbox,
+    balancer: LeaderBalancer,
+    /// Node states in the cluster map at the last full check.
+    node_states: BTreeMap<NodeId, NodeState>,
+}
+
+/// The host's state, as read on each tick.
+pub(crate) struct HostView {
+    /// Incremented whenever a replica opens or closes.
+    pub(crate) version: u64,
+    /// All local replicas, if `version` differs from the one that the ticker passed.
+    pub(crate) replicas: Option<Vec<Arc<LocalReplica>>>,
+    pub(crate) map: Arc<ClusterMap>,
+}
+
+/// Runs the ticker until it is aborted or `host` returns `None`. `host` takes the last version that the ticker saw.
+pub(crate) async fn run(liveness: Arc<NodeLiveness>, host: impl Fn(u64) -> Option<HostView> + Send) {
+    let mut ticker = Ticker {
+        liveness: liveness.clone(),
+        replicas: BTreeMap::new(),
+        last_full_scan: 0,
+        last_heartbeat: 0,
+        full_scan: true,
+        quiesced: false,
+        quiesced_ticks: 0,
+        seen_changes: u64::MAX,
+        heartbeat_queue: VecDeque::new(),
+        out: BTreeMap::new(),
+        balancer: LeaderBalancer::default(),
+        node_states: BTreeMap::new(),
+    };
+    let mut version = 0;
+    let mut wakeups = liveness.wakeups.subscribe();
+    let mut seen_wakeups = *wakeups.borrow();
+    let heartbeat = liveness.raft.heartbeat;
+    loop {
+        let slow =
+            ticker.quiesced && ticker.quiesced_ticks >= ANNOUNCING_TICKS && liveness.detector.lock().all_quiesced();
+        let interval = match (slow, ticker.quiesced) {
+            (true, _) => quiesced_heartbeat_interval(&liveness.raft),
+            (false, true) => heartbeat * ANNOUNCING_MULTIPLIER,
+            (false, false) => heartbeat / 2,
+        };
+        tokio::select! {
+            () = tokio::time::sleep(interval) => {}
+            () = liveness.peers.ticker_wakeup().notified() => {}
+            _ = wakeups.changed(), if ticker.quiesced => {}
+        }
+        for node in liveness.peers.take_refused() {
+            liveness.connection_refused(node);
+        }
+        let Some(now) = host(version) else { return };
+        if let Some(locals) = now.replicas {
+            ticker.sync_replicas(locals);
+            version = now.version;
+        }
+        // Read before the tick, so that a concurrent wake-up triggers another.
+        let wakeup_count = *liveness.wakeups.borrow();
+        ticker.quiesced &= wakeup_count == seen_wakeups;
+        seen_wakeups = wakeup_count;
+        let paused = if slow { ticker.quiesced_interval_ms() } else { 0 };
+        ticker.tick(&now.map, paused).await;
+        ticker.send_node_heartbeats();
+    }
+}
+
+impl Ticker {
+    fn sync_replicas(&mut self, locals: Vec<Arc<LocalReplica>>) {
+        let here: BTreeSet<ShardId> = locals.iter().map(|local| local.group.shard).collect();
+        self.replicas.retain(|shard, _| here.contains(shard));
+        self.quiesced = false;
+        for local in locals {
+            let now = self.liveness.now();
+            let known = self.replicas.get(&local.group.shard);
+            if known.is_none_or(|tracked| !Arc::ptr_eq(&tracked.local, &local)) {
+                let tracked = TrackedReplica {
+                    local: local.clone(),
+                    timer: ElectionTimer::new(now),
+                    quiesce_requested: None,
+                    digest_index: 0,
+                    last_stall_transfer: None,
+                    follower_vote: None,
+                };
+                self.replicas.insert(local.group.shard, tracked);
+            }
+        }
+    }
+
+    /// `quiesced_heartbeat_interval` in milliseconds.
+    fn quiesced_interval_ms(&self) -> u64 {
+        self.liveness.options.heartbeat_ms * u64::from(QUIESCED_MULTIPLIER)
+    }
+
+    /// Runs the failure detector and returns its change count.
+    fn detect_failures(&self, now: u64, paused: u64) -> u64 {
+        let liveness = &self.liveness;
+        let mut detector = liveness.detector.lock();
+        for node in detector.tick(now, paused, !self.quiesced) {
+            tracing::info!(node = node.0, "a node is lost");
+        }
+        // This includes peers that never sent a heartbeat.
+        let gone = |node: &NodeId| {
+            matches!(
+                detector.liveness(now, *node),
+                failure_detector::PeerLiveness::Lost { .. }
+            )
+        };
+        let others = liveness.peers.nodes().into_iter().filter(|node| *node != liveness.me);
+        liveness.peers.set_lost(others.filter(gone).collect());
+        metrics::peers_alive(detector.alive_count());
+        detector.changes()
+    }
+
+    async fn tick(&mut self, map: &ClusterMap, paused: u64) {
+        let liveness = self.liveness.clone();
+        let now = liveness.now();
+        let changes = self.detect_failures(now, paused);
+        self.take_quiesce_responses();
+        self.queue_heartbeats_for_new_peers();
+        self.send_queued_heartbeats();
+        // Check quiesced groups only when a peer's state changed, and periodically for scheduled starts.
+        self.full_scan = changes != self.seen_changes || now >= self.last_full_scan + FULL_SCAN_MS;
+        self.seen_changes = changes;
+        if self.full_scan {
+            self.last_full_scan = now;
+            if self.node_states != map.rebalance.node_states {
+                self.node_states.clone_from(&map.rebalance.node_states);
+                self.balancer.clear_cooldowns();
+            }
+        } else if self.quiesced {
+            return;
+        }
+        liveness.cluster_time.update(now);
+        let wall = liveness.cluster_time.wall().ms;
+        if self.full_scan {
+            self.transfer_stalling_shards(now);
+        }
+        let (mut quiesced_count, mut campaigns, mut quiesced) = (0_u64, 0, true);
+        let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
+        for shard in shards {
+            let Some(tracked) = self.replicas.get_mut(&shard) else {
+                continue;
+            };
+            let group = tracked.local.group.clone();
+            if group.quiescence.is_quiesced() {
+                if self.full_scan && self.may_stay_quiesced(&group, now, wall) {
+                    quiesced_count += 1;
+                    self.return_to_preferred_leader(shard, true, now, wall, map);
+                }
+                continue;
+            }
+            quiesced = false;
+            if group.transfer_timed_out() {
+                self.retry_transfer(shard);
+            }
+            match self.step(&group, shard, now, wall, map) {
+                Some(TimerAction::Campaign) if campaigns < max_elections(&liveness) => {
+                    campaigns += 1;
+                    #[cfg(feature = "sim")]
+                    crate::testing::record_campaign(liveness.me.0, shard.0);
+                    campaign(&group, liveness.raft.pre_vote).await;
+                }
+                Some(TimerAction::ForceCampaign) if campaigns < max_elections(&liveness) => {
+                    campaigns += 1;
+                    if let Some(vote) = self.replicas.get(&shard).and_then(|tracked| tracked.follower_vote) {
+                        // This can wait a lease for the log, and must not block the node's heartbeats.
+                        tokio::spawn(async move { force_campaign(&group, vote).await });
+                    }
+                }
+                Some(TimerAction::Heartbeat) => {
+                    metrics::heartbeat();
+                    // An error means that the group has stopped, which `group` reports to the host.
+                    let _ = group.raft.trigger().heartbeat().await;
+                }
+                _ => {}
+            }
+        }
+        if self.full_scan {
+            metrics::quiesced_groups(quiesced_count);
+        }
+        self.quiesced = quiesced && self.heartbeat_queue.is_empty();
+    }
+
+    /// Sends a heartbeat to every peer if one is due, or if there is something to deliver.
+    fn send_node_heartbeats(&mut self) {
+        let (now, interval) = (self.liveness.now(), self.liveness.options.heartbeat_ms);
+        let out = std::mem::take(&mut self.out);
+        self.quiesced_ticks = if self.quiesced {
+            self.quiesced_ticks.saturating_add(1)
+        } else {
+            0
+        };
+        self.liveness
+            .set_announced_interval(self.quiesced.then_some(self.quiesced_interval_ms()));
+        // Allow for a tick that fires slightly early.
+        if self.quiesced || !out.is_empty() || now + interval / 4 >= self.last_heartbeat + interval {
+            self.last_heartbeat = now;
+            self.liveness.broadcast(out);
+        }
+    }
+
+    /// Returns an active replica's next action. Quiescence actions are performed here.
+    fn step(
+        &mut self,
+        group: &Arc<Group>,
+        shard: ShardId,
+        now: u64,
+        wall: u64,
+        map: &ClusterMap,
+    ) -> Option<TimerAction> {
+        let liveness = self.liveness.clone();
+        let tracked = self.replicas.get_mut(&shard)?;
+        let me = replica_status::LocalNode {
+            node: liveness.me,
+            healthy: liveness.is_healthy(),
+            leaving: liveness.is_leaving(),
+        };
+        let role = replica_status::role(group, &liveness.detector.lock(), me, now, map);
+        let o = &liveness.options;
+        match role {
+            ReplicaRole::None => None,
+            ReplicaRole::Follower(follower, vote) => {
+                tracked.follower_vote = Some(vote);
+                tracked.timer.tick_follower(now, o, follower)
+            }
+            ReplicaRole::Leader(leader) => {
+                let newest = group
+                    .replica
+                    .consistency
+                    .lock()
+                    .newest()
+                    .filter(|(index, _)| *index > tracked.digest_index);
+                if let Some((index, digest)) = newest {
+                    tracked.digest_index = index;
+                    replica_status::queue_digests(group, index, &digest, &mut self.out);
+                }
+                if let Some((_, seen)) = tracked.quiesce_requested
+                    && group.quiescence.activity_count() != seen
+                {
+                    tracked.quiesce_requested = None;
+                    tracked.timer.record_activity(now);
+                }
+                let local = tracked.local.clone();
+                match tracked
+                    .timer
+                    .tick_leader(now, o, leader, || liveness.is_idle(&local, wall))
+                {
+                    Some(TimerAction::RequestQuiesce) => {
+                        self.request_quiescence(group, shard, now);
+                        None
+                    }
+                    None if self.full_scan => {
+                        self.return_to_preferred_leader(shard, leader.matched, now, wall, map);
+                        None
+                    }
+                    Some(TimerAction::Quiesce) => {
+                        let (_, seen) = tracked.quiesce_requested.take()?;
+                        if group.quiescence.try_quiesce(seen, liveness.wake_at(group)) {
+                            tracing::debug!(shard = shard.0, "at rest");
+                        }
+                        None
+                    }
+                    other => other,
+                }
+            }
+        }
+    }
+
+    fn request_quiescence(&mut self, group: &Arc<Group>, shard: ShardId, now: u64) {
+        let liveness = self.liveness.clone();
+        let Some(tracked) = self.replicas.get_mut(&shard) else {
+            return;
+        };
+        let seen = group.quiescence.activity_count();
+        let (applied, digest) = {
+            let state = group.replica.state.read();
+            (state.applied, state.digest())
+        };
+        let prepared = replica_status::quiesce_request_for(group, &liveness.detector.lock(), liveness.me, now, applied);
+        let Some((vote, last, followers)) = prepared else {
+            return;
+        };
+        tracked.quiesce_requested = Some((now, seen));
+        tracked
+            .timer
+            .quiesce_requested(now, u32::try_from(followers.len()).unwrap_or(u32::MAX));
+        for (replica, node) in followers {
+            let quiesce_request = pb::RestAsk {
+                group: shard.0,
+                to: replica,
+                vote: Some(raft_proto::vote_to(&vote)),
+                last: last.as_ref().map(raft_proto::log_id_to),
+                ask: now,
+                digest: digest.to_vec().into(),
+            };
+            self.out.entry(node).or_default().0.push(quiesce_request);
+        }
+    }
+
+    /// Transfers the leadership of shards whose clock stalls too often (see `clock::Options`). `host::care` handles
+    /// problems of the whole node.
+    fn transfer_stalling_shards(&mut self, now: u64) {
+        for tracked in self.replicas.values_mut() {
+            let stalling = tracked
+                .local
+                .proposer
+                .as_ref()
+                .is_some_and(ProposerHandle::stalls_too_often);
+            let in_backoff = tracked
+                .last_stall_transfer
+                .is_some_and(|at| now < at + STALL_TRANSFER_BACKOFF_MS);
+            if !stalling || in_backoff || !tracked.local.group.current_leadership().leading {
+                continue;
+            }
+            tracked.last_stall_transfer = Some(now);
+            tracing::info!(
+                shard = tracked.local.group.shard.0,
+                "its clock stands too much here: it goes elsewhere"
+            );
+            let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
+            tokio::spawn(async move {
+                if local
+                    .transfer_leadership(None, |node| liveness.can_lead(node))
+                    .await
+                    .is_ok()
+                {
+                    metrics::stall_transfer();
+                }
+            });
+        }
+    }
+
+    /// Retries a leadership transfer whose target never took over. Prefers a healthy node, then any live one.
+    fn retry_transfer(&self, shard: ShardId) {
+        let Some(tracked) = self.replicas.get(&shard) else {
+            return;
+        };
+        tracing::info!(shard = shard.0, "whoever was to lead it didn't come: another is asked");
+        let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
+        tokio::spawn(async move {
+            let any_healthy = local.group.has_eligible_voter(|node| liveness.can_lead(node));
+            let is_eligible = |node| {
+                if any_healthy {
+                    liveness.can_lead(node)
+                } else {
+                    liveness.is_alive(node)
+                }
+            };
+            local.transfer_leadership(None, is_eligible).await
+        });
+    }
+
+    /// Transfers a shard that this node leads to its preferred leader, if `LeaderBalancer` allows it now.
+    fn return_to_preferred_leader(&mut self, shard: ShardId, matched: bool, now: u64, wall: u64, map: &ClusterMap) {
+        let liveness = &self.liveness;
+        let Some(tracked) = self.replicas.get(&shard) else {
+            return;
+        };
+        let Some(preferred) = map.preferred_leader(shard).filter(|node| *node != liveness.me) else {
+            return;
+        };
+        let failure_detector::PeerLiveness::Alive { since } = liveness.detector.lock().liveness(now, preferred) else {
+            return;
+        };
+        if !tracked.local.group.current_leadership().leading || !liveness.can_lead(preferred) {
+            return;
+        }
+        let idle = liveness.is_idle(&tracked.local, wall);
+        // A busy shard always has an entry in flight, so waiting for an exact match could take hours.
+        let misplaced = MisplacedLeader {
+            preferred_up_since: since,
+            matched: matched || tracked.local.group.is_nearly_caught_up(preferred),
+            term: tracked.local.group.current_leadership().term,
+            next_timer_in: (!idle).then(|| replica_status::until_timer(&tracked.local.group)),
+        };
+        if self
+            .balancer
+            .should_transfer(now, &liveness.balancer_options, shard, misplaced)
+        {
+            metrics::preferred_leader_transfer();
+            let local = tracked.local.clone();
+            tokio::spawn(async move { local.transfer_leadership(None, |node| node == preferred).await });
+        }
+    }
+
+    fn take_quiesce_responses(&mut self) {
+        let responses = std::mem::take(&mut *self.liveness.quiesce_responses.lock());
+        for response in responses {
+            if let Some(tracked) = self.replicas.get_mut(&ShardId(response.group)) {
+                tracked.timer.record_quiesce_response(response.ask, response.rests);
+            }
+        }
+    }
+
+    /// Queues a Raft heartbeat for each group led here that has a replica on a node that just came up.
+    fn queue_heartbeats_for_new_peers(&mut self) {
+        let newly_alive = std::mem::take(&mut *self.liveness.newly_alive.lock());
+        if newly_alive.is_empty() {
+            return;
+        }
+        for (shard, tracked) in &self.replicas {
+            let group = &tracked.local.group;
+            if group.current_leadership().leading
+                && newly_alive
+                    .iter()
+                    .any(|node| replica_status::has_replica_on(group, *node))
+            {
+                self.heartbeat_queue.push_back(*shard);
+            }
+        }
+    }
+
+    fn send_queued_heartbeats(&mut self) {
+        let some = self
+            .heartbeat_queue
+            .len()
+            .min(self.liveness.raft.max_elections_per_tick);
+        for shard in self.heartbeat_queue.drain(..some) {
+            if let Some(tracked) = self.replicas.get(&shard) {
+                self.liveness.wake_group(&tracked.local.group, "came");
+            }
+        }
+    }
+
+    /// Returns whether a group may stay quiesced, and otherwise wakes it.
+    fn may_stay_quiesced(&self, group: &Arc<Group>, now: u64, wall: u64) -> bool {
+        let liveness = &self.liveness;
+        if group.quiescence.is_wake_due(wall) {
+            let leader = group.current_leadership();
+            liveness.wake_group(group, "start");
+            if let Some(node) = leader.leader.filter(|_| !leader.leading) {
+                let wake = vec![group.shard.0];
+                liveness.send(
+                    node,
+                    pb::NodePulse {
+                        wake,
+                        ..liveness.heartbeat()
+                    },
+                );
+            }
+            return false;
+        }
+        if replica_status::has_lost_leader(group, &liveness.detector.lock(), liveness.me, now) {
+            group.quiescence.wake();
+            group.quiescence.allow_votes();
+            metrics::wakeup("orphan");
+            return false;
+        }
+        true
+    }
+}
+
+/// Maximum elections per tick.
+fn max_elections(liveness: &NodeLiveness) -> usize {
+    #[cfg(feature = "sim")]
+    if crate::testing::is_enabled(crate::testing::Mutant::CampaignsUnstaggered) {
+        return usize::MAX;
+    }
+    liveness.raft.max_elections_per_tick
+}
+
+async fn campaign(group: &Group, pre_vote: bool) {
+    metrics::campaign();
+    tracing::info!(shard = group.shard.0, "stands for election");
+    // An error means that the group has stopped, which `group` reports to the host.
+    let _ = group.raft.trigger().elect(pre_vote).await;
+}
+
+/// Campaigns as if the leader had transferred leadership: its process has exited, so voters need not wait out its
+/// lease. `vote` must come from the tick that detected the exit. A vote read now could be a newer leader's, and depose
+/// it.
+async fn force_campaign(group: &Group, vote: Vote) {
+    metrics::campaign();
+    let last = group.raft.data_metrics().borrow_watched().last_log;
+    tracing::info!(shard = group.shard.0, "inherits from a leader that has ended");
+    // An error means that the group has stopped, or that there is a newer leader.
+    let _ = group
+        .raft
+        .handle_transfer_leader(TransferLeaderRequest::new(vote, group.id, last))
+        .await;
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used)]
+
+    use super::*;
+    use crate::{
+        Host, Options,
+        types::{LogEntry, LogId, LogPayload, Membership, ReplicaNode, TypeConfig},
+    };
+    use openraft::{RaftState, raft::AppendEntriesRequest};
+    use placement::Node;
+
+    /// A node without reachable peers or ticks, so that it campaigns only when the test triggers it.
+    async fn isolated_host(dir: &std::path::Path) -> Host {
+        let member = |id| Node {
+            id: NodeId(id),
+            zone: format!("zone-{id}"),
+            region: "here".into(),
+            weight: 1,
+            grpc: format!("127.0.0.1:{id}"),
+            http: String::new(),
+            trunk: String::new(),
+        };
+        let options = Options {
+            node: NodeId(1),
+            dir: dir.to_path_buf(),
+            shards: 1,
+            initial_members: (1..=3).map(member).collect(),
+            // Already admitted, since a bootstrap would wait for the peers.
+            joined_replica: Some(placement::ReplicaId(1)),
+            raft: RaftOptions {
+                heartbeat: Duration::from_secs(3_600),
+                ..RaftOptions::default()
+            },
+            ..Options::default()
+        };
+        Host::open(options).await.unwrap()
+    }
+
+    /// Appends an entry from another replica that leads in `term`.
+    async fn follow(group: &Group, term: u64) -> Vote {
+        send_append(group, term, true).await
+    }
+
+    /// Sends an append from the leader of `term`. Unless it `fits`, it leaves a gap and is rejected.
+    async fn send_append(group: &Group, term: u64, fits: bool) -> Vote {
+        send_payload(group, term, fits, LogPayload::Blank).await
+    }
+
+    /// Like `hear`, with this payload.
+    async fn send_payload(group: &Group, term: u64, fits: bool, payload: LogPayload) -> Vote {
+        let vote = Vote::new_committed(term, group.id + 1);
+        let last = |state: &RaftState<_>| state.log_ids.last().copied();
+        let prev_log_id = group.raft.with_raft_state(last).await.unwrap();
+        let log_id = LogId {
+            leader_id: *vote.leader_id(),
+            index: prev_log_id.map_or(0, |id| id.index + 1),
+        };
+        let next = LogId {
+            index: log_id.index + 1,
+            ..log_id
+        };
+        let (prev_log_id, log_id) = if fits {
+            (prev_log_id, log_id)
+        } else {
+            (Some(log_id), next)
+        };
+        let request = AppendEntriesRequest {
+            vote,
+            prev_log_id,
+            entries: vec![LogEntry { log_id, payload }],
+            leader_commit: None,
+        };
+        let taken = group.raft.append_entries(request).await.unwrap();
+        assert_eq!(taken.is_success(), fits, "{taken}");
+        vote
+    }
+
+    /// The term after the group has processed all earlier requests.
+    async fn term(group: &Group) -> u64 {
+        let term = |state: &RaftState<TypeConfig>| state.vote_ref().leader_id.term;
+        group.raft.with_raft_state(term).await.unwrap()
+    }
+
+    /// A forced campaign against a leader that was already replaced must not depose the new one.
+    #[tokio::test]
+    async fn forced_campaign_does_not_depose_a_newer_leader() {
+        let dir = tempfile::tempdir().unwrap();
+        let host = isolated_host(dir.path()).await;
+        let group = host.group(ShardId(0)).unwrap();
+        let older = follow(&group, 5).await;
+        let newer = follow(&group, 6).await;
+        force_campaign(&group, older).await;
+        assert_eq!(term(&group).await, 6, "a newer leader was unseated");
+        force_campaign(&group, newer).await;
+        assert_eq!(term(&group).await, 7, "an heir stands");
+        host.halt().await;
+    }
+
+    /// A quiesce request whose digest is of another index would make the followers report divergence and stop.
+    #[tokio::test]
+    async fn no_quiesce_request_while_an_entry_is_unapplied() {
+        let dir = tempfile::tempdir().unwrap();
+        let host = isolated_host(dir.path()).await;
+        let group = host.group(ShardId(0)).unwrap();
+        follow(&group, 5).await;
+        follow(&group, 6).await;
+        let last = group.raft.data_metrics().borrow_watched().last_log.unwrap().index;
+        let detector = failure_detector::FailureDetector::new(100, 300, 0);
+        let can_request =
+            |applied| replica_status::quiesce_request_for(&group, &detector, NodeId(1), 0, applied).is_some();
+        assert_eq!((can_request(last - 1), can_request(last)), (false, true));
+        host.halt().await;
+    }
+
+    /// The predicate of `has_eligible_voter` may block, so no metrics borrow may be held then: it would block openraft's writes.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn voter_search_does_not_block_the_group() {
+        let dir = tempfile::tempdir().unwrap();
+        let host = isolated_host(dir.path()).await;
+        let group = host.group(ShardId(0)).unwrap();
+        let members = [group.id, group.id + 1];
+        let nodes = members.iter().zip(1..).map(|(id, node)| (*id, ReplicaNode(node)));
+        let members = Membership::new(vec![members.into()], nodes.collect::<BTreeMap<_, _>>()).unwrap();
+        send_payload(&group, 4, true, LogPayload::Membership(members)).await;
+        let runtime = tokio::runtime::Handle::current();
+        let makes_progress = |_| {
+            let (done, is_done) = std::sync::mpsc::channel();
+            let group = group.clone();
+            runtime.spawn(async move {
+                follow(&group, 5).await;
+                follow(&group, 6).await;
+                done.send(()).unwrap();
+            });
+            let limit = testkit::timing::limit(Duration::from_secs(10));
+            is_done.recv_timeout(limit).is_ok()
+        };
+        assert!(
+            group.has_eligible_voter(makes_progress),
+            "the group stood while a node was judged"
+        );
+        host.halt().await;
+    }
+
+    /// openraft accepts a transfer only if the log matches that leader's. So `watch` forces a campaign only once.
+    #[tokio::test]
+    async fn forced_campaign_is_ignored_if_the_log_never_matched() {
+        let dir = tempfile::tempdir().unwrap();
+        let host = isolated_host(dir.path()).await;
+        let group = host.group(ShardId(0)).unwrap();
+        follow(&group, 5).await;
+        let silent = send_append(&group, 6, false).await;
+        force_campaign(&group, silent).await;
+        assert_eq!(term(&group).await, 6, "nobody stands");
+        host.halt().await;
+    }
+}

@@ -1,0 +1,371 @@
+//! The proposer: the task that turns a shard's commands into log entries while its replica leads.
+//!
+//! `LeaderState` makes the decisions. This module supplies the I/O: the lock that makes admission, timestamping and queueing
+//! atomic, the task that polls the clock, and the futures of in-flight entries.
+//!
+//! ```text
+//!   submit (any task) --- state.read, office.lock: deduplicate, admit, timestamp, enqueue ---> wakes the task
+//!                                                                                               |
+//!   task: poll -> batch -> Log::propose ... up to `window` commands in flight ... -> settle -> Reply to each sender
+//!           ^--- every look_ms while there are timers or commands, and never otherwise
+//! ```
+//!
+//! There is one lock per shard. Admission holds it for 2-4 µs (measured on a busy machine, including the shard's
+//! lookups), so 50,000 commands a second occupy it an eighth of the time. Per-queue locks would still need a shard lock
+//! for the clock and the shared budget.
+//!
+//! The lock order is state, then office, and neither is held across an await. `apply` takes only the state lock and
+//! never replies to senders; its output returns as the result of the proposal.
+//!
+//! On election the task commits an epoch marker, calls `LeaderState::take`, and polls until the leader epoch ends. If
+//! another replica leads, senders get a leader hint. If a proposal failed, the next epoch starts after a short backoff.
+//!
+//! During a leader change, commands wait briefly at admission instead of being rejected. Otherwise hundreds of senders
+//! retrying every few milliseconds keep the new leader from starting its epoch.
+
+pub mod fair_queue;
+mod leader_loop;
+pub mod leader_state;
+pub mod pending;
+
+use crate::{
+    clock::source::NodeTime,
+    health::AdmissionLevel,
+    metrics,
+    proposer::leader_state::{LeaderState, Options},
+    state::replicated_log::{Leadership, ReplicatedLog},
+};
+use auction::{Command, Reply, ShardTime};
+use parking_lot::Mutex;
+use placement::ShardId;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU8, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{
+    sync::{Notify, oneshot},
+    task::JoinHandle,
+    time::Instant,
+};
+use tokio_util::sync::CancellationToken;
+use tracing::{Instrument, Span};
+
+/// Maximum admission pause for a leadership transfer.
+pub const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// Maximum wait at admission while there is no leader to redirect to. An election normally finishes by then.
+const ADMISSION_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Wall time: the median of what the nodes report, with its error.
+pub type WallClock = Arc<dyn Fn() -> auction::WallTime + Send + Sync>;
+
+/// A leader's clock reading, as sent to edges.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LeaderReading {
+    /// The leader epoch that took the reading.
+    pub epoch: auction::LeaderEpoch,
+    /// The current shard time.
+    pub now: ShardTime,
+    /// The latest applied timestamp.
+    pub top: ShardTime,
+    /// Whether any timer is pending. If not, nothing depends on this clock.
+    pub has_timers: bool,
+    /// Flow-control credit: how many commands the shard commits in `queue_ms`. Edges queue any excess.
+    pub credit: u32,
+}
+
+/// A sender waiting for its reply.
+struct Waiter {
+    reply: oneshot::Sender<Reply>,
+    span: Span,
+}
+
+/// An admission decision.
+enum Admission {
+    /// An immediate reply.
+    Immediate(Reply),
+    /// Admitted. The reply arrives on this channel.
+    Admitted(oneshot::Receiver<Reply>),
+    /// A leader change is in progress. Carries the command to retry, and the reply to use on timeout.
+    LeaderChanging(Command, Reply),
+}
+
+struct ProposerShared {
+    shard: ShardId,
+    options: Options,
+    log: Arc<dyn ReplicatedLog>,
+    wall: WallClock,
+    time: NodeTime,
+    /// `None` outside a leader epoch. Lock it after the state lock.
+    leader: Mutex<Option<LeaderState<Waiter>>>,
+    /// Wakes the task when a command is queued.
+    work: Notify,
+    /// Notified when nothing is queued or in flight.
+    idle: Notify,
+    /// Wakes commands waiting at admission, because the decision may have changed.
+    admission_changed: Notify,
+    /// Total stall time of finished epochs, in milliseconds.
+    past_stall_ms: AtomicU64,
+    /// The admission level, an `AdmissionLevel`.
+    admission_level: AtomicU8,
+    /// The `top` at which recent epochs ended without advancing it, and their stall time. The next epoch at that `top`
+    /// measures from the same instant and subtracts this, or repeated elections would count one outage many times.
+    counted_stall: Mutex<(ShardTime, u64)>,
+    stop: CancellationToken,
+}
+
+/// Handle to a shard's proposer. Dropping it stops the task.
+pub struct ProposerHandle {
+    shared: Arc<ProposerShared>,
+    task: Mutex<Option<JoinHandle<()>>>,
+}
+
+/// Starts proposers.
+pub struct Proposer;
+
+impl Proposer {
+    /// Spawns the proposer of one replica, which is idle until the replica leads. Requires a tokio runtime.
+    pub fn spawn(
+        shard: ShardId,
+        log: Arc<dyn ReplicatedLog>,
+        options: Options,
+        time: NodeTime,
+        wall: WallClock,
+    ) -> ProposerHandle {
+        let shared = Arc::new(ProposerShared {
+            shard,
+            options,
+            log,
+            wall,
+            time,
+            leader: Mutex::new(None),
+            work: Notify::new(),
+            idle: Notify::new(),
+            admission_changed: Notify::new(),
+            past_stall_ms: AtomicU64::new(0),
+            admission_level: AtomicU8::new(AdmissionLevel::All as u8),
+            counted_stall: Mutex::default(),
+            stop: CancellationToken::new(),
+        });
+        let task = tokio::spawn(leader_loop::run(shared.clone()));
+        ProposerHandle {
+            shared,
+            task: Mutex::new(Some(task)),
+        }
+    }
+}
+
+impl ProposerHandle {
+    /// Submits a command and waits for its verdict or another `Reply`. Dropping the future does not cancel the command.
+    pub async fn submit(&self, command: Command) -> Reply {
+        let span = tracing::info_span!("shard.submit", shard = self.shared.shard.0, auction = %command.auction);
+        let reply = self.shared.submit(command, span.clone()).instrument(span).await;
+        metrics::command_reply(&reply);
+        reply
+    }
+
+    /// Advances and reads the shard's clock. Returns `None` outside a leader epoch.
+    pub fn reading(&self) -> Option<LeaderReading> {
+        let state = self.shared.log.state().read();
+        let mut leader = self.shared.leader.lock();
+        let leader = leader.as_mut()?;
+        let now = leader.read(self.shared.mono(), &state.shard);
+        Some(LeaderReading {
+            epoch: leader.id(),
+            now,
+            top: state.shard.time(),
+            has_timers: state.shard.has_timers(),
+            credit: u32::try_from(leader.load().credit).unwrap_or(u32::MAX),
+        })
+    }
+
+    /// Total clock stall time over all of this replica's leader epochs.
+    pub fn stalled_total_ms(&self) -> u64 {
+        let leader = self.shared.leader.lock();
+        let now = leader.as_ref().map_or(0, |leader| leader.clock().stalled_total_ms());
+        self.shared.past_stall_ms.load(Ordering::Relaxed) + now
+    }
+
+    /// Whether the clock recently stalled so much that another replica should lead (see `clock::Options`).
+    pub fn stalls_too_often(&self) -> bool {
+        self.shared
+            .leader
+            .lock()
+            .as_ref()
+            .is_some_and(|leader| leader.clock().stalls_too_often())
+    }
+
+    /// Whether nothing is queued or in flight. A caller that also needs the state lock must take it first.
+    pub fn is_idle(&self) -> bool {
+        self.shared.leader.lock().as_ref().is_none_or(LeaderState::is_idle)
+    }
+
+    /// Pauses admission and waits for the queues to drain, so that a leadership transfer finds an up-to-date follower.
+    /// Returns whether they drained. Admission resumes after `PAUSE_MAX` in any case, so a failed transfer cannot block
+    /// the shard.
+    pub async fn pause_and_drain(&self) -> bool {
+        let pause_ms = u64::try_from(PAUSE_MAX.as_millis()).unwrap_or(u64::MAX);
+        match self.shared.leader.lock().as_mut() {
+            Some(leader) => leader.pause_admission(self.shared.mono(), pause_ms),
+            None => return true,
+        }
+        let drained = async {
+            loop {
+                let changed = self.shared.idle.notified();
+                if self.shared.leader.lock().as_ref().is_none_or(LeaderState::is_idle) {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        tokio::time::timeout(PAUSE_MAX, drained).await.is_ok()
+    }
+
+    /// Resumes admission immediately.
+    pub fn resume_admission(&self) {
+        if let Some(leader) = self.shared.leader.lock().as_mut() {
+            leader.resume_admission();
+        }
+        self.shared.admission_changed.notify_waiters();
+        self.shared.work.notify_one();
+    }
+
+    /// Sets the admission level. A node that is low on disk space admits fewer kinds of command.
+    pub fn set_admission_level(&self, admission_level: AdmissionLevel) {
+        if self
+            .shared
+            .admission_level
+            .swap(admission_level as u8, Ordering::Relaxed)
+            != admission_level as u8
+        {
+            // Scheduled starts may have become due in the meantime.
+            self.shared.work.notify_one();
+        }
+    }
+
+    /// Stops the task. Queued commands are not executed, and in-flight commands get `Unknown`.
+    pub async fn shutdown(&self) {
+        self.shared.stop.cancel();
+        let task = self.task.lock().take();
+        if let Some(task) = task
+            && let Err(error) = task.await
+        {
+            tracing::error!(shard = self.shared.shard.0, %error, "the proposer ended badly");
+        }
+    }
+}
+
+impl Drop for ProposerHandle {
+    fn drop(&mut self) {
+        self.shared.stop.cancel();
+    }
+}
+
+impl ProposerShared {
+    fn admission_level(&self) -> AdmissionLevel {
+        AdmissionLevel::from_number(self.admission_level.load(Ordering::Relaxed))
+    }
+
+    /// This node's monotonic clock, ms.
+    fn mono(&self) -> u64 {
+        self.time.mono_ms()
+    }
+
+    async fn submit(&self, mut command: Command, span: Span) -> Reply {
+        #[cfg(feature = "sim")]
+        let speculative_reply = crate::testing::is_enabled(crate::testing::Mutant::AckBeforeCommit)
+            .then(|| self.speculative_reply(&command));
+        let until = Instant::now() + ADMISSION_WAIT_MAX;
+        let receiver = loop {
+            // Register before checking, so that no change is missed.
+            let changed = self.admission_changed.notified();
+            match self.try_admit(command, &span) {
+                Admission::Immediate(reply) => return reply,
+                Admission::Admitted(receiver) => break receiver,
+                Admission::LeaderChanging(_, otherwise) if Instant::now() >= until => return otherwise,
+                Admission::LeaderChanging(retry, _) => {
+                    // A pause for a leadership transfer expires without a notification.
+                    let _ = tokio::time::timeout_at(until.min(Instant::now() + PAUSE_MAX), changed).await;
+                    command = retry;
+                }
+            }
+        };
+        #[cfg(feature = "sim")]
+        if let Some(speculative_reply) = speculative_reply {
+            return speculative_reply;
+        }
+        // The channel closes without a reply only if the task died, so the outcome is unknown.
+        receiver.await.unwrap_or(Reply::Unknown)
+    }
+
+    /// One admission attempt.
+    fn try_admit(&self, command: Command, span: &Span) -> Admission {
+        let (reply, receiver) = oneshot::channel();
+        let waiter = Waiter {
+            reply,
+            span: span.clone(),
+        };
+        let should_poll = {
+            let state = self.log.state().read();
+            let mut leader = self.leader.lock();
+            let Some(leader) = leader.as_mut() else {
+                return self.admit_without_epoch(command);
+            };
+            leader.set_admission_level(self.admission_level());
+            let mono = self.mono();
+            let retry = leader.is_paused(mono).then(|| command.clone());
+            match (leader.submit(mono, &state.shard, command, waiter), retry) {
+                (Some((_, busy @ Reply::Busy { .. })), Some(retry)) => return Admission::LeaderChanging(retry, busy),
+                (Some((_, reply)), _) => return Admission::Immediate(reply),
+                (None, _) => leader.wants_poll(),
+            }
+        };
+        // Under load, avoid waking the task for every bid when it cannot propose anyway.
+        if should_poll {
+            self.work.notify_one();
+        }
+        Admission::Admitted(receiver)
+    }
+
+    /// For the injected bug `AckBeforeCommit`: the verdict that a command would get if it were applied now.
+    #[cfg(feature = "sim")]
+    fn speculative_reply(&self, command: &Command) -> Reply {
+        let mut shard = self.log.state().read().shard.clone();
+        let (leader, n, at) = (shard.epoch(), shard.next_entry_seq(), shard.time());
+        let (arrived, command) = (at, command.clone());
+        let entry = auction::ShardEntry {
+            epoch: leader,
+            seq: n,
+            at,
+            commands: vec![auction::TimedCommand { arrived, command }],
+            ..auction::ShardEntry::default()
+        };
+        match shard.apply(&entry) {
+            auction::ApplyResult::Applied(done) => {
+                done.verdicts.into_iter().next().map_or(Reply::Unknown, Reply::Verdict)
+            }
+            auction::ApplyResult::Void => Reply::Unknown,
+        }
+    }
+
+    /// The admission decision outside a leader epoch.
+    fn admit_without_epoch(&self, command: Command) -> Admission {
+        let now = *self.log.leadership().borrow();
+        match now.leader {
+            // This replica is about to start its epoch, so a redirect would only bounce the sender.
+            _ if now.leading || now.elected => Admission::LeaderChanging(command, Reply::NotExecuted),
+            Some(_) => Admission::Immediate(not_leader(now)),
+            None => Admission::LeaderChanging(command, not_leader(now)),
+        }
+    }
+}
+
+fn not_leader(now: Leadership) -> Reply {
+    Reply::NotLeader {
+        hint: now.leader.map(|node| node.0),
+        term: now.term,
+    }
+}

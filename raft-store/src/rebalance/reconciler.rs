@@ -1,0 +1,220 @@
+//! The placement reconciler (mover), which runs on the leader of shard 0: observes, decides, stores the map, then acts.
+//!
+//! ```text
+//!   poll every node --> placement::reconciler::decide --> store the map (compare-and-set, this term) --> run steps
+//!        ^------------------------------- sleep, briefly while moves are in progress -----------------------'
+//! ```
+//!
+//! Its only state is `Timers`, which a new leader restarts from zero: a grace period that is too long is safer than replacing
+//! a node that only the previous leader could not reach.
+//!
+//! A partitioned or frozen leader of shard 0 may return still believing that it leads. It would compare its stale map
+//! with fresh node reports, and remove every replica added since. So it acts only after a quorum confirms, *after* the
+//! poll, that it leads and that its map is current. Writing the map proves that; without a write it uses `ReadIndex`.
+//!
+//! `placement::reconciler` makes the decisions, and `membership` executes the steps.
+
+use crate::{
+    group::Group,
+    metrics,
+    rebalance::rpc::{MoveClient, NodeReport},
+    state::replicated_log::ReplicatedLog,
+    types::{ApplyResponse, LogId, MetaCommand, Payload},
+};
+use futures_util::future::join_all;
+use placement::{
+    ClusterMap, NodeId, ObservedCluster, ShardId, reconcile_once,
+    reconciler::{MoveLimits, QuietWaits},
+};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+use tokio::sync::watch;
+
+/// The mover's poll intervals.
+#[derive(Clone, Copy, Debug)]
+pub struct PollIntervals {
+    /// While moves are pending or in progress.
+    pub busy: Duration,
+    /// At all other times.
+    pub idle: Duration,
+}
+
+impl Default for PollIntervals {
+    fn default() -> PollIntervals {
+        PollIntervals {
+            busy: Duration::from_millis(50),
+            idle: Duration::from_secs(1),
+        }
+    }
+}
+
+/// What blocked each shard move at the last poll.
+pub(crate) type MoveBlockers = BTreeMap<ShardId, String>;
+
+/// Timeout for confirming the leadership of shard 0 with a quorum.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the mover measures across polls while it leads.
+#[derive(Default)]
+struct Timers {
+    /// When each node last responded.
+    last_response: BTreeMap<NodeId, Instant>,
+    quiet_waits: QuietWaits,
+    last_poll: Option<Instant>,
+}
+
+/// Runs until it is aborted.
+pub(crate) async fn run(
+    meta: Arc<Group>,
+    client: MoveClient,
+    limits: MoveLimits,
+    intervals: PollIntervals,
+    blockers: watch::Sender<MoveBlockers>,
+) {
+    let mut leadership = meta.leadership();
+    let mut maps = meta.replica.map.subscribe();
+    let mut timers = Timers::default();
+    loop {
+        let known = *leadership.borrow_and_update();
+        let map = maps.borrow_and_update().clone();
+        let (Some(map), true) = (map, known.leading) else {
+            timers = Timers::default();
+            metrics::moves_in_progress(0, 0);
+            let _ = blockers.send_if_modified(|blockers| !std::mem::take(blockers).is_empty());
+            let changed = tokio::select! {
+                changed = leadership.changed() => changed,
+                changed = maps.changed() => changed,
+            };
+            match changed {
+                Ok(()) => continue,
+                Err(_) => return,
+            }
+        };
+        let acted = reconcile(&meta, &client, &limits, known.term, &map, &mut timers, &blockers).await;
+        let busy = acted || !map.rebalance.moves.is_empty() || !map.rebalance.target.is_empty();
+        tokio::select! {
+            () = tokio::time::sleep(if busy { intervals.busy } else { intervals.idle }) => {}
+            _ = maps.changed() => {}
+            changed = leadership.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+/// One reconciliation pass. Returns whether it attempted any change.
+async fn reconcile(
+    meta: &Group,
+    client: &MoveClient,
+    limits: &MoveLimits,
+    term: u64,
+    map: &ClusterMap,
+    timers: &mut Timers,
+    blockers: &watch::Sender<MoveBlockers>,
+) -> bool {
+    let reports = client.poll_all(map.nodes.keys().copied()).await;
+    let (mut facts, members) = facts(reports, &mut timers.last_response);
+    facts.quiet_waits.clone_from(&timers.quiet_waits);
+    let decision = reconcile_once(map, &facts, limits);
+    let last_poll = timers.last_poll.replace(Instant::now());
+    let elapsed_ms = last_poll.map_or(0, |at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
+    timers.quiet_waits.record(map, &facts, &decision, limits, elapsed_ms);
+    metrics::moves_in_progress(map.rebalance.moves.len(), map.rebalance.target.len());
+    blockers.send_if_modified(|present| {
+        let changed = *present != decision.waits;
+        present.clone_from(&decision.waits);
+        changed
+    });
+    let mut acted = false;
+    if let Some(next) = decision.map {
+        let command = MetaCommand::UpdateMap {
+            expected: map.rebalance.version,
+            map: Box::new(next),
+        };
+        match meta.write_with_timeout(term, Payload::Meta(command)).await {
+            Ok(ApplyResponse::Meta { stored: true, .. }) => {}
+            // The map or the leader changed, so the decision is stale.
+            Ok(_) | Err(_) => return true,
+        }
+        decision
+            .changes
+            .iter()
+            .for_each(|line| tracing::info!(target: "rushroom::moves", "{line}"));
+        acted = true;
+    } else if !decision.ops.is_empty() && !confirm_map_is_current(meta, map).await {
+        tracing::info!(
+            version = map.rebalance.version,
+            "what was to be done was decided by a map that may be out of date: nothing is done"
+        );
+        return false;
+    }
+    acted |= !decision.ops.is_empty();
+    let work = decision.ops.into_iter().map(|(shard, node, work)| {
+        let expected_membership = members.get(&shard).copied().flatten();
+        async move {
+            let started = Instant::now();
+            let done = client.execute(node, shard, work, expected_membership).await;
+            metrics::move_step(work.as_str(), done.is_ok(), started.elapsed());
+            if let Err(why) = done {
+                tracing::debug!(
+                    shard = shard.0,
+                    node = node.0,
+                    work = work.as_str(),
+                    why,
+                    "not done yet"
+                );
+            }
+        }
+    });
+    join_all(work).await;
+    acted
+}
+
+/// Confirms with `ReadIndex` that this node leads shard 0 and that `map` is current.
+async fn confirm_map_is_current(meta: &Group, map: &ClusterMap) -> bool {
+    meta.renew_lease().await;
+    if meta.read_index(CONFIRM_TIMEOUT).await.is_err() {
+        return false;
+    }
+    let now = meta.replica.map.borrow();
+    now.as_ref()
+        .is_some_and(|now| now.rebalance.version == map.rebalance.version)
+}
+
+fn facts(
+    reports: BTreeMap<NodeId, Option<NodeReport>>,
+    last_response: &mut BTreeMap<NodeId, Instant>,
+) -> (ObservedCluster, BTreeMap<ShardId, Option<LogId>>) {
+    let now = Instant::now();
+    let mut facts = ObservedCluster {
+        now_ms: wall_ms(),
+        ..ObservedCluster::default()
+    };
+    let mut members = BTreeMap::new();
+    last_response.retain(|node, _| reports.contains_key(node));
+    for (node, report) in reports {
+        let last = last_response.entry(node).or_insert(now);
+        if let Some(report) = report {
+            *last = now;
+            facts.applied_versions.insert(node, report.map_version);
+            facts.open_replicas.insert(node, report.replicas);
+            for (shard, led) in report.led {
+                // Two nodes may briefly both claim to lead. The group rejects steps sent to the stale one.
+                members.insert(shard, led.membership_log_id);
+                facts.groups.insert(shard, led.facts);
+            }
+        }
+        let silent = now.saturating_duration_since(*last).as_millis();
+        facts
+            .unreachable_ms
+            .insert(node, u64::try_from(silent).unwrap_or(u64::MAX));
+    }
+    (facts, members)
+}
+
+/// Local Unix time, for audit entries, scheduled starts and the expiry of overrides.
+pub(crate) fn wall_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

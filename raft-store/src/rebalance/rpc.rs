@@ -1,0 +1,371 @@
+//! Client and server of the `Moves` gRPC service: node status, membership steps and cluster map writes.
+//!
+//! ```text
+//!   mover (leader of shard 0) --Look--> every node:         its open replicas, and the groups that it leads
+//!                             --Do----> a group's leader:   one membership change or leadership transfer
+//!   an operator's node        --Store-> leader of shard 0:  a new map, by compare-and-set
+//! ```
+//!
+//! `MoveHandler` handles all three locally, so callers treat this node like any other.
+//!
+//! The listener authenticates peers. Every change needs a quorum.
+
+mod admission;
+
+pub(crate) use admission::AdmissionHandler;
+pub use admission::request_rejoin;
+
+use crate::{
+    codec::{DecodeError, ProtoCodec},
+    group::membership::LedGroup,
+    transport::peers::{CallError, PeerConnections, TrafficClass},
+    types::{LeaderId, LogId},
+};
+use futures_util::future::{BoxFuture, join_all};
+use openraft::vote::RaftLeaderId;
+use placement::{ClusterMap, GroupOp, NodeId, ObservedGroup, ReplicaId, ShardId};
+use proto::cluster::v1::{self as pb, do_request::Work as PbWork, moves_client::MovesClient, moves_server::Moves};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tonic::{Request, Response, Status};
+
+/// Maximum message size, which bounds the encoded map.
+const MAP_MAX: usize = 16 * 1024 * 1024;
+/// A node that does not respond to `Look` within this time counts as unreachable.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout of `Do` and `Store`, which wait for a quorum.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// A node's status report.
+#[derive(Default)]
+pub(crate) struct NodeReport {
+    pub(crate) map_version: u64,
+    pub(crate) replicas: BTreeMap<ShardId, ReplicaId>,
+    pub(crate) led: BTreeMap<ShardId, LedGroup>,
+    /// The highest cluster version that the node's build supports.
+    pub(crate) max_cluster_version: u32,
+    pub(crate) build: String,
+    /// Term and index of the newest log entry of each open replica.
+    pub(crate) tails: BTreeMap<ShardId, (u64, u64)>,
+    /// Closed replicas and their last term and index. They serve no RPCs, but may have the newest entries.
+    pub(crate) closed: BTreeMap<ShardId, (ReplicaId, (u64, u64))>,
+}
+
+/// Why a map wasn't stored.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum StoreMapError {
+    /// The node does not lead shard 0. Carries a leader hint.
+    NotLeader(Option<NodeId>),
+    /// The compare-and-set lost to another change.
+    Stale,
+    /// The map may or may not have been stored.
+    Unknown(String),
+}
+
+/// The local handler of `Moves` requests.
+pub(crate) trait MoveHandler: Send + Sync + 'static {
+    fn report(&self) -> NodeReport;
+    fn execute(
+        &self,
+        shard: ShardId,
+        work: GroupOp,
+        expected_membership: Option<LogId>,
+    ) -> BoxFuture<'static, Result<(), String>>;
+    fn store_map(&self, expected: u64, map: ClusterMap) -> BoxFuture<'static, Result<(), StoreMapError>>;
+}
+
+/// A `Moves` client for any node. Requests to this node are direct calls.
+#[derive(Clone)]
+pub(crate) struct MoveClient {
+    pub(crate) me: NodeId,
+    pub(crate) handler: Arc<dyn MoveHandler>,
+    pub(crate) peers: Arc<PeerConnections>,
+}
+
+impl MoveClient {
+    fn client(&self, node: NodeId) -> Result<MovesClient<tonic::transport::Channel>, CallError> {
+        let channel = self.peers.channel(node, TrafficClass::Control)?;
+        Ok(MovesClient::new(channel)
+            .max_decoding_message_size(MAP_MAX)
+            .max_encoding_message_size(MAP_MAX))
+    }
+
+    pub(crate) async fn poll(&self, node: NodeId) -> Option<NodeReport> {
+        if node == self.me {
+            return Some(self.handler.report());
+        }
+        let mut client = self.client(node).ok()?;
+        let response = client.look(Request::new(pb::LookRequest {
+            target: node.0,
+            caller: self.me.0,
+            caller_grpc: self.peers.address_of(self.me).unwrap_or_default(),
+        }));
+        let response = tokio::time::timeout(STATUS_TIMEOUT, response).await.ok()?.ok()?;
+        report_from(node, response.into_inner()).ok()
+    }
+
+    /// Polls the nodes concurrently. An unreachable node maps to `None`.
+    pub(crate) async fn poll_all(&self, nodes: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, Option<NodeReport>> {
+        join_all(nodes.map(|node| async move { (node, self.poll(node).await) }))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    pub(crate) async fn execute(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        work: GroupOp,
+        expected_membership: Option<LogId>,
+    ) -> Result<(), String> {
+        if node == self.me {
+            return self.handler.execute(shard, work, expected_membership).await;
+        }
+        let mut client = self.client(node).map_err(|error| error.to_string())?;
+        let response = client.r#do(Request::new(work_to(shard, work, expected_membership)));
+        let response = tokio::time::timeout(COMMIT_TIMEOUT, response).await;
+        let response = response
+            .map_err(|_| "no answer in time")?
+            .map_err(|status| status.message().to_owned())?;
+        match response.into_inner().refused {
+            refused if refused.is_empty() => Ok(()),
+            refused => Err(refused),
+        }
+    }
+
+    pub(crate) async fn store_map(&self, node: NodeId, expected: u64, map: ClusterMap) -> Result<(), StoreMapError> {
+        if node == self.me {
+            return self.handler.store_map(expected, map).await;
+        }
+        let mut client = self.client(node).map_err(|_| StoreMapError::NotLeader(None))?;
+        let map = Some(map.to_proto());
+        let response = client.store(Request::new(pb::StoreRequest { expected, map }));
+        let response = tokio::time::timeout(COMMIT_TIMEOUT, response).await;
+        let response = response.map_err(|_| StoreMapError::Unknown("no answer in time".into()))?;
+        let response = response
+            .map_err(|status| StoreMapError::Unknown(status.message().to_owned()))?
+            .into_inner();
+        match response {
+            pb::StoreReply { stored: true, .. } => Ok(()),
+            pb::StoreReply { refused, .. } if !refused.is_empty() => Err(StoreMapError::Unknown(refused)),
+            pb::StoreReply {
+                leader: Some(leader), ..
+            } if leader > 0 => Err(StoreMapError::NotLeader(Some(NodeId(leader)))),
+            pb::StoreReply { leader: Some(_), .. } => Err(StoreMapError::NotLeader(None)),
+            pb::StoreReply { leader: None, .. } => Err(StoreMapError::Stale),
+        }
+    }
+}
+
+/// The `Moves` gRPC service, mounted by `node`.
+#[derive(Clone)]
+pub struct MovesService {
+    pub(crate) handler: Arc<dyn MoveHandler>,
+    pub(crate) admission: Arc<dyn AdmissionHandler>,
+}
+
+#[tonic::async_trait]
+impl Moves for MovesService {
+    async fn look(&self, request: Request<pb::LookRequest>) -> Result<Response<pb::LookReply>, Status> {
+        self.admission.check_member(request.into_inner())?;
+        Ok(Response::new(report_to(&self.handler.report())))
+    }
+
+    async fn identify(&self, request: Request<pb::IdentifyRequest>) -> Result<Response<pb::IdentifyReply>, Status> {
+        admission::serve_identify(&*self.admission, request.get_ref()).map(Response::new)
+    }
+
+    async fn rejoin(&self, request: Request<pb::RejoinRequest>) -> Result<Response<pb::RejoinReply>, Status> {
+        admission::serve_rejoin(&*self.admission, request)
+            .await
+            .map(Response::new)
+    }
+
+    async fn r#do(&self, request: Request<pb::DoRequest>) -> Result<Response<pb::DoReply>, Status> {
+        let bad = |bad: DecodeError| Status::invalid_argument(bad.to_string());
+        let (shard, work, expected_membership) = work_from(request.into_inner()).map_err(bad)?;
+        let done = self.handler.execute(shard, work, expected_membership).await;
+        Ok(Response::new(pb::DoReply {
+            refused: done.err().unwrap_or_default(),
+        }))
+    }
+
+    async fn store(&self, request: Request<pb::StoreRequest>) -> Result<Response<pb::StoreReply>, Status> {
+        let request = request.into_inner();
+        let map = request.map.ok_or_else(|| Status::invalid_argument("no map"))?;
+        let map = ClusterMap::from_proto(map).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let reply = match self.handler.store_map(request.expected, map).await {
+            Ok(()) => pb::StoreReply {
+                stored: true,
+                ..pb::StoreReply::default()
+            },
+            Err(StoreMapError::NotLeader(hint)) => pb::StoreReply {
+                leader: Some(hint.map_or(0, |node| node.0)),
+                ..pb::StoreReply::default()
+            },
+            Err(StoreMapError::Stale) => pb::StoreReply::default(),
+            Err(StoreMapError::Unknown(refused)) => pb::StoreReply {
+                refused,
+                ..pb::StoreReply::default()
+            },
+        };
+        Ok(Response::new(reply))
+    }
+}
+
+fn members_to(id: Option<LogId>) -> Option<pb::Membership> {
+    id.map(|id| pb::Membership {
+        term: id.leader_id.term,
+        leader: id.leader_id.node_id,
+        index: id.index,
+    })
+}
+
+fn members_from(proto: Option<pb::Membership>) -> Option<LogId> {
+    proto.map(|proto| LogId {
+        leader_id: LeaderId::new(proto.term, proto.leader),
+        index: proto.index,
+    })
+}
+
+fn report_to(report: &NodeReport) -> pb::LookReply {
+    let led = report.led.iter().map(|(shard, led)| pb::Led {
+        shard: shard.0,
+        voters: led
+            .facts
+            .voters
+            .iter()
+            .map(|set| pb::Voting {
+                replicas: set.iter().map(|replica| replica.0).collect(),
+            })
+            .collect(),
+        learners: led.facts.learners.iter().map(|replica| replica.0).collect(),
+        lag: led
+            .facts
+            .lag
+            .iter()
+            .map(|(replica, entries)| pb::Lag {
+                replica: replica.0,
+                entries: *entries,
+            })
+            .collect(),
+        closes_in_ms: led.facts.closes_in_ms,
+        membership: members_to(led.membership_log_id),
+        pending: led.facts.pending,
+    });
+    let open = report.replicas.iter().map(|(shard, replica)| pb::Seat {
+        shard: shard.0,
+        replica: replica.0,
+        term: report.tails.get(shard).map_or(0, |tail| tail.0),
+        last: report.tails.get(shard).map_or(0, |tail| tail.1),
+    });
+    let closed = report.closed.iter().map(|(shard, (replica, (term, last)))| pb::Seat {
+        shard: shard.0,
+        replica: replica.0,
+        term: *term,
+        last: *last,
+    });
+    pb::LookReply {
+        version: report.map_version,
+        seats: open.collect(),
+        closed: closed.collect(),
+        led: led.collect(),
+        newest: report.max_cluster_version,
+        build: report.build.clone(),
+    }
+}
+
+fn report_from(node: NodeId, proto: pb::LookReply) -> Result<NodeReport, DecodeError> {
+    let led = proto.led.into_iter().map(|led| {
+        let voters = led
+            .voters
+            .iter()
+            .map(|set| set.replicas.iter().copied().map(ReplicaId).collect());
+        let facts = ObservedGroup {
+            leader: node,
+            voters: voters.collect(),
+            learners: led.learners.iter().copied().map(ReplicaId).collect(),
+            pending: led.pending,
+            lag: led
+                .lag
+                .iter()
+                .map(|lag| (ReplicaId(lag.replica), lag.entries))
+                .collect(),
+            closes_in_ms: led.closes_in_ms,
+        };
+        let members = members_from(led.membership);
+        (
+            ShardId(led.shard),
+            LedGroup {
+                facts,
+                membership_log_id: members,
+            },
+        )
+    });
+    Ok(NodeReport {
+        map_version: proto.version,
+        replicas: proto
+            .seats
+            .iter()
+            .map(|entry| (ShardId(entry.shard), ReplicaId(entry.replica)))
+            .collect(),
+        tails: proto
+            .seats
+            .iter()
+            .map(|entry| (ShardId(entry.shard), (entry.term, entry.last)))
+            .collect(),
+        closed: proto
+            .closed
+            .iter()
+            .map(|entry| {
+                (
+                    ShardId(entry.shard),
+                    (ReplicaId(entry.replica), (entry.term, entry.last)),
+                )
+            })
+            .collect(),
+        led: led.collect(),
+        max_cluster_version: proto.newest.max(1),
+        build: proto.build,
+    })
+}
+
+fn work_to(shard: ShardId, work: GroupOp, expected_membership: Option<LogId>) -> pb::DoRequest {
+    let work = match work {
+        GroupOp::AddLearner(replica, node) => PbWork::AddLearner(pb::AddLearner {
+            replica: replica.0,
+            node: node.0,
+        }),
+        GroupOp::Promote(replica) => PbWork::Promote(replica.0),
+        GroupOp::Remove {
+            replica,
+            keep_as_learner: keep,
+        } => PbWork::Remove(pb::Remove {
+            replica: replica.0,
+            keep,
+        }),
+        GroupOp::TransferLeadership(node) => PbWork::HandOver(pb::HandOver {
+            node: node.map(|node| node.0),
+        }),
+        GroupOp::LeaveJoint => PbWork::Settle(pb::Settle {}),
+    };
+    pb::DoRequest {
+        shard: shard.0,
+        membership: members_to(expected_membership),
+        work: Some(work),
+    }
+}
+
+fn work_from(proto: pb::DoRequest) -> Result<(ShardId, GroupOp, Option<LogId>), DecodeError> {
+    let work = match proto.work.ok_or(DecodeError::Missing("do.work"))? {
+        PbWork::AddLearner(add) => GroupOp::AddLearner(ReplicaId(add.replica), NodeId(add.node)),
+        PbWork::Promote(replica) => GroupOp::Promote(ReplicaId(replica)),
+        PbWork::Remove(remove) => GroupOp::Remove {
+            replica: ReplicaId(remove.replica),
+            keep_as_learner: remove.keep,
+        },
+        PbWork::HandOver(to) => GroupOp::TransferLeadership(to.node.map(NodeId)),
+        PbWork::Settle(_) => GroupOp::LeaveJoint,
+    };
+    Ok((ShardId(proto.shard), work, members_from(proto.membership)))
+}

@@ -1,0 +1,4 @@
+//! Shard backups, restore, and unsafe recovery after permanent quorum loss.
+
+pub mod backup;
+pub(crate) mod force_new_group;

@@ -1,0 +1,452 @@
+//! The Raft gRPC server: routes peers' requests to the local replicas. `peers` is the client side.
+//!
+//! ```text
+//!   Control stream --> one task per request, with bounded concurrency ------.
+//!   Append stream  --> per group and session, in order, to stream_append ---+--> responses, batched into messages
+//!   Snapshot       --> received in chunks, verified, then installed (`arrive`)
+//!   Pulse stream   --> node heartbeats, in order, to `pulse`
+//! ```
+//!
+//! Any request wakes a quiesced replica. A vote request is rejected for it if its leader's node is alive (see `pulse`).
+//!
+//! A request names its target replica. A node with a different replica of that group, for example after a disk
+//! replacement, rejects it. A vote cast under another replica's id could count twice.
+//!
+//! If the listener supplies the peer's identity (`dial::PeerIdentity`), a replica's messages are accepted only from the node
+//! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
+//! who may connect.
+
+mod fence;
+mod snapshot_receiver;
+
+use crate::{
+    codec::raft_proto,
+    group::{Group, quiescence::LogComparison},
+    liveness::NodeLiveness,
+    state::machine::StateMachine,
+    transport::connector::PeerIdentity,
+    types::TypeConfig,
+};
+use futures_util::{StreamExt, stream::BoxStream};
+use openraft::{
+    Raft as OpenRaft,
+    raft::{StreamAppendError, StreamAppendResult},
+};
+use parking_lot::{Mutex, RwLock};
+use placement::{NodeId, ShardId};
+use proto::raft::v1::{self as pb, raft_server::Raft, request, response};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+};
+use tokio::sync::{Semaphore, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+
+/// Maximum message size. An append is limited to `append_bytes_max`, or to a single larger entry.
+pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
+/// Maximum concurrent control requests per stream.
+const CONTROL_MAX: usize = 256;
+/// Capacity of each stream's response queue.
+const RESPONSES_MAX: usize = 1024;
+/// Capacity of each append session's request queue.
+const SESSION_MAX: usize = 64;
+/// Maximum responses per message.
+const FRAME_RESPONSES: usize = 64;
+
+/// A group's openraft handle.
+pub(crate) type RaftHandle = OpenRaft<TypeConfig, StateMachine>;
+
+/// The server's registry of local replicas.
+#[derive(Clone, Default)]
+pub(crate) struct GroupRegistry {
+    open: Arc<RwLock<HashMap<u32, Arc<Group>>>>,
+    closed: CancellationToken,
+    snapshot_transfers: Arc<snapshot_receiver::InboundTransfers>,
+    fence: Arc<fence::Fence>,
+}
+
+impl GroupRegistry {
+    /// Ends all peer streams and rejects new ones.
+    pub(crate) fn close(&self) {
+        self.closed.cancel();
+        self.open.write().clear();
+    }
+
+    pub(crate) fn insert(&self, group: Arc<Group>) {
+        self.open.write().insert(group.shard.0, group);
+    }
+
+    /// Unregisters a replica, so that it receives no more requests.
+    pub(crate) fn remove(&self, group: u32) {
+        self.open.write().remove(&group);
+    }
+
+    /// The local replica of a group, whatever its id.
+    pub(crate) fn get(&self, group: u32) -> Option<Arc<Group>> {
+        self.open.read().get(&group).cloned()
+    }
+
+    /// Checks that the peer hosts the replica named in `vote`. A replica that neither the membership nor the map knows
+    /// is accepted: both may be stale, and the peer is at least a member of this cluster.
+    fn authorize(&self, peer: Option<PeerIdentity>, group: &Group, vote: Option<&pb::Vote>) -> Result<(), String> {
+        let (Some(PeerIdentity(node)), Some(vote)) = (peer, vote) else {
+            return Ok(());
+        };
+        let replica = vote.leader.as_ref().map_or(0, |leader| leader.replica);
+        let owner = group.node_of(replica).or_else(|| self.owner_in_map(group, replica));
+        match owner {
+            Some(owner) if owner != node => {
+                tracing::warn!(
+                    shard = group.shard.0,
+                    replica,
+                    node = node.0,
+                    of = owner.0,
+                    "a node spoke as another"
+                );
+                Err(format!(
+                    "[not_yours] replica {replica} of shard {} is node {}'s, and node {} speaks",
+                    group.shard.0, owner.0, node.0
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn owner_in_map(&self, group: &Group, replica: u64) -> Option<NodeId> {
+        let map = self.get(ShardId::META.0)?.replica.map.borrow().clone()?;
+        let replicas = map.replicas_of(group.shard).iter();
+        replicas.clone().find(|(_, id)| id.0 == replica).map(|(node, _)| *node)
+    }
+
+    /// The local replica of `group`, provided that its id is `replica`.
+    pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, String> {
+        self.check_fence()?;
+        match self.get(group) {
+            Some(here) if here.id == replica => Ok(here),
+            Some(here) => Err(format!("group {group}: replica {} is here, not {replica}", here.id)),
+            None => Err(format!("group {group} is not here")),
+        }
+    }
+}
+
+/// The Raft gRPC service, mounted by `node`.
+#[derive(Clone)]
+pub struct RaftService {
+    pub(crate) groups: GroupRegistry,
+    pub(crate) liveness: Arc<NodeLiveness>,
+}
+
+type ResponseSender = mpsc::Sender<pb::Response>;
+
+#[tonic::async_trait]
+impl Raft for RaftService {
+    type ControlStream = BoxStream<'static, Result<pb::Responses, Status>>;
+    type AppendStream = BoxStream<'static, Result<pb::Responses, Status>>;
+
+    async fn control(
+        &self,
+        requests: Request<Streaming<pb::Requests>>,
+    ) -> Result<Response<Self::ControlStream>, Status> {
+        let (responses, out) = response_channel();
+        let peer = peer_identity(&requests);
+        let work = control(self.clone(), peer, requests.into_inner(), responses);
+        tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
+        Ok(Response::new(out))
+    }
+
+    async fn append(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<Self::AppendStream>, Status> {
+        let (responses, out) = response_channel();
+        let peer = peer_identity(&requests);
+        let work = append(self.groups.clone(), peer, requests.into_inner(), responses);
+        tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
+        Ok(Response::new(out))
+    }
+
+    async fn snapshot(
+        &self,
+        chunks: Request<Streaming<pb::SnapshotChunk>>,
+    ) -> Result<Response<pb::SnapshotReply>, Status> {
+        let peer = peer_identity(&chunks);
+        let work = snapshot_receiver::install(&self.groups, peer, chunks.into_inner());
+        // Chunks received so far stay on disk, so the transfer resumes after a restart.
+        let done = self.groups.closed.run_until_cancelled(work).await;
+        let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))?;
+        Ok(Response::new(vote))
+    }
+
+    async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotHere>, Status> {
+        let peer = peer_identity(&head);
+        let here = snapshot_receiver::received(&self.groups, peer, &head.into_inner()).await?;
+        Ok(Response::new(here))
+    }
+
+    async fn pulse(&self, request: Request<Streaming<pb::NodePulse>>) -> Result<Response<pb::PulseEnd>, Status> {
+        let peer = peer_identity(&request);
+        let mut heartbeats = request.into_inner();
+        let work = async {
+            let mut stream_guard: Option<HeartbeatStreamGuard> = None;
+            while let Some(pulse) = heartbeats.message().await? {
+                let node = NodeId(pulse.node);
+                if peer.is_some_and(|PeerIdentity(node)| node.0 != pulse.node) {
+                    return Err(Status::permission_denied("[not_yours] the pulse of another node"));
+                }
+                self.groups.check_fence().map_err(Status::failed_precondition)?;
+                self.liveness.handle_heartbeat(pulse);
+                if stream_guard.as_ref().is_none_or(|stream_guard| stream_guard.1 != node) {
+                    self.liveness.stream_opened(node);
+                    stream_guard = Some(HeartbeatStreamGuard(&self.liveness, node));
+                }
+            }
+            Ok(Response::new(pb::PulseEnd {}))
+        };
+        let done = self.groups.closed.run_until_cancelled(work).await;
+        done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))
+    }
+}
+
+/// Guard for an open heartbeat stream. Dropping it notifies the failure detector.
+struct HeartbeatStreamGuard<'a>(&'a NodeLiveness, NodeId);
+
+impl Drop for HeartbeatStreamGuard<'_> {
+    fn drop(&mut self) {
+        self.0.stream_closed(self.1);
+    }
+}
+
+fn peer_identity<T>(request: &Request<T>) -> Option<PeerIdentity> {
+    request.extensions().get::<PeerIdentity>().copied()
+}
+
+fn response_channel() -> (ResponseSender, BoxStream<'static, Result<pb::Responses, Status>>) {
+    let (tx, rx) = mpsc::channel(RESPONSES_MAX);
+    let out = ReceiverStream::new(rx).ready_chunks(FRAME_RESPONSES);
+    (tx, out.map(|responses| Ok(pb::Responses { responses })).boxed())
+}
+
+async fn control(
+    service: RaftService,
+    peer: Option<PeerIdentity>,
+    mut requests: Streaming<pb::Requests>,
+    responses: ResponseSender,
+) {
+    let permits = Arc::new(Semaphore::new(CONTROL_MAX));
+    while let Ok(Some(message)) = requests.message().await {
+        for request in message.requests {
+            let Ok(permit) = permits.clone().acquire_owned().await else {
+                return;
+            };
+            let (service, responses) = (service.clone(), responses.clone());
+            tokio::spawn(async move {
+                let call = request.call;
+                let body = serve(&service, peer, request)
+                    .await
+                    .unwrap_or_else(response::Body::Refused);
+                // The send fails only if the peer has disconnected.
+                let _ = responses.send(pb::Response { call, body: Some(body) }).await;
+                drop(permit);
+            });
+        }
+    }
+}
+
+async fn serve(
+    service: &RaftService,
+    peer: Option<PeerIdentity>,
+    request: pb::Request,
+) -> Result<response::Body, String> {
+    let group = service.groups.find(request.group, request.to)?;
+    service.groups.authorize(peer, &group, vote_of(request.body.as_ref()))?;
+    let raft = &group.raft;
+    wake_or_reject(service, &group, request.body.as_ref())?;
+    Ok(match request.body.ok_or("a request without content")? {
+        request::Body::Vote(vote) => {
+            let vote = raft_proto::vote_request_from(vote).map_err(|error| error.to_string())?;
+            let last = vote.last_log_id;
+            let response = raft.vote(vote).await.map_err(|error| error.to_string())?;
+            if response.vote_granted {
+                group.quiescence.reset_election_timer();
+            } else if last < response.last_log_id {
+                // The candidate's log is shorter, so this replica should campaign.
+                group.quiescence.set_log_comparison(LogComparison::Longer);
+                service.liveness.tick_now();
+            }
+            response::Body::Vote(raft_proto::vote_response_to(&response))
+        }
+        request::Body::PreVote(vote) => {
+            let vote = raft_proto::vote_request_from(vote).map_err(|bad| bad.to_string())?;
+            let response = raft.pre_vote(vote).await.map_err(|error| error.to_string())?;
+            response::Body::PreVote(raft_proto::vote_response_to(&response))
+        }
+        request::Body::Append(append) => {
+            let append = raft_proto::append_from(append).map_err(|error| error.to_string())?;
+            let prev = append.prev_log_id;
+            let last = append.entries.last().map(|entry| entry.log_id).or(prev);
+            let response = raft.append_entries(append).await.map_err(|error| error.to_string())?;
+            if prev.is_none() && response.is_conflict() {
+                return Err("a conflict before the first entry".into());
+            }
+            let result = response.into_stream_result(prev, last);
+            note_leader_contact(&group, &result);
+            response::Body::Append(raft_proto::appended_to(&result))
+        }
+        request::Body::Transfer(transfer) => {
+            let transfer = raft_proto::transfer_from(transfer).map_err(|error| error.to_string())?;
+            let response = raft
+                .handle_transfer_leader(transfer)
+                .await
+                .map_err(|error| error.to_string())?;
+            response::Body::Transfer(raft_proto::transferred_to(&response))
+        }
+    })
+}
+
+/// The vote in a request, which identifies the sending replica.
+fn vote_of(body: Option<&request::Body>) -> Option<&pb::Vote> {
+    match body? {
+        request::Body::Vote(vote) | request::Body::PreVote(vote) => vote.vote.as_ref(),
+        request::Body::Append(append) => append.vote.as_ref(),
+        request::Body::Transfer(transfer) => transfer.from_leader.as_ref(),
+    }
+}
+
+/// Wakes the group, or rejects the request before it reaches openraft.
+fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>) -> Result<(), String> {
+    match body {
+        Some(request::Body::Vote(vote) | request::Body::PreVote(vote)) if !vote.leadership_transfer => {
+            if service.liveness.rejects_vote(group) {
+                return Err("the leader lives".into());
+            }
+        }
+        // A replica that is shutting down must not accept a leadership transfer.
+        Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.liveness.is_leaving() => {
+            return Err("this node is about to stop".into());
+        }
+        Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.liveness.is_healthy() => {
+            return Err("this node had better not lead now".into());
+        }
+        // A message from the leader, or a campaign that it requested.
+        _ => {
+            group.quiescence.wake_with_live_leader();
+        }
+    }
+    Ok(())
+}
+
+/// Resets the election timer, unless the append came from a stale leader.
+fn note_leader_contact(group: &Group, result: &StreamAppendResult<TypeConfig>) {
+    if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+        group.quiescence.reset_election_timer();
+    }
+}
+
+/// One group's session of pipelined appends.
+struct AppendSession {
+    number: u64,
+    requests: mpsc::Sender<(u64, pb::AppendRequest)>,
+    group: Arc<Group>,
+    /// The sender's vote. Authorization is repeated when it changes.
+    vote: Option<pb::Vote>,
+}
+
+async fn append(
+    groups: GroupRegistry,
+    peer: Option<PeerIdentity>,
+    mut requests: Streaming<pb::Requests>,
+    responses: ResponseSender,
+) {
+    let mut sessions: HashMap<u32, AppendSession> = HashMap::new();
+    while let Ok(Some(message)) = requests.message().await {
+        for request in message.requests {
+            let (call, group) = (request.call, request.group);
+            if let Err(why) = dispatch_append(&groups, peer, &mut sessions, request, &responses).await
+                && responses
+                    .send(pb::Response {
+                        call,
+                        body: Some(response::Body::Refused(why)),
+                    })
+                    .await
+                    .is_err()
+            {
+                tracing::debug!(group, "the peer's append stream has ended");
+                return;
+            }
+        }
+    }
+}
+
+async fn dispatch_append(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
+    sessions: &mut HashMap<u32, AppendSession>,
+    request: pb::Request,
+    responses: &ResponseSender,
+) -> Result<(), String> {
+    let Some(request::Body::Append(append)) = request.body else {
+        return Err("not an append".into());
+    };
+    let known = sessions
+        .get(&request.group)
+        .is_some_and(|session| session.number == append.session && session.vote == append.vote);
+    if !known {
+        let group = groups.find(request.group, request.to)?;
+        groups.authorize(peer, &group, append.vote.as_ref())?;
+        let (tx, rx) = mpsc::channel(SESSION_MAX);
+        // Replacing the old session closes its channel, so it ends after responding to its queued requests.
+        sessions.insert(
+            request.group,
+            AppendSession {
+                number: append.session,
+                requests: tx,
+                group: group.clone(),
+                vote: append.vote,
+            },
+        );
+        tokio::spawn(run_session(group, rx, responses.clone()));
+    }
+    match sessions.get(&request.group) {
+        Some(session) => {
+            session.group.quiescence.wake_with_live_leader();
+            let sent = session.requests.send((request.call, append)).await;
+            sent.map_err(|_| "the session has ended".into())
+        }
+        None => Err("the session has ended".into()),
+    }
+}
+
+async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::AppendRequest)>, responses: ResponseSender) {
+    let calls: Arc<Mutex<VecDeque<u64>>> = Arc::default();
+    let input = ReceiverStream::new(requests).map({
+        let calls = calls.clone();
+        move |(call, append)| {
+            calls.lock().push_back(call);
+            raft_proto::append_from(append)
+        }
+    });
+    // A malformed request ends the session, because later ones must not be applied over the gap.
+    let input = input
+        .take_while(|request| std::future::ready(request.is_ok()))
+        .filter_map(|r| std::future::ready(r.ok()));
+    let mut results = std::pin::pin!(group.raft.stream_append(input));
+    while let Some(result) = results.next().await {
+        let Some(call) = calls.lock().pop_front() else { break };
+        let body = match result {
+            Ok(result) => {
+                note_leader_contact(&group, &result);
+                response::Body::Append(raft_proto::appended_to(&result))
+            }
+            Err(fatal) => response::Body::Refused(fatal.to_string()),
+        };
+        if responses.send(pb::Response { call, body: Some(body) }).await.is_err() {
+            return;
+        }
+    }
+    let left: Vec<u64> = calls.lock().drain(..).collect();
+    for call in left {
+        let body = Some(response::Body::Refused("the run of appends has ended".into()));
+        if responses.send(pb::Response { call, body }).await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! Receives a snapshot from the leader in chunks, verifies it and installs it. Transfers are resumable.
+//!
+//! The sender first queries how much is already here (`have`), and then sends the remainder. A group's newest transfer
+//! wins. An older one, from a deposed leader or a half-open connection, is aborted at its next chunk.
+//!
+//! Cold records are not part of the snapshot, so the missing ones precede it in the same stream. A record counts once
+//! it is complete, validated and written, and it survives a restart. Before installation, all records must be durable
+//! and match the checksum in the snapshot.
+//!
+//! A snapshot that would leave less free space than the low-water mark is rejected up front, because the WAL needs that
+//! space.
+//!
+//! `snapshot::incoming` manages the file. The sender does the rate limiting.
+
+use super::GroupRegistry;
+use crate::{
+    codec::raft_proto,
+    group::Group,
+    state::machine::run_blocking,
+    storage::{
+        disk::{AnyDisk, Disk},
+        snapshot::incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId},
+    },
+    transport::connector::PeerIdentity,
+    types::SnapshotData,
+};
+use parking_lot::Mutex;
+use proto::raft::v1::{self as pb, snapshot_chunk::Part};
+use std::{collections::HashMap, io, sync::Arc};
+use tonic::{Status, Streaming};
+
+/// Maximum size of an incoming snapshot.
+const SNAPSHOT_MAX: u64 = 4 * 1024 * 1024 * 1024;
+
+/// The generation number of each group's current inbound transfer.
+#[derive(Default)]
+pub(super) struct InboundTransfers(Mutex<HashMap<u32, u64>>);
+
+impl InboundTransfers {
+    /// Starts a new generation, which supersedes any earlier transfer.
+    fn begin(&self, group: u32) -> u64 {
+        let mut generations = self.0.lock();
+        let generation = generations.entry(group).or_default();
+        *generation += 1;
+        *generation
+    }
+
+    fn is_current(&self, group: u32, generation: u64) -> bool {
+        self.0.lock().get(&group) == Some(&generation)
+    }
+}
+
+fn invalid(what: impl Into<String>) -> Status {
+    Status::invalid_argument(what)
+}
+
+fn chunk_error(error: ChunkError) -> Status {
+    match error {
+        ChunkError::WrongOffset { .. } | ChunkError::TooLong => Status::out_of_range(error.to_string()),
+        ChunkError::ChunkCorrupt | ChunkError::FileCorrupt(_) => Status::data_loss(error.to_string()),
+        ChunkError::Io(error) => disk_error(&error),
+    }
+}
+
+fn disk_error(error: &io::Error) -> Status {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Status::resource_exhausted(error.to_string()),
+        _ => Status::unavailable(format!("the disk: {error}")),
+    }
+}
+
+/// Checks the sender and the free space, and opens the partial file for the snapshot in `head`.
+async fn open(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
+    head: &pb::SnapshotHead,
+) -> Result<(Arc<Group>, IncomingSnapshot<AnyDisk>), Status> {
+    let group = groups.find(head.group, head.to).map_err(Status::failed_precondition)?;
+    let allowed = groups.authorize(peer, &group, head.vote.as_ref());
+    allowed.map_err(Status::permission_denied)?;
+    group.quiescence.wake();
+    let last = head.meta.as_ref().and_then(|meta| meta.last_log_id.as_ref());
+    let id = SnapshotId {
+        group: head.group,
+        index: last.ok_or_else(|| invalid("a snapshot of nothing"))?.index,
+        size: head.size,
+        crc32c: head.crc32c,
+    };
+    if id.size > SNAPSHOT_MAX {
+        return Err(invalid("the snapshot is too long"));
+    }
+    let (snapshot_dir, low_water_bytes) = (group.snapshots.clone(), group.low_water_bytes);
+    let (cold, cold_bytes) = (group.replica.cold.clone(), head.cold_bytes);
+    let opened = run_blocking(move || {
+        cold.adopt_uncommitted_tail()?;
+        let cold_missing = cold_bytes.saturating_sub(cold.bytes());
+        let incoming = IncomingSnapshot::open(snapshot_dir.disk.clone(), &snapshot_dir.dir, id)?;
+        let missing = (id.size - incoming.received()).saturating_add(cold_missing);
+        // If the free space is unknown, proceed: a full disk fails the write.
+        let free = snapshot_dir.disk.free_space(&snapshot_dir.dir).unwrap_or(u64::MAX);
+        if missing > 0 && free < missing.saturating_add(low_water_bytes) {
+            let what = format!("a snapshot of {missing} bytes more would leave too little free");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+        }
+        Ok(incoming)
+    });
+    let incoming = opened.await.map_err(|error| disk_error(&error))?;
+    Ok((group, incoming))
+}
+
+/// Reports how much of the snapshot and its cold records is already here.
+pub(super) async fn received(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
+    head: &pb::SnapshotHead,
+) -> Result<pb::SnapshotHere, Status> {
+    let (group, incoming) = open(groups, peer, head).await?;
+    groups.snapshot_transfers.begin(head.group);
+    Ok(pb::SnapshotHere {
+        have: incoming.received(),
+        cold: group.replica.cold.count(),
+    })
+}
+
+/// A partly received cold record.
+#[derive(Default)]
+struct PartialRecord {
+    number: u64,
+    bytes: Vec<u8>,
+}
+
+/// Receives one chunk of a cold record, and stores the record once it is complete.
+async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, piece: pb::ColdPiece) -> Result<(), Status> {
+    if piece.at == 0 {
+        *partial = PartialRecord {
+            number: piece.number,
+            bytes: Vec::new(),
+        };
+    }
+    let received = partial.bytes.len() as u64;
+    let fits = piece.data.len() <= MAX_CHUNK_LEN && received + piece.data.len() as u64 <= piece.size;
+    if piece.number != partial.number || piece.at != received || !fits || piece.size > SNAPSHOT_MAX {
+        return Err(Status::out_of_range("a record's piece out of place"));
+    }
+    if crc32c::crc32c(&piece.data) != piece.crc32c {
+        return Err(Status::data_loss("a record's piece fails its checksum"));
+    }
+    partial.bytes.extend_from_slice(&piece.data);
+    if (partial.bytes.len() as u64) < piece.size {
+        return Ok(());
+    }
+    let (store, record, number) = (
+        group.replica.cold.clone(),
+        std::mem::take(&mut partial.bytes),
+        piece.number,
+    );
+    let written = run_blocking(move || store.append_received(number, &record)).await;
+    written.map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => Status::data_loss(error.to_string()),
+        _ => disk_error(&error),
+    })
+}
+
+/// Receives the missing chunks and installs the snapshot.
+pub(super) async fn install(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
+    mut chunks: Streaming<pb::SnapshotChunk>,
+) -> Result<pb::SnapshotReply, Status> {
+    let Some(Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
+        return Err(invalid("no head"));
+    };
+    let (group, mut incoming) = open(groups, peer, &head).await?;
+    let generation = groups.snapshot_transfers.begin(head.group);
+    let vote = raft_proto::vote_from(head.vote).map_err(|bad| invalid(bad.to_string()))?;
+    let mut partial = PartialRecord::default();
+    while let Some(chunk) = chunks.message().await? {
+        if !groups.snapshot_transfers.is_current(head.group, generation) {
+            return Err(Status::aborted("another sender has taken over"));
+        }
+        group.quiescence.wake();
+        let piece = match chunk.part {
+            Some(Part::Piece(piece)) => piece,
+            Some(Part::Cold(piece)) => {
+                crate::metrics::snapshot_received(piece.data.len());
+                receive_cold_chunk(&group, &mut partial, piece).await?;
+                continue;
+            }
+            Some(Part::Head(_)) | None => return Err(invalid("no piece")),
+        };
+        crate::metrics::snapshot_received(piece.data.len());
+        #[cfg(feature = "sim")]
+        crate::testing::count_snapshot_chunk();
+        let written =
+            run_blocking(move || Ok((incoming.append_chunk(piece.at, piece.crc32c, &piece.data), incoming))).await;
+        let (written, back) = written.map_err(|error| disk_error(&error))?;
+        written.map_err(chunk_error)?;
+        incoming = back;
+    }
+    let finished = run_blocking(move || Ok(incoming.finish()))
+        .await
+        .map_err(|error| disk_error(&error))?;
+    let (meta, stored) = finished.map_err(chunk_error)?;
+    let (store, cold) = (group.replica.cold.clone(), stored.cold);
+    let verified = run_blocking(move || store.verify_contains(&cold)).await;
+    verified.map_err(|error| disk_error(&error))?;
+    tracing::info!(group = head.group, bytes = stored.size, "installing a snapshot");
+    let path = stored.path().to_owned();
+    let snapshot = openraft::storage::Snapshot {
+        meta,
+        snapshot: SnapshotData(Arc::new(stored)),
+    };
+    let response = group.raft.install_full_snapshot(vote, snapshot).await;
+    group.quiescence.reset_election_timer();
+    // A stopping replica installs nothing. The file is kept for after the restart.
+    let response = response.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
+    // An installed file has been renamed. Otherwise it is obsolete.
+    let disk = group.snapshots.disk.clone();
+    let _ = run_blocking(move || disk.remove(&path)).await;
+    Ok(pb::SnapshotReply {
+        vote: Some(raft_proto::vote_to(&response.vote)),
+    })
+}

@@ -1,0 +1,245 @@
+//! The cluster version, which gates new protocol features, log formats and auction rules during a rolling upgrade.
+//!
+//! ```text
+//!   a build supports 1..=NEWEST      rolling upgrade: nodes restart with a newer build, but use nothing new yet
+//!   cluster_version, in shard 0      raised by an operator once every node supports it; irreversible
+//!        '--> each leader: writes entries in that version's format, and logs Rules{…} once per shard
+//!        '--> each node:   writes DIR/format, so that an old build refuses the data directory
+//!                          heartbeats: an old build that rejoins stops itself, and its peers ignore it
+//! ```
+//!
+//! One number covers everything, so that an operator decides once and tests cover one step instead of every
+//! combination. It is not raised automatically, because until then a rollback is just a restart, and only the operator
+//! knows when that is no longer needed. Rules versions are logged so that a later replay applies each entry under the
+//! rules that were in force at its position.
+//!
+//! A new protobuf field that is safe to ignore needs no version, because readers skip unknown fields. `codec` rejects
+//! anything that must not be ignored (an entry format, a rules version, a step of a move) with `[version_newer]`.
+//!
+//! `host::steer` checks that every node supports a version before it is raised.
+
+use crate::{
+    group::Group,
+    state::replicated_log::ReplicatedLog,
+    storage::disk::{Disk, replace_file},
+    types::{ApplyResponse, Payload},
+};
+use parking_lot::Mutex;
+use placement::{ClusterMap, NodeId, ShardId};
+use std::{
+    collections::BTreeSet,
+    io,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+use tokio::sync::watch;
+
+/// The newest cluster version that this build supports. The `next` feature adds one, for testing rolling upgrades.
+pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 5 } else { 4 };
+/// The first cluster version with accounts.
+pub(crate) const ACCOUNTS_VERSION: u32 = 3;
+/// The first cluster version with orders, and in which accounts track their auctions.
+pub(crate) const ORDERS_VERSION: u32 = 4;
+/// The newest log entry format that this build reads.
+pub(crate) const MAX_ENTRY_FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
+/// This build's version string.
+pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
+    concat!(env!("CARGO_PKG_VERSION"), "-next")
+} else {
+    env!("CARGO_PKG_VERSION")
+};
+
+/// Retry delay after a rules change could not be logged.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The log entry format of a cluster version.
+fn format_of(version: u32) -> u32 {
+    match version {
+        0..5 => 1,
+        5.. => MAX_ENTRY_FORMAT,
+    }
+}
+
+/// The auction rules version of a cluster version.
+fn rules_of(version: u32) -> u32 {
+    match version {
+        0..2 => 1,
+        2..4 => 2,
+        4 => auction::rules::terms::RULES_V3,
+        5.. => auction::RULES_VERSION,
+    }
+}
+
+/// The active cluster version, as this node knows it.
+pub(crate) struct ClusterVersion {
+    /// 0 until the node has a cluster map.
+    current: AtomicU32,
+    /// Outdated nodes that have already been logged.
+    logged_outdated: Mutex<BTreeSet<NodeId>>,
+    /// Receives the reason when this node must stop.
+    failed: watch::Sender<Option<String>>,
+}
+
+impl ClusterVersion {
+    pub(crate) fn new(failed: watch::Sender<Option<String>>) -> ClusterVersion {
+        ClusterVersion {
+            current: AtomicU32::new(0),
+            logged_outdated: Mutex::default(),
+            failed,
+        }
+    }
+
+    /// Adopts the version from the cluster map. It never decreases.
+    pub(crate) fn adopt(&self, version: u32) {
+        self.current.fetch_max(version.max(1), Ordering::Release);
+    }
+
+    /// The cluster version, or 0 if this node has no map yet.
+    pub(crate) fn current(&self) -> u32 {
+        self.current.load(Ordering::Acquire)
+    }
+
+    /// The format in which log entries are written.
+    pub(crate) fn entry_format(&self) -> u32 {
+        format_of(self.current())
+    }
+
+    /// Whether to accept a peer, given the versions in its heartbeat. Stops this node if `cluster` exceeds `MAX_CLUSTER_VERSION`.
+    pub(crate) fn accepts_peer(&self, node: NodeId, cluster: u32, newest: u32) -> bool {
+        if cluster > MAX_CLUSTER_VERSION {
+            let reason = format!(
+                "[version_newer] the cluster is at version {cluster} (says node {}); this build knows up to {MAX_CLUSTER_VERSION}",
+                node.0
+            );
+            self.failed.send_if_modified(|present| {
+                let first = present.is_none();
+                present.get_or_insert(reason);
+                first
+            });
+            return false;
+        }
+        let (newest, version) = (newest.max(1), self.current());
+        if newest < version && self.logged_outdated.lock().insert(node) {
+            tracing::error!(
+                node = node.0,
+                newest,
+                version,
+                "a node's build is too old for this cluster: it isn't heard"
+            );
+        }
+        newest >= version
+    }
+}
+
+/// Rejects a data directory that was written at a cluster version newer than this build supports.
+pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> io::Result<Result<(), String>> {
+    let bytes = match disk.read(&dir.join("format")) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Ok(())),
+        Err(error) => return Err(error),
+    };
+    let text = String::from_utf8_lossy(&bytes);
+    Ok(match text.trim().parse::<u32>() {
+        Ok(found) if found <= MAX_CLUSTER_VERSION => Ok(()),
+        Ok(found) => Err(format!(
+            "[version_newer] the folder is at cluster version {found}; this build knows up to {MAX_CLUSTER_VERSION}"
+        )),
+        Err(_) => Err(format!("[version_newer] {}: no version", dir.join("format").display())),
+    })
+}
+
+/// Durably records `version` in the data directory. Must precede any write that uses that version.
+pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::Result<()> {
+    if version <= 1 {
+        return Ok(());
+    }
+    replace_file(disk, dir, "format", format!("{version}\n").as_bytes())
+}
+
+/// Logs the cluster version's rules in each shard that this node leads and that lacks them. Runs until aborted.
+pub(crate) async fn raise_rules(
+    groups: impl Fn() -> Vec<Arc<Group>>,
+    mut maps: watch::Receiver<Arc<ClusterMap>>,
+    mut leader_changes: watch::Receiver<u64>,
+) {
+    loop {
+        leader_changes.borrow_and_update();
+        let version = maps.borrow_and_update().cluster_version();
+        let done = raise_all(groups(), rules_of(version)).await;
+        tokio::select! {
+            changed = maps.changed() => if changed.is_err() { return },
+            changed = leader_changes.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(RETRY_DELAY), if !done => {}
+        }
+    }
+}
+
+/// Returns whether every shard that this node leads now has `rules`.
+async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
+    let mut done = true;
+    for group in groups {
+        let known = group.current_leadership();
+        if group.shard == ShardId::META || !known.leading || group.state().read().shard.rules() >= rules {
+            continue;
+        }
+        match group.write_with_timeout(known.term, Payload::Rules(rules)).await {
+            Ok(ApplyResponse::Empty) => tracing::info!(shard = group.shard.0, rules, "new rules"),
+            // Leadership changed or the outcome is unknown. The current leader will retry.
+            Ok(_) | Err(_) => done = false,
+        }
+    }
+    done
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::storage::disk::OsDisk;
+
+    #[test]
+    fn data_dir_of_a_newer_version_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(
+            check_data_dir(&OsDisk, dir.path()).unwrap(),
+            Ok(()),
+            "before there were others"
+        );
+        for (version, fits) in [(1, true), (MAX_CLUSTER_VERSION, true), (MAX_CLUSTER_VERSION + 1, false)] {
+            mark_data_dir(&OsDisk, dir.path(), version).unwrap();
+            let checked = check_data_dir(&OsDisk, dir.path()).unwrap();
+            assert_eq!(checked.is_ok(), fits, "{version}: {checked:?}");
+            assert!(fits || checked.unwrap_err().starts_with("[version_newer]"));
+        }
+    }
+
+    #[test]
+    fn outdated_build_is_ignored_and_stops_itself() {
+        // (our version, peer's cluster version, peer's newest version, peer accepted, we stop)
+        let table = [
+            (0, 0, 0, true, false),
+            (1, 1, 1, true, false),
+            (1, 0, 0, true, false),
+            (1, 1, 7, true, false),
+            (7, 1, 0, false, false),
+            (7, 0, 6, false, false),
+            (1, MAX_CLUSTER_VERSION + 1, MAX_CLUSTER_VERSION + 1, false, true),
+        ];
+        for (ours, cluster, newest, accepted, stops) in table {
+            let failed = watch::channel(None).0;
+            let cluster_version = ClusterVersion::new(failed.clone());
+            cluster_version.current.store(ours, Ordering::Release);
+            let row = format!("{ours}, {cluster}, {newest}");
+            assert_eq!(
+                cluster_version.accepts_peer(NodeId(2), cluster, newest),
+                accepted,
+                "{row}"
+            );
+            assert_eq!(failed.borrow().is_some(), stops, "{row}");
+        }
+    }
+}

@@ -1,0 +1,414 @@
+//! openraft's state machine: applies committed entries, publishes their events, and builds and installs snapshots.
+//!
+//! ```text
+//!   openraft --entries--> apply: write lock { State::apply, Feed::publish } --> response to a local proposer
+//!                           '--> heard_top, applied index, cluster map: watched by readers and the host
+//! ```
+//!
+//! `AppliedReplica` is the applied state that the rest of the node sees between entries. It is shared with the proposer
+//! (through `port::Log`), readers and feed subscribers. Only this module applies entries to it.
+//!
+//! The business rules are in `ReplicatedState` and `auction`. `janitor` decides when to take a snapshot.
+
+use crate::{
+    state::{
+        ReplicatedState,
+        backlog_audit::BacklogAudit,
+        consistency_check::{self, ConsistencyCheck},
+        feed::EventFeed,
+    },
+    storage::{
+        cold::ColdStore,
+        log_store::LogStore,
+        snapshot::{self, SnapshotFile, StateSnapshot},
+    },
+    types::{
+        ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotData, SnapshotMeta, StoredMembership,
+        TraceContext, TypeConfig,
+    },
+};
+use auction::{ApplyResult, RejectionLimits};
+use futures_util::{Stream, StreamExt};
+use openraft::{
+    OptionalSend, RaftSnapshotBuilder,
+    storage::{EntryResponder, RaftStateMachine, Snapshot},
+};
+use parking_lot::{Mutex, RwLock};
+use placement::ClusterMap;
+use std::{
+    io,
+    sync::{Arc, OnceLock},
+    time::Instant,
+};
+use tokio::sync::watch;
+
+/// Disk space that a snapshot must leave free for the WAL.
+const WAL_HEADROOM_BYTES: u64 = 1024 * 1024;
+/// Commands to apply before yielding to the runtime, a few tenths of a millisecond of work. Replaying a long log at
+/// startup takes seconds, and must not starve votes, heartbeats and other shards on the same threads.
+const COMMANDS_PER_YIELD: usize = 256;
+
+/// A group's applied state, with its feed, watchers and cold store.
+pub(crate) struct AppliedReplica {
+    pub(crate) state: RwLock<ReplicatedState>,
+    pub(crate) feed: EventFeed,
+    /// The last applied index. Changes wake readers that wait for a version.
+    pub(crate) applied: watch::Sender<u64>,
+    /// The cluster map, if this is shard 0.
+    pub(crate) map: watch::Sender<Option<Arc<ClusterMap>>>,
+    pub(crate) top_received_at: Mutex<Instant>,
+    /// Periodic state digests for the consistency check between replicas.
+    pub(crate) consistency: Mutex<ConsistencyCheck>,
+    /// The auctions whose queues had a backlog at a leader change.
+    pub(crate) backlog_audit: Mutex<BacklogAudit>,
+    /// The auctions paged out of `state`.
+    pub(crate) cold: Arc<ColdStore>,
+    /// The corruption error that stopped this replica. The node's other replicas keep running.
+    pub(crate) corruption: OnceLock<String>,
+}
+
+impl AppliedReplica {
+    fn new(state: ReplicatedState, cold: ColdStore) -> AppliedReplica {
+        AppliedReplica {
+            feed: EventFeed::new(state.feed_epoch),
+            applied: watch::channel(state.applied).0,
+            map: watch::channel(state.map.clone()).0,
+            top_received_at: Mutex::new(Instant::now()),
+            consistency: Mutex::default(),
+            backlog_audit: Mutex::default(),
+            cold: Arc::new(cold),
+            corruption: OnceLock::new(),
+            state: RwLock::new(state),
+        }
+    }
+}
+
+/// openraft's state machine over a `AppliedReplica`.
+pub(crate) struct StateMachine {
+    replica: Arc<AppliedReplica>,
+    log: LogStore,
+    file: SnapshotFile,
+    limits: RejectionLimits,
+    applied: Option<LogId>,
+    membership: StoredMembership,
+    /// Commands applied since the last yield.
+    commands_since_yield: usize,
+}
+
+impl StateMachine {
+    /// Restores the state machine from the group's snapshot file, if there is one. Blocks.
+    pub(crate) fn open(
+        log: LogStore,
+        file: SnapshotFile,
+        limits: RejectionLimits,
+        cold: ColdStore,
+    ) -> io::Result<StateMachine> {
+        let (state, applied, membership) = match file.read()? {
+            Some((meta, stored)) => (
+                snapshot::decode(stored.body()?, limits)?,
+                meta.last_log_id,
+                meta.last_membership,
+            ),
+            None => (ReplicatedState::new(limits), None, StoredMembership::default()),
+        };
+        Ok(StateMachine {
+            replica: Arc::new(AppliedReplica::new(state, cold)),
+            log,
+            file,
+            limits,
+            applied,
+            membership,
+            commands_since_yield: 0,
+        })
+    }
+
+    pub(crate) fn replica(&self) -> Arc<AppliedReplica> {
+        self.replica.clone()
+    }
+
+    /// Records a corruption error, so that only this replica stops and not the whole node.
+    fn note_corruption(&self, error: &io::Error) {
+        if error.kind() == io::ErrorKind::InvalidData {
+            let _ = self.replica.corruption.set(error.to_string());
+        }
+    }
+
+    /// Loads the cold auctions that an entry refers to. `evict` evicts them again after it is applied.
+    async fn page_in(&self, cold: Vec<u64>) -> Result<(), io::Error> {
+        let store = self.replica.cold.clone();
+        #[cfg(feature = "sim")]
+        cold.iter().for_each(|_| crate::testing::count_cold_access("entry"));
+        let load = move || cold.into_iter().map(|number| store.load(number)).collect();
+        let paged_in: Vec<_> = run_blocking(load)
+            .await
+            .inspect_err(|error| self.note_corruption(error))?;
+        let mut state = self.replica.state.write();
+        paged_in.into_iter().for_each(|auction| state.shard.page_in(auction));
+        Ok(())
+    }
+
+    fn evict(&self, paged_in: Vec<u64>) {
+        if paged_in.is_empty() {
+            return;
+        }
+        let mut state = self.replica.state.write();
+        let evicted: Vec<_> = paged_in
+            .into_iter()
+            .map(|number| state.shard.evict_paged_in(number))
+            .collect();
+        drop(state);
+        drop(evicted);
+    }
+
+    /// Yields to the runtime every `COMMANDS_PER_YIELD` commands.
+    async fn yield_periodically(&mut self, entry: &LogEntry) {
+        let commands = if let LogPayload::Normal(logged) = &entry.payload
+            && let Payload::Entry { entry, .. } = logged.payload()
+        {
+            entry.commands.len()
+        } else {
+            0
+        };
+        self.commands_since_yield += 1 + commands;
+        if self.commands_since_yield >= COMMANDS_PER_YIELD {
+            self.commands_since_yield = 0;
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Applies an entry. If it refers to cold auctions, changes nothing and returns their numbers.
+    fn apply_one(&mut self, entry: &LogEntry) -> Result<ApplyResponse, NeedsPageIn> {
+        let LogEntry { log_id, payload } = entry;
+        let response = match payload {
+            LogPayload::Blank => self.apply_no_op(log_id.index),
+            LogPayload::Membership(membership) => {
+                self.membership = StoredMembership::new(Some(*log_id), membership.clone());
+                self.apply_no_op(log_id.index)
+            }
+            LogPayload::Normal(logged) => self.apply_payload(log_id.index, logged.payload())?,
+        };
+        self.applied = Some(*log_id);
+        self.replica.applied.send_replace(log_id.index);
+        Ok(response)
+    }
+
+    fn apply_no_op(&self, index: u64) -> ApplyResponse {
+        self.replica.state.write().applied = index;
+        ApplyResponse::Empty
+    }
+
+    fn apply_payload(&self, index: u64, payload: &Payload) -> Result<ApplyResponse, NeedsPageIn> {
+        let mut state = self.replica.state.write();
+        // The pager takes the same lock, so no auction can be paged out between this check and the apply.
+        let cold = self.replica.cold_dependencies(&state, payload);
+        if !cold.is_empty() {
+            return Err(NeedsPageIn(cold));
+        }
+        let top = state.shard.time();
+        let response = state.apply(payload);
+        state.applied = index;
+        if state.shard.time() != top {
+            // If the entry has left the log, a snapshot covers it and its arrival time no longer matters.
+            let received_at = self.log.appended_at(index).unwrap_or_else(Instant::now);
+            *self.replica.top_received_at.lock() = received_at;
+        }
+        match (&response, payload) {
+            (ApplyResponse::Entry(applied), Payload::Entry { entry, .. }) if entry.seq == 0 => {
+                if matches!(**applied, ApplyResult::Applied(_)) {
+                    self.replica.backlog_audit.lock().record_epoch_start(&state.shard);
+                }
+            }
+            (ApplyResponse::Entry(applied), Payload::Entry { traces, .. }) => {
+                let _spans: Vec<_> = traces.iter().map(|(_, trace)| publish_span(*trace)).collect();
+                if let ApplyResult::Applied(done) = &**applied {
+                    self.replica.feed.publish(done, &state.shard);
+                }
+            }
+            (ApplyResponse::Order(Ok(_)), Payload::Order(command)) => self.replica.feed.mark_changed(&command.auction),
+            (ApplyResponse::Meta { stored: true, .. }, _) => {
+                self.replica.map.send_replace(state.map.clone());
+            }
+            _ => {}
+        }
+        Ok(response)
+    }
+}
+
+/// The record numbers of the cold auctions that must be paged in before an entry can be applied.
+struct NeedsPageIn(Vec<u64>);
+
+/// Starts a span that continues the trace of a command's sender, on whichever replica applies it.
+fn publish_span(trace: TraceContext) -> tracing::Span {
+    use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState};
+    use tracing_opentelemetry::OpenTelemetrySpanExt;
+    let parent = SpanContext::new(
+        TraceId::from_bytes(trace.trace.to_be_bytes()),
+        SpanId::from_bytes(trace.span.to_be_bytes()),
+        TraceFlags::new(trace.flags),
+        true,
+        TraceState::default(),
+    );
+    let span = tracing::info_span!("feed.publish");
+    // Fails only if no exporter is configured, and then there is no trace to continue.
+    let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(parent));
+    span
+}
+
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        Ok((self.applied, self.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
+    {
+        while let Some(item) = entries.next().await {
+            let (entry, responder) = item?;
+            let index = entry.log_id.index;
+            let mut paged_in = Vec::new();
+            let response = loop {
+                match self.apply_one(&entry) {
+                    Ok(response) => break response,
+                    Err(NeedsPageIn(cold)) => {
+                        paged_in.extend_from_slice(&cold);
+                        self.page_in(cold).await?;
+                    }
+                }
+            };
+            self.evict(paged_in);
+            if index.is_multiple_of(consistency_check::DIGEST_INTERVAL) {
+                let digest = self.replica.state.read().digest();
+                // A diverged replica must stop, because its state cannot be trusted.
+                self.replica
+                    .consistency
+                    .lock()
+                    .record_own(index, digest)
+                    .map_err(io::Error::other)?;
+            }
+            if let Some(responder) = responder {
+                responder.send(response);
+            }
+            self.yield_periodically(&entry).await;
+        }
+        Ok(())
+    }
+
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
+        // A snapshot that fills the disk would stop the replica, so postpone it until there is space.
+        let need = 2 * self.file.bytes() + self.log.bytes() + WAL_HEADROOM_BYTES;
+        let free = self.file.free_space().unwrap_or(u64::MAX);
+        if !force && free < need {
+            tracing::debug!(free, need, "no room for a snapshot");
+            return None;
+        }
+        Some(self.get_snapshot_builder().await)
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        SnapshotBuilder {
+            state_copy: Some(StateSnapshot::capture(&self.replica.state.read())),
+            meta: SnapshotMeta {
+                last_log_id: self.applied,
+                last_membership: self.membership.clone(),
+            },
+            file: self.file.clone(),
+            cold: self.replica.cold.clone(),
+        }
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
+        let (file, limits) = (self.file.clone(), self.limits);
+        let (applied, membership) = (meta.last_log_id, meta.last_membership.clone());
+        let cold = self.replica.cold.clone();
+        let state = run_blocking(move || {
+            let state = snapshot::decode(snapshot.0.body()?, limits)?;
+            // The cold records are sent first, and the snapshot is unusable without them.
+            cold.verify_contains(&state.shard.cold())?;
+            // openraft does not wait for this on shutdown, after which the files belong to the next replica.
+            file.install(&snapshot.0, applied, || cold.remove_predecessors())?;
+            Ok(state)
+        })
+        .await?;
+        self.applied = applied;
+        self.membership = membership;
+        let index = state.applied;
+        let mut current = self.replica.state.write();
+        *current = state;
+        *self.replica.top_received_at.lock() = Instant::now();
+        self.replica.map.send_replace(current.map.clone());
+        self.replica.feed.reset(current.feed_epoch);
+        drop(current);
+        self.replica.applied.send_replace(index);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>, io::Error> {
+        let file = self.file.clone();
+        let found = run_blocking(move || file.read())
+            .await
+            .inspect_err(|error| self.note_corruption(error))?;
+        Ok(found.map(|(meta, stored)| Snapshot {
+            meta,
+            snapshot: SnapshotData(Arc::new(stored)),
+        }))
+    }
+}
+
+type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotData>;
+
+/// Encodes and writes a copy of the state that was taken between two entries.
+pub(crate) struct SnapshotBuilder {
+    state_copy: Option<StateSnapshot>,
+    meta: SnapshotMeta,
+    file: SnapshotFile,
+    cold: Arc<ColdStore>,
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+    type SnapshotData = SnapshotData;
+
+    async fn build_snapshot(&mut self) -> Result<RaftSnapshot, io::Error> {
+        let Some(state_copy) = self.state_copy.take() else {
+            return Err(io::Error::other("an image is built once"));
+        };
+        let (meta, file, store) = (self.meta.clone(), self.file.clone(), self.cold.clone());
+        let (meta, stored) = run_blocking(move || {
+            let cold = state_copy.cold();
+            let body = state_copy.encode();
+            file.write(&meta, &cold, &body, || {
+                // A replica that caught up from the log never installs a snapshot, so delete its predecessor's files
+                // here.
+                if cold.count > 0 {
+                    store.remove_predecessors();
+                }
+            })
+        })
+        .await?;
+        // This is the snapshot just built, or a newer one that was installed meanwhile.
+        Ok(Snapshot {
+            meta,
+            snapshot: SnapshotData(Arc::new(stored)),
+        })
+    }
+}
+
+/// Runs disk I/O on the blocking thread pool.
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    f: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    // A simulated disk never blocks, and a real thread would make the run nondeterministic.
+    #[cfg(feature = "sim")]
+    if crate::testing::is_simulation() {
+        return f();
+    }
+    tokio::task::spawn_blocking(f)
+        .await
+        .unwrap_or_else(|error| Err(io::Error::other(error)))
+}
+
+#[cfg(test)]
+mod tests;

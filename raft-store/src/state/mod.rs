@@ -1,0 +1,246 @@
+//! A Raft group's replicated state: auctions, accounts, chat moderation, orders, item media and the cluster map.
+//!
+//! Log entries change it only through `ReplicatedState::apply`, which is deterministic. The same log gives the same state on
+//! every replica, and `ReplicatedState::digest` lets replicas verify that.
+//!
+//! This module does no I/O. `state_machine` connects it to openraft, and `feed` publishes its events.
+
+pub(crate) mod backlog_audit;
+pub mod cluster_version;
+pub(crate) mod consistency_check;
+pub mod feed;
+pub(crate) mod lookup;
+pub(crate) mod machine;
+pub mod replicated_log;
+
+use crate::types::{ApplyResponse, MetaCommand, Payload};
+use auction::{
+    Action, ApplyResult, AuctionId, AuctionView, Phase, Shard, ShardEntry, TimedCommand, account::Accounts,
+    item_media::Galleries, moderation::ChatModerations, order::Orders, rules::phase::Access,
+};
+use placement::{ClusterMap, RecoverySource};
+use std::{collections::BTreeMap, fmt, sync::Arc};
+
+/// The number of history gaps retained.
+const MAX_HISTORY_GAPS: usize = 64;
+/// The number of lost auctions that `Display` lists by id.
+const MAX_LISTED: usize = 20;
+
+/// A history gap from a restore or unsafe recovery. Any events after these versions were lost.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HistoryGap {
+    /// The feed epoch that starts at the gap: wall time in milliseconds.
+    pub epoch: u64,
+    /// The source from which the shard was recovered.
+    pub from: RecoverySource,
+    /// The auctions that had not closed, with their versions at the gap.
+    pub auctions: BTreeMap<AuctionId, u64>,
+}
+
+/// Settled auctions whose cold records were unreadable during an unsafe recovery. Requests for them fail as lost, and
+/// they cannot be created again.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LostAuctions {
+    /// The lost auctions, each with its read error.
+    pub auctions: BTreeMap<AuctionId, String>,
+    /// The number of further lost auctions, whose ids are unknown.
+    pub unnamed: u64,
+}
+
+impl LostAuctions {
+    /// Whether no auction was lost.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.auctions.is_empty() && self.unnamed == 0
+    }
+
+    /// The total number of lost auctions.
+    #[must_use]
+    pub fn count(&self) -> u64 {
+        self.auctions.len() as u64 + self.unnamed
+    }
+
+    /// Whether these losses are a subset of `other`, ignoring the reasons.
+    #[must_use]
+    pub(crate) fn is_subset_of(&self, other: &LostAuctions) -> bool {
+        self.unnamed <= other.unnamed && self.auctions.keys().all(|auction| other.auctions.contains_key(auction))
+    }
+}
+
+impl fmt::Display for LostAuctions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} auctions", self.count())?;
+        for (n, (auction, what)) in self.auctions.iter().take(MAX_LISTED).enumerate() {
+            write!(f, "{} {auction} ({what})", if n == 0 { ":" } else { "," })?;
+        }
+        match self.count() - self.auctions.len().min(MAX_LISTED) as u64 {
+            0 => Ok(()),
+            more => write!(f, ", {more} more"),
+        }
+    }
+}
+
+/// The replicated state of one group.
+#[derive(Debug)]
+pub struct ReplicatedState {
+    /// The auctions, with their clock and their stored verdicts. Empty in shard 0.
+    pub shard: Shard,
+    /// The cluster map. Present only in shard 0, after bootstrap.
+    pub map: Option<Arc<ClusterMap>>,
+    /// Index of the newest log entry in this state.
+    pub applied: u64,
+    /// The feed epoch, which changes only at a restore or unsafe recovery.
+    pub feed_epoch: u64,
+    /// History gaps, oldest first.
+    pub history_gaps: Vec<HistoryGap>,
+    /// Auctions dropped by an unsafe recovery.
+    pub lost_auctions: LostAuctions,
+    /// Accounts.
+    pub accounts: Accounts,
+    /// Chat moderation settings of the auction rooms.
+    pub moderation: ChatModerations,
+    /// The orders of sold auctions. An order is stored from its first command on.
+    pub orders: Orders,
+    /// Item images and videos.
+    pub item_media: Galleries,
+}
+
+/// The feed epoch of a shard that was never restored.
+pub const FIRST_FEED_EPOCH: u64 = 1;
+
+impl ReplicatedState {
+    /// The empty state, before the first entry.
+    #[must_use]
+    pub fn new(limits: auction::RejectionLimits) -> ReplicatedState {
+        ReplicatedState {
+            shard: Shard::new(limits),
+            map: None,
+            applied: 0,
+            feed_epoch: FIRST_FEED_EPOCH,
+            history_gaps: Vec::new(),
+            lost_auctions: LostAuctions::default(),
+            accounts: Accounts::default(),
+            moderation: ChatModerations::default(),
+            orders: Orders::default(),
+            item_media: Galleries::default(),
+        }
+    }
+
+    /// Records a history gap and starts a new feed epoch, which invalidates earlier offsets. `at_ms` is wall time, so
+    /// that two restores from the same backup get different epochs.
+    pub fn record_history_gap(&mut self, from: RecoverySource, at_ms: u64) {
+        self.feed_epoch = at_ms.max(self.feed_epoch + 1);
+        let unclosed = self
+            .shard
+            .views()
+            .filter(|view| !matches!(view.phase, Phase::Closed(_)));
+        let gap = HistoryGap {
+            epoch: self.feed_epoch,
+            from,
+            auctions: unclosed.map(|view| (view.id.clone(), view.seq)).collect(),
+        };
+        if self.history_gaps.len() >= MAX_HISTORY_GAPS {
+            self.history_gaps.remove(0);
+        }
+        self.history_gaps.push(gap);
+    }
+
+    /// Adds the history gaps that affect an auction to its view, as pairs of epoch and version.
+    pub(crate) fn with_history_gaps(&self, view: AuctionView) -> AuctionView {
+        let gap = |gap: &HistoryGap| Some((gap.epoch, *gap.auctions.get(&view.id)?));
+        let history_gaps = self.history_gaps.iter().filter_map(gap).collect();
+        AuctionView {
+            truncations: history_gaps,
+            ..view
+        }
+    }
+
+    /// Applies one payload.
+    pub fn apply(&mut self, payload: &Payload) -> ApplyResponse {
+        match payload {
+            Payload::Entry { entry, .. } => {
+                let applied = self.shard.apply(entry);
+                self.abandon_item_media(entry, &applied);
+                ApplyResponse::Entry(Arc::new(applied))
+            }
+            Payload::Meta(command) => self.apply_meta(command),
+            Payload::Rules(version) => {
+                self.shard.raise_rules(*version);
+                ApplyResponse::Empty
+            }
+            Payload::Account(command) => ApplyResponse::Account(self.accounts.apply(command)),
+            Payload::Moderation(command) => {
+                let shard = &self.shard;
+                ApplyResponse::Moderation(
+                    self.moderation
+                        .apply(command, |auction| shard.seller(auction, Access::Moderation)),
+                )
+            }
+            Payload::Order(command) => {
+                let shard = &self.shard;
+                ApplyResponse::Order(self.orders.apply(command, |auction| shard.sale(auction)))
+            }
+            Payload::ItemMedia(command) => {
+                let shard = &self.shard;
+                ApplyResponse::ItemMedia(
+                    self.item_media
+                        .apply(command, |auction| shard.seller(auction, Access::ItemMedia)),
+                )
+            }
+        }
+    }
+
+    /// Abandons the item media of the drafts that `entry` deleted.
+    fn abandon_item_media(&mut self, entry: &ShardEntry, applied: &ApplyResult) {
+        let ApplyResult::Applied(done) = applied else { return };
+        for (TimedCommand { command, .. }, verdict) in entry.commands.iter().zip(&done.verdicts) {
+            if matches!(command.action, Action::Delete { .. }) && verdict.outcome.is_ok() {
+                self.item_media.delete_all(&command.auction);
+            }
+        }
+    }
+
+    fn apply_meta(&mut self, command: &MetaCommand) -> ApplyResponse {
+        let epoch = self.map.as_ref().map_or(0, |map| map.epoch);
+        let (stored, map) = match command {
+            MetaCommand::StoreMap { expected, map } => (*expected == epoch && map.epoch == epoch + 1, map),
+            MetaCommand::UpdateMap { expected, map } => {
+                let present = self.map.as_ref().map(|map| map.rebalance.version);
+                (
+                    present == Some(*expected) && map.rebalance.version > *expected && map.epoch >= epoch,
+                    map,
+                )
+            }
+        };
+        if stored {
+            self.map = Some(Arc::new((**map).clone()));
+        }
+        ApplyResponse::Meta {
+            epoch: if stored { map.epoch } else { epoch },
+            stored,
+        }
+    }
+
+    /// A digest of the replicated state. It is equal on replicas that applied the same log.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
+        let mut digest = self.shard.digest();
+        if let Some(map) = &self.map {
+            let bytes = crate::codec::map_bytes(map);
+            for (i, byte) in xxhash_rust::xxh3::xxh3_128(&bytes).to_le_bytes().iter().enumerate() {
+                digest[i] ^= byte;
+            }
+        }
+        // Zero in the first epoch, so that the digest matches that of builds without epochs.
+        let epoch = self.feed_epoch ^ FIRST_FEED_EPOCH;
+        for (i, byte) in epoch.to_le_bytes().iter().enumerate() {
+            digest[16 + i] ^= byte;
+        }
+        // Likewise, an empty table leaves the digest unchanged.
+        let (accounts, moderation) = (self.accounts.digest(), self.moderation.digest());
+        for more in [accounts, moderation, self.orders.digest(), self.item_media.digest()] {
+            digest.iter_mut().zip(more).for_each(|(byte, more)| *byte ^= more);
+        }
+        digest
+    }
+}

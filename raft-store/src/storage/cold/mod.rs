@@ -1,0 +1,701 @@
+//! The cold store: an append-only file of one replica's settled auctions, which keeps them out of memory and snapshots.
+//!
+//! ```text
+//!   DIR/cold/shard-0007-1f.cold    "RUSHCOLD", version; then the records in order of sequence number (see `record`)
+//!   DIR/cold/shard-0007-1f.cidx    the same header padded to 128 bytes; then a 128-byte index entry per record: its
+//!                                  location, digest and auction id, and a checksum of these
+//!
+//!   pager --append, sync--> files --then--> Shard::page_out      an auction is durable before it leaves memory
+//!   readers, apply, transfers <--number or id, below F-- files   F = the state's `cold().count`
+//! ```
+//!
+//! **Why no database.** Records are immutable, are appended once and in order, and are deleted only with their replica.
+//! Two append-only files need no in-place updates and no repair after a crash. They confine corruption to one replica,
+//! and simulations can run them unchanged. The cost is an in-memory index by auction id (`ids`).
+//!
+//! **Uncommitted tail.** The state's count F defines which records are valid. Records from F on are never read: they
+//! were written ahead of a page-out, or arrived for a snapshot that is not installed yet. After a restart they may be
+//! incomplete. A replica that replays its log from an older snapshot truncates them and writes the same records again.
+//! An interrupted snapshot transfer verifies them one by one and resumes after them (`adopt_uncommitted_tail`).
+//!
+//! **Corruption.** Startup verifies every index entry below F, and that their digests add up to the sum in the
+//! snapshot. Each part of a record has a checksum that is verified on read. A corrupt record is never served
+//! (`[cold_damaged]`). The replica is marked as corrupt, stays offline after its next restart and is replaced under a
+//! new id.
+//!
+//! A failed write is rolled back and retried later. After a failed fsync the contents on disk are unknown, so the store
+//! is read-only until restart. Auctions then stay in memory, and bidding is unaffected.
+//!
+//! `pager` decides when to page out. Single auctions cannot be deleted.
+
+mod cache;
+mod record;
+pub(crate) mod salvage;
+#[cfg(test)]
+mod tests;
+mod uncommitted_tail;
+
+pub(crate) use crate::state::lookup::AuctionLocation;
+use crate::{
+    metrics,
+    storage::disk::{AnyDisk, Disk, DiskFile, read_exact_at},
+};
+use auction::{AuctionId, AuctionSnapshot, AuctionView, ColdSummary, DigestSum, Event, FinalizedAuction};
+use bytes::Bytes;
+use cache::AuctionCache;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::Bound,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+const MAGIC: [u8; 8] = *b"RUSHCOLD";
+const VERSION: u32 = 1;
+/// Size of an index entry, and of the index file's header.
+const INDEX_ENTRY_LEN: usize = 128;
+/// Size of the record file's header.
+pub(crate) const FILE_HEADER_LEN: u64 = 16;
+/// Index entries per read.
+const ENTRIES_PER_READ: usize = 2_048;
+
+/// A node's cold store directory.
+#[derive(Clone)]
+pub(crate) struct ColdDir {
+    pub(crate) disk: AnyDisk,
+    pub(crate) dir: PathBuf,
+}
+
+/// Builds a corruption error.
+pub(crate) fn corruption_error(what: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("[cold_damaged] {what}"))
+}
+
+/// An index entry: a record's location, digest and auction id.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct IndexEntry {
+    pub(crate) id: AuctionId,
+    pub(crate) digest: [u8; 32],
+    offset: u64,
+    pub(crate) len: u64,
+    header_len: u32,
+    header_crc32c: u32,
+}
+
+impl IndexEntry {
+    fn to_bytes(&self) -> [u8; INDEX_ENTRY_LEN] {
+        let mut out = [0; INDEX_ENTRY_LEN];
+        out[..8].copy_from_slice(&self.offset.to_le_bytes());
+        out[8..16].copy_from_slice(&self.len.to_le_bytes());
+        out[16..20].copy_from_slice(&self.header_len.to_le_bytes());
+        out[20..24].copy_from_slice(&self.header_crc32c.to_le_bytes());
+        out[24..56].copy_from_slice(&self.digest);
+        let id = self.id.as_str().as_bytes();
+        // An id is at most 64 bytes long.
+        out[56] = id.len() as u8;
+        out[60..60 + id.len()].copy_from_slice(id);
+        let crc = crc32c::crc32c(&out[..124]);
+        out[124..].copy_from_slice(&crc.to_le_bytes());
+        out
+    }
+
+    /// Decodes `record` and verifies it against this index entry.
+    fn decode_verified(&self, number: u64, record: &[u8]) -> Result<FinalizedAuction, String> {
+        let (finalized, header) = record::decode(record).map_err(|error| error.to_string())?;
+        if header != self.header_len || crc32c::crc32c(&record[..header as usize]) != self.header_crc32c {
+            return Err("its head fails the checksum".into());
+        }
+        if finalized.number() != number || *finalized.digest() != self.digest {
+            return Err("it isn't what its digest says".into());
+        }
+        Ok(finalized)
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<IndexEntry> {
+        let word = |at: usize| Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?));
+        let long = |at: usize| Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?));
+        if word(124)? != crc32c::crc32c(bytes.get(..124)?) {
+            return None;
+        }
+        let id = bytes.get(60..60 + usize::from(bytes[56]))?;
+        Some(IndexEntry {
+            id: AuctionId::parse(std::str::from_utf8(id).ok()?)?,
+            digest: *bytes.get(24..)?.first_chunk()?,
+            offset: long(0)?,
+            len: long(8)?,
+            header_len: word(16)?,
+            header_crc32c: word(20)?,
+        })
+    }
+}
+
+fn file_header() -> [u8; FILE_HEADER_LEN as usize] {
+    let mut header = [0; FILE_HEADER_LEN as usize];
+    header[..8].copy_from_slice(&MAGIC);
+    header[8..12].copy_from_slice(&VERSION.to_le_bytes());
+    header
+}
+
+struct ColdFiles<F> {
+    records: F,
+    index: F,
+}
+
+struct ColdState<F> {
+    files: Option<Arc<ColdFiles<F>>>,
+    /// Records written.
+    count: u64,
+    /// Records synced.
+    durable: u64,
+    /// The append offset in the record file.
+    end: u64,
+    ids: BTreeMap<AuctionId, u64>,
+    cache: AuctionCache,
+    /// The files may have an unverified tail beyond `count`, from before the last restart.
+    has_uncommitted_tail: bool,
+    /// The fsync error that made the store read-only.
+    sync_error: Option<String>,
+}
+
+/// One replica's settled auctions on disk.
+pub(crate) struct ColdStore<D: Disk = AnyDisk> {
+    disk: D,
+    group: u32,
+    replica: u64,
+    dir: PathBuf,
+    records: PathBuf,
+    index: PathBuf,
+    inner: Mutex<ColdState<D::File>>,
+    /// Serializes writers.
+    writing: Mutex<()>,
+    /// The number of index lookups.
+    #[cfg(test)]
+    pub(crate) index_lookups: std::sync::atomic::AtomicUsize,
+}
+
+fn prefix(group: u32) -> String {
+    format!("shard-{group:04}-")
+}
+
+fn own_prefix(group: u32, replica: u64) -> String {
+    format!("{}{replica:x}.", prefix(group))
+}
+
+/// Returns a predicate that matches the files of the group's other replicas.
+fn is_other_replica(group: u32, replica: u64) -> impl Fn(&str) -> bool {
+    let (of, own) = (prefix(group), own_prefix(group, replica));
+    move |name| name.starts_with(&of) && !name.starts_with(&own)
+}
+
+/// Durably deletes the files of all replicas of `group`.
+pub(crate) fn clear<D: Disk>(disk: &D, dir: &Path, group: u32) -> io::Result<()> {
+    let of = prefix(group);
+    remove(disk, dir, |name| name.starts_with(&of)).map(drop)
+}
+
+/// Durably deletes the files of all replicas of `group` except `but`.
+fn remove_other_replicas<D: Disk>(disk: &D, dir: &Path, group: u32, except: u64) -> io::Result<()> {
+    remove(disk, dir, is_other_replica(group, except)).map(drop)
+}
+
+/// Durably deletes the files of groups that are not `wanted`, and returns their number. A crash between removing a
+/// replica and clearing its files would otherwise leak them.
+pub(crate) fn remove_orphans<D: Disk>(disk: &D, dir: &Path, wanted: impl Fn(u32) -> bool) -> io::Result<usize> {
+    let group = |name: &str| name.strip_prefix("shard-")?.split_once('-')?.0.parse().ok();
+    remove(disk, dir, |name| group(name).is_some_and(|group| !wanted(group)))
+}
+
+fn remove<D: Disk>(disk: &D, dir: &Path, should_remove: impl Fn(&str) -> bool) -> io::Result<usize> {
+    let names = match disk.list_dir(dir) {
+        Ok(names) => names,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        Err(error) => return Err(error),
+    };
+    let mut removed = 0;
+    for name in names.iter().filter(|name| should_remove(name)) {
+        disk.remove(&dir.join(name))?;
+        removed += 1;
+    }
+    if removed > 0 {
+        disk.sync_dir(dir)?;
+    }
+    Ok(removed)
+}
+
+#[cfg(test)]
+impl ColdStore {
+    /// An empty store, for tests in which no auction settles.
+    pub(crate) fn empty() -> ColdStore {
+        let dir = Path::new("/there/is/no/such/folder");
+        ColdStore::open(AnyDisk::Os, dir, 1, 1, &ColdSummary::default()).unwrap_or_else(|error| panic!("{error}"))
+    }
+}
+
+impl<D: Disk> ColdStore<D>
+where
+    D::File: Sync,
+{
+    /// Opens the store of a replica whose snapshot refers to `cold`. Later records are not read yet. Blocks.
+    ///
+    /// The files of the group's earlier replicas stay until this one has caught up (`remove_other_replicas`). The replacement of
+    /// a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
+    pub(crate) fn open(disk: D, dir: &Path, group: u32, replica: u64, cold: &ColdSummary) -> io::Result<ColdStore<D>> {
+        let name = |extension: &str| dir.join(format!("{}{extension}", own_prefix(group, replica)));
+        let store = ColdStore {
+            records: name("cold"),
+            index: name("cidx"),
+            dir: dir.to_owned(),
+            disk,
+            group,
+            replica,
+            inner: Mutex::new(ColdState {
+                files: None,
+                count: 0,
+                durable: 0,
+                end: FILE_HEADER_LEN,
+                ids: BTreeMap::new(),
+                cache: AuctionCache::default(),
+                has_uncommitted_tail: false,
+                sync_error: None,
+            }),
+            writing: Mutex::new(()),
+            #[cfg(test)]
+            index_lookups: std::sync::atomic::AtomicUsize::default(),
+        };
+        if cold.count > 0 {
+            store.recover(cold)?;
+            remove_other_replicas(&store.disk, dir, group, replica)?;
+        } else if let Ok(files) = store.open_existing_files() {
+            let mut inner = store.inner.lock();
+            (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);
+        } else {
+            // No snapshot refers to these files, so deleting them loses nothing.
+            let own = own_prefix(group, replica);
+            remove(&store.disk, &store.dir, |name| name.starts_with(&own))?;
+        }
+        Ok(store)
+    }
+
+    /// Opens both files and checks their headers.
+    fn open_existing_files(&self) -> io::Result<ColdFiles<D::File>> {
+        let open = |path: &Path| {
+            self.disk.open(path).map_err(|error| match error.kind() {
+                io::ErrorKind::NotFound => corruption_error(format!("{} is gone", path.display())),
+                _ => error,
+            })
+        };
+        let files = ColdFiles {
+            records: open(&self.records)?,
+            index: open(&self.index)?,
+        };
+        for (file, path) in [(&files.records, &self.records), (&files.index, &self.index)] {
+            let mut header = [0; FILE_HEADER_LEN as usize];
+            read_exact_at(file, &mut header, 0)
+                .map_err(|_| corruption_error(format!("{} has no head", path.display())))?;
+            if header != file_header() {
+                return Err(corruption_error(format!(
+                    "{} is no file of this version",
+                    path.display()
+                )));
+            }
+        }
+        Ok(files)
+    }
+
+    fn recover(&self, cold: &ColdSummary) -> io::Result<()> {
+        let files = self.open_existing_files()?;
+        let (mut sum, mut end, mut ids) = (DigestSum::default(), FILE_HEADER_LEN, BTreeMap::new());
+        self.for_each_entry(&files, cold.count, |number, entry| {
+            if entry.offset != end || u64::from(entry.header_len) > entry.len {
+                return Err(corruption_error(format!(
+                    "record {number} doesn't follow the one before"
+                )));
+            }
+            end += entry.len;
+            sum = sum.plus(&entry.digest);
+            ids.insert(entry.id, number);
+            Ok(())
+        })?;
+        if sum != cold.sum || ids.len() as u64 != cold.count || files.records.len()? < end {
+            return Err(corruption_error(format!(
+                "{}: the first {} records aren't those that the snapshot names",
+                self.records.display(),
+                cold.count
+            )));
+        }
+        let mut inner = self.inner.lock();
+        (inner.count, inner.durable, inner.end, inner.ids) = (cold.count, cold.count, end, ids);
+        (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);
+        Ok(())
+    }
+
+    /// Calls `each` for every index entry below `upto`.
+    fn for_each_entry(
+        &self,
+        files: &ColdFiles<D::File>,
+        upto: u64,
+        mut each: impl FnMut(u64, IndexEntry) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut number = 0;
+        let mut chunk = vec![0; INDEX_ENTRY_LEN * ENTRIES_PER_READ];
+        while number < upto {
+            let limit = usize::try_from(upto - number)
+                .unwrap_or(ENTRIES_PER_READ)
+                .min(ENTRIES_PER_READ);
+            let chunk = &mut chunk[..limit * INDEX_ENTRY_LEN];
+            read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number))
+                .map_err(|_| corruption_error(format!("{} ends too early", self.index.display())))?;
+            for bytes in chunk.chunks_exact(INDEX_ENTRY_LEN) {
+                let entry = IndexEntry::from_bytes(bytes)
+                    .ok_or_else(|| corruption_error(format!("{}: entry {number}", self.index.display())))?;
+                each(number, entry)?;
+                number += 1;
+            }
+        }
+        Ok(())
+    }
+
+    // Writes.
+
+    fn writable_files(&self) -> io::Result<Arc<ColdFiles<D::File>>> {
+        if let Some(reason) = &self.inner.lock().sync_error {
+            return Err(io::Error::other(reason.clone()));
+        }
+        if let Some(files) = self.inner.lock().files.clone() {
+            return Ok(files);
+        }
+        self.disk.create_dir_all(&self.dir)?;
+        if let Some(above) = self.dir.parent() {
+            self.disk.sync_dir(above)?;
+        }
+        let files = ColdFiles {
+            records: self.disk.create(&self.records)?,
+            index: self.disk.create(&self.index)?,
+        };
+        files.records.write_at(&file_header(), 0)?;
+        let mut first = [0; INDEX_ENTRY_LEN];
+        first[..FILE_HEADER_LEN as usize].copy_from_slice(&file_header());
+        files.index.write_at(&first, 0)?;
+        self.disk.sync_dir(&self.dir)?;
+        let files = Arc::new(files);
+        self.inner.lock().files = Some(files.clone());
+        Ok(files)
+    }
+
+    /// The number of records, including unsynced ones.
+    pub(crate) fn count(&self) -> u64 {
+        self.inner.lock().count
+    }
+
+    /// The total size of all records.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.inner.lock().end - FILE_HEADER_LEN
+    }
+
+    /// Appends a settled auction, unless it is already stored. Its number must be the next one. Blocks.
+    pub(crate) fn append(&self, finalized: &FinalizedAuction) -> io::Result<()> {
+        if finalized.number() < self.count() {
+            return Ok(());
+        }
+        let (record, header) = record::encode(finalized);
+        self.write_record(finalized, &record, header)
+    }
+
+    /// Verifies a record from another replica, re-encodes it and appends it. Blocks.
+    pub(crate) fn append_received(&self, number: u64, record: &[u8]) -> io::Result<()> {
+        #[cfg(feature = "sim")]
+        {
+            crate::testing::count_cold_access("taken");
+            if crate::testing::is_enabled(crate::testing::Mutant::ColdRecordsDiscarded) {
+                return Ok(());
+            }
+        }
+        let (finalized, _) = record::decode(record)?;
+        if finalized.number() != number {
+            return Err(corruption_error(format!(
+                "record {number} says that it is {}",
+                finalized.number()
+            )));
+        }
+        self.append(&finalized)
+    }
+
+    fn write_record(&self, finalized: &FinalizedAuction, record: &[u8], header: u32) -> io::Result<()> {
+        let _writer = self.writing.lock();
+        let files = self.writable_files()?;
+        self.truncate_uncommitted_tail(&files)?;
+        let (count, at) = {
+            let inner = self.inner.lock();
+            (inner.count, inner.end)
+        };
+        if finalized.number() < count {
+            return Ok(());
+        }
+        if finalized.number() > count {
+            return Err(io::Error::other(format!(
+                "record {} before {count}",
+                finalized.number()
+            )));
+        }
+        let entry = IndexEntry {
+            id: finalized.id().clone(),
+            digest: *finalized.digest(),
+            offset: at,
+            len: record.len() as u64,
+            header_len: header,
+            header_crc32c: crc32c::crc32c(&record[..header as usize]),
+        };
+        let written = files.records.write_at(record, at).and_then(|()| {
+            files
+                .index
+                .write_at(&entry.to_bytes(), INDEX_ENTRY_LEN as u64 * (1 + count))
+        });
+        if let Err(error) = written {
+            // Roll back the partial write, which also frees space on a full disk.
+            let _ = files.records.set_len(at);
+            let _ = files.index.set_len(INDEX_ENTRY_LEN as u64 * (1 + count));
+            return Err(error);
+        }
+        let mut inner = self.inner.lock();
+        inner.ids.insert(entry.id, count);
+        (inner.count, inner.end) = (count + 1, at + entry.len);
+        Ok(())
+    }
+
+    /// Syncs both files and returns the number of durable records. Blocks.
+    pub(crate) fn sync(&self) -> io::Result<u64> {
+        let _writer = self.writing.lock();
+        let (count, durable) = {
+            let inner = self.inner.lock();
+            (inner.count, inner.durable)
+        };
+        if count == durable {
+            return Ok(durable);
+        }
+        #[cfg(feature = "sim")]
+        if crate::testing::is_enabled(crate::testing::Mutant::PagedOutUnsynced) {
+            return Ok(count);
+        }
+        let files = self.writable_files()?;
+        if let Err(error) = files.records.sync().and_then(|()| files.index.sync()) {
+            self.inner.lock().sync_error = Some(format!("an fsync of settled auctions failed: {error}"));
+            // The page cache may show data that never reached the disk. Keep `adopt_uncommitted_tail` from adopting it.
+            let _ = files.index.set_len(INDEX_ENTRY_LEN as u64 * (1 + durable));
+            return Err(error);
+        }
+        self.inner.lock().durable = count;
+        Ok(count)
+    }
+
+    /// Syncs the store and checks that it has every record of a snapshot that is about to be installed. Blocks.
+    pub(crate) fn verify_contains(&self, cold: &ColdSummary) -> io::Result<()> {
+        if cold.count == 0 {
+            return Ok(());
+        }
+        #[cfg(feature = "sim")]
+        if crate::testing::is_enabled(crate::testing::Mutant::ColdRecordsDiscarded) {
+            return Ok(());
+        }
+        let durable = self.sync()?;
+        if durable < cold.count {
+            let what = format!(
+                "{durable} settled auctions are here, and the snapshot names {}",
+                cold.count
+            );
+            return Err(io::Error::other(what));
+        }
+        let (files, mut sum) = (self.readable_files()?, DigestSum::default());
+        let walked = self.for_each_entry(&files, cold.count, |_, entry| {
+            sum = sum.plus(&entry.digest);
+            Ok(())
+        });
+        walked.map_err(|error| match error.kind() {
+            // Mark the replica as corrupt. Otherwise the leader would resend this snapshot forever.
+            io::ErrorKind::InvalidData => self.report_corruption(error),
+            _ => error,
+        })?;
+        if sum == cold.sum {
+            Ok(())
+        } else {
+            Err(corruption_error(
+                "the settled auctions here aren't those of the snapshot",
+            ))
+        }
+    }
+
+    /// Deletes the files of earlier replicas, once this store has all records that its snapshot refers to. Blocks.
+    pub(crate) fn remove_predecessors(&self) {
+        // Best effort: the next startup tries again.
+        let _ = remove_other_replicas(&self.disk, &self.dir, self.group, self.replica);
+    }
+
+    /// Renames the files of earlier replicas to `lost-NNNN-*`, which nothing reads or deletes. After an unsafe recovery
+    /// that dropped unreadable auctions, they are the only remaining trace of them. Blocks.
+    pub(crate) fn quarantine_predecessors(&self) -> io::Result<()> {
+        let is_other = is_other_replica(self.group, self.replica);
+        for name in self.disk.list_dir(&self.dir)? {
+            if let Some(rest) = name.strip_prefix("shard-")
+                && is_other(&name)
+            {
+                self.disk
+                    .rename(&self.dir.join(&name), &self.dir.join(format!("lost-{rest}")))?;
+            }
+        }
+        self.disk.sync_dir(&self.dir)
+    }
+
+    /// Marks the replica as corrupt by renaming its index, so that it stays offline after the next restart. Blocks.
+    fn mark_corrupt(&self) {
+        // Best effort: otherwise the corruption is detected again at the next read of that record.
+        let _ = self.disk.rename(&self.index, &self.index.with_extension("damaged"));
+        let _ = self.disk.sync_dir(&self.dir);
+    }
+
+    // Reads. `below` is the state's cold count; records from there on are invisible.
+
+    /// Returns an auction's record number, if it is less than `below`.
+    pub(crate) fn find(&self, auction: &AuctionId, below: u64) -> Option<u64> {
+        if below == 0 {
+            return None;
+        }
+        let number = self.inner.lock().ids.get(auction).copied();
+        number.filter(|number| *number < below)
+    }
+
+    /// Returns up to `many` cold auction ids after `after`, sorted by id, with their record numbers.
+    pub(crate) fn ids(&self, after: Option<&AuctionId>, limit: usize, below: u64) -> Vec<(AuctionId, u64)> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let inner = self.inner.lock();
+        let range = inner.ids.range::<AuctionId, _>((from, Bound::Unbounded));
+        let cold = range.filter(|(_, number)| **number < below);
+        cold.take(limit).map(|(id, number)| (id.clone(), *number)).collect()
+    }
+
+    /// Reads a record's index entry. Blocks.
+    pub(crate) fn index_entry(&self, number: u64) -> io::Result<IndexEntry> {
+        #[cfg(test)]
+        self.index_lookups.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let files = self.readable_files()?;
+        let mut bytes = [0; INDEX_ENTRY_LEN];
+        let read = read_exact_at(&files.index, &mut bytes, INDEX_ENTRY_LEN as u64 * (1 + number));
+        read.map_err(|error| self.classify_read_error(number, error))?;
+        IndexEntry::from_bytes(&bytes).ok_or_else(|| self.corrupt_record(number, "its entry of the index"))
+    }
+
+    fn readable_files(&self) -> io::Result<Arc<ColdFiles<D::File>>> {
+        let files = self.inner.lock().files.clone();
+        files.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    fn corrupt_record(&self, number: u64, what: impl std::fmt::Display) -> io::Error {
+        self.report_corruption(corruption_error(format!(
+            "{}: record {number}: {what}",
+            self.records.display()
+        )))
+    }
+
+    fn report_corruption(&self, error: io::Error) -> io::Error {
+        metrics::cold_corrupt();
+        #[cfg(feature = "sim")]
+        crate::testing::count_cold_access("damaged");
+        tracing::error!(%error, "a settled auction can't be read");
+        self.mark_corrupt();
+        error
+    }
+
+    /// Treats EIO and a truncated file as corruption. Otherwise the same error would recur after every restart.
+    fn classify_read_error(&self, number: u64, error: io::Error) -> io::Error {
+        let bad_sector = error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error());
+        if bad_sector || error.kind() == io::ErrorKind::UnexpectedEof {
+            self.corrupt_record(number, error)
+        } else {
+            error
+        }
+    }
+
+    /// Reads up to `len` bytes at offset `from` in a record. Blocks.
+    fn read_range(&self, entry: &IndexEntry, from: u64, len: usize) -> io::Result<Bytes> {
+        let files = self.readable_files()?;
+        let len = entry.len.saturating_sub(from).min(len as u64) as usize;
+        let mut bytes = vec![0; len];
+        read_exact_at(&files.records, &mut bytes, entry.offset + from)?;
+        Ok(Bytes::from(bytes))
+    }
+
+    fn read_header(&self, number: u64) -> io::Result<(IndexEntry, record::RecordHeader)> {
+        let entry = self.index_entry(number)?;
+        let bytes = self.read_range(&entry, 0, entry.header_len as usize);
+        let bytes = bytes.map_err(|error| self.classify_read_error(number, error))?;
+        if crc32c::crc32c(&bytes) != entry.header_crc32c {
+            return Err(self.corrupt_record(number, "its head fails the checksum"));
+        }
+        let header = record::RecordHeader::parse(bytes).map_err(|error| self.corrupt_record(number, error))?;
+        Ok((entry, header))
+    }
+
+    /// Reads an auction's view from the record header. Blocks.
+    pub(crate) fn view(&self, number: u64) -> io::Result<AuctionView> {
+        Ok(self.read_header(number)?.1.view)
+    }
+
+    /// Reads up to `limit` events after version `after`, loading only the chunks that contain them. Blocks.
+    pub(crate) fn events(&self, number: u64, after: u64, limit: usize) -> io::Result<Vec<Arc<Event>>> {
+        let (entry, header) = self.read_header(number)?;
+        let mut events = Vec::new();
+        for span in header.events_after(after) {
+            if events.len() >= limit {
+                break;
+            }
+            let bytes = self.read_range(&entry, span.at, span.len);
+            let bytes = bytes.map_err(|error| self.classify_read_error(number, error))?;
+            let chunk = span
+                .events(&bytes)
+                .map_err(|error| self.corrupt_record(number, error))?;
+            events.extend(chunk.into_iter().filter(|event| event.seq > after));
+        }
+        events.truncate(limit);
+        Ok(events)
+    }
+
+    /// Loads a whole auction through the cache. Blocks.
+    pub(crate) fn load(&self, number: u64) -> io::Result<Arc<FinalizedAuction>> {
+        let known = self.inner.lock().cache.get(number);
+        if let Some(known) = known {
+            return Ok(known);
+        }
+        let (record, finalized) = self.read_verified(number)?;
+        let finalized = Arc::new(finalized);
+        self.inner.lock().cache.insert(finalized.clone(), record.len());
+        Ok(finalized)
+    }
+
+    /// Shrinks the cache of `load` to `max_bytes`, except for auctions requested since the previous call.
+    pub(crate) fn trim_cache(&self, max_bytes: u64) {
+        let evicted = self.inner.lock().cache.trim(max_bytes);
+        drop(evicted);
+    }
+
+    /// Loads an auction as plain values. It bypasses the cache, for full scans. Blocks.
+    pub(crate) fn parts(&self, number: u64) -> io::Result<AuctionSnapshot> {
+        Ok(self.read_verified(number)?.1.snapshot())
+    }
+
+    /// Reads and verifies an encoded record, to send it to another replica. Blocks.
+    pub(crate) fn read_encoded(&self, number: u64) -> io::Result<Bytes> {
+        #[cfg(feature = "sim")]
+        crate::testing::count_cold_access("sent");
+        Ok(self.read_verified(number)?.0)
+    }
+
+    fn read_verified(&self, number: u64) -> io::Result<(Bytes, FinalizedAuction)> {
+        let entry = self.index_entry(number)?;
+        let bytes = self.read_range(&entry, 0, usize::try_from(entry.len).map_err(io::Error::other)?);
+        let bytes = bytes.map_err(|error| self.classify_read_error(number, error))?;
+        let finalized = entry
+            .decode_verified(number, &bytes)
+            .map_err(|what| self.corrupt_record(number, what))?;
+        Ok((bytes, finalized))
+    }
+}

@@ -1,0 +1,164 @@
+//! Salvages the readable records of a possibly corrupt cold store, for unsafe recovery from a last surviving replica.
+//!
+//! ```text
+//!   own files, even if marked corrupt --each cold number--> the record, if it matches its index entry
+//!                                                       '--> else the same record from an earlier replica's files
+//!                                                       '--> else a gap: the auction's id and the error
+//! ```
+//!
+//! Salvage is read-only. It never marks, truncates or deletes a file, so it is safe in a dry run, and unreadable data
+//! is preserved. Records are verified as in any other read. If an index entry is corrupt, its record is located from
+//! the neighbouring entries and accepted if its hash chain and the auction rules verify.
+//!
+//! Only one record is in memory at a time.
+//!
+//! `refound` turns the gaps into `state::Lost`.
+
+use super::{
+    ColdDir, ColdFiles, FILE_HEADER_LEN, INDEX_ENTRY_LEN, IndexEntry, corruption_error, is_other_replica, own_prefix,
+    record,
+};
+use crate::storage::disk::{AnyFile, Disk, DiskFile, read_exact_at};
+use auction::{AuctionId, ColdSummary, DigestSum, FinalizedAuction, verify};
+use std::{io, path::Path};
+
+/// A settled auction that cannot be read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct UnreadableAuction {
+    /// Its id, if the index entry is readable.
+    pub(crate) auction: Option<AuctionId>,
+    /// Why it cannot be read.
+    pub(crate) reason: String,
+}
+
+/// Passes each readable auction below `cold.count` to `each`, in order, and returns the unreadable ones. Blocks.
+pub(crate) fn salvage(
+    place: &ColdDir,
+    group: u32,
+    replica: u64,
+    cold: &ColdSummary,
+    mut each: impl FnMut(FinalizedAuction) -> io::Result<()>,
+) -> io::Result<Vec<UnreadableAuction>> {
+    if cold.count == 0 {
+        return Ok(Vec::new());
+    }
+    let own = ReplicaFiles::open(place, own_prefix(group, replica).trim_end_matches('.'));
+    let predecessors = open_predecessors(place, group, replica)?;
+    let (mut gaps, mut sum) = (Vec::new(), DigestSum::default());
+    for number in 0..cold.count {
+        let read = own.read(number).or_else(|error| {
+            // Accept an earlier replica's record only if its digest matches our index entry.
+            let wanted = own.entry(number).map_err(|_| error.to_string());
+            let known = wanted.and_then(|place| {
+                let same = |finalized: &FinalizedAuction| *finalized.digest() == place.digest;
+                let mut candidates = predecessors.iter().filter_map(|files| files.read(number).ok());
+                candidates.find(same).ok_or_else(|| error.to_string())
+            });
+            known.map_err(|reason| UnreadableAuction {
+                auction: own.entry(number).ok().map(|place| place.id),
+                reason,
+            })
+        });
+        match read {
+            Ok(finalized) => {
+                sum = sum.plus(finalized.digest());
+                each(finalized)?;
+            }
+            Err(gap) => gaps.push(gap),
+        }
+    }
+    if gaps.is_empty() && sum != cold.sum {
+        gaps.push(UnreadableAuction {
+            auction: None,
+            reason: "the records are sound, but they aren't those that the snapshot names".into(),
+        });
+    }
+    Ok(gaps)
+}
+
+/// Opens the files that earlier replicas of the group left on this node.
+fn open_predecessors(place: &ColdDir, group: u32, replica: u64) -> io::Result<Vec<ReplicaFiles>> {
+    let names = match place.disk.list_dir(&place.dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        names => names?,
+    };
+    let is_former = is_other_replica(group, replica);
+    let others = names.iter().filter(|name| is_former(name));
+    let stems = others.filter_map(|name| name.strip_suffix(".cold"));
+    Ok(stems.map(|stem| ReplicaFiles::open(place, stem)).collect())
+}
+
+/// One replica's record and index files, or the error from opening them.
+struct ReplicaFiles(io::Result<ColdFiles<AnyFile>>);
+
+impl ReplicaFiles {
+    fn open(place: &ColdDir, stem: &str) -> ReplicaFiles {
+        let open = |extension: &str| place.disk.open(&place.dir.join(format!("{stem}.{extension}")));
+        let index = open("cidx").or_else(|error| match error.kind() {
+            // `ColdStore::mark_corrupt` renames the index of a corrupt replica.
+            io::ErrorKind::NotFound => open("damaged"),
+            _ => Err(error),
+        });
+        let files = index.and_then(|index| {
+            let records = open("cold")?;
+            Ok(ColdFiles { records, index })
+        });
+        ReplicaFiles(
+            files.map_err(|error| corruption_error(format!("{}: {error}", place.dir.join(Path::new(stem)).display()))),
+        )
+    }
+
+    fn files(&self) -> io::Result<&ColdFiles<AnyFile>> {
+        let files = self.0.as_ref();
+        files.map_err(|error| io::Error::new(error.kind(), error.to_string()))
+    }
+
+    fn entry(&self, number: u64) -> io::Result<IndexEntry> {
+        let mut bytes = [0; INDEX_ENTRY_LEN];
+        read_exact_at(&self.files()?.index, &mut bytes, INDEX_ENTRY_LEN as u64 * (1 + number))?;
+        IndexEntry::from_bytes(&bytes).ok_or_else(|| corruption_error("its entry of the index"))
+    }
+
+    fn read(&self, number: u64) -> io::Result<FinalizedAuction> {
+        let known = self.entry(number);
+        let (at, end) = match &known {
+            Ok(place) => (place.offset, place.offset.saturating_add(place.len)),
+            Err(_) => self.infer_range(number)?,
+        };
+        let records = &self.files()?.records;
+        if at > end || end > records.len()? {
+            return Err(corruption_error("the file of records ends before it"));
+        }
+        let mut bytes = vec![0; usize::try_from(end - at).map_err(io::Error::other)?];
+        read_exact_at(records, &mut bytes, at)?;
+        let (finalized, head) = record::decode(&bytes)?;
+        let is_valid = match &known {
+            Ok(place) => *finalized.digest() == place.digest && head == place.header_len,
+            Err(_) => verifies_standalone(&finalized),
+        };
+        if finalized.number() == number && is_valid {
+            Ok(finalized)
+        } else {
+            Err(corruption_error("it isn't what its digest says"))
+        }
+    }
+
+    /// Infers a record's byte range from its neighbours' index entries.
+    fn infer_range(&self, number: u64) -> io::Result<(u64, u64)> {
+        let at = match number.checked_sub(1) {
+            Some(before) => self.entry(before).map(|place| place.offset.saturating_add(place.len))?,
+            None => FILE_HEADER_LEN,
+        };
+        let next = self.entry(number + 1).map(|place| place.offset);
+        Ok((at, next.or_else(|_| self.files()?.records.len())?))
+    }
+}
+
+/// Whether the auction's hash chain verifies and replaying its events gives the stored result.
+fn verifies_standalone(finalized: &FinalizedAuction) -> bool {
+    let lines = finalized
+        .events()
+        .iter()
+        .map(|event| verify::ExportedEvent::from(&**event));
+    verify::verify(&verify::ExportHeader::from(&finalized.view()), lines).is_ok()
+}

@@ -1,0 +1,279 @@
+//! The file system abstraction under the WAL and the snapshots. Tests use it to inject disk faults.
+//!
+//! ```text
+//!   writer, pool, recover, snapshot --> Disk --> Os          real files (production)
+//!                                           |--> SimDisk     in memory, can crash at any byte (tests)
+//!                                           '--> LagDisk     SimDisk with fsync latency (simulation)
+//! ```
+//!
+//! Callers are generic over `Disk` and `Os` is zero-sized, so the abstraction costs nothing in production. `fdatasync`
+//! persists both a file's data and its length. Creating, renaming or deleting a file also needs a directory sync.
+//!
+//! There are no retries and no buffering. A segment is read once, in full, at startup; snapshots are read in chunks.
+
+#[cfg(any(test, feature = "sim"))]
+#[cfg_attr(not(test), allow(dead_code))]
+pub(crate) mod faulty;
+#[cfg(feature = "sim")]
+pub(crate) mod slow;
+
+use std::{
+    fs::{File, OpenOptions},
+    io,
+    os::unix::fs::FileExt,
+    path::Path,
+};
+
+/// A real or simulated file system.
+pub(crate) trait Disk: Clone + Send + Sync + 'static {
+    /// An open file.
+    type File: DiskFile;
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
+    /// Lists the file names in `dir`, unordered.
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>>;
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
+    /// Creates a file, truncating any existing one.
+    fn create(&self, path: &Path) -> io::Result<Self::File>;
+    /// Opens an existing file for reading and writing.
+    fn open(&self, path: &Path) -> io::Result<Self::File>;
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    fn remove(&self, path: &Path) -> io::Result<()>;
+    /// Fsyncs the directory, which makes its entries durable.
+    fn sync_dir(&self, dir: &Path) -> io::Result<()>;
+    /// Bytes available to an unprivileged process on the file system of `dir`.
+    fn free_space(&self, dir: &Path) -> io::Result<u64>;
+}
+
+/// An open file with positional I/O.
+pub(crate) trait DiskFile: Send + 'static {
+    /// Reads up to `out.len()` bytes at offset `at`. Returns 0 at the end of the file.
+    fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize>;
+    /// The file size in bytes.
+    fn len(&self) -> io::Result<u64>;
+    fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()>;
+    fn set_len(&self, len: u64) -> io::Result<()>;
+    /// Makes earlier writes durable. Never retry it: after an error the contents on disk are unknown.
+    fn sync(&self) -> io::Result<()>;
+}
+
+/// Fills `out` from offset `at`, like `read_exact_at`.
+pub(crate) fn read_exact_at(file: &impl DiskFile, out: &mut [u8], at: u64) -> io::Result<()> {
+    let mut done = 0;
+    while done < out.len() {
+        match file.read_at(&mut out[done..], at + done as u64)? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            n => done += n,
+        }
+    }
+    Ok(())
+}
+
+/// Replaces `dir/name` atomically and durably.
+pub(crate) fn replace_file(disk: &impl Disk, dir: &Path, name: &str, contents: &[u8]) -> io::Result<()> {
+    let temporary = dir.join(format!("{name}.tmp"));
+    let file = disk.create(&temporary)?;
+    file.write_at(contents, 0)?;
+    file.sync()?;
+    disk.rename(&temporary, &dir.join(name))?;
+    disk.sync_dir(dir)
+}
+
+/// A node's disk: the real file system, unless the node runs in a simulation.
+#[derive(Clone)]
+pub(crate) enum AnyDisk {
+    Os,
+    #[cfg(feature = "sim")]
+    Sim(slow::SlowDisk),
+}
+
+/// An open file of an `AnyDisk`.
+pub(crate) enum AnyFile {
+    Os(File),
+    #[cfg(feature = "sim")]
+    Sim(slow::SlowFile),
+}
+
+impl AnyDisk {
+    /// A handle to this disk whose syncs are durable on return. Only a simulated disk ever defers them.
+    pub(crate) fn with_immediate_sync(&self) -> AnyDisk {
+        match self {
+            AnyDisk::Os => AnyDisk::Os,
+            #[cfg(feature = "sim")]
+            AnyDisk::Sim(disk) => AnyDisk::Sim(disk.with_immediate_sync()),
+        }
+    }
+}
+
+/// Forwards a call to the underlying disk.
+macro_rules! delegate {
+    ($disk:expr, $call:ident($($arg:expr),*)) => {
+        match $disk {
+            AnyDisk::Os => OsDisk.$call($($arg),*),
+            #[cfg(feature = "sim")]
+            AnyDisk::Sim(sim) => sim.$call($($arg),*),
+        }
+    };
+}
+
+impl Disk for AnyDisk {
+    type File = AnyFile;
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        delegate!(self, create_dir_all(dir))
+    }
+
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>> {
+        delegate!(self, list_dir(dir))
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        delegate!(self, read(path))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<AnyFile> {
+        match self {
+            AnyDisk::Os => OsDisk.create(path).map(AnyFile::Os),
+            #[cfg(feature = "sim")]
+            AnyDisk::Sim(sim) => sim.create(path).map(AnyFile::Sim),
+        }
+    }
+
+    fn open(&self, path: &Path) -> io::Result<AnyFile> {
+        match self {
+            AnyDisk::Os => OsDisk.open(path).map(AnyFile::Os),
+            #[cfg(feature = "sim")]
+            AnyDisk::Sim(sim) => sim.open(path).map(AnyFile::Sim),
+        }
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        delegate!(self, rename(from, to))
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        delegate!(self, remove(path))
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        delegate!(self, sync_dir(dir))
+    }
+
+    fn free_space(&self, dir: &Path) -> io::Result<u64> {
+        delegate!(self, free_space(dir))
+    }
+}
+
+impl DiskFile for AnyFile {
+    fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize> {
+        match self {
+            AnyFile::Os(file) => DiskFile::read_at(file, out, at),
+            #[cfg(feature = "sim")]
+            AnyFile::Sim(file) => file.read_at(out, at),
+        }
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        match self {
+            AnyFile::Os(file) => DiskFile::len(file),
+            #[cfg(feature = "sim")]
+            AnyFile::Sim(file) => file.len(),
+        }
+    }
+
+    fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
+        match self {
+            AnyFile::Os(file) => DiskFile::write_at(file, bytes, at),
+            #[cfg(feature = "sim")]
+            AnyFile::Sim(file) => file.write_at(bytes, at),
+        }
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        match self {
+            AnyFile::Os(file) => DiskFile::set_len(file, len),
+            #[cfg(feature = "sim")]
+            AnyFile::Sim(file) => file.set_len(len),
+        }
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        match self {
+            AnyFile::Os(file) => DiskFile::sync(file),
+            #[cfg(feature = "sim")]
+            AnyFile::Sim(file) => file.sync(),
+        }
+    }
+}
+
+/// The operating system's file system.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct OsDisk;
+
+impl Disk for OsDisk {
+    type File = File;
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        std::fs::create_dir_all(dir)
+    }
+
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>> {
+        let names = std::fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names.collect()
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        std::fs::read(path)
+    }
+
+    fn create(&self, path: &Path) -> io::Result<File> {
+        OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(path)
+    }
+
+    fn open(&self, path: &Path) -> io::Result<File> {
+        OpenOptions::new().read(true).write(true).open(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        std::fs::rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        std::fs::remove_file(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        File::open(dir)?.sync_all()
+    }
+
+    fn free_space(&self, dir: &Path) -> io::Result<u64> {
+        let space = rustix::fs::statvfs(dir)?;
+        Ok(space.f_bavail.saturating_mul(space.f_frsize))
+    }
+}
+
+impl DiskFile for File {
+    fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize> {
+        FileExt::read_at(self, out, at)
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.metadata()?.len())
+    }
+
+    fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
+        self.write_all_at(bytes, at)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        File::set_len(self, len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.sync_data()
+    }
+}

@@ -1,0 +1,298 @@
+//! A simulated disk with fsync latency: writes are visible at once, but a sync takes effect only at `settle`.
+//!
+//! ```text
+//!   write, sync, rename … --> cache (what reads see)
+//!                    '------> journal --settle--> behind (the backing disk)
+//!   crash: a random prefix of the journal is applied to `behind`, which then loses unsynced data
+//! ```
+//!
+//! A real fsync blocks, so no later operation can reach the disk before it. In a simulation the call returns at once
+//! and the task sleeps at the end of the batch. The prefixes of the journal are exactly the states that a crash during
+//! the real fsyncs could leave. `lag` only draws a latency; the caller sleeps for it.
+//!
+//! Callers that need durability but cannot sleep, such as snapshot writes, use `prompt`, which settles at every sync.
+
+use super::{
+    Disk, DiskFile,
+    faulty::{DiskFaults, FaultyDisk, FaultyFile},
+};
+use parking_lot::Mutex;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+#[derive(Debug)]
+enum JournalOp {
+    Create(PathBuf, u64),
+    Open(PathBuf, u64),
+    Rename(PathBuf, PathBuf),
+    Remove(PathBuf),
+    Write(u64, Vec<u8>, u64),
+    SetLen(u64, u64),
+    Sync(u64),
+    SyncDir(PathBuf),
+}
+
+struct SlowDiskState {
+    cache: FaultyDisk,
+    backing: FaultyDisk,
+    journal: Vec<JournalOp>,
+    /// Open files on `behind`, keyed by the handle that opened them on `cache`.
+    handles: BTreeMap<u64, FaultyFile>,
+    next: u64,
+    latency_us: (u64, u64),
+    rng: StdRng,
+}
+
+/// A simulated disk. Clones share its state.
+#[derive(Clone)]
+pub(crate) struct SlowDisk {
+    state: Arc<Mutex<SlowDiskState>>,
+    immediate_sync: bool,
+}
+
+/// An open file of a `SlowDisk`.
+pub(crate) struct SlowFile {
+    disk: SlowDisk,
+    file: FaultyFile,
+    handle: u64,
+}
+
+impl SlowDisk {
+    pub(crate) fn new(seed: u64) -> SlowDisk {
+        SlowDisk::from_disks(FaultyDisk::default(), FaultyDisk::default(), seed)
+    }
+
+    fn from_disks(cache: FaultyDisk, backing: FaultyDisk, seed: u64) -> SlowDisk {
+        let state = SlowDiskState {
+            cache,
+            backing,
+            journal: Vec::new(),
+            handles: BTreeMap::new(),
+            next: 0,
+            latency_us: (500, 2_000),
+            rng: StdRng::seed_from_u64(seed),
+        };
+        SlowDisk {
+            state: Arc::new(Mutex::new(state)),
+            immediate_sync: false,
+        }
+    }
+
+    /// A handle to this disk whose syncs are durable on return.
+    pub(crate) fn with_immediate_sync(&self) -> SlowDisk {
+        SlowDisk {
+            state: self.state.clone(),
+            immediate_sync: true,
+        }
+    }
+
+    /// Sets the range of fsync latencies.
+    pub(crate) fn set_sync_latency(&self, min: Duration, max: Duration) {
+        let us = |d: Duration| u64::try_from(d.as_micros()).unwrap_or(u64::MAX);
+        self.state.lock().latency_us = (us(min), us(max).max(us(min)));
+    }
+
+    /// Draws the latency of the next fsync.
+    pub(crate) fn sample_sync_latency(&self) -> Duration {
+        let mut state = self.state.lock();
+        let (min, max) = state.latency_us;
+        Duration::from_micros(state.rng.random_range(min..=max))
+    }
+
+    /// Makes the next fsync fail.
+    pub(crate) fn fail_next_sync(&self) {
+        self.state.lock().cache.set_faults(DiskFaults {
+            sync_fails_at: Some(1),
+            ..DiskFaults::default()
+        });
+    }
+
+    /// Flips a random bit after the first `head` bytes of a file with extension `ending`. False if there is no such
+    /// file.
+    pub(crate) fn flip_random_bit(&self, extension: &str, header_len: usize) -> bool {
+        let mut state = self.state.lock();
+        // Bit rot affects the backing disk, so apply all pending operations first.
+        let all = state.journal.len();
+        state.replay(all);
+        let mut files = state.backing.files_with_extension(extension);
+        files.retain(|(_, len)| *len > header_len);
+        if files.is_empty() {
+            return false;
+        }
+        let nth = state.rng.random_range(0..files.len());
+        let (path, len) = &files[nth];
+        let (at, bit) = (state.rng.random_range(header_len..*len), state.rng.random_range(0..8));
+        state.cache.flip_bit(path, at, bit);
+        state.backing.flip_bit(path, at, bit);
+        true
+    }
+
+    /// Completes all pending operations, which makes earlier syncs durable.
+    pub(crate) fn complete_pending(&self) {
+        let mut state = self.state.lock();
+        let all = state.journal.len();
+        state.replay(all);
+    }
+
+    /// Returns the disk after a power loss or, without `power`, after a process crash, which keeps unsynced writes.
+    pub(crate) fn crash(&self, power_loss: bool) -> SlowDisk {
+        let mut state = self.state.lock();
+        let all = state.journal.len();
+        let upto = state.rng.random_range(0..=all);
+        state.replay(upto);
+        let SlowDiskState { backing, rng, .. } = &mut *state;
+        let left = if power_loss {
+            backing.after_power_loss(rng)
+        } else {
+            backing.after_process_crash()
+        };
+        let disk = SlowDisk::from_disks(left.after_process_crash(), left, rng.random());
+        disk.state.lock().latency_us = state.latency_us;
+        disk
+    }
+
+    fn with<T>(&self, f: impl FnOnce(&mut SlowDiskState) -> io::Result<T>) -> io::Result<T> {
+        f(&mut self.state.lock())
+    }
+
+    fn file(&self, state: &mut SlowDiskState, file: FaultyFile, step: impl FnOnce(u64) -> JournalOp) -> SlowFile {
+        state.next += 1;
+        let handle = state.next;
+        state.journal.push(step(handle));
+        SlowFile {
+            disk: self.clone(),
+            file,
+            handle,
+        }
+    }
+}
+
+impl SlowDiskState {
+    fn replay(&mut self, upto: usize) {
+        let backing = self.backing.clone();
+        for step in self.journal.drain(..upto) {
+            let done = match step {
+                JournalOp::Create(path, handle) => backing
+                    .create(&path)
+                    .map(|file| drop(self.handles.insert(handle, file))),
+                JournalOp::Open(path, handle) => {
+                    backing.open(&path).map(|file| drop(self.handles.insert(handle, file)))
+                }
+                JournalOp::Rename(from, to) => backing.rename(&from, &to),
+                JournalOp::Remove(path) => backing.remove(&path),
+                JournalOp::Write(handle, bytes, at) => self.handles[&handle].write_at(&bytes, at),
+                JournalOp::SetLen(handle, len) => self.handles[&handle].set_len(len),
+                JournalOp::Sync(handle) => self.handles[&handle].sync(),
+                JournalOp::SyncDir(dir) => backing.sync_dir(&dir),
+            };
+            // The same operation succeeded on the cache, which started from the same state.
+            debug_assert!(done.is_ok(), "{done:?}");
+        }
+    }
+}
+
+impl Disk for SlowDisk {
+    type File = SlowFile;
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.with(|state| state.cache.create_dir_all(dir))
+    }
+
+    fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.with(|state| state.cache.list_dir(dir))
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.with(|state| state.cache.read(path))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<SlowFile> {
+        self.with(|state| {
+            let file = state.cache.create(path)?;
+            Ok(self.file(state, file, |handle| JournalOp::Create(path.to_owned(), handle)))
+        })
+    }
+
+    fn open(&self, path: &Path) -> io::Result<SlowFile> {
+        self.with(|state| {
+            let file = state.cache.open(path)?;
+            Ok(self.file(state, file, |handle| JournalOp::Open(path.to_owned(), handle)))
+        })
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.with(|state| {
+            state.cache.rename(from, to)?;
+            state.journal.push(JournalOp::Rename(from.to_owned(), to.to_owned()));
+            Ok(())
+        })
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        self.with(|state| {
+            state.cache.remove(path)?;
+            state.journal.push(JournalOp::Remove(path.to_owned()));
+            Ok(())
+        })
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.with(|state| {
+            state.cache.sync_dir(dir)?;
+            state.journal.push(JournalOp::SyncDir(dir.to_owned()));
+            Ok(())
+        })?;
+        if self.immediate_sync {
+            self.complete_pending();
+        }
+        Ok(())
+    }
+
+    fn free_space(&self, dir: &Path) -> io::Result<u64> {
+        self.with(|state| state.cache.free_space(dir))
+    }
+}
+
+impl DiskFile for SlowFile {
+    fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize> {
+        self.disk.with(|_| self.file.read_at(out, at))
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.disk.with(|_| self.file.len())
+    }
+
+    fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
+        self.disk.with(|state| {
+            self.file.write_at(bytes, at)?;
+            state.journal.push(JournalOp::Write(self.handle, bytes.to_vec(), at));
+            Ok(())
+        })
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.disk.with(|state| {
+            self.file.set_len(len)?;
+            state.journal.push(JournalOp::SetLen(self.handle, len));
+            Ok(())
+        })
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.disk.with(|state| {
+            self.file.sync()?;
+            state.journal.push(JournalOp::Sync(self.handle));
+            Ok(())
+        })?;
+        if self.disk.immediate_sync {
+            self.disk.complete_pending();
+        }
+        Ok(())
+    }
+}

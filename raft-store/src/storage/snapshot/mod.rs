@@ -1,0 +1,663 @@
+//! Raft snapshots: a group's state in one checksummed file that is replaced atomically.
+//!
+//! ```text
+//!  shard-0007.snap                         all numbers little-endian
+//!   0  magic    "RUSHSNAP"
+//!   8  version  u32   2
+//!  12  meta     u32   length of the meta part
+//!  16  body     u64   length of the body
+//!  24  crc32c   u32   of bytes 0..24, meta, body
+//!  28  zero     u32
+//!  32  meta     a raft.v1.SnapshotMeta: last log id and membership
+//!      body     a log.v1.State
+//! ```
+//!
+//! A snapshot is written to a temporary file, fsynced and renamed, and then the directory is fsynced. A crash leaves
+//! the old or the new one, and the log is purged only afterwards. A checksum failure stops the replica. An older
+//! snapshot never replaces a newer one (`WriterState`).
+//!
+//! openraft and the transport pass around an open file (`VerifiedSnapshot`) instead of bytes. The sender reads it in chunks and
+//! is unaffected if a newer snapshot takes its name. The receiver writes the same file in chunks (`incoming`) and
+//! installs it by renaming. Only decoding needs the whole body in memory.
+//!
+//! For auctions paged out to the cold store (`cold`), the body and the meta part hold only their count and the sum of
+//! their digests. They are durable before they leave memory, so a snapshot never refers to a missing one.
+//!
+//! Snapshots are neither incremental nor compressed, because the in-memory state is small.
+
+pub(crate) mod incoming;
+pub(crate) mod rate_limit;
+
+use crate::{
+    codec::{self, ProtoCodec, raft_proto},
+    state::{FIRST_FEED_EPOCH, HistoryGap, LostAuctions, ReplicatedState},
+    storage::{
+        cold::ColdStore,
+        disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
+    },
+    types::{LogId, SnapshotMeta},
+};
+use auction::{
+    AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot,
+    account::{Account, Accounts},
+    item_media::Galleries,
+    moderation::ChatModerations,
+    order::Orders,
+};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use placement::ClusterMap;
+use prost::Message;
+use proto::{log::v1 as log_pb, raft::v1 as raft_pb};
+use std::{
+    fmt, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+const MAGIC: [u8; 8] = *b"RUSHSNAP";
+const VERSION: u32 = 2;
+const HEADER_LEN: usize = 32;
+/// Read buffer size for checksum verification.
+const READ_BUFFER_LEN: usize = 256 * 1024;
+/// Size limit of the meta part, which holds the membership and a log id.
+const MAX_META_LEN: u32 = 1024 * 1024;
+
+/// A point-in-time copy of the state, so that encoding does not hold the state lock.
+pub(crate) struct StateSnapshot {
+    parts: ShardSnapshot,
+    map: Option<Arc<ClusterMap>>,
+    applied: u64,
+    feed_epoch: u64,
+    history_gaps: Vec<HistoryGap>,
+    lost_auctions: LostAuctions,
+    accounts: Accounts,
+    moderation: ChatModerations,
+    orders: Orders,
+    item_media: Galleries,
+}
+
+impl StateSnapshot {
+    pub(crate) fn capture(state: &ReplicatedState) -> StateSnapshot {
+        #[cfg(feature = "sim")]
+        if crate::testing::is_enabled(crate::testing::Mutant::SnapshotOmitsIds) {
+            return StateSnapshot::capture_without_ids(state);
+        }
+        StateSnapshot {
+            parts: state.shard.unsorted_snapshot(),
+            map: state.map.clone(),
+            applied: state.applied,
+            feed_epoch: state.feed_epoch,
+            history_gaps: state.history_gaps.clone(),
+            lost_auctions: state.lost_auctions.clone(),
+            accounts: state.accounts.clone(),
+            moderation: state.moderation.clone(),
+            orders: state.orders.clone(),
+            item_media: state.item_media.clone(),
+        }
+    }
+
+    #[cfg(feature = "sim")]
+    fn capture_without_ids(state: &ReplicatedState) -> StateSnapshot {
+        let mut parts = state.shard.snapshot();
+        parts
+            .auctions
+            .iter_mut()
+            .for_each(|auction| auction.idempotency.clear());
+        StateSnapshot {
+            parts,
+            map: state.map.clone(),
+            applied: state.applied,
+            feed_epoch: state.feed_epoch,
+            history_gaps: state.history_gaps.clone(),
+            lost_auctions: state.lost_auctions.clone(),
+            accounts: state.accounts.clone(),
+            moderation: state.moderation.clone(),
+            orders: state.orders.clone(),
+            item_media: state.item_media.clone(),
+        }
+    }
+
+    /// Count and digest sum of the cold auctions, which the copy omits.
+    pub(crate) fn cold(&self) -> ColdSummary {
+        self.parts.cold
+    }
+
+    /// Loads all cold auctions from `store`, which makes the copy self-contained. Blocks.
+    pub(crate) fn load_cold(self, store: &ColdStore) -> io::Result<StateSnapshot> {
+        let count = self.parts.cold.count;
+        let cold = (0..count).map(|number| store.parts(number));
+        let cold: Vec<AuctionSnapshot> = cold.collect::<io::Result<_>>()?;
+        Ok(self.with_cold(cold))
+    }
+
+    /// Inlines `cold` as the paged-out auctions. Settled auctions are renumbered, because some may have been lost.
+    pub(crate) fn with_cold(mut self, cold: Vec<AuctionSnapshot>) -> StateSnapshot {
+        let auctions = &mut self.parts.auctions;
+        let first = auctions.iter().position(|parts| parts.finalized.is_some());
+        let first = first.unwrap_or(auctions.len());
+        auctions.splice(first..first, cold);
+        for (number, parts) in (0..).zip(&mut auctions[first..]) {
+            parts.finalized = Some(number);
+        }
+        self.parts.cold = ColdSummary::default();
+        self
+    }
+
+    /// Converts the copy back into a state without encoding it.
+    pub(crate) fn into_state(self, limits: RejectionLimits) -> io::Result<ReplicatedState> {
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error:?}"));
+        Ok(ReplicatedState {
+            shard: Shard::from_snapshot(limits, self.parts).map_err(invalid)?,
+            map: self.map,
+            applied: self.applied,
+            feed_epoch: self.feed_epoch,
+            history_gaps: self.history_gaps,
+            lost_auctions: self.lost_auctions,
+            accounts: self.accounts,
+            moderation: self.moderation,
+            orders: self.orders,
+            item_media: self.item_media,
+        })
+    }
+
+    pub(crate) fn encode(mut self) -> Vec<u8> {
+        self.parts.sort();
+        let proto = log_pb::State {
+            shard: Some(self.parts.to_proto()),
+            map: self.map.as_ref().map(|map| map.to_proto()),
+            applied: self.applied,
+            // The first epoch is omitted, so that the encoding matches that of builds without epochs.
+            feed_epoch: if self.feed_epoch == FIRST_FEED_EPOCH {
+                0
+            } else {
+                self.feed_epoch
+            },
+            cuts: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
+            lost: (!self.lost_auctions.is_empty()).then(|| self.lost_auctions.to_proto()),
+            people: self.accounts.iter().map(|account| account.to_proto()).collect(),
+            houses: self
+                .moderation
+                .iter()
+                .map(|(auction, settings)| (auction.clone(), settings.clone()).to_proto())
+                .collect(),
+            orders: self
+                .orders
+                .iter()
+                .map(|(auction, order)| (auction.clone(), order.clone()).to_proto())
+                .collect(),
+            galleries: self
+                .item_media
+                .iter()
+                .map(|(auction, gallery)| (auction.clone(), gallery.clone()).to_proto())
+                .collect(),
+        };
+        proto.encode_to_vec()
+    }
+}
+
+/// Decodes and validates a snapshot body.
+pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<ReplicatedState> {
+    let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
+    let proto = log_pb::State::decode(body).map_err(|error| invalid(error.to_string()))?;
+    let parts = proto.shard.ok_or_else(|| invalid("the snapshot has no shard".into()))?;
+    let parts = ShardSnapshot::from_proto(parts).map_err(|error| invalid(error.to_string()))?;
+    let shard = Shard::from_snapshot(limits, parts).map_err(|error| invalid(format!("{error:?}")))?;
+    let map = proto
+        .map
+        .map(ClusterMap::from_proto)
+        .transpose()
+        .map_err(|error| invalid(error.to_string()))?;
+    Ok(ReplicatedState {
+        shard,
+        map: map.map(Arc::new),
+        applied: proto.applied,
+        feed_epoch: proto.feed_epoch.max(FIRST_FEED_EPOCH),
+        history_gaps: proto
+            .cuts
+            .into_iter()
+            .map(HistoryGap::from_proto)
+            .collect::<Result<_, _>>()
+            .map_err(|error| invalid(error.to_string()))?,
+        lost_auctions: proto
+            .lost
+            .map(LostAuctions::from_proto)
+            .transpose()
+            .map_err(|error| invalid(error.to_string()))?
+            .unwrap_or_default(),
+        accounts: proto
+            .people
+            .into_iter()
+            .map(Account::from_proto)
+            .collect::<Result<_, _>>()
+            .map(Accounts::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        moderation: proto
+            .houses
+            .into_iter()
+            .map(ProtoCodec::from_proto)
+            .collect::<Result<_, _>>()
+            .map(ChatModerations::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        orders: codec::decode_all(proto.orders)
+            .map(Orders::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        item_media: codec::decode_all(proto.galleries)
+            .map(Galleries::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+    })
+}
+
+/// A node's snapshot directory.
+#[derive(Clone)]
+pub(crate) struct SnapshotDir {
+    pub(crate) disk: AnyDisk,
+    pub(crate) dir: PathBuf,
+}
+
+/// An open, verified snapshot file.
+pub(crate) struct VerifiedSnapshot<F = AnyFile> {
+    file: F,
+    /// The path at which it was opened.
+    path: PathBuf,
+    /// The file size in bytes.
+    pub(crate) size: u64,
+    /// The checksum from its header.
+    pub(crate) crc32c: u32,
+    /// Count and digest sum of the cold auctions that it refers to.
+    pub(crate) cold: ColdSummary,
+    body_offset: u64,
+}
+
+impl<F> fmt::Debug for VerifiedSnapshot<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({} bytes)", self.path.display(), self.size)
+    }
+}
+
+impl<F: DiskFile> VerifiedSnapshot<F> {
+    /// Opens a snapshot file and verifies its checksum, reading in chunks.
+    pub(crate) fn open(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, VerifiedSnapshot<F>)> {
+        let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {what}", path.display()));
+        let file = disk.open(path)?;
+        let size = file.len()?;
+        let mut head = [0; HEADER_LEN];
+        read_exact_at(&file, &mut head, 0).map_err(|_| invalid("is shorter than a header".into()))?;
+        let parts = FileHeader::parse(&head, size).map_err(invalid)?;
+        let mut meta = vec![0; parts.meta as usize];
+        read_exact_at(&file, &mut meta, HEADER_LEN as u64)?;
+        let mut crc = crc32c::crc32c_append(crc32c::crc32c(&head[..24]), &meta);
+        let body_offset = HEADER_LEN as u64 + u64::from(parts.meta);
+        let (mut at, mut chunk) = (body_offset, vec![0; READ_BUFFER_LEN]);
+        while at < size {
+            let n = (size - at).min(READ_BUFFER_LEN as u64) as usize;
+            read_exact_at(&file, &mut chunk[..n], at)?;
+            crc = crc32c::crc32c_append(crc, &chunk[..n]);
+            at += n as u64;
+        }
+        if crc != parts.crc32c {
+            return Err(invalid("fails its checksum".into()));
+        }
+        let meta = raft_pb::SnapshotMeta::decode(&meta[..]).map_err(|error| invalid(error.to_string()))?;
+        let cold = codec::decode_cold_summary(meta.cold, &meta.cold_sum).map_err(|error| invalid(error.to_string()))?;
+        let meta = raft_proto::snapshot_meta_from(meta).map_err(|error| invalid(error.to_string()))?;
+        let snapshot = VerifiedSnapshot {
+            file,
+            path: path.to_owned(),
+            size,
+            crc32c: parts.crc32c,
+            cold,
+            body_offset,
+        };
+        Ok((meta, snapshot))
+    }
+
+    /// The path at which it was opened.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Reads up to `len` bytes at offset `at`. Blocks.
+    pub(crate) fn read_chunk(&self, at: u64, len: usize) -> io::Result<Bytes> {
+        let len = self.size.saturating_sub(at).min(len as u64) as usize;
+        let mut chunk = vec![0; len];
+        read_exact_at(&self.file, &mut chunk, at)?;
+        Ok(Bytes::from(chunk))
+    }
+
+    /// Reads the whole body. Blocks.
+    pub(crate) fn body(&self) -> io::Result<Bytes> {
+        let len = usize::try_from(self.size - self.body_offset).map_err(io::Error::other)?;
+        self.read_chunk(self.body_offset, len)
+    }
+}
+
+/// A group's snapshot file. Clones share a lock that serializes writers.
+#[derive(Clone)]
+pub(crate) struct SnapshotFile {
+    disk: AnyDisk,
+    dir: PathBuf,
+    path: PathBuf,
+    writer: Arc<Mutex<WriterState>>,
+}
+
+/// State shared by a file's writers. Snapshots are built in the background, and openraft does not wait for a build
+/// before it installs a received snapshot or stops the replica.
+#[derive(Default)]
+struct WriterState {
+    /// The last log id of the newest snapshot written or installed through this handle.
+    newest: Option<LogId>,
+    /// The replica has stopped, so the file may already belong to its replacement.
+    closed: bool,
+}
+
+impl WriterState {
+    fn ensure_open(&self) -> io::Result<()> {
+        if self.closed {
+            return Err(io::Error::other("the replica has stopped"));
+        }
+        Ok(())
+    }
+}
+
+impl SnapshotFile {
+    pub(crate) fn new(dir: &SnapshotDir, group: u32) -> SnapshotFile {
+        SnapshotFile {
+            disk: dir.disk.clone(),
+            dir: dir.dir.clone(),
+            path: dir.dir.join(format!("shard-{group:04}.snap")),
+            writer: Arc::default(),
+        }
+    }
+
+    /// The staging file for a restored replica's snapshot, written before the WAL records the replica.
+    pub(crate) fn staged(dir: &SnapshotDir, group: u32, replica: u64) -> SnapshotFile {
+        SnapshotFile {
+            disk: dir.disk.clone(),
+            dir: dir.dir.clone(),
+            path: dir.dir.join(format!("shard-{group:04}.plant-{replica}")),
+            writer: Arc::default(),
+        }
+    }
+
+    /// Replaces the file, unless a newer snapshot was installed meanwhile (the log is already purged up to that one).
+    /// Returns the current snapshot. Blocks. After a replacement, `then` runs under the lock, so `close` waits for it.
+    pub(crate) fn write(
+        &self,
+        meta: &SnapshotMeta,
+        cold: &ColdSummary,
+        body: &[u8],
+        on_success: impl FnOnce(),
+    ) -> io::Result<(SnapshotMeta, VerifiedSnapshot)> {
+        let mut writer = self.writer.lock();
+        writer.ensure_open()?;
+        if writer.newest <= meta.last_log_id {
+            let bytes = raft_proto::snapshot_meta_to(meta, cold).encode_to_vec();
+            self.replace(&self.disk, &[&encode_header(&bytes, body), &bytes, body])?;
+            writer.newest = meta.last_log_id;
+            on_success();
+        }
+        VerifiedSnapshot::open(&self.disk, &self.path)
+    }
+
+    /// Rejects further writes by this replica, and blocks until a write in progress has finished.
+    pub(crate) fn close(&self) {
+        self.writer.lock().closed = true;
+    }
+
+    fn replace(&self, disk: &impl Disk, parts: &[&[u8]]) -> io::Result<()> {
+        let temporary = self.path.with_extension("tmp");
+        let written = write_and_sync(disk, &temporary, parts).and_then(|()| disk.rename(&temporary, &self.path));
+        if let Err(error) = written {
+            // Free the temporary file's space, if it exists. The old snapshot is untouched.
+            let _ = disk.remove(&temporary);
+            return Err(error);
+        }
+        disk.sync_dir(&self.dir)
+    }
+
+    /// Installs an already synced file that covers the log up to `last`, by renaming it durably. `then` runs under the
+    /// lock, as in `write`.
+    pub(crate) fn install(
+        &self,
+        snapshot: &VerifiedSnapshot,
+        last: Option<LogId>,
+        on_success: impl FnOnce(),
+    ) -> io::Result<()> {
+        let mut writer = self.writer.lock();
+        writer.ensure_open()?;
+        self.install_on(&self.disk, &snapshot.path)?;
+        writer.newest = writer.newest.max(last);
+        on_success();
+        Ok(())
+    }
+
+    fn install_on(&self, disk: &impl Disk, path: &Path) -> io::Result<()> {
+        if *path != self.path {
+            disk.rename(path, &self.path)?;
+        }
+        disk.sync_dir(&self.dir)
+    }
+
+    /// Opens and verifies the file, if it exists. Blocks.
+    pub(crate) fn read(&self) -> io::Result<Option<(SnapshotMeta, VerifiedSnapshot)>> {
+        self.read_from(&self.disk)
+    }
+
+    fn read_from<D: Disk>(&self, disk: &D) -> io::Result<Option<(SnapshotMeta, VerifiedSnapshot<D::File>)>> {
+        match VerifiedSnapshot::open(disk, &self.path) {
+            Ok(found) => Ok(Some(found)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The file size in bytes, or 0 if there is no file.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.disk.open(&self.path).and_then(|file| file.len()).unwrap_or(0)
+    }
+
+    /// Free bytes on the snapshot's disk.
+    pub(crate) fn free_space(&self) -> io::Result<u64> {
+        self.disk.free_space(&self.dir)
+    }
+
+    /// Deletes a removed replica's snapshot. The deletion is synced, because the next replica must never find the file.
+    pub(crate) fn remove(&self) -> io::Result<()> {
+        match self.disk.remove(&self.path) {
+            Ok(()) => self.disk.sync_dir(&self.dir),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn write_and_sync(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
+    let file = disk.create(path)?;
+    let mut at = 0;
+    for part in parts {
+        file.write_at(part, at)?;
+        at += part.len() as u64;
+    }
+    file.sync()
+}
+
+fn encode_header(meta: &[u8], body: &[u8]) -> Vec<u8> {
+    let mut head = Vec::with_capacity(HEADER_LEN);
+    head.extend_from_slice(&MAGIC);
+    head.extend_from_slice(&VERSION.to_le_bytes());
+    head.extend_from_slice(&(meta.len() as u32).to_le_bytes());
+    head.extend_from_slice(&(body.len() as u64).to_le_bytes());
+    let crc = checksum(&head, meta, body);
+    head.extend_from_slice(&crc.to_le_bytes());
+    head.extend_from_slice(&[0; 4]);
+    head
+}
+
+/// The parsed file header.
+struct FileHeader {
+    meta: u32,
+    crc32c: u32,
+}
+
+impl FileHeader {
+    /// Reads the header of a file of `size` bytes.
+    fn parse(head: &[u8; HEADER_LEN], size: u64) -> Result<FileHeader, String> {
+        let word = |at: usize| {
+            head[at..]
+                .first_chunk::<4>()
+                .map_or(0, |bytes| u32::from_le_bytes(*bytes))
+        };
+        if head[..8] != MAGIC {
+            return Err("is no snapshot".into());
+        }
+        if word(8) != VERSION {
+            return Err(format!("has version {}, which this version doesn't know", word(8)));
+        }
+        let (meta, crc32c) = (word(12), word(24));
+        let body = head[16..]
+            .first_chunk::<8>()
+            .map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        let expected = (HEADER_LEN as u64 + u64::from(meta)).checked_add(body);
+        if meta > MAX_META_LEN || expected != Some(size) {
+            return Err("is not of the length that it names".into());
+        }
+        Ok(FileHeader { meta, crc32c })
+    }
+}
+
+fn checksum(head: &[u8], meta: &[u8], body: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(head), meta), body)
+}
+
+#[cfg(test)]
+mod tests {
+    //! Snapshot replacement is atomic under any fault, and corruption is always detected.
+    #![allow(clippy::unwrap_used, clippy::expect_used)]
+
+    use super::{AnyDisk, ColdSummary, HEADER_LEN, SnapshotDir, SnapshotFile, encode_header};
+    use crate::{
+        codec::raft_proto,
+        storage::disk::faulty::{DiskFaults, FaultyDisk},
+        types::{LeaderId, LogId, SnapshotMeta},
+    };
+    use openraft::vote::RaftLeaderId;
+    use prost::Message;
+    use rand::{SeedableRng, rngs::StdRng};
+
+    fn file() -> SnapshotFile {
+        let dir = SnapshotDir {
+            disk: AnyDisk::Os,
+            dir: "/snapshots".into(),
+        };
+        SnapshotFile::new(&dir, 7)
+    }
+
+    /// Header, meta part and body of a snapshot at `index`. The body identifies the index.
+    pub(crate) fn parts(index: u64, len: usize) -> [Vec<u8>; 3] {
+        let meta = SnapshotMeta {
+            last_log_id: Some(LogId {
+                leader_id: LeaderId::new(1, 1),
+                index,
+            }),
+            ..SnapshotMeta::default()
+        };
+        let meta = raft_proto::snapshot_meta_to(&meta, &ColdSummary::default()).encode_to_vec();
+        let body = vec![index as u8; len];
+        [encode_header(&meta, &body), meta, body]
+    }
+
+    fn put(disk: &FaultyDisk, parts: &[Vec<u8>; 3]) -> std::io::Result<()> {
+        file().replace(disk, &[&parts[0], &parts[1], &parts[2]])
+    }
+
+    fn index(disk: &FaultyDisk) -> Option<u64> {
+        let read = file().read_from(disk).unwrap();
+        read.map(|(meta, snapshot)| {
+            let body = snapshot.body().unwrap();
+            let index = meta.last_log_id.unwrap().index;
+            assert!(
+                body.iter().all(|byte| u64::from(*byte) == index),
+                "a body of another snapshot"
+            );
+            index
+        })
+    }
+
+    #[test]
+    fn crash_at_any_byte_leaves_old_or_new_snapshot() {
+        let (old, new) = (parts(1, 700), parts(2, 1500));
+        let all: usize = new.iter().map(Vec::len).sum();
+        for power_loss_after in 0..=all as u64 + 1 {
+            let disk = FaultyDisk::default();
+            put(&disk, &old).unwrap();
+            disk.set_faults(DiskFaults {
+                power_loss_after: Some(power_loss_after),
+                ..DiskFaults::default()
+            });
+            let written = put(&disk, &new).is_ok();
+            for seed in 0..4 {
+                let left = disk.after_power_loss(&mut StdRng::seed_from_u64(seed));
+                let found = index(&left);
+                let right = if written {
+                    found == Some(2)
+                } else {
+                    matches!(found, Some(1 | 2))
+                };
+                assert!(
+                    right,
+                    "died after {power_loss_after} bytes, seed {seed}: found {found:?}, written: {written}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn failed_fsync_or_full_disk_keeps_old_snapshot() {
+        let (old, new) = (parts(1, 700), parts(2, 1500));
+        let (sync, full) = (
+            DiskFaults {
+                sync_fails_at: Some(1),
+                ..DiskFaults::default()
+            },
+            DiskFaults {
+                capacity: Some(1500),
+                ..DiskFaults::default()
+            },
+        );
+        for faults in [sync, full] {
+            let disk = FaultyDisk::default();
+            put(&disk, &old).unwrap();
+            disk.set_faults(faults);
+            assert!(put(&disk, &new).is_err());
+            assert_eq!(index(&disk), Some(1), "{faults:?}");
+            assert_eq!(
+                index(&disk.after_power_loss(&mut StdRng::seed_from_u64(0))),
+                Some(1),
+                "{faults:?}"
+            );
+            assert_eq!(disk.file_count(), 1, "{faults:?}: nothing is left of the attempt");
+        }
+    }
+
+    #[test]
+    fn every_truncation_and_bit_flip_is_detected() {
+        let expected = parts(3, 300).concat();
+        let path = file().path;
+        let check = |bytes: Vec<u8>, what: &str| {
+            let disk = FaultyDisk::default();
+            disk.overwrite(&path, bytes);
+            assert!(file().read_from(&disk).is_err(), "{what}");
+        };
+        for at in 0..expected.len() {
+            check(expected[..at].to_vec(), &format!("cut at {at}"));
+            // The four padding bytes after the checksum are not covered.
+            if !(HEADER_LEN - 4..HEADER_LEN).contains(&at) {
+                let mut flipped = expected.clone();
+                flipped[at] ^= 1 << (at % 8);
+                check(flipped, &format!("flip at {at}"));
+            }
+        }
+        check([&expected[..], &[0]].concat(), "a byte more");
+    }
+}

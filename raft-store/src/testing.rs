@@ -1,0 +1,164 @@
+//! Hooks for deterministic simulation: a simulated disk, injected bugs and coverage counters.
+//!
+//! The simulator (`chaos-sim`) runs this crate's real code on simulated time and networks. This module, behind the
+//! `sim` feature, is all that it needs beyond the public API. An injected bug is process-wide, because each simulation
+//! is its own process and a real bug would be in every node's build.
+//!
+//! The runtime provides simulated time. Fault schedules and checkers are in `chaos`.
+
+use crate::storage::disk::slow::SlowDisk;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering},
+    time::Duration,
+};
+
+static RUNNING: AtomicBool = AtomicBool::new(false);
+static ENABLED_MUTANT: AtomicU8 = AtomicU8::new(0);
+static SNAPSHOT_CHUNKS: AtomicU64 = AtomicU64::new(0);
+static COLD_ACCESSES: Mutex<BTreeMap<&'static str, u64>> = Mutex::new(BTreeMap::new());
+static CAMPAIGNS: Mutex<Vec<(u64, u32)>> = Mutex::new(Vec::new());
+
+/// Marks this process as a simulation, in which blocking work runs inline instead of on threads.
+pub fn start_simulation() {
+    RUNNING.store(true, Ordering::Relaxed);
+}
+
+pub(crate) fn is_simulation() -> bool {
+    RUNNING.load(Ordering::Relaxed)
+}
+
+/// Bugs that can be injected into this crate. The auction core has its own (`auction::sow`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub enum Mutant {
+    /// The WAL acknowledges a write before it is durable.
+    AckBeforeFsync = 1,
+    /// An fsync error is treated as success.
+    FsyncErrorIgnored,
+    /// A vote is sent without being persisted.
+    VoteNotPersisted,
+    /// A log truncation is not persisted.
+    TruncateNotPersisted,
+    /// A snapshot omits the idempotency tables.
+    SnapshotOmitsIds,
+    /// The leader responds to a command at admission, with the verdict that it predicts.
+    AckBeforeCommit,
+    /// A read skips the leadership check.
+    StaleRead,
+    /// A new leader epoch's clock starts half a second behind the shard's latest timestamp.
+    ClockFallsBack,
+    /// A new leader epoch's clock starts half a second ahead of the shard's latest timestamp.
+    ClockJumps,
+    /// The shard clock keeps advancing without a quorum.
+    ClockRunsWithoutQuorum,
+    /// An auction's command queue is LIFO.
+    QueueIsLifo,
+    /// Admission does not deduplicate commands. This is harmless alone, because apply deduplicates too. It removes the
+    /// first of the two safeguards in order to test the second.
+    AdmissionSkipsDedup,
+    /// The last entry of a finished leader epoch is logged again after the next epoch's no-op, as if from a stale
+    /// queue. This is also harmless alone, because apply ignores the entry.
+    StaleEntryReplayed,
+    /// The failure detector never declares a silent node dead.
+    DeadNodeUndetected,
+    /// A node campaigns for all of a dead node's shards in the same tick.
+    CampaignsUnstaggered,
+    /// Settled auctions leave memory before they are durable.
+    PagedOutUnsynced,
+    /// A replica that receives a snapshot acknowledges the accompanying cold records but discards them.
+    ColdRecordsDiscarded,
+    /// A lookup of a cold auction finds nothing.
+    ColdNotFound,
+    /// A cold auction ignores command ids, so retries are not recognized.
+    ColdIgnoresIds,
+    /// The scheduler always serves the longest command queue.
+    LongestQueueFirst,
+    /// A command queue accepts everything, regardless of how fast it drains.
+    QueueUnbounded,
+    /// An initial member that has lost its disk starts again under its old replica ids.
+    LostReplicaReused,
+}
+
+/// Injects a bug into every shard in this process.
+pub fn enable_mutant(enable_mutant: Mutant) {
+    ENABLED_MUTANT.store(enable_mutant as u8, Ordering::Relaxed);
+}
+
+pub(crate) fn is_enabled(mutant: Mutant) -> bool {
+    ENABLED_MUTANT.load(Ordering::Relaxed) == mutant as u8
+}
+
+/// Counts an access to a cold auction, by kind.
+pub(crate) fn count_cold_access(kind: &'static str) {
+    *COLD_ACCESSES.lock().entry(kind).or_default() += 1;
+}
+
+/// Counts of cold auction accesses on all nodes, by kind.
+/// The kinds include `command`, `view`, `events`, `entry` (apply), `sent` and `taken` (transfers) and `damaged`.
+#[must_use]
+pub fn cold_accesses() -> BTreeMap<&'static str, u64> {
+    COLD_ACCESSES.lock().clone()
+}
+
+/// Counts a received snapshot chunk.
+pub(crate) fn count_snapshot_chunk() {
+    SNAPSHOT_CHUNKS.fetch_add(1, Ordering::Relaxed);
+}
+
+/// The number of snapshot chunks received by all nodes.
+#[must_use]
+pub fn snapshot_chunks() -> u64 {
+    SNAPSHOT_CHUNKS.load(Ordering::Relaxed)
+}
+
+/// Records that a node campaigned in a shard.
+pub(crate) fn record_campaign(node: u64, shard: u32) {
+    CAMPAIGNS.lock().push((node, shard));
+}
+
+/// Returns the campaigns since the last call, as (node, shard).
+#[must_use]
+pub fn take_campaigns() -> Vec<(u64, u32)> {
+    std::mem::take(&mut *CAMPAIGNS.lock())
+}
+
+/// A node's simulated disk, with its own seed. It outlives the node's crashes.
+#[derive(Clone)]
+pub struct SimulatedDisk(SlowDisk);
+
+impl SimulatedDisk {
+    /// Creates an empty disk.
+    #[must_use]
+    pub fn new(seed: u64) -> SimulatedDisk {
+        SimulatedDisk(SlowDisk::new(seed))
+    }
+
+    /// Sets the range of fsync latencies.
+    pub fn set_sync_latency(&self, min: Duration, max: Duration) {
+        self.0.set_sync_latency(min, max);
+    }
+
+    /// Makes the next fsync fail.
+    pub fn fail_next_sync(&self) {
+        self.0.fail_next_sync();
+    }
+
+    /// Flips a random bit in a cold record. Returns false if the disk has none.
+    #[must_use]
+    pub fn corrupt_cold_record(&self) -> bool {
+        self.0
+            .flip_random_bit("cold", crate::storage::cold::FILE_HEADER_LEN as usize)
+    }
+
+    /// Returns the disk as a restart finds it. A power loss (`power`) drops some or all unsynced writes.
+    #[must_use]
+    pub fn crash(&self, power_loss: bool) -> SimulatedDisk {
+        SimulatedDisk(self.0.crash(power_loss))
+    }
+
+    pub(crate) fn inner(&self) -> SlowDisk {
+        self.0.clone()
+    }
+}

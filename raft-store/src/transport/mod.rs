@@ -1,0 +1,4 @@
+//! Connections between nodes: multiplexed gRPC streams that all groups share, and hooks for transport security.
+
+pub mod connector;
+pub(crate) mod peers;

@@ -1,0 +1,7 @@
+//! Compaction, snapshots, the cold store and startup from damaged files on real hosts.
+
+pub(crate) mod cold;
+pub(crate) mod lost_log;
+pub(crate) mod memory;
+pub(crate) mod snapshots;
+pub(crate) mod stale_log;

@@ -1,0 +1,55 @@
+//! In-memory accounts: the real state machine in one shard, with a frozen clock.
+
+use auction::{
+    Id,
+    account::{Account, AccountCommand, AccountOp, AccountResult, Accounts},
+};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// A login that creates the session `s`.
+pub(crate) fn sign_in(name: &str) -> AccountOp {
+    AccountOp::SignIn {
+        issuer: "https://id.example".into(),
+        subject: name.into(),
+        name: name.into(),
+        session: Id::parse("s").unwrap(),
+        device: String::new(),
+        idle_timeout_ms: u64::MAX,
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct FakeAccounts {
+    people: Mutex<Accounts>,
+    /// Every command received.
+    commands: watch::Sender<Vec<AccountOp>>,
+}
+
+impl FakeAccounts {
+    pub(crate) fn apply(&self, person: &Id, command: AccountOp) -> AccountResult {
+        let ask = AccountCommand {
+            account: person.clone(),
+            now_ms: 1,
+            op: command.clone(),
+        };
+        let response = self.people.lock().apply(&ask);
+        self.commands.send_modify(|commands| commands.push(command));
+        response
+    }
+
+    /// Waits until some account has received this command.
+    pub(crate) async fn wait_for_command(&self, command: &AccountOp) {
+        let mut commands = self.commands.subscribe();
+        commands.wait_for(|commands| commands.contains(command)).await.unwrap();
+    }
+
+    pub(crate) fn command_count(&self) -> usize {
+        self.commands.borrow().len()
+    }
+
+    pub(crate) fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.people.lock().push_subscribers().cloned().collect()
+    }
+}

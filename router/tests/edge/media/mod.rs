@@ -1,0 +1,7 @@
+//! Live video, recordings, and item images and videos.
+
+pub(crate) mod image_formats;
+pub(crate) mod latency;
+pub(crate) mod media_jobs;
+pub(crate) mod publishing;
+pub(crate) mod recordings;

@@ -1,0 +1,195 @@
+//! Web Push, end to end: a local push service decrypts each message as a browser would.
+
+use crate::{
+    fake::accounts::sign_in,
+    harness::{TestEdge, TestUser, options},
+};
+use auction::{
+    Action, Id,
+    account::{AccountOp, PushSubscription, Relations},
+};
+use axum::{
+    body::Bytes,
+    extract::State,
+    http::{HeaderMap, StatusCode},
+    routing::post,
+};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+use reqwest::Method;
+use router::Options;
+use serde_json::{Value, json};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use testkit::timing;
+use tokio::{net::TcpListener, sync::mpsc, time::timeout};
+use web_push_native::{
+    Auth, decrypt,
+    p256::{SecretKey, elliptic_curve::sec1::ToEncodedPoint},
+};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const AUTH: [u8; 16] = [7; 16];
+
+type Posted = (HeaderMap, Bytes);
+
+/// A push service that accepts `/ann` and returns 404 for other endpoints.
+async fn service() -> (String, mpsc::UnboundedReceiver<Posted>) {
+    let (posted, received) = mpsc::unbounded_channel();
+    let take = |State(posted): State<mpsc::UnboundedSender<Posted>>, headers: HeaderMap, body: Bytes| async move {
+        posted.send((headers, body)).unwrap();
+        StatusCode::CREATED
+    };
+    let app = axum::Router::new().route("/ann", post(take)).with_state(posted);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let origin = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, app).await });
+    (origin, received)
+}
+
+fn id(text: &str) -> Id {
+    Id::parse(text).unwrap()
+}
+
+/// A browser with no page open.
+struct Browser {
+    origin: String,
+    received: mpsc::UnboundedReceiver<Posted>,
+    key: SecretKey,
+    /// The edge's VAPID key.
+    ours: String,
+}
+
+impl Browser {
+    /// The command that subscribes this browser at `path`.
+    fn subscription(&self, path: &str) -> AccountOp {
+        let to = PushSubscription {
+            endpoint: format!("{}{path}", self.origin),
+            key: BASE64.encode(self.key.public_key().to_encoded_point(false)),
+            auth: BASE64.encode(AUTH),
+            vapid_key: self.ours.clone(),
+        };
+        AccountOp::SetPush {
+            session: id("s"),
+            to: Some(to),
+        }
+    }
+
+    /// The next notification, decrypted.
+    async fn next(&mut self) -> Value {
+        let (headers, body) = timeout(timing::limit(TIMEOUT), self.received.recv())
+            .await
+            .unwrap()
+            .unwrap();
+        assert_eq!(headers["content-encoding"], "aes128gcm");
+        assert!(headers["authorization"].to_str().unwrap().starts_with("vapid t="));
+        let text = decrypt(body.to_vec(), &self.key, &Auth::from(AUTH)).unwrap();
+        serde_json::from_slice(&text).unwrap()
+    }
+}
+
+/// An edge with a short polling interval, and a browser.
+async fn setup() -> (TestEdge, Browser) {
+    let (origin, received) = service().await;
+    let kit = TestEdge::with(Options {
+        push_services: vec![origin.clone()],
+        push_poll_ms: 10,
+        ..options()
+    })
+    .await;
+    let (_, ours) = kit.get("/api/v1/push").await;
+    let browser = Browser {
+        origin,
+        received,
+        key: SecretKey::from_slice(&[3; 32]).unwrap(),
+        ours: ours["key"].as_str().unwrap().into(),
+    };
+    (kit, browser)
+}
+
+/// An auction that begins in a minute.
+async fn begins_soon(kit: &TestEdge, seller: &TestUser) {
+    kit.draft(seller, "tea").await;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    let body = json!({"start_at_ms": now.as_millis() as u64 + 60_000});
+    let path = "/api/v1/auctions/tea/schedule";
+    let (status, response) = kit.call(Method::POST, path, Some(seller), body).await;
+    assert_eq!(status, 200, "{response}");
+}
+
+#[tokio::test]
+async fn a_subscriber_is_notified_about_their_auctions() {
+    let (kit, mut browser) = setup().await;
+    let seller = kit.guest("seller").await;
+    begins_soon(&kit, &seller).await;
+    let (ann, session) = (id("m-ann"), id("s"));
+    let watches = AccountOp::Relate {
+        auction: id("tea"),
+        add: Relations::WATCHES,
+        drop: Relations::default(),
+    };
+    for command in [sign_in("ann"), watches, browser.subscription("/ann")] {
+        kit.fake.accounts.apply(&ann, command).unwrap();
+    }
+    let response = browser.next().await;
+    assert_eq!(
+        response,
+        json!({"kind": "soon", "auction": "tea", "title": "A teapot", "price": 1_000, "currency": "KRW"})
+    );
+    let (_, body) = kit
+        .call(Method::POST, "/api/v1/auctions/tea/start", Some(&seller), json!({}))
+        .await;
+    assert_eq!(body["phase"], "live");
+    assert_eq!(browser.next().await["kind"], "begun");
+    kit.fake.act("tea", "m-ann", Action::Bid { amount: 1_000 });
+    kit.fake.act("tea", "bob", Action::Bid { amount: 1_500 });
+    let response = browser.next().await;
+    assert_eq!(
+        (&response["kind"], &response["price"]),
+        (&json!("outbid"), &json!(1_500))
+    );
+    kit.fake.act("tea", "m-ann", Action::Bid { amount: 2_000 });
+    // The push service no longer knows the subscription, so the account must drop it.
+    kit.fake.accounts.apply(&ann, browser.subscription("/gone")).unwrap();
+    kit.fake.advance(70_000);
+    kit.fake
+        .accounts
+        .wait_for_command(&AccountOp::SetPush { session, to: None })
+        .await;
+    assert!(browser.received.try_recv().is_err(), "nothing was told twice");
+}
+
+#[tokio::test]
+async fn the_next_bidder_is_notified_of_an_offer() {
+    let (kit, mut browser) = setup().await;
+    let seller = kit.guest("seller").await;
+    let [cyd, ann, bob] = ["cyd", "ann", "bob"].map(|name| kit.member(name));
+    kit.live(&seller, "tea").await;
+    for (who, amount) in [(&cyd, 1_000), (&ann, 1_100), (&bob, 1_500)] {
+        kit.fake.act("tea", &who.id, Action::Bid { amount });
+    }
+    kit.fake.advance(60_000);
+    // They share a browser.
+    for who in [&cyd, &ann] {
+        kit.fake
+            .accounts
+            .apply(&id(&who.id), browser.subscription("/ann"))
+            .unwrap();
+    }
+    for (who, step, status, price) in [
+        (&bob, "decline", 200, None),
+        (&seller, "offer", 200, Some(1_100)),
+        // A double click notifies once.
+        (&seller, "offer", 409, None),
+        (&ann, "decline", 200, None),
+        (&seller, "offer", 200, Some(1_000)),
+    ] {
+        let (path, wanted) = ("/api/v1/auctions/tea/order", json!({ "step": step }));
+        let (got, order) = kit.call(Method::POST, path, Some(who), wanted).await;
+        assert_eq!(got.as_u16(), status, "{step}: {order}");
+        if let Some(price) = price {
+            assert_eq!(
+                browser.next().await,
+                json!({"kind": "offered", "auction": "tea", "title": "A teapot", "price": price, "currency": "KRW"})
+            );
+        }
+    }
+}
