@@ -13,7 +13,7 @@ from .snapshot import Json
 
 PROGRAMS = ("rushroom", "chaos", "chaos-sim")
 # Help text omits these. The recorder checks their number against the sources.
-HIDDEN_COMMANDS = {"rushroom wal": ["bench"], "chaos bench": ["storm-load"]}
+HIDDEN_COMMANDS = {"rushroom admin": ["go"], "rushroom wal": ["bench"], "chaos bench": ["storm-load"]}
 HIDDEN_FLAGS = {"rushroom node": ["--die-with"]}
 # The parser takes any text for these. A realistic value keeps passing if a later release validates them earlier.
 EXAMPLES = {

@@ -57,7 +57,7 @@ pub(crate) async fn sync_relay_peers(
         });
         if changed {
             let up: Vec<u64> = known.iter().filter(|p| p.is_up).map(|p| p.node).collect();
-            tracing::info!(nodes = ?up, "nodes that may relay video");
+            tracing::info!(nodes = ?up, "the set of video relay nodes changed");
         }
         if out.is_closed() {
             return;

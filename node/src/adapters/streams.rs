@@ -113,7 +113,7 @@ impl StreamAdapter {
             Id::parse(&format!("{prefix}-{stream}")),
         );
         let (Some(auction), Some(stream), Some(system), id @ Some(_)) = ids else {
-            tracing::error!("a stream event with an id that is none");
+            tracing::error!("dropping a stream event with an invalid id");
             return;
         };
         let action = if up {
@@ -144,7 +144,7 @@ impl StreamAdapter {
             Err(_) => "gave_up",
         };
         metrics::stream_command(result);
-        span.in_scope(|| tracing::info!(result, "stream event told"));
+        span.in_scope(|| tracing::info!(result, "submitted a stream event"));
     }
 
     /// Retries until the command gets a verdict. Tries the leader hint, the known leader, or else each replica in turn.

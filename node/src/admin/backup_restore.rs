@@ -105,8 +105,8 @@ impl NodeAdmin {
             Ok(image) => image,
             Err(BackupError::Read(ReadError::NoLocalReplica | ReadError::NotLeader { .. })) => {
                 let leader = self.leader(shard).await.filter(|node| *node != self.shards.me);
-                let who = leader.map_or("nobody that is known".to_owned(), |node| format!("node {}", node.0));
-                let why = format!("this node doesn't lead shard {}: {who} does", shard.0);
+                let who = leader.map_or("unknown".to_owned(), |node| format!("node {}", node.0));
+                let why = format!("this node does not lead shard {}; its leader is {who}", shard.0);
                 return Err(refused("not_leader", why, false));
             }
             Err(error @ BackupError::Read(_)) => return Err(refused("unavailable", error.to_string(), false)),
@@ -126,7 +126,7 @@ impl NodeAdmin {
             return Ok((head, bytes::Bytes::new()));
         }
         let (shard, index, bytes) = (shard.0, summary.index, body.len());
-        tracing::info!(shard, index, bytes, who, "an image was asked for");
+        tracing::info!(shard, index, bytes, who, "serving a shard backup");
         Ok((head, body))
     }
 

@@ -60,9 +60,9 @@ pub(crate) fn spawn_restore(
                 who,
                 replica = new.replica.0,
                 index = new.index,
-                "founded anew"
+                "shard recreated by a restore or unsafe recovery"
             ),
-            Err(error) => tracing::warn!(shard = shard.0, who, %error, "not founded anew"),
+            Err(error) => tracing::warn!(shard = shard.0, who, %error, "restore or unsafe recovery failed"),
         }
         metrics::admin_change(if done.is_ok() { "founded" } else { "refused" }.into(), true);
         done
@@ -76,7 +76,7 @@ pub(crate) fn force_reason(force: Option<&str>) -> Option<&str> {
 
 async fn submit_change(host: &raft_store::Host, request: pb::ChangeRequest) -> pb::ChangeReply {
     let Some(change) = request.change else {
-        return refusal_reply("invalid", "no change".into(), false);
+        return refusal_reply("invalid", "the request names no change".into(), false);
     };
     let change = match decode_change(change, &request.who) {
         Ok(change) => change,
@@ -145,7 +145,7 @@ fn authorize_change(caller: Option<&Identity>, request: &pb::ChangeRequest) -> R
         if !own {
             crate::metrics::unauthorized_call();
             let why =
-                format!("[not_allowed] node {node} may ask to be let in itself or say where it is, and nothing else");
+                format!("[not_allowed] node {node} may request only its own join or address change");
             return Err(Status::permission_denied(why));
         }
     }
@@ -158,7 +158,7 @@ async fn read_restore_request(
 ) -> Result<(pb::RefoundHead, RestoreSource), Status> {
     let bad = |what: &str| Status::invalid_argument(format!("[invalid] {what}"));
     let Some(pb::refound_chunk::Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
-        return Err(bad("the first message is no head"));
+        return Err(bad("the first message must be the header"));
     };
     let Some(size) = head.size else {
         let source = if head.give_up_unreadable {
@@ -169,20 +169,20 @@ async fn read_restore_request(
         return Ok((head, source));
     };
     if size > MAX_BACKUP_BYTES {
-        return Err(bad("the image is beyond every image"));
+        return Err(bad("the backup exceeds the 4 GiB limit"));
     }
     let mut body = Vec::new();
     while let Some(chunk) = chunks.message().await? {
         let Some(pb::refound_chunk::Part::Data(data)) = chunk.part else {
-            return Err(bad("an image with two heads"));
+            return Err(bad("the backup stream has a second header"));
         };
         body.extend_from_slice(&data);
         if body.len() as u64 > size {
-            return Err(bad("an image longer than it said"));
+            return Err(bad("the backup is longer than its header declares"));
         }
     }
     if body.len() as u64 != size {
-        return Err(bad("an image that broke off"));
+        return Err(bad("the backup stream ended early"));
     }
     Ok((head, RestoreSource::Backup(body.into())))
 }

@@ -52,7 +52,7 @@ pub(crate) struct NodeAdmin {
 
 /// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.
 fn kill_self() {
-    tracing::warn!("stopped from the cluster page");
+    tracing::warn!("killing this node, as requested from the demo's cluster page");
     tokio::spawn(async {
         tokio::time::sleep(KILL_DELAY).await;
         let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
@@ -182,7 +182,7 @@ impl NodeAdmin {
                 return Ok(successor);
             }
             if tokio::time::Instant::now() > deadline {
-                return Err(not_now("it was handed over, and nobody is known to lead yet"));
+                return Err(not_now("leadership was transferred, but no new leader is known yet"));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -208,7 +208,7 @@ impl NodeAdmin {
             });
         }
         let leader =
-            leader.ok_or_else(|| ChangeRejection::TransferFailed(shard, "it has no leader that is known".into()))?;
+            leader.ok_or_else(|| ChangeRejection::TransferFailed(shard, "it has no known leader".into()))?;
         if to == Some(leader) {
             return Ok((leader, leader));
         }
@@ -220,7 +220,7 @@ impl NodeAdmin {
             (None, Some(to)) => Err(ChangeRejection::Unreachable(to)),
             (None, None) => Err(ChangeRejection::TransferFailed(
                 shard,
-                "no other node with a replica of it answers".into(),
+                "none of its other replicas is reachable".into(),
             )),
         }
     }
@@ -243,7 +243,7 @@ impl NodeAdmin {
             Ok(_) => Ok(()),
             // Proceed without the audit entry: backups matter most when the meta shard is down.
             Err(ChangeError::Unavailable(why) | ChangeError::Unknown(why)) => {
-                tracing::warn!(target: "rushroom::audit", who, why, "shards are copied into a backup, and the map can't keep the note");
+                tracing::warn!(target: "rushroom::audit", who, why, "cannot record a backup in the audit log; backing up anyway");
                 Ok(())
             }
             Err(ChangeError::Refused(refusal)) => Err(tonic::Status::failed_precondition(format!(
@@ -378,7 +378,7 @@ impl Admin for NodeAdmin {
 
     async fn change(&self, ask: AdminChange) -> Result<Value, Value> {
         let Some((wanted, who)) = crate::admin::encode_change(&ask.change, &ask.who) else {
-            return Err(json!({"refused": {"code": "invalid", "why": "no operator's change", "may_be_forced": false}}));
+            return Err(json!({"refused": {"code": "invalid", "why": "not an operator change", "may_be_forced": false}}));
         };
         let request = proto::cluster::v1::ChangeRequest {
             change: Some(wanted),
@@ -425,7 +425,7 @@ impl Admin for NodeAdmin {
 
     async fn stop_node(&self, node: NodeId) -> Result<(), PortError> {
         if !self.demo {
-            return Err(PortError::Refused("only in a demo".into()));
+            return Err(PortError::Refused("allowed only in demo mode".into()));
         }
         if node == self.shards.me {
             kill_self();
@@ -472,7 +472,7 @@ impl crate::grpc::AdminBackend for NodeAdmin {
     }
     fn stop(&self) -> Result<(), PortError> {
         if !self.demo {
-            return Err(PortError::Refused("only in a demo".into()));
+            return Err(PortError::Refused("allowed only in demo mode".into()));
         }
         kill_self();
         Ok(())

@@ -24,7 +24,7 @@ pub(crate) fn listen(key: &str, address: SocketAddr, backlog: u32) -> Result<Tcp
         socket.bind(address)?;
         socket.listen(backlog)
     };
-    open().with_context(|| format!("{key} {address}"))
+    open().with_context(|| format!("cannot bind {key} {address}"))
 }
 
 /// Raises the soft `RLIMIT_NOFILE` to the hard limit, because each socket needs a file descriptor.
@@ -38,8 +38,8 @@ pub(crate) fn raise_open_file_limit() {
         maximum,
     };
     match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => tracing::debug!(?current, ?maximum, "more files may be open"),
-        Err(error) => tracing::warn!(%error, ?current, "no more files may be open"),
+        Ok(()) => tracing::debug!(?current, ?maximum, "raised the open file limit"),
+        Err(error) => tracing::warn!(%error, ?current, "cannot raise the open file limit; raise it with `ulimit -n`"),
     }
 }
 
@@ -64,7 +64,7 @@ mod tests {
             .await;
             clients.push(
                 connected
-                    .unwrap_or_else(|_| panic!("number {n} found no room"))
+                    .unwrap_or_else(|_| panic!("connection {n} overflowed the backlog"))
                     .unwrap(),
             );
         }

@@ -369,7 +369,7 @@ fn serve_grpc(server: GrpcRouter, incoming: Incoming) -> oneshot::Sender<()> {
     tokio::spawn(async move {
         let stopped = async { stopped.await.unwrap_or_default() };
         if let Err(error) = server.serve_with_incoming_shutdown(incoming, stopped).await {
-            tracing::error!(%error, "the gRPC server ended");
+            tracing::error!(%error, "the gRPC server failed");
         }
     });
     stop

@@ -23,7 +23,7 @@ const VERSION: &str = if cfg!(debug_assertions) {
     env!("CARGO_PKG_VERSION")
 };
 
-/// A live auction service: rush countdowns, live video, one binary.
+/// A live-streaming auction service.
 #[derive(Parser)]
 #[command(name = "rushroom", version = VERSION, disable_help_subcommand = true)]
 struct Cli {
@@ -40,27 +40,27 @@ enum Command {
         what: Option<NodeCommand>,
         #[command(flatten)]
         settings: ConfigArgs,
-        /// End hard when the process with this id is no longer the parent (a demo's children).
+        /// Kill this node when its parent, the process with this id, exits. Used by the demo and by tests.
         #[arg(long, value_name = "PID", hide = true)]
         die_with: Option<u32>,
     },
-    /// Run three nodes and a show on this machine.
+    /// Run a three-node demo cluster with a simulated auction on this machine.
     Demo(Box<DemoArgs>),
-    /// Recompute an exported auction: chain, rules, outcome.
+    /// Verify an exported auction: its hash chain, rules and outcome.
     Verify {
-        /// What `GET /api/v1/auctions/{id}/export` gave.
+        /// The response body of `GET /api/v1/auctions/{id}/export`.
         file: PathBuf,
     },
-    /// Look at a node's write-ahead log; nothing is changed.
+    /// Inspect a node's write-ahead log (read-only).
     #[command(subcommand)]
     Wal(wal::WalCommand),
-    /// Print the description of the HTTP API (OpenAPI, JSON).
+    /// Print the OpenAPI description of the HTTP API, as JSON.
     Openapi,
-    /// Print the description of the WebSocket (AsyncAPI, JSON).
+    /// Print the AsyncAPI description of the WebSocket API, as JSON.
     Asyncapi,
-    /// Operate a cluster: nodes, shards, moves.
+    /// Administer a cluster: nodes, shards, rebalancing, backups and upgrades.
     Admin(Box<AdminArgs>),
-    /// Work with settings.
+    /// Validate a configuration, or print the defaults and the reference.
     Config {
         #[command(subcommand)]
         what: ConfigCommand,
@@ -77,21 +77,21 @@ enum NodeCommand {
 
 #[derive(Subcommand)]
 enum ConfigCommand {
-    /// Check the settings and the files that they name; print all errors and warnings.
+    /// Validate the configuration and the files that it names, and print all errors and warnings.
     Check(ConfigArgs),
-    /// Print a file with every setting at its default.
+    /// Print a configuration file with all default values.
     Default,
-    /// Print the reference of settings, in Markdown.
+    /// Print the configuration reference, in Markdown.
     Doc,
 }
 
-/// Where settings come from; flags win over RUSHROOM_* variables, those over the file.
+/// Configuration sources. Flags override RUSHROOM_* variables, which override the file.
 #[derive(Args)]
 struct ConfigArgs {
-    /// A TOML file.
+    /// Configuration file in TOML. RUSHROOM_* variables override it.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// One setting, as in `--set http.listen=127.0.0.1:0`.
+    /// Override one setting, as in `--set http.listen=127.0.0.1:0`. Repeatable.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
 }
@@ -144,8 +144,8 @@ fn check_config(settings: &ConfigArgs) -> Result<ExitCode> {
     }
     match (errors.is_empty(), warnings.is_empty()) {
         (false, _) => Ok(ExitCode::FAILURE),
-        (true, false) => print_stdout("settings are valid, with warnings\n"),
-        (true, true) => print_stdout("settings are good\n"),
+        (true, false) => print_stdout("the configuration is valid, with warnings\n"),
+        (true, true) => print_stdout("the configuration is valid\n"),
     }
 }
 
@@ -181,10 +181,10 @@ fn run_node(settings: ConfigArgs, die_with: Option<u32>) -> Result<ExitCode> {
 /// Has the kernel kill this process when its parent exits (`PR_SET_PDEATHSIG`).
 fn exit_with_parent(parent: u32) -> Result<()> {
     use rustix::process::{Signal, getppid, set_parent_process_death_signal};
-    set_parent_process_death_signal(Some(Signal::KILL)).context("following the parent's end")?;
+    set_parent_process_death_signal(Some(Signal::KILL)).context("setting the parent-death signal")?;
     // The parent may have exited before the signal was set.
     let now = getppid().map(|pid| pid.as_raw_nonzero().get().cast_unsigned());
-    anyhow::ensure!(now == Some(parent), "the parent has ended already");
+    anyhow::ensure!(now == Some(parent), "the parent process {parent} has already exited");
     Ok(())
 }
 
@@ -282,10 +282,10 @@ mod tests {
         freed.wait();
         // Skip tasks that another worker stole, which happens when the OS deschedules a thread.
         let before: Vec<usize> = (0..threads).filter_map(|_| seen.recv().unwrap()).collect();
-        assert!(!before.is_empty(), "nobody served their own");
+        assert!(!before.is_empty(), "every local task was stolen");
         assert!(
             before.iter().all(|served| *served < 100),
-            "of the crowd went first: {before:?}"
+            "global tasks that ran before a local one: {before:?}"
         );
     }
 }

@@ -58,12 +58,12 @@ pub(crate) async fn watch_for_changes(
             match spawn_blocking(move || load_configured(&read()?)).await {
                 Ok(Ok(found)) if found != used => {
                     replace(&found);
-                    tracing::info!(believed = found.len(), "new secrets are in use");
+                    tracing::info!(accepted = found.len(), "reloaded the cluster secrets");
                     used = found;
                 }
                 Ok(Err(why)) => {
                     let why = format!("{why:#}");
-                    tracing::error!(%why, "the new settings aren't good: the secrets of before stay in use");
+                    tracing::error!(%why, "the changed configuration is invalid; keeping the current secrets");
                 }
                 _ => {}
             }
@@ -74,7 +74,7 @@ pub(crate) async fn watch_for_changes(
 
 /// The secrets of a reloaded configuration. It must set `cluster.secret`, because a running node never generates one.
 fn load_configured(config: &Config) -> Result<Vec<Secret>> {
-    anyhow::ensure!(!config.cluster_secret.is_empty(), "cluster.secret is gone");
+    anyhow::ensure!(!config.cluster_secret.is_empty(), "cluster.secret is no longer set");
     load(config)
 }
 
@@ -101,5 +101,5 @@ fn load_or_generate(dir: &Path) -> Result<Vec<u8>> {
         file.sync_all()?;
         Ok(bytes.to_vec())
     };
-    read_or_create().with_context(|| format!("the secret at {}", path.display()))
+    read_or_create().with_context(|| format!("reading or creating {}", path.display()))
 }

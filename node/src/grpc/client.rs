@@ -56,7 +56,7 @@ pub(crate) struct PeerClient {
 impl PeerClient {
     fn new(node: &Node, limits: GrpcLimits, dial: &Connector) -> Option<PeerClient> {
         let endpoint = Endpoint::from_shared(format!("http://{}", node.grpc))
-            .inspect_err(|error| tracing::error!(node = node.id.0, %error, "a node's gRPC address can't be used"))
+            .inspect_err(|error| tracing::error!(node = node.id.0, %error, "invalid gRPC address in the cluster map"))
             .ok()?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
@@ -109,7 +109,7 @@ impl PeerClient {
     where
         T: std::fmt::Display,
     {
-        tracing::error!(node = self.node.0, %error, "a peer's answer can't be read");
+        tracing::error!(node = self.node.0, %error, "received a malformed response from a peer");
         PortError::Unreachable(self.node.0)
     }
 
@@ -164,7 +164,7 @@ impl PeerClient {
         });
         let reply = self.shards().over(request).await.map_err(|s| self.port_error(&s))?;
         let ids = reply.into_inner().auctions.into_iter();
-        let ids = ids.map(|text| AuctionId::parse(&text).ok_or_else(|| self.malformed("no id")));
+        let ids = ids.map(|text| AuctionId::parse(&text).ok_or_else(|| self.malformed("invalid auction id")));
         ids.collect()
     }
 
@@ -591,7 +591,7 @@ impl PeerPool {
 async fn ping_loop(peer: PeerClient, clocks: Arc<ClockEstimates>) {
     loop {
         if let Err(error) = peer.ping(&clocks).await {
-            tracing::debug!(node = peer.node.0, %error, "no clock readings from a node");
+            tracing::debug!(node = peer.node.0, %error, "the ping stream to a peer failed");
         }
         // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
         let soon = clocks.local_us() + CONNECT_TIMEOUT.as_micros() as u64;

@@ -47,7 +47,7 @@ pub(super) fn decode_reply(frame: pb::ReplyFrame) -> Reply {
     match frame.reply {
         Some(Pb::Verdict(verdict)) => Verdict::from_proto(verdict).map_or_else(
             |error| {
-                tracing::error!(%error, "a peer sent a verdict that can't be read");
+                tracing::error!(%error, "received a malformed verdict from a peer");
                 Reply::Unknown
             },
             Reply::Verdict,

@@ -278,7 +278,7 @@ mod tests {
         assert_eq!(
             clocks.admission_credit(ShardId(1)),
             Some(400),
-            "another node's rest says nothing"
+            "another node's quiescence must not reset it"
         );
         clocks.record(NodeId(1), &[], 4_000, 6_000);
         assert_eq!(clocks.admission_credit(ShardId(1)), None);

@@ -157,7 +157,7 @@ impl Shards for ShardsService {
         let request = request.into_inner();
         let command = request
             .ask
-            .ok_or_else(|| Status::invalid_argument("nothing is asked"))?;
+            .ok_or_else(|| Status::invalid_argument("the request has no command"))?;
         let command =
             account::AccountCommand::from_proto(command).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let result = self
@@ -296,7 +296,7 @@ async fn submit_frame(local: Arc<dyn ShardBackend>, frame: pb::CommandFrame) -> 
         }
         // The command was definitely not applied. Only a newer peer can have sent it, and it may try another node.
         Some(Err(error)) => {
-            tracing::error!(%error, "a peer sent a command that can't be read");
+            tracing::error!(%error, "received a malformed command from a peer");
             Reply::NotExecuted
         }
         None => Reply::NotExecuted,
@@ -313,7 +313,7 @@ impl Chats for ChatsService {
 
     async fn say(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
         let request = request.into_inner();
-        let line = request.line.ok_or_else(|| Status::invalid_argument("no line"))?;
+        let line = request.line.ok_or_else(|| Status::invalid_argument("the request has no chat message"))?;
         let line = convert::decode_chat_message(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let posted = self
             .0
@@ -423,7 +423,7 @@ impl Cluster for ClusterService {
 
     async fn stop(&self, request: Request<StopRequest>) -> Result<Response<StopReply>, Status> {
         if request.into_inner().node != self.me.0 {
-            return Err(Status::invalid_argument("another node was meant"));
+            return Err(Status::invalid_argument("the request is addressed to another node"));
         }
         self.node.stop().map_err(to_status)?;
         Ok(Response::new(StopReply {}))

@@ -43,7 +43,7 @@ impl ExitMarker {
 
     fn write(&self, status: &str) {
         if let Err(error) = std::fs::write(&self.0, format!("{status}\n")) {
-            tracing::warn!(path = %self.0.display(), %error, "can't note how this process fares");
+            tracing::warn!(path = %self.0.display(), %error, "cannot write the exit marker file");
         }
     }
 }

@@ -111,7 +111,7 @@ impl Telemetry {
     /// Flushes pending spans. An unreachable collector delays the exit by its timeout, but does not fail it.
     pub(crate) fn stop(self) {
         if let Some(Err(error)) = self.traces.map(|traces| traces.shutdown()) {
-            tracing::warn!(%error, "the last traces were not sent");
+            tracing::warn!(%error, "cannot flush the last traces to the collector");
         }
     }
 }
@@ -128,10 +128,10 @@ mod tests {
         assert_eq!(
             logs.max_level_hint(),
             Some(LevelFilter::INFO),
-            "more is asked for, and thrown away"
+            "disabled levels would still be evaluated"
         );
         tracing::subscriber::with_default(logs, || {
-            assert!(tracing::info_span!("a bid's way").is_disabled());
+            assert!(tracing::info_span!("bid").is_disabled());
             assert!(tracing::enabled!(Level::INFO));
             assert!(!tracing::enabled!(target: "h2", Level::TRACE));
         });

@@ -29,7 +29,7 @@ fn parse_location(url: &str) -> Result<Location, OpenError> {
     let bad = |what: String| OpenError::Url(format!("{url}: {what}"));
     if let Some(dir) = url.strip_prefix("file://") {
         if !dir.starts_with('/') {
-            return Err(bad("a folder is named from the root: file:///…".into()));
+            return Err(bad("the directory must be an absolute path, as in file:///var/backups".into()));
         }
         std::fs::create_dir_all(dir).map_err(|error| bad(error.to_string()))?;
         // Remove a directory when its last file is deleted.
@@ -37,7 +37,7 @@ fn parse_location(url: &str) -> Result<Location, OpenError> {
         return Ok(Location::Directory(local));
     }
     let Some(rest) = url.strip_prefix("s3://") else {
-        return Err(bad("is neither s3://BUCKET/PREFIX nor file:///FOLDER".into()));
+        return Err(bad("expected s3://BUCKET/PREFIX or file:///DIRECTORY".into()));
     };
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
     let prefix = Path::parse(prefix.trim_end_matches('/')).map_err(|error| bad(error.to_string()))?;
@@ -45,7 +45,7 @@ fn parse_location(url: &str) -> Result<Location, OpenError> {
     Ok(Location::Bucket(Box::new(s3), prefix))
 }
 
-/// Opens `s3://BUCKET/PREFIX` or `file:///FOLDER`, and returns the store and its path prefix. S3 credentials, region
+/// Opens `s3://BUCKET/PREFIX` or `file:///DIRECTORY`, and returns the store and its path prefix. S3 credentials, region
 /// and endpoint come from `AWS_*` variables. A missing directory is created.
 pub(crate) fn open(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError> {
     Ok(match parse_location(url)? {

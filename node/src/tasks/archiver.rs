@@ -121,7 +121,7 @@ impl Archiver {
                 PassEnd::Failed(why) => {
                     crate::metrics::archive_failed();
                     if !failure_logged {
-                        tracing::warn!(shard = shard.0, %why, "not archived: tried again every second");
+                        tracing::warn!(shard = shard.0, %why, "cannot archive a shard; retrying every second");
                     }
                     failure_logged = true;
                     tokio::time::sleep(RETRY_DELAY).await;
@@ -167,7 +167,7 @@ impl Archiver {
             at_ms,
         };
         if std::mem::take(failure_logged) {
-            tracing::info!(shard = shard.0, "archived again");
+            tracing::info!(shard = shard.0, "archiving resumed");
         }
         loop {
             if seen != checkpoint && (at.elapsed() >= CHECKPOINT_INTERVAL || checkpoint == known) {

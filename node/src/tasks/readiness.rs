@@ -67,7 +67,7 @@ impl Readiness {
         if let Some(problem) = self.host.admission_problem() {
             state.reasons.push(problem);
         } else if !led {
-            state.reasons.push("a shard of this node knows no leader yet".into());
+            state.reasons.push("a shard on this node has no leader".into());
         }
         if state.reasons.is_empty() && !self.settings.has_compared() {
             state

@@ -67,7 +67,7 @@ pub(crate) async fn run_stream_reaper(host: Host, streams: StreamAdapter) {
                     false => leads && dead.contains(&NodeId(node)),
                 };
                 if is_orphan {
-                    tracing::info!(auction, stream, node, "a stream's node can't say that it is gone");
+                    tracing::info!(auction, stream, node, "ending a stream whose origin node is down or has restarted");
                     orphans.push(StreamEvent::Down {
                         auction: auction.into(),
                         stream: stream.into(),
@@ -96,7 +96,7 @@ mod tests {
         assert!(look(0, false).is_empty());
         assert!(look(2_999, false).is_empty());
         assert_eq!(look(3_000, false), [NodeId(2)]);
-        assert!(look(4_000, true).is_empty(), "it is back");
+        assert!(look(4_000, true).is_empty(), "the node has recovered");
         assert!(look(5_000, false).is_empty());
         assert_eq!(look(8_000, false), [NodeId(2)]);
     }

@@ -94,7 +94,7 @@ async fn accept(listener: TcpListener, tls: Option<Tls>, out: mpsc::Sender<Conn>
                 tokio::spawn(establish(stream, from, tls.clone(), out.clone(), permit));
             }
             Err(error) => {
-                tracing::warn!(%error, "a connection could not be taken");
+                tracing::warn!(%error, "cannot accept a gRPC connection");
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
@@ -115,7 +115,7 @@ async fn establish(
         }),
         Some(tls) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &tls)).await {
             Ok(result) => result,
-            Err(_) => Err(TlsError::new("tls_handshake", "no handshake in time")),
+            Err(_) => Err(TlsError::new("tls_handshake", "the handshake timed out")),
         },
     };
     match established {
@@ -137,7 +137,7 @@ async fn handshake(stream: TcpStream, tls: &Tls) -> Result<Conn, TlsError> {
         .await
         .map_err(|error| error::from_io(&error).unwrap_or_else(|| TlsError::new("tls_handshake", error.to_string())))?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let certificate = certificate.ok_or_else(|| TlsError::new("tls_no_certificate", "the caller showed none"))?;
+    let certificate = certificate.ok_or_else(|| TlsError::new("tls_no_certificate", "the client presented no certificate"))?;
     let (identity, not_after) = Identity::from_certificate(certificate)?;
     let lifetime = ConnectionDeadline::new([ours.not_after, not_after]);
     Ok(Conn {
@@ -215,11 +215,11 @@ mod tests {
         let mut incoming = Incoming::new(listener, None);
         let _client = TcpStream::connect(address).await.unwrap();
         let Io::Plain(stream) = incoming.next().await.unwrap().unwrap().io else {
-            panic!("no TLS was asked for")
+            panic!("expected a plaintext connection")
         };
         assert!(
             stream.nodelay().unwrap(),
-            "small answers wait for the peer's acknowledgement"
+            "Nagle's algorithm is still enabled"
         );
     }
 }

@@ -138,7 +138,7 @@ where
             .and_then(|caller| caller.identity.clone());
         if let Err(why) = authorize(identity.as_ref(), request.uri().path()) {
             crate::metrics::unauthorized_call();
-            tracing::warn!(%why, "a call was refused");
+            tracing::warn!(%why, "denied an unauthorized gRPC call");
             return Either::Right(ready(Ok(Status::permission_denied(why).into_http())));
         }
         if let Some(Identity::Node(node)) = identity {

@@ -116,7 +116,7 @@ impl Connector {
         let session = connector.connect(name, stream).await;
         let session = session.map_err(|error| {
             // A plaintext server closes the connection when it receives a TLS handshake.
-            let plain = || TlsError::new("tls_plain", format!("no handshake: {error}"));
+            let plain = || TlsError::new("tls_plain", format!("the handshake failed, so the peer may not use TLS: {error}"));
             io::Error::new(error.kind(), error::from_io(&error).unwrap_or_else(plain))
         })?;
         let theirs = session.get_ref().1.peer_certificates().and_then(|chain| chain.first());
@@ -126,7 +126,7 @@ impl Connector {
         let mut buffered = BufReader::new(session);
         match buffered.fill_buf().await {
             Ok([]) => {
-                let fault = TlsError::new("tls_handshake", "the other end hung up after the handshake");
+                let fault = TlsError::new("tls_handshake", "the peer closed the connection after the handshake");
                 Err(io::Error::new(io::ErrorKind::UnexpectedEof, fault))
             }
             Ok(_) => Ok(ClientStream {

@@ -48,7 +48,7 @@ impl Identity {
         let good = |c: char| c.is_ascii_alphanumeric() || "-_.@+".contains(c);
         if text.is_empty() || text.len() > NAME_MAX || !text.chars().all(good) {
             return Err(format!(
-                "a name has 1 to {NAME_MAX} of the characters a-z A-Z 0-9 - _ . @ +"
+                "a name must have 1 to {NAME_MAX} characters from a-z A-Z 0-9 - _ . @ +"
             ));
         }
         Ok(text.to_owned())
@@ -99,11 +99,11 @@ impl Identity {
             (Some(one), None) => Ok((one, parsed.validity().not_after.timestamp())),
             (None, _) => Err(TlsError::new(
                 "tls_nobody",
-                "the certificate names no node and no person of ours",
+                "the certificate names no node, operator or auditor; issue it with `rushroom node cert`",
             )),
             (Some(one), Some(other)) => Err(TlsError::new(
                 "tls_nobody",
-                format!("the certificate speaks for two: {one} and {other}"),
+                format!("the certificate names two identities: {one} and {other}"),
             )),
         }
     }

@@ -104,12 +104,12 @@ pub(crate) fn create_ca(out: &Path, validity: Duration) -> Result<()> {
     for path in [&crt, &key] {
         ensure!(
             !path.exists(),
-            "{} is there already: a new authority shuts out all that the old one signed",
+            "{} already exists; replacing the CA would invalidate every certificate that it signed",
             path.display()
         );
     }
-    std::fs::create_dir_all(out).with_context(|| format!("making {}", out.display()))?;
-    let pair = KeyPair::generate().context("making a key")?;
+    std::fs::create_dir_all(out).with_context(|| format!("creating {}", out.display()))?;
+    let pair = KeyPair::generate().context("generating a key")?;
     let mut params = params_valid_for(validity)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -134,7 +134,7 @@ pub(crate) fn issue_certificate(
     let (ca_crt, ca_key) = (read("ca.crt")?, read("ca.key")?);
     let signer = KeyPair::from_pem(&ca_key).context("reading ca.key")?;
     let issuer = Issuer::from_ca_cert_pem(&ca_crt, signer).context("reading ca.crt")?;
-    let pair = KeyPair::generate().context("making a key")?;
+    let pair = KeyPair::generate().context("generating a key")?;
     let mut params = params_valid_for(validity)?;
     params.distinguished_name = common_name(&whom.to_string());
     params.use_authority_key_identifier_extension = true;
@@ -152,7 +152,7 @@ pub(crate) fn issue_certificate(
         params.subject_alt_names.push(SanType::URI(uri.as_str().try_into()?));
     }
     let signed = params.signed_by(&pair, &issuer).context("signing")?;
-    std::fs::create_dir_all(out).with_context(|| format!("making {}", out.display()))?;
+    std::fs::create_dir_all(out).with_context(|| format!("creating {}", out.display()))?;
     let stem = whom.to_string().replace(' ', "-");
     let (crt, key) = (out.join(format!("{stem}.crt")), out.join(format!("{stem}.key")));
     write_atomically(&out.join("ca.crt"), ca_crt.as_bytes(), 0o644)?;

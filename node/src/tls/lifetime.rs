@@ -38,7 +38,7 @@ impl ConnectionDeadline {
         if self.0.as_mut().poll(cx).is_pending() {
             return Ok(());
         }
-        let error = TlsError::new("tls_expired", "the connection is as old as its certificates may be");
+        let error = TlsError::new("tls_expired", "closing the connection because one of its certificates expires");
         Err(io::Error::new(io::ErrorKind::ConnectionAborted, error))
     }
 }

@@ -33,7 +33,7 @@ fn bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
     let bad = |what: String| TlsError::new("tls_file", format!("{}: {what}", path.display()));
     let size = std::fs::metadata(path).map_err(|error| bad(error.to_string()))?.len();
     if size > FILE_MAX {
-        return Err(bad(format!("{size} bytes are too many")));
+        return Err(bad(format!("the file is too large ({size} bytes)")));
     }
     std::fs::read(path).map_err(|error| bad(error.to_string()))
 }
@@ -62,7 +62,7 @@ impl LoadedCerts {
         if let Some(node) = files.node
             && identity != Identity::Node(node)
         {
-            let what = format!("{} is {identity}'s, not node {node}'s", files.cert.display());
+            let what = format!("{} was issued to {identity}, not to node {node}", files.cert.display());
             return Err(TlsError::new("tls_wrong_name", what));
         }
         let mut roots = RootCertStore::empty();
@@ -112,7 +112,7 @@ fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let read = read.map_err(|error| bad(error.to_string()))?;
     if read.is_empty() {
-        return Err(bad("holds no certificate".into()));
+        return Err(bad("contains no certificate".into()));
     }
     Ok(read)
 }
@@ -132,7 +132,7 @@ fn configs(
     let to_tls_error = |error: rustls::Error| match error {
         rustls::Error::InconsistentKeys(_) => TlsError::new(
             "tls_key_mismatch",
-            "the key isn't the certificate's: both must be of one issue",
+            "the key does not match the certificate; use files that were issued together",
         ),
         error => TlsError::from(&error),
     };

@@ -80,7 +80,7 @@ impl Tls {
                 Ok(Err(error)) => {
                     let text = error.to_string();
                     if last_error.as_ref() != Some(&text) {
-                        tracing::error!(code = error.code, %error, "new certificates are not taken; the old ones stay in use");
+                        tracing::error!(code = error.code, %error, "the new certificate files are invalid; keeping the current ones");
                         crate::metrics::tls_failed("rotate", error.code);
                         last_error = Some(text);
                     }
@@ -98,7 +98,7 @@ impl Tls {
             return Ok(());
         }
         let new = LoadedCerts::read(&self.files)?;
-        tracing::info!(who = %new.identity, until = %new.expiry_date(), "new certificates are in use");
+        tracing::info!(identity = %new.identity, expires = %new.expiry_date(), "reloaded the TLS certificates");
         new.update_gauges();
         self.loaded.store(Arc::new(new));
         crate::metrics::tls_rotated();

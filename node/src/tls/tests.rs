@@ -173,12 +173,12 @@ async fn only_certificates_from_the_ca_are_accepted_and_rejections_have_codes() 
         assert_eq!(read_call(&mut client(tls.as_ref(), node, to)).await, expect, "{what}");
     };
     let one = Identity::Node(1);
-    check("a node that means node 2", Some(pki.tls(&one)), Some(2), "ok").await;
+    check("a node that expects node 2", Some(pki.tls(&one)), Some(2), "ok").await;
     check("a node that joins", Some(pki.tls(&one)), None, "ok").await;
     let operator = pki.tls(&Identity::Operator("alice".into()));
     check("an operator", Some(operator), None, "ok").await;
     check(
-        "a node that means node 3",
+        "a node that expects node 3",
         Some(pki.tls(&one)),
         Some(3),
         "tls_wrong_name",
@@ -187,18 +187,18 @@ async fn only_certificates_from_the_ca_are_accepted_and_rejections_have_codes() 
     let clear = read_call(&mut client(None, Some(2), to)).await;
     assert!(
         ["Unavailable", "Unknown"].contains(&clear.as_str()),
-        "in the clear: {clear}"
+        "plaintext client: {clear}"
     );
-    check("nobody", Some(pki.anonymous()), Some(2), "tls_no_certificate").await;
+    check("no certificate", Some(pki.anonymous()), Some(2), "tls_no_certificate").await;
     let forged = pki.forged("other", &one, DAYS);
-    check("by another authority", Some(forged), Some(2), "tls_unknown_ca").await;
+    check("issued by another CA", Some(forged), Some(2), "tls_unknown_ca").await;
     let over = pki.forged("ca", &one, Duration::seconds(-5));
     check("an expired one", Some(over), Some(2), "tls_expired").await;
     // The client verifies the server's certificate too.
     let (cert, key) = pki.issue("other", &one, DAYS, "stranger");
     let stranger = Tls::open(pki.path("other/ca.crt"), cert, key, None).unwrap();
     check(
-        "one who knows another authority",
+        "a client that trusts another CA",
         Some(stranger),
         Some(2),
         "tls_unknown_ca",
@@ -206,7 +206,7 @@ async fn only_certificates_from_the_ca_are_accepted_and_rejections_have_codes() 
     .await;
     let plain = serve(None).await;
     let outcome = read_call(&mut client(Some(&pki.tls(&one)), Some(2), plain)).await;
-    assert_eq!(outcome, "tls_plain", "a server in the clear");
+    assert_eq!(outcome, "tls_plain", "a plaintext server");
 }
 
 #[tokio::test]
@@ -247,7 +247,7 @@ async fn rotation_applies_to_new_handshakes_and_keeps_connections() {
     pki.issue("ca", &two, DAYS, &two.to_string());
     assert_eq!(tls.reload(), Ok(()));
     assert!(!Arc::ptr_eq(&first, &tls.current()), "the new files are in use");
-    assert_eq!(read_call(&mut connected).await, "ok", "a connection that stood");
+    assert_eq!(read_call(&mut connected).await, "ok", "an existing connection");
     assert_eq!(
         read_call(&mut client(Some(&caller), Some(2), to)).await,
         "ok",
@@ -255,7 +255,7 @@ async fn rotation_applies_to_new_handshakes_and_keeps_connections() {
     );
     let second = tls.current();
     assert_eq!(tls.reload(), Ok(()));
-    assert!(Arc::ptr_eq(&second, &tls.current()), "the same files are not new");
+    assert!(Arc::ptr_eq(&second, &tls.current()), "unchanged files are not reloaded");
 }
 
 /// First the client and then the server has a certificate that expires in seconds, while the other's stays valid.
@@ -275,7 +275,7 @@ async fn a_connection_closes_when_either_certificate_expires() {
             (pki.tls(&one), short(&two))
         };
         let mut connected = client(Some(&caller), Some(2), serve(Some(server)).await);
-        assert_eq!(read_call(&mut connected).await, "ok", "{what} is good");
+        assert_eq!(read_call(&mut connected).await, "ok", "{what} certificate is still valid");
         let ended = async {
             let mut every = tokio::time::interval(std::time::Duration::from_millis(20));
             // The client may reconnect successfully just before the expiry.
@@ -286,7 +286,7 @@ async fn a_connection_closes_when_either_certificate_expires() {
         let within = timing::limit(std::time::Duration::from_secs(20));
         assert!(
             tokio::time::timeout(within, ended).await.is_ok(),
-            "{what} is over, and the connection stands"
+            "{what} certificate expired, but the connection stayed open"
         );
     }
 }
@@ -346,7 +346,7 @@ fn a_ca_is_never_overwritten_and_keys_are_private() {
     use std::os::unix::fs::PermissionsExt as _;
     let pki = TestPki::new();
     let outcome = create_ca(&pki.path("ca"), DAYS).unwrap_err().to_string();
-    assert!(outcome.contains("is there already"), "{outcome}");
+    assert!(outcome.contains("already exists"), "{outcome}");
     let (_, key) = pki.issue("ca", &Identity::Node(1), DAYS, "one");
     for key in [key, pki.path("ca/ca.key")] {
         assert_eq!(
@@ -364,7 +364,7 @@ fn a_ca_is_never_overwritten_and_keys_are_private() {
     assert_eq!(
         LoadedCerts::read(&files).err().map(|fault| fault.code),
         Some("tls_nobody"),
-        "the authority is no node"
+        "a CA certificate has no identity"
     );
     assert_eq!(pki.tls(&Identity::Node(7)).identity(), Identity::Node(7));
 }

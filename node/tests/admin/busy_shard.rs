@@ -52,13 +52,13 @@ async fn a_drain_and_a_rolling_restart_finish_during_back_to_back_auctions() {
     // The drained node leads nothing, yet it must not be chosen as the successor.
     let restart = format!("rolling-restart --quiet-wait 1 --timeout 45 --nodes {restarted} --command true");
     let stderr = admin(&cluster, &restart);
-    assert!(stderr.contains(&format!("node {restarted} waits")), "{stderr}");
+    assert!(stderr.contains(&format!("waiting to restart node {restarted}")), "{stderr}");
     assert!(![drained, restarted].contains(&leader(&cluster)), "{stderr}");
     let operations = admin_json(&cluster.nodes[0], &["ops", "list"]);
     let audit = operations["audit"].as_array().unwrap();
     let (restart, transfers) = audit.split_last().unwrap();
     assert!(restart["why"].is_null(), "the quorum check was overridden: {restart}");
-    let reason = "no quiet moment within 1 s of a rolling restart";
+    let reason = "rolling restart: a close was still imminent after 1 s";
     assert!(transfers.iter().any(|entry| entry["why"] == reason), "{audit:?}");
 
     assert!(!auctions.is_finished(), "an auction could not be started");

@@ -56,13 +56,13 @@ fn replica_count(cluster: &Cluster, node: u64) -> u64 {
 /// Weight 0 moves all replicas off a node. While rebalancing is paused, `--wait` times out and the plan can be
 /// cancelled. A cancelled plan must not run when rebalancing resumes.
 fn check_weight_changes(cluster: &Cluster) {
-    let (original, converged) = (replica_count(cluster, 4), "done: the map has come true");
+    let (original, converged) = (replica_count(cluster, 4), "done: no replica moves or leadership transfers remain");
     // command | exit code | expected in stderr | replicas on node 4 afterwards
     let table = [
         ("pause", 0, "", original),
-        ("node weight 4 0 --wait --timeout 0", 4, "gave up waiting", original),
+        ("node weight 4 0 --wait --timeout 0", 4, "timed out waiting", original),
         ("plan cancel", 0, "", original),
-        ("go --wait --timeout 60", 0, converged, original),
+        ("rebalance resume --wait --timeout 60", 0, converged, original),
         ("node weight 4 0 --wait --timeout 60", 0, converged, 0),
         ("node weight 4 1 --wait --timeout 60", 0, converged, original),
     ];
@@ -219,7 +219,7 @@ async fn placement_overrides_are_stored_listed_and_cleared() {
         let (_, out, _) = admin(&cluster, 0, &format!("shard explain {shard}"));
         assert!(out.contains(message) && out.contains("olga"), "{args}: {out}");
     }
-    for args in ["shard lift 1 2", "shard lift 2 3"] {
+    for args in ["shard lift 1 2", "shard clear-override 2 3"] {
         let (code, _, err) = admin(&cluster, 0, args);
         assert_eq!(code, 0, "{args}: {err}");
     }
@@ -267,11 +267,11 @@ async fn transfer_leader_moves_leadership_to_the_given_node() {
     let note = format!("shard {id}: leadership away from node {to}");
     assert!(audit.contains(&note) && audit.contains("olga"), "{audit}");
     for (args, has) in [
-        ("status", "8 shards: 9 of 9 led"),
-        ("node list", "STANDING"),
-        ("shard list", "0 (map)"),
+        ("status", "8 shards plus meta: 9 of 9 have a leader"),
+        ("node list", "STATE"),
+        ("shard list", "0 (meta)"),
         ("plan show", "0 replicas would move"),
-        ("shard explain 1", "HELD/BOUND"),
+        ("shard explain 1", "REPLICAS/LIMIT"),
         ("shard explain 0", "note: shard 0 is the cluster's map"),
         ("shard top", "LIVE"),
         ("plan history", "OUTCOME"),
@@ -323,11 +323,11 @@ async fn a_rolling_restart_protects_closing_auctions_and_quorum() {
     assert!(code == 0 && out.contains("would be led by"), "{out} {err}");
     let (code, _, err) = roll(1, &[]);
     assert!(
-        code == 1 && err.contains("refused [closes_soon]") && err.contains("waits"),
+        code == 1 && err.contains("refused [closes_soon]") && err.contains("waiting to restart"),
         "{err}"
     );
     let (code, _, err) = roll(1, &["--dry-run"]);
-    assert!(code == 0 && err.contains("now it would wait"), "{err}");
+    assert!(code == 0 && err.contains("is currently blocked"), "{err}");
     assert!(!ran.exists(), "it was restarted");
     assert_eq!(json(&cluster, "status")["version"], 0, "something was stored");
 
@@ -382,7 +382,7 @@ async fn a_waiting_restart_transfers_leadership_of_idle_shards() {
     let (code, _, err) = admin(&cluster, 0, &roll(1));
     assert!(code == 1 && err.contains("refused [closes_soon]"), "{err}");
     assert!(
-        err.contains(&format!("node {node}: shard {idle} is led by node")),
+        err.contains(&format!("node {node}: transferred leadership of shard {idle} to node")),
         "{err}"
     );
     assert_eq!(leader(&cluster, hot), node, "nobody disturbs what closes soon");

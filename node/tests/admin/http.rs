@@ -144,12 +144,12 @@ async fn check_dry_run_backup(admin: &AdminClient, cluster: &Cluster) {
         .unwrap();
     let text = String::from_utf8([preview.stdout, preview.stderr].concat()).unwrap();
     assert_eq!(
-        text.matches("would be kept: index").count(),
+        text.matches("would be backed up: index").count(),
         SHARDS as usize + 1,
         "{text}"
     );
     assert!(
-        preview.status.success() && text.contains("nothing was put") && !dir.exists(),
+        preview.status.success() && text.contains("nothing was written") && !dir.exists(),
         "{text}"
     );
     assert!(!admin.audit(cluster).await.contains("copied"));

@@ -216,15 +216,16 @@ fn assert_every_alteration_is_detected(sold: &str) {
 /// Every export verifies, and the summary line states how much it proves.
 fn assert_summaries(exports: &Exports) {
     let table = [
-        (&exports.draft, "nothing but the form; it is draft"),
-        (&exports.live, "live at version N: nothing after it is proved"),
-        (&exports.paused, "paused at version N: nothing after it is proved"),
+        (&exports.draft, "only the format; the auction is draft"),
+        (&exports.live, "live at version N: later events are not covered"),
+        (&exports.paused, "paused at version N: later events are not covered"),
         (
             &exports.sold,
-            "the outcome fits the opened reserve of 1500; 1 hidden maxima were opened, and every price follows from them; \
-             closed at version N, which is the end",
+            "the outcome is consistent with the revealed reserve of 1500; 1 maximum bids were revealed, \
+             and every price follows from them; \
+             closed at version N, so the history is complete",
         ),
-        (&exports.cancelled, "closed at version N, which is the end"),
+        (&exports.cancelled, "closed at version N, so the history is complete"),
     ];
     for (export, expected) in table {
         let summary = verify(export).unwrap_or_else(|why| panic!("{why}\n{export}"));

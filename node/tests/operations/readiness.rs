@@ -36,7 +36,7 @@ async fn nodes_stay_ready_during_leadership_transfers() {
 async fn a_node_without_a_quorum_becomes_unready() {
     let mut cluster = Cluster::start("").await;
     cluster.kill(&[1, 2]);
-    wait_for_readyz(&cluster.nodes[0], 503, "knows no leader").await;
+    wait_for_readyz(&cluster.nodes[0], 503, "has no leader").await;
 }
 
 /// Three nodes, and a fourth that holds no replicas.

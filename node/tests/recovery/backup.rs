@@ -70,12 +70,12 @@ async fn a_live_cluster_is_backed_up_and_tampering_is_detected() {
     let (code, printed) = backup(&s3, &node, &["verify", &url]);
     assert_eq!(code, 0, "{printed}");
     assert!(
-        printed.contains(&format!("{0} of {0} sound; 0 were not finished", SHARDS + 1)),
+        printed.contains(&format!("{0} of {0} backups valid, 0 unfinished", SHARDS + 1)),
         "{printed}"
     );
     let kept = printed
         .lines()
-        .filter(|line| line.contains(" 1 auctions, 2 events recomputed"))
+        .filter(|line| line.contains(" 1 auctions, 2 events verified"))
         .count();
     assert_eq!(kept, 1, "an open and a bid, in one shard: {printed}");
 
@@ -95,10 +95,10 @@ async fn a_live_cluster_is_backed_up_and_tampering_is_detected() {
     assert_eq!(code, 1, "{printed}");
     for (name, why) in [(&cut, "bytes"), (&flipped, "fails its checksum")] {
         let line = printed.lines().find(|line| line.contains(name.as_str())).unwrap();
-        assert!(line.starts_with("DAMAGED") && line.contains(why), "{line}");
+        assert!(line.starts_with("CORRUPT") && line.contains(why), "{line}");
     }
     assert!(
-        printed.contains(&format!("{} of {} sound", SHARDS - 1, SHARDS + 1)),
+        printed.contains(&format!("{} of {} backups valid", SHARDS - 1, SHARDS + 1)),
         "{printed}"
     );
     tamper(&s3, &format!("{prefix}/{bad_manifest}/manifest.json"), |bytes| {
@@ -109,7 +109,7 @@ async fn a_live_cluster_is_backed_up_and_tampering_is_detected() {
     let (code, printed) = backup(&s3, &node, &["list", &url]);
     assert_eq!(code, 1, "{printed}");
     assert!(
-        printed.contains("[backup_damaged]") && printed.contains("fails its seal"),
+        printed.contains("[backup_damaged]") && printed.contains("checksum mismatch"),
         "{printed}"
     );
     cluster.assert_no_panic();
@@ -163,7 +163,7 @@ fn assert_export_records_the_gap(export: &str, home: &Path) {
         .output()
         .unwrap();
     let printed = String::from_utf8_lossy(&verified.stdout);
-    let cut = "before the history was cut there";
+    let cut = "that a restore discarded";
     assert!(verified.status.success() && printed.contains(cut), "{printed}");
 }
 
@@ -213,7 +213,7 @@ async fn a_shard_lost_on_every_node_is_restored_from_backup() {
     assert!(code == 1 && printed.contains("[unknown_shard]"), "{printed}");
     assert_eq!(status(&s3, &node)["sealed"], serde_json::json!([]));
     let (code, printed) = restore(&id, &["--dry-run"]);
-    assert!(code == 0 && printed.contains("nothing was done"), "{printed}");
+    assert!(code == 0 && printed.contains("nothing was changed"), "{printed}");
     let arguments = ["--json", "restore", "--from", &url, "--shard", &id, "--dry-run"];
     let (_, printed) = admin(&s3, &node, &arguments);
     assert!(

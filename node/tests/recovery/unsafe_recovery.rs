@@ -47,7 +47,7 @@ fn assert_refused_with_quorum(node: &str, shard: &str) {
     let (code, printed) = admin(node, &["unsafe-recover", "--shard", shard, "--force", "a drill"]);
     assert_eq!(code, 1, "{printed}");
     assert!(
-        printed.contains("A majority answers") && printed.contains("[quorum_there]"),
+        printed.contains("A majority of the replicas is reachable") && printed.contains("[quorum_there]"),
         "{printed}"
     );
     let result = json(node, &["unsafe-recover", "--shard", shard, "--force", "a drill"]);
@@ -94,7 +94,7 @@ async fn unsafe_recovery_restores_shards_from_one_survivor() {
     assert_refused_with_quorum(&node, &shard);
     let (code, printed) = admin(&node, &["unsafe-recover", "--shard", &shard, "--dry-run"]);
     assert_eq!(code, 0, "{printed}");
-    assert!(printed.contains("it would be refused [quorum_there]"), "{printed}");
+    assert!(printed.contains("the recovery would be refused [quorum_there]"), "{printed}");
     // The refused attempts did not affect the shard.
     before.push(sample_bid(&bob, "kept", 1_100, "b2").await);
     // A quorum has the bid, but the future survivor may still lag.
@@ -111,7 +111,7 @@ async fn unsafe_recovery_restores_shards_from_one_survivor() {
     let (code, printed) = admin(&node, &["unsafe-recover", "--shard", &shard]);
     assert_eq!(code, 1, "{printed}");
     assert!(
-        printed.contains("1 of 3 replicas are left") && printed.contains("nothing was done"),
+        printed.contains("1 of 3 replicas survive") && printed.contains("nothing was changed"),
         "{printed}"
     );
     // The meta shard has lost its quorum too, and must be recovered first.

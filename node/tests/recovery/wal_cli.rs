@@ -68,16 +68,16 @@ fn segment(dir: &Path) -> PathBuf {
     dir.join("wal").join("wal-0000000000000001.seg")
 }
 
-/// A torn last batch could belong to any shard, so none is reported as sound.
+/// A torn last batch could belong to any shard, so none is reported as intact.
 fn assert_torn_tail_reported(dir: &Path, intact: &[u8]) {
     let mut torn = intact.to_vec();
     let end = torn.iter().rposition(|byte| *byte != 0).unwrap();
     torn[end] ^= 1;
     std::fs::write(segment(dir), &torn).unwrap();
-    check(&["verify"], dir, 3, &["torn: the last batch is in pieces"]);
+    check(&["verify"], dir, 3, &["torn: the last batch is incomplete"]);
     for shard in ["0", "1", "2"] {
-        let printed = check(&["verify", "--group", shard], dir, 3, &["whose it is can't be told"]);
-        assert!(!printed.contains("sound"), "{printed}");
+        let printed = check(&["verify", "--group", shard], dir, 3, &["may belong to any shard"]);
+        assert!(!printed.contains("intact"), "{printed}");
     }
 }
 
@@ -86,21 +86,21 @@ fn assert_corruption_reported(dir: &Path, mut corrupt: Vec<u8>, lines: &[Value])
     let entry = lines.iter().find(|line| line["kind"] == "entry").unwrap();
     corrupt[entry["at"].as_u64().unwrap() as usize + 40] ^= 1;
     std::fs::write(segment(dir), &corrupt).unwrap();
-    check(&["verify"], dir, 1, &["can't be read", "shard 1 is hurt"]);
+    check(&["verify"], dir, 1, &["are unreadable", "shard 1 is corrupt"]);
     check(
         &["verify", "--group", "1"],
         dir,
         1,
-        &["damaged: what is lost is of shard 1"],
+        &["damaged: the lost records may belong to shard 1"],
     );
     let other = [
-        "can't be read",
-        "sound: shard 2 lost nothing, as a tally behind the damage proves",
+        "are unreadable",
+        "intact: shard 2 lost no records, according to a later record count",
     ];
     check(&["verify", "--group", "2"], dir, 0, &other);
     check(&["dump"], dir, 1, &["lost"]);
     check(&["dump", "--group", "1"], dir, 1, &["lost"]);
-    // An unknown shard may have been in the lost range, so it is reported as corrupt, not as sound or absent.
+    // An unknown shard may have been in the lost range, so it is reported as corrupt, not as intact or absent.
     check(&["verify", "--group", "77"], dir, 1, &["damaged"]);
     let json: Value = serde_json::from_str(&check(&["verify", "--json"], dir, 1, &[])).unwrap();
     let corrupt_shards = json["shards"]
@@ -123,7 +123,7 @@ fn assert_corruption_reported(dir: &Path, mut corrupt: Vec<u8>, lines: &[Value])
         &["verify", "--group", "2"],
         dir,
         1,
-        &["damaged: what is lost is of shard 2, or may be"],
+        &["damaged: the lost records may belong to shard 2"],
     );
 }
 
@@ -132,17 +132,17 @@ async fn wal_commands_inspect_open_closed_and_corrupt_logs() {
     let home = tempfile::tempdir().unwrap();
     let dir = &home.path().join("raft");
     let host = node(dir).await;
-    let me = format!("process {} has it open", std::process::id());
+    let me = format!("in use by process {}", std::process::id());
     check(&["ls"], dir, 0, &[&me, "SEGMENT", "SHARD", "replica 1"]);
-    check(&["verify"], dir, 0, &["sound: 3 shards"]);
+    check(&["verify"], dir, 0, &["intact: 3 shards"]);
     host.shutdown().await;
     drop(host);
 
     // The command accepts the node, Raft or WAL directory of a stopped node, and modifies nothing.
     let before = std::fs::read(segment(dir)).unwrap();
-    check(&["ls"], dir, 0, &["no node has it open"]);
-    check(&["verify"], home.path(), 0, &["sound"]);
-    check(&["verify"], &dir.join("wal"), 0, &["sound"]);
+    check(&["ls"], dir, 0, &["not in use"]);
+    check(&["verify"], home.path(), 0, &["intact"]);
+    check(&["verify"], &dir.join("wal"), 0, &["intact"]);
     let json: Value = serde_json::from_str(&check(&["ls", "--json"], dir, 0, &[])).unwrap();
     assert_eq!(
         (&json["sound"], &json["node"]["live"]),
@@ -155,7 +155,7 @@ async fn wal_commands_inspect_open_closed_and_corrupt_logs() {
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.iter().all(|line| line["shard"] == 1), "{lines:?}");
     assert_eq!(std::fs::read(segment(dir)).unwrap(), before, "looking changed the log");
-    check(&["verify", "--group", "2"], dir, 0, &["sound: shard 2, nothing"]);
+    check(&["verify", "--group", "2"], dir, 0, &["intact: shard 2, no durable"]);
     for command in ["ls", "dump", "verify"] {
         check(&[command, "--group", "77"], dir, 2, &["wal_no_shard: ", "shard 77"]);
     }

@@ -164,8 +164,8 @@ async fn admin_identity_comes_from_the_client_certificate() {
     let mut cluster = Cluster::start(&settings(d)).await;
     // certificate | arguments | exit code | expected output
     let table: &[(Option<&str>, &[&str], i32, &str)] = &[
-        (Some("operator-alice"), &["status"], 0, "3 nodes: 3 answer"),
-        (Some("auditor-bob"), &["status"], 0, "3 nodes: 3 answer"),
+        (Some("operator-alice"), &["status"], 0, "3 nodes: 3 up"),
+        (Some("auditor-bob"), &["status"], 0, "3 nodes: 3 up"),
         (
             Some("auditor-bob"),
             &["pause"],
@@ -176,10 +176,10 @@ async fn admin_identity_comes_from_the_client_certificate() {
             Some("node-1"),
             &["pause"],
             1,
-            "refused [not_allowed] node 1 may ask to be let in itself",
+            "refused [not_allowed] node 1 may request only its own join",
         ),
         (Some("operator-alice"), &["pause"], 0, ""),
-        (None, &["status"], 3, "was not reached"),
+        (None, &["status"], 3, "cannot reach"),
     ];
     for (who, args, code, expected_text) in table {
         let (exit, printed) = admin(&cluster, d, *who, args);
@@ -201,7 +201,7 @@ async fn admin_identity_comes_from_the_client_certificate() {
     issue(d, &["--node", "4"]);
     cluster.join_with(4, "d", &settings(d)).await;
     let (_, printed) = admin(&cluster, d, Some("operator-alice"), &["status"]);
-    assert!(printed.contains("4 nodes: 4 answer"), "{printed}");
+    assert!(printed.contains("4 nodes: 4 up"), "{printed}");
     let (_, audit) = admin(&cluster, d, Some("auditor-bob"), &["ops", "list"]);
     assert!(audit.contains("node 4"), "{audit}");
     cluster.assert_no_panic();
@@ -236,7 +236,7 @@ fn a_node_with_invalid_tls_files_does_not_start() {
     };
     let printed = with("ca.crt", "node-2.crt", "node-2.key");
     assert!(
-        printed.contains("[tls_wrong_name]") && printed.contains("is node 2's, not node 1's"),
+        printed.contains("[tls_wrong_name]") && printed.contains("was issued to node 2, not to node 1"),
         "{printed}"
     );
     let printed = with("ca.crt", "node-1.crt", "node-2.key");

@@ -4,10 +4,10 @@ use crate::tls::{Tls, TlsError};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
-/// What an operator asks of a cluster.
+/// Options that all admin commands share.
 #[derive(Args, Debug)]
 pub(crate) struct AdminArgs {
-    /// Any node's gRPC address.
+    /// The gRPC address of any node.
     #[arg(
         long,
         value_name = "HOST:PORT",
@@ -17,21 +17,21 @@ pub(crate) struct AdminArgs {
     )]
     pub(crate) node: String,
     #[command(flatten)]
-    pub(crate) papers: TlsArgs,
-    /// Answers as JSON.
+    pub(crate) tls_args: TlsArgs,
+    /// Print the result as JSON.
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// Who asks, for the audit.
+    /// Your name, for the audit log.
     #[arg(long, value_name = "NAME", env = "USER", default_value = "operator", global = true)]
     pub(crate) who: String,
     #[command(subcommand)]
     pub(crate) command: AdminCommand,
 }
 
-/// By what an operator is known to a cluster that speaks TLS, as `rushroom node cert --operator NAME` makes it.
+/// The client certificate for a cluster that uses mutual TLS. `rushroom node cert --operator NAME` issues one.
 #[derive(Args, Debug, Clone, Default)]
 pub(crate) struct TlsArgs {
-    /// The cluster's authority.
+    /// The cluster's CA certificate.
     #[arg(
         long,
         value_name = "FILE",
@@ -40,7 +40,7 @@ pub(crate) struct TlsArgs {
         requires = "cert"
     )]
     ca: Option<PathBuf>,
-    /// The certificate of an operator or an auditor.
+    /// An operator or auditor certificate, from `rushroom node cert`.
     #[arg(
         long,
         value_name = "FILE",
@@ -49,7 +49,7 @@ pub(crate) struct TlsArgs {
         requires = "key"
     )]
     cert: Option<PathBuf>,
-    /// Its key.
+    /// The certificate's private key.
     #[arg(
         long,
         value_name = "FILE",
@@ -70,249 +70,257 @@ impl TlsArgs {
     }
 }
 
-/// How a change is made.
+/// Flags of every command that changes the cluster map.
 #[derive(Args, Debug, Clone, Default)]
 pub(crate) struct ChangeArgs {
-    /// Show what would be done, do nothing.
+    /// Print the plan without applying it.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Only if the map is still at this version.
+    /// Apply the change only if the cluster map is still at this version.
     #[arg(long, value_name = "N")]
     pub(crate) version: Option<u64>,
-    /// Override a guard rail; the reason is kept.
+    /// Override a safety check. The reason is recorded in the audit log.
     #[arg(long, value_name = "REASON")]
     pub(crate) force: Option<String>,
-    /// Wait until it has come true.
+    /// Wait until all replica moves and leadership transfers have finished.
     #[arg(long)]
     pub(crate) wait: bool,
-    /// Longest wait, seconds.
+    /// Timeout of --wait, in seconds.
     #[arg(long, value_name = "S", default_value_t = 600)]
     pub(crate) timeout: u64,
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum AdminCommand {
-    /// The cluster at a glance.
+    /// Show the health of the cluster: nodes, leaders, moves and warnings.
     Status,
-    /// Nodes: list, join, drain, resume, weight, decommission.
+    /// List, add, drain and remove nodes.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// What is planned: show, apply, cancel, history.
+    /// Review, apply or cancel planned replica moves.
     #[command(subcommand)]
     Plan(PlanCommand),
-    /// Shards: list, explain, move, pin, exclude, lift, transfer-leader, top.
+    /// Inspect shards, override their placement and transfer leadership.
     #[command(subcommand)]
     Shard(ShardCommand),
-    /// The cluster's version: show, upgrade.
+    /// Show or upgrade the cluster version.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Shards to an object store, and what lies there: take (as without a word), list, verify.
+    /// Back up shards to an object store, or list and verify existing backups.
     Backup(BackupArgs),
-    /// A backup back into its shard: read and recomputed first, then the shard is closed everywhere and founded anew on one
-    /// node; the others follow by themselves.
+    /// Restore shards from verified backups. Each is taken offline, recreated on one node and then replicated again.
     Restore(RestoreArgs),
-    /// A shard whose majority is lost for good, from what one replica has. Without `--force` it shows what is left.
+    /// Recreate a shard that has permanently lost its quorum from one surviving replica. May lose acknowledged writes.
     UnsafeRecover(RecoverArgs),
-    /// Everything to where the arithmetic wants it.
-    Rebalance(ChangeArgs),
-    /// Nothing moves until `go`.
+    /// Move replicas and leaders to their computed placement, or resume paused moves.
+    #[command(args_conflicts_with_subcommands = true)]
+    Rebalance {
+        #[command(subcommand)]
+        command: Option<RebalanceCommand>,
+        #[command(flatten)]
+        flags: ChangeArgs,
+    },
+    /// Pause all replica moves until `rebalance resume`.
     Pause(ChangeArgs),
-    /// Moves go on.
+    /// An alias of `rebalance resume`.
+    #[command(hide = true)]
     Go(ChangeArgs),
-    /// What was asked for, by whom, and what is under way.
+    /// Show the audit log and the moves in progress.
     Ops {
         #[command(subcommand)]
         command: OpsCommand,
     },
-    /// Restart nodes one after the other, each only when the cluster is healthy and it leads no auction that is about to close.
+    /// Restart nodes one at a time, each once the cluster is healthy and the node leads no auction that is about to close.
     RollingRestart(RollingRestartArgs),
-    /// Print a completion script.
+    /// Print a shell completion script.
     Completion {
-        /// For which shell.
+        /// The shell.
         shell: clap_complete::Shell,
     },
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum ClusterCommand {
-    /// Which builds run, and which version all may rely on.
+    /// Show the cluster version and each node's build.
     Version,
-    /// All nodes may rely on all others to know this version: after a roll, when no one wants to go back.
+    /// Raise the cluster version after a rolling upgrade. This enables new features and prevents a rollback.
     Upgrade {
-        /// The version.
+        /// The new cluster version.
         #[arg(long, value_name = "N")]
         to: u32,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum OpsCommand {
-    /// The newest.
+    /// List recent admin operations, newest first.
     List,
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum NodeCommand {
-    /// All nodes.
+    /// List the nodes.
     List,
-    /// Let a node into the map. (A node with `cluster.join` set does this itself.)
+    /// Add a node to the cluster map. A node with `cluster.join` set does this by itself.
     Join {
-        /// As in the settings: `id=4 zone=a region=x grpc=H:P http=URL trunk=H:P`.
+        /// The node, as in the configuration: `id=4 zone=a region=x grpc=H:P http=URL trunk=H:P`.
         #[arg(id = "line", value_name = "LINE")]
         node: String,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
-    /// It leads nothing, and gives its replicas away where others can take them.
+    /// Move all leaderships off a node, and every replica that another node can take.
     Drain {
-        /// Its id.
+        /// The node id.
         id: u64,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
-    /// It takes shards again.
+    /// Return a drained node to service.
     Resume {
-        /// Its id.
+        /// The node id.
         id: u64,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
-    /// Its share of shards.
+    /// Set a node's weight, which determines its share of the replicas.
     Weight {
-        /// Its id.
+        /// The node id.
         id: u64,
-        /// The weight; 0: no shards.
+        /// The new weight. A node with weight 0 gets no shards.
         weight: u32,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
-    /// It goes for good; its id is never used again.
+    /// Remove a node permanently. Its id cannot be reused.
     Decommission {
-        /// Its id.
+        /// The node id.
         id: u64,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum PlanCommand {
-    /// What a rebalance would move now, and what is under way.
+    /// Show the moves in progress, and those that a rebalance would add.
     Show,
-    /// Make it so.
+    /// Apply the plan that `plan show` prints. The same as `rebalance`.
     Apply(ChangeArgs),
-    /// What has not begun is dropped, what is under way goes back while it can.
+    /// Drop pending moves, and roll back moves in progress where that is still possible.
     Cancel {
-        /// Only this shard.
+        /// Cancel only this shard's move.
         #[arg(long)]
         shard: Option<u32>,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
-    /// Moves that are over.
+    /// List finished moves.
     History,
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum ShardCommand {
-    /// All shards.
+    /// List the shards with their leaders and replicas.
     List,
-    /// Why it lies where it lies.
+    /// Explain why a shard's replicas are on their nodes.
     Explain {
-        /// The shard.
+        /// The shard id.
         id: u32,
     },
-    /// One replica to another node, where it stays for a week.
+    /// Move one replica to another node, and pin it there for a week.
     Move {
-        /// The shard.
+        /// The shard id.
         id: u32,
-        /// Where it is.
+        /// The node that has the replica.
         #[arg(long)]
         from: u64,
-        /// Where it shall be.
+        /// The destination node.
         #[arg(long)]
         to: u64,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
-    /// A replica stays on a node.
+    /// Keep a replica of a shard on a node.
     Pin(OverrideArgs),
-    /// No replica on a node.
+    /// Keep a shard's replicas off a node.
     Exclude(OverrideArgs),
-    /// No override for a node any more.
-    Lift {
-        /// The shard.
+    /// Remove a shard's placement override for a node.
+    #[command(alias = "lift")]
+    ClearOverride {
+        /// The shard id.
         id: u32,
-        /// The node. (An argument named as the global `--node` would be that.)
-        #[arg(id = "seat", value_name = "NODE")]
+        /// The node id.
+        // The argument needs its own id, or clap would treat it as the global `--node`.
+        #[arg(id = "node_id", value_name = "NODE")]
         node: u64,
         #[command(flatten)]
-        how: ChangeArgs,
+        flags: ChangeArgs,
     },
-    /// Another replica leads.
+    /// Transfer a shard's leadership to another replica.
     TransferLeader {
-        /// The shard.
+        /// The shard id.
         id: u32,
-        /// On this node, which leads it by preference for a week; else whoever can.
+        /// The new leader, which stays the preferred leader for a week. By default, any eligible replica.
         #[arg(long)]
         to: Option<u64>,
-        /// Override the guard of auctions that close soon; the reason is kept.
+        /// Transfer even if an auction is about to close. The reason is recorded in the audit log.
         #[arg(long, value_name = "REASON")]
         force: Option<String>,
-        /// Show who would lead, do nothing.
+        /// Print the new leader without transferring leadership.
         #[arg(long)]
         dry_run: bool,
     },
-    /// The shards with most live auctions.
+    /// List the shards with the most live auctions.
     Top,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct OverrideArgs {
-    /// The shard.
+    /// The shard id.
     pub(crate) id: u32,
-    /// The node.
-    #[arg(id = "seat", value_name = "NODE")]
+    /// The node id.
+    #[arg(id = "node_id", value_name = "NODE")]
     pub(crate) node: u64,
-    /// For how many hours: up to a year.
+    /// How long the override lasts, in hours (at most a year).
     #[arg(long, default_value_t = 168, value_parser = clap::value_parser!(u64).range(1..=8_760))]
     pub(crate) hours: u64,
     #[command(flatten)]
-    pub(crate) how: ChangeArgs,
+    pub(crate) flags: ChangeArgs,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct RollingRestartArgs {
-    /// What restarts one node; `{node}` is its id. It must return once the old process has ended.
+    /// The shell command that restarts a node. `{node}` expands to its id. It must not return before the old process exits.
     #[arg(long, value_name = "COMMAND")]
     pub(crate) command: String,
-    /// Only these nodes, in this order.
+    /// Restart only these nodes, in this order.
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<u64>,
-    /// Show what would be done, and what stands against it now; do nothing.
+    /// Print each restart and what currently blocks it, without restarting anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Restart though an auction closes soon, or a shard would be without a majority; the reason is kept.
+    /// Restart even if an auction is about to close or a shard would lose its quorum. The reason is recorded in the audit log.
     #[arg(long, value_name = "REASON")]
     pub(crate) force: Option<String>,
     /// Seconds to wait, per node, for a moment without an imminent close. After that, its busy shards change leader anyway.
     /// Has no effect unless it is less than --timeout.
     #[arg(long, value_name = "S", default_value_t = 60)]
     pub(crate) quiet_wait: u64,
-    /// Longest wait until a node may be restarted, and until it is whole again, seconds.
+    /// Seconds to wait for a node's restart to be approved, and again for the cluster to become healthy.
     #[arg(long, default_value_t = 120)]
     pub(crate) timeout: u64,
 }
 
-/// Where backups lie, by URL.
+/// The location of existing backups.
 #[derive(Args, Debug, Clone)]
 pub(crate) struct BackupLocationArgs {
-    /// `s3://BUCKET/PREFIX` (keys and endpoint from AWS_* variables) or `file:///FOLDER`.
+    /// The backup location: `s3://BUCKET/PREFIX` (configured by AWS_* variables) or `file:///DIRECTORY`.
     #[arg(value_name = "URL")]
     pub(crate) url: String,
-    /// Only this shard.
+    /// Consider only this shard's backups.
     #[arg(long, value_name = "ID")]
     pub(crate) shard: Option<u32>,
 }
@@ -322,68 +330,116 @@ pub(crate) struct BackupLocationArgs {
 pub(crate) struct BackupArgs {
     #[command(subcommand)]
     pub(crate) command: Option<BackupCommand>,
-    /// `s3://BUCKET/PREFIX` (keys and endpoint from AWS_* variables) or `file:///FOLDER`.
+    /// The backup location: `s3://BUCKET/PREFIX` (configured by AWS_* variables) or `file:///DIRECTORY`.
     #[arg(long, value_name = "URL", required = true)]
     pub(crate) to: Option<String>,
-    /// This shard; may be given more than once.
+    /// A shard to back up. Repeatable.
     #[arg(long, value_name = "ID", required = true, conflicts_with = "all")]
     pub(crate) shard: Vec<u32>,
-    /// All shards, the cluster map among them.
+    /// Back up all shards, including the meta shard.
     #[arg(long)]
     pub(crate) all: bool,
-    /// Show what would be kept; put nothing, write nothing down.
+    /// Print what would be backed up, without writing a backup or an audit entry.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct RestoreArgs {
-    /// `s3://BUCKET/PREFIX` (keys and endpoint from AWS_* variables) or `file:///FOLDER`.
+    /// The backup location: `s3://BUCKET/PREFIX` (configured by AWS_* variables) or `file:///DIRECTORY`.
     #[arg(long, value_name = "URL")]
     pub(crate) from: String,
-    /// The shard.
+    /// The shard id.
     #[arg(long, value_name = "ID", required_unless_present = "all")]
     pub(crate) shard: Option<u32>,
-    /// Every auction shard, each from its newest backup. Nothing is restored unless all of them verify.
+    /// Restore every auction shard from its newest backup. Nothing is restored unless all of them verify.
     #[arg(long, conflicts_with_all = ["shard", "name", "on"])]
     pub(crate) all: bool,
-    /// This backup, as `backup list` names it; else the shard's newest.
+    /// The backup's name, from `backup list`. By default, the shard's newest backup.
     #[arg(long)]
     pub(crate) name: Option<String>,
-    /// On this node; else on one that has the shard and answers.
+    /// The node to restore on. By default, a reachable node with a replica of the shard.
     #[arg(long, value_name = "NODE")]
     pub(crate) on: Option<u64>,
-    /// Why what the shard has now may be given up; only an empty shard needs no reason. It is kept.
+    /// Discard the shard's current data. Required unless the shard is empty. The reason is recorded in the audit log.
     #[arg(long, value_name = "REASON")]
     pub(crate) force: Option<String>,
-    /// Show what would be done, do nothing.
+    /// Print the plan without applying it.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct RecoverArgs {
-    /// The shard; 0 is the map, which comes first where it is lost, too.
+    /// The shard id. If the meta shard (0) has lost its quorum too, recover it first.
     #[arg(long, value_name = "ID")]
     pub(crate) shard: u32,
-    /// On this node, which has a replica; else on the one with the longest log.
+    /// The node whose replica to recover from. By default, the one with the longest log.
     #[arg(long, value_name = "NODE")]
     pub(crate) on: Option<u64>,
-    /// That the other replicas are gone for good, and why; it is kept. Without it nothing is done.
+    /// Confirm that the other replicas are permanently lost, with a reason for the audit log. Without it, nothing changes.
     #[arg(long, value_name = "REASON")]
     pub(crate) force: Option<String>,
-    /// Go on without auctions that are over and whose records can't be read there: they are lost. Refused without, and named.
+    /// Discard closed auctions whose records are unreadable on that node. Without this, they are listed and block the recovery.
     #[arg(long)]
     pub(crate) give_up_unreadable: bool,
-    /// Show what is left, do nothing.
+    /// List the surviving replicas without changing anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum BackupCommand {
-    /// What lies there; backups that were not finished are named, too. Asks no node.
+    /// List the backups in a location, including unfinished ones. Needs no running node.
     List(BackupLocationArgs),
-    /// Reads everything again, and recomputes it: checksums, chains, rules, digests. Asks no node.
+    /// Download the backups and verify their checksums, hash chains, auction rules and digests. Needs no running node.
     Verify(BackupLocationArgs),
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        admin: AdminArgs,
+    }
+
+    fn parse(line: &str) -> Result<AdminCommand, clap::Error> {
+        Cli::try_parse_from(line.split(' ')).map(|cli| cli.admin.command)
+    }
+
+    #[test]
+    fn rebalance_resume_and_go_take_the_same_flags() {
+        for name in ["rebalance resume", "go"] {
+            match parse(&format!("admin {name} --wait --timeout 7 --json")).unwrap() {
+                AdminCommand::Go(flags)
+                | AdminCommand::Rebalance {
+                    command: Some(RebalanceCommand::Resume(flags)),
+                    ..
+                } => assert!(flags.wait && flags.timeout == 7, "{name}: {flags:?}"),
+                other => panic!("{name}: {other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn rebalance_takes_flags_only_without_a_subcommand() {
+        let plain = parse("admin rebalance --dry-run").unwrap();
+        assert!(matches!(plain, AdminCommand::Rebalance { command: None, flags } if flags.dry_run));
+        // Accepting this would silently drop the flag and resume for real.
+        assert!(parse("admin rebalance --dry-run resume").is_err());
+    }
+
+    #[test]
+    fn lift_is_an_alias_of_clear_override() {
+        for name in ["clear-override", "lift"] {
+            let command = parse(&format!("admin shard {name} 3 2")).unwrap();
+            let is_expected = matches!(command, AdminCommand::Shard(ShardCommand::ClearOverride { id: 3, node: 2, .. }));
+            assert!(is_expected, "{name}: {command:?}");
+        }
+    }
 }

@@ -76,7 +76,7 @@ pub(crate) async fn create(client: &NodeClient, args: &BackupArgs, as_json: bool
         let key = if args.dry_run { "would_be" } else { "backups" };
         print_stdout(&format!("{:#}\n", told!({key: done, "failed": failed})))?;
     } else if args.dry_run {
-        print_stderr("nothing was put");
+        print_stderr("dry run: nothing was written");
     }
     Ok(if failed == 0 {
         ExitCode::SUCCESS
@@ -91,7 +91,7 @@ async fn dry_run_shard(client: &NodeClient, shard: ShardId, as_json: bool) -> Re
     if !as_json {
         let (index, auctions, events, bytes) = (head.index, head.auctions, head.events, head.size);
         print_stdout(&format!(
-            "shard {} would be kept: index {index}, {auctions} auctions, {events} events, {bytes} bytes\n",
+            "shard {} would be backed up: index {index}, {auctions} auctions, {events} events, {bytes} bytes\n",
             shard.0
         ))?;
     }
@@ -106,10 +106,10 @@ async fn back_up_shard(
 ) -> Result<(String, BackupManifest)> {
     let (head, body) = download_with_retries(client, shard, false).await?;
     let body = Bytes::from(body);
-    let proven = raft_store::verify_backup(body.clone()).context("the image that came is not sound")?;
+    let proven = raft_store::verify_backup(body.clone()).context("the downloaded backup failed verification")?;
     anyhow::ensure!(
         proven.digest[..] == head.digest[..] && proven.index == head.index,
-        "the image that came is not the one that was sent"
+        "the downloaded backup does not match the leader's digest"
     );
     Ok(store.put(shard.0, head.shards, &proven, &body, taken_ms).await?)
 }
@@ -123,7 +123,7 @@ async fn download_with_retries(client: &NodeClient, shard: ShardId, dry_run: boo
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
-    Err(last.map_or_else(|| anyhow::anyhow!("no answer"), anyhow::Error::from))
+    Err(last.map_or_else(|| anyhow::anyhow!("no response"), anyhow::Error::from))
 }
 
 async fn download(
@@ -138,7 +138,7 @@ async fn download(
         .and_then(|node| overview.map.nodes.get(node));
     let leader = leader.ok_or_else(|| RequestError::Unreachable {
         node: format!("the leader of shard {}", shard.0),
-        why: "nobody leads it".into(),
+        why: "the shard has no leader".into(),
     })?;
     client
         .connect_to(&leader.grpc)
@@ -182,13 +182,13 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
                 if !as_json {
                     let (auctions, events) = (proven.auctions, proven.events);
                     print_stdout(&format!(
-                        "sound    {}  {auctions} auctions, {events} events recomputed\n",
+                        "valid    {}  {auctions} auctions, {events} events verified\n",
                         summary_line(&listed.name, manifest)
                     ))?;
                 }
             }
             Err(error) if !as_json => {
-                print_stdout(&format!("DAMAGED  {}  {error}\n", listed.name))?;
+                print_stdout(&format!("CORRUPT  {}  {error}\n", listed.name))?;
             }
             Err(_) => {}
         }
@@ -204,7 +204,7 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
         let report = told!({"verified": rows, "unfinished": unfinished, "missing_shards": missing});
         print_stdout(&format!("{report:#}\n"))?;
     } else {
-        print_stdout(&format!("{valid} of {found} sound; {unfinished} were not finished\n"))?;
+        print_stdout(&format!("{valid} of {found} backups valid, {unfinished} unfinished\n"))?;
     }
     if !missing.is_empty() {
         print_stderr(&format!(
@@ -246,13 +246,13 @@ fn table(listed: &[BackupEntry]) -> String {
     let mut out = String::from("SHARD        INDEX  AUCTIONS    EVENTS         BYTES  NAME\n");
     for l in listed {
         let _ = match &l.manifest {
-            Some(Err(why)) => writeln!(out, "    -  DAMAGED  {why}"),
+            Some(Err(why)) => writeln!(out, "    -  CORRUPT  {why}"),
             Some(Ok(m)) => writeln!(
                 out,
                 "{:>5}  {:>11}  {:>8}  {:>8}  {:>12}  {}",
                 m.shard, m.index, m.auctions, m.events, m.bytes, l.name
             ),
-            None => writeln!(out, "    -  not finished: no manifest                     {}", l.name),
+            None => writeln!(out, "    -  unfinished (no manifest)                      {}", l.name),
         };
     }
     out

@@ -23,7 +23,7 @@ const MAX_RESPONSE_BYTES: usize = 32 * 1024 * 1024;
 /// A failed admin request.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
-    #[error("{node} was not reached: {why}")]
+    #[error("cannot reach {node}: {why}")]
     Unreachable { node: String, why: String },
     /// The node rejected the request as unauthorized or invalid.
     #[error("refused {0}")]
@@ -123,20 +123,20 @@ impl NodeClient {
             .into_inner();
         let first = chunks.message().await.map_err(failed)?.and_then(|chunk| chunk.part);
         let Some(pb::image_chunk::Part::Head(head)) = first else {
-            return Err(self.unreachable("an image without a head"));
+            return Err(self.unreachable("the backup stream has no header"));
         };
         let mut body = Vec::new();
         while let Some(chunk) = chunks.message().await.map_err(failed)? {
             let Some(pb::image_chunk::Part::Data(data)) = chunk.part else {
-                return Err(self.unreachable("an image with two heads"));
+                return Err(self.unreachable("the backup stream has a second header"));
             };
             body.extend_from_slice(&data);
             if body.len() as u64 > head.size {
-                return Err(self.unreachable("an image longer than it said"));
+                return Err(self.unreachable("the backup is longer than its header declares"));
             }
         }
         if body.len() as u64 != head.size && !dry_run {
-            return Err(self.unreachable("an image that broke off"));
+            return Err(self.unreachable("the backup stream ended early"));
         }
         Ok((head, body))
     }

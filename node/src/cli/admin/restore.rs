@@ -47,7 +47,7 @@ pub(crate) async fn restore(
     let overview = client.overview().await?;
     if shard == ShardId::META || shard.0 > overview.map.shards {
         bail!(
-            "[unknown_shard] shard {} can't be restored: there are shards 1 to {}",
+            "[unknown_shard] cannot restore shard {}: the auction shards are 1 to {}",
             shard.0,
             overview.map.shards
         );
@@ -57,7 +57,7 @@ pub(crate) async fn restore(
         Some(name) => name.clone(),
         None => newest_backup(&store, shard)
             .await?
-            .with_context(|| format!("[backup_missing] no backup of shard {} lies there", shard.0))?,
+            .with_context(|| format!("[backup_missing] the location has no backup of shard {}", shard.0))?,
     };
     // Verify the whole backup before changing anything in the cluster.
     let (manifest, _, body) = store.read(&name).await?;
@@ -66,11 +66,11 @@ pub(crate) async fn restore(
     let (auctions, index) = (manifest.auctions, manifest.index);
     let age = tables::ago(manifest.taken_ms, crate::admin::wall_ms());
     print_stderr(&format!(
-        "shard {}: {auctions} auctions up to entry {index}, taken {age}, to node {}",
+        "restoring shard {} on node {} from a backup taken {age} ({auctions} auctions, log index {index})",
         shard.0, node.0
     ));
     if request.dry_run {
-        print_stderr("nothing was done");
+        print_stderr("dry run: nothing was changed");
         if args.json {
             let output = json!({
                 "shard": shard.0, "node": node.0, "backup": name, "taken_ms": manifest.taken_ms, "index": index,
@@ -89,7 +89,7 @@ pub(crate) async fn newest_backup(store: &BackupStore, shard: ShardId) -> Result
     let listed = store.list(Some(shard.0)).await?;
     let is_valid = |listed: &BackupEntry| match &listed.manifest {
         Some(Err(why)) => {
-            print_stderr(&format!("passed over: {why}"));
+            print_stderr(&format!("skipping a corrupt backup: {why}"));
             false
         }
         manifest => manifest.is_some(),
@@ -104,14 +104,14 @@ pub(crate) async fn newest_backup(store: &BackupStore, shard: ShardId) -> Result
 pub(crate) fn check_compatible(manifest: &BackupManifest, overview: &ClusterOverview, shard: ShardId) -> Result<()> {
     if manifest.shard != shard.0 {
         bail!(
-            "[other_shard] it is a backup of shard {}, not of shard {}",
+            "[other_shard] this is a backup of shard {}, not of shard {}",
             manifest.shard,
             shard.0
         );
     }
     if manifest.shards != overview.map.shards {
         let (theirs, ours) = (manifest.shards, overview.map.shards);
-        bail!("[other_cluster] it is of a cluster of {theirs} shards, and this one has {ours}");
+        bail!("[other_cluster] the backup is from a cluster with {theirs} shards, but this one has {ours}");
     }
     Ok(())
 }
@@ -133,7 +133,7 @@ pub(crate) fn target_node(overview: &ClusterOverview, shard: ShardId, named: Opt
         .copied()
         .filter(|node| overview.map.effective_weight(*node) > 0);
     let mut alive = has.chain(takes).filter(|node| overview.alive.contains(node));
-    alive.next().context("no node that could take the shard answers")
+    alive.next().context("no reachable node can host the shard; choose one with --on NODE")
 }
 
 /// The state of one replica of the shard to recover.
@@ -148,7 +148,7 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
     let shard = ShardId(request.shard);
     let overview = client.overview().await?;
     if shard.0 > overview.map.shards {
-        bail!("[unknown_shard] there are shards 0 to {}", overview.map.shards);
+        bail!("[unknown_shard] the shards are 0 to {}", overview.map.shards);
     }
     let left = replica_states(client, &overview, shard).await;
     if !args.json {
@@ -161,7 +161,7 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
     let node = request.on.map(NodeId).or(sealed).or(most.max().map(|most| most.1));
     let node = node.with_context(|| {
         format!(
-            "[nothing_here] no node that answers has a replica of shard {} open; one that is closed is recovered by `--on NODE`",
+            "[nothing_here] no reachable node has an open replica of shard {}; to recover from an offline one, pass --on NODE",
             shard.0
         )
     })?;
@@ -179,7 +179,7 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
             print_stdout(&lost_lines(&reply.lost.unwrap_or_default()))?;
         }
         print_stderr(&format!(
-            "nothing was done: `--force REASON` founds shard {} anew on node {}, and gives up whatever the others have",
+            "nothing was changed; pass --force REASON to recreate shard {} from node {} and discard its other replicas",
             shard.0, node.0
         ));
         return Ok(if request.dry_run {
@@ -205,7 +205,7 @@ async fn dry_run_recovery(
         .restore(grpc_address(overview, node)?, head, None, &Arc::default())
         .await?;
     if !reply.refused.is_empty() {
-        print_stderr(&format!("it would be refused {}", reply.refused));
+        print_stderr(&format!("the recovery would be refused {}", reply.refused));
     }
     Ok(reply)
 }
@@ -223,7 +223,7 @@ fn lost_lines(lost: &proto::log::v1::Lost) -> String {
         let _ = writeln!(text, "lost: {} ({})", one.auction, one.what);
     }
     if lost.unnamed > 0 {
-        let _ = writeln!(text, "lost: {} more, whose ids nobody can tell", lost.unnamed);
+        let _ = writeln!(text, "lost: {} more auctions, with unknown ids", lost.unnamed);
     }
     text
 }
@@ -271,23 +271,23 @@ fn replicas_table(overview: &ClusterOverview, shard: ShardId, left: &[ReplicaSta
         ];
         row.extend(match &one.log {
             Ok(Some((role, applied, last))) => [role.clone(), applied.to_string(), last.to_string()],
-            Ok(None) => ["has it closed".to_owned(), "-".into(), "-".into()],
-            Err(_) => ["doesn't answer".to_owned(), "-".into(), "-".into()],
+            Ok(None) => ["offline".to_owned(), "-".into(), "-".into()],
+            Err(_) => ["unreachable".to_owned(), "-".into(), "-".into()],
         });
         row
     });
     let rows: Vec<Vec<String>> = rows.collect();
     let surviving = left.iter().filter(|one| matches!(one.log, Ok(Some(_)))).count();
     let summary = if surviving * 2 > left.len() {
-        "A majority answers: there is nothing to recover.".to_owned()
+        "A majority of the replicas is reachable, so no recovery is needed.".to_owned()
     } else {
         format!(
-            "{surviving} of {} replicas are left. What only the others have is lost: at most what was acknowledged after the last\n\
-             entry below reached this far. Nodes that don't answer must never come back with their old disks.",
+            "{surviving} of {} replicas survive. Recovery loses all writes after the last index below, even acknowledged ones.\n\
+             Unreachable nodes must never be restarted with their old data.",
             left.len()
         )
     };
-    let table = tables::table(&["node", "standing", "replica", "applied", "last entry"], &rows);
+    let table = tables::table(&["node", "state", "replica", "applied", "last index"], &rows);
     format!("shard {}\n{summary}\n\n{table}", shard.0)
 }
 
@@ -321,9 +321,9 @@ fn progress_line(sent: u64, of: u64, took: Duration) -> String {
     let seconds = took.as_secs();
     if sent < of {
         let bar = progress_bar((sent / 1024) as usize, (of / 1024) as usize);
-        return format!("{bar} {} of {} MiB are there after {seconds} s", sent / MIB, of / MIB);
+        return format!("{bar} {} of {} MiB uploaded after {seconds} s", sent / MIB, of / MIB);
     }
-    format!("the node recomputes and writes the shard: {seconds} s so far")
+    format!("verifying and installing the shard: {seconds} s so far")
 }
 
 /// Sends a restore or recovery request to `node`, with progress on stderr.
@@ -372,8 +372,8 @@ async fn send_and_report(
     }
     print_stdout(&lost_lines(&reply.lost.unwrap_or_default()))?;
     print_stdout(&format!(
-        "shard {} is founded anew on node {} as replica {replica}: {auctions} auctions, at entry {index}, feeds in epoch {epoch}\n\
-         more replicas come by themselves (`plan show`)\n",
+        "recreated shard {} on node {} as replica {replica}: {auctions} auctions, log index {index}, feed epoch {epoch}\n\
+         its other replicas are rebuilt automatically; follow them with `plan show`\n",
         shard.0, node.0
     ))
 }
@@ -386,16 +386,16 @@ mod tests {
     fn progress_line_reports_upload_then_install() {
         let took = Duration::from_secs(4);
         for (sent, of, expect) in [
-            (0, 0, "the node recomputes and writes the shard: 4 s so far"),
+            (0, 0, "verifying and installing the shard: 4 s so far"),
             (
                 8 << 20,
                 16 << 20,
-                "[############............] 8 of 16 MiB are there after 4 s",
+                "[############............] 8 of 16 MiB uploaded after 4 s",
             ),
             (
                 16 << 20,
                 16 << 20,
-                "the node recomputes and writes the shard: 4 s so far",
+                "verifying and installing the shard: 4 s so far",
             ),
         ] {
             assert_eq!(progress_line(sent, of, took), expect);

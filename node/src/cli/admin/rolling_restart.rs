@@ -31,13 +31,13 @@ const TRANSFER_OVERRIDE_TTL: Duration = Duration::from_secs(120);
 pub(crate) fn health_problem(o: &ClusterOverview) -> Option<String> {
     let gone = |node: &&NodeId| o.map.node_state(**node) == NodeState::Decommissioned;
     if let Some(node) = o.map.nodes.keys().find(|node| !gone(node) && !o.alive.contains(node)) {
-        return Some(format!("node {} doesn't answer", node.0));
+        return Some(format!("node {} is unreachable", node.0));
     }
     if let Some(shard) = o.map.placement.keys().find(|shard| !o.leaders.contains_key(shard)) {
         return Some(format!("shard {} has no leader", shard.0));
     }
     let moves = o.map.rebalance.moves.len();
-    (moves > 0).then(|| format!("{moves} moves are under way"))
+    (moves > 0).then(|| format!("{moves} replica moves are in progress"))
 }
 
 /// Runs the rolling restart. The exit code is 1 if it stops early.
@@ -63,7 +63,7 @@ pub(crate) async fn run(client: &NodeClient, options: &RollingRestartArgs, args:
     match &stopped {
         Some(why) => print_stderr(why),
         None if options.dry_run => {}
-        None => print_stderr("done"),
+        None => print_stderr("rolling restart complete"),
     }
     if args.json {
         let done: Vec<u64> = done.iter().map(|node: &NodeId| node.0).collect();
@@ -114,14 +114,14 @@ async fn restart_in_order(
         let status = status.with_context(|| format!("running {command}"))?;
         if !status.success() {
             return Ok(Some(format!(
-                "stopped at node {}: its command ended with {status}",
+                "stopped at node {}: the restart command failed with {status}",
                 node.0
             )));
         }
         done.push(*node);
     }
     let problem = wait_until_healthy(client, initial, options).await;
-    Ok(problem.map(|why| format!("the last node did not come back whole: {why}")))
+    Ok(problem.map(|why| format!("the cluster is not healthy after the last restart: {why}")))
 }
 
 /// Dry run: prints each restart command and whatever currently blocks it.
@@ -133,10 +133,10 @@ async fn print_plan(
 ) -> Result<()> {
     for node in order {
         let command = options.command.replace("{node}", &node.0.to_string());
-        print_stderr(&format!("would wait until all is whole, then run: {command}"));
+        print_stderr(&format!("would wait for a healthy cluster, then run: {command}"));
         if let Some(refused) = request_approval(client, *node, options, args, true).await? {
             print_stderr(&format!(
-                "now it would wait: node {}: {}",
+                "node {} is currently blocked: {}",
                 node.0,
                 refusal_line(&refused)
             ));
@@ -188,7 +188,7 @@ async fn wait_for_approval(
             return Ok(Some(refusal_line(&refused)));
         }
         if waits.as_ref() != Some(&refused.code) {
-            print_stderr(&format!("node {} waits: {}", node.0, refused.why));
+            print_stderr(&format!("waiting to restart node {}: {}", node.0, refused.why));
             waits = Some(refused.code);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -234,7 +234,7 @@ async fn transfer_busy_shards(
         // A shard without a live auction can block the restart too, with another timer. It is only probed here.
         let mut refused = client.transfer(request(None, !live)).await?.refused;
         if overdue && refused.as_ref().is_some_and(|refused| refused.code == "closes_soon") {
-            let reason = format!("no quiet moment within {} s of a rolling restart", options.quiet_wait);
+            let reason = format!("rolling restart: a close was still imminent after {} s", options.quiet_wait);
             refused = client.transfer(request(Some(reason), false)).await?.refused;
         } else if !live {
             continue;
@@ -243,7 +243,7 @@ async fn transfer_busy_shards(
         if let (None, Some(successor)) = (refused, successor) {
             *leads.entry(successor).or_default() += 1;
             print_stderr(&format!(
-                "node {}: shard {shard} is led by node {}",
+                "node {}: transferred leadership of shard {shard} to node {}",
                 node.0, successor.0
             ));
         }
@@ -280,7 +280,7 @@ async fn first_problem(client: &NodeClient, initial: &ClusterOverview) -> Option
         match overview {
             Ok(overview) => {
                 if let Some(why) = health_problem(&overview) {
-                    return Some(format!("by node {}'s word, {why}", node.id.0));
+                    return Some(format!("node {} reports: {why}", node.id.0));
                 }
             }
             Err(error) => return Some(error.to_string()),

@@ -2,7 +2,7 @@
 
 use super::args::{
     AdminArgs, AdminCommand, BackupArgs, ChangeArgs, ClusterCommand, NodeCommand, OpsCommand, OverrideArgs,
-    PlanCommand, ShardCommand,
+    PlanCommand, RebalanceCommand, ShardCommand,
 };
 use super::client::{NodeClient, RequestError};
 use super::{backup, restore, restore_all, rolling_restart, tables};
@@ -75,7 +75,7 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
     {
         return backup::inspect(what, args.json).await;
     }
-    let client = NodeClient::connect(&args.node, &args.papers).await?;
+    let client = NodeClient::connect(&args.node, &args.tls_args).await?;
     // Recovery must also work through a node whose replica of shard 0 is not open.
     if !matches!(args.command, AdminCommand::UnsafeRecover(_)) {
         require_map(&client, &args.node).await?;
@@ -87,16 +87,20 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
         AdminCommand::Plan(command) => session.plan(command).await,
         AdminCommand::Shard(command) => session.shard(command).await,
         AdminCommand::Cluster(ClusterCommand::Version) => session.versions().await,
-        AdminCommand::Cluster(ClusterCommand::Upgrade { to, how }) => {
-            session.change(MapChange::Upgrade(*to), how).await
+        AdminCommand::Cluster(ClusterCommand::Upgrade { to, flags }) => {
+            session.change(MapChange::Upgrade(*to), flags).await
         }
-        AdminCommand::Rebalance(how) => session.change(MapChange::Rebalance, how).await,
-        AdminCommand::Pause(how) => session.change(MapChange::PauseRebalance, how).await,
-        AdminCommand::Go(how) => session.change(MapChange::ResumeRebalance, how).await,
+        AdminCommand::Rebalance { command: None, flags } => session.change(MapChange::Rebalance, flags).await,
+        AdminCommand::Pause(flags) => session.change(MapChange::PauseRebalance, flags).await,
+        AdminCommand::Go(flags)
+        | AdminCommand::Rebalance {
+            command: Some(RebalanceCommand::Resume(flags)),
+            ..
+        } => session.change(MapChange::ResumeRebalance, flags).await,
         AdminCommand::Ops {
             command: OpsCommand::List,
         } => session.show(|o| tables::ops(o, wall_ms())).await,
-        AdminCommand::RollingRestart(how) => rolling_restart::run(&session.client, how, args).await,
+        AdminCommand::RollingRestart(flags) => rolling_restart::run(&session.client, flags, args).await,
         AdminCommand::Restore(what) => match what.shard {
             Some(shard) => restore::restore(&session.client, ShardId(shard), what, args).await,
             None => restore_all::run(&session.client, what, args).await,
@@ -141,7 +145,7 @@ impl AdminSession<'_> {
                 return Ok(overview);
             }
             if Instant::now() > deadline {
-                print_stderr("the node that leads shard 0 doesn't answer: what follows may be old");
+                print_stderr("warning: the leader of the meta shard (0) is unreachable, so this output may be stale");
                 return Ok(overview);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -158,14 +162,14 @@ impl AdminSession<'_> {
     async fn node(&self, command: &NodeCommand) -> Result<ExitCode> {
         match command {
             NodeCommand::List => self.show(tables::nodes).await,
-            NodeCommand::Join { node, how } => {
+            NodeCommand::Join { node, flags } => {
                 let node = crate::config::parse_member(node).map_err(anyhow::Error::msg)?;
-                self.change(MapChange::Join(node), how).await
+                self.change(MapChange::Join(node), flags).await
             }
-            NodeCommand::Drain { id, how } => self.change(MapChange::Drain(NodeId(*id)), how).await,
-            NodeCommand::Resume { id, how } => self.change(MapChange::Resume(NodeId(*id)), how).await,
-            NodeCommand::Weight { id, weight, how } => self.change(MapChange::Weight(NodeId(*id), *weight), how).await,
-            NodeCommand::Decommission { id, how } => self.change(MapChange::Decommission(NodeId(*id)), how).await,
+            NodeCommand::Drain { id, flags } => self.change(MapChange::Drain(NodeId(*id)), flags).await,
+            NodeCommand::Resume { id, flags } => self.change(MapChange::Resume(NodeId(*id)), flags).await,
+            NodeCommand::Weight { id, weight, flags } => self.change(MapChange::Weight(NodeId(*id), *weight), flags).await,
+            NodeCommand::Decommission { id, flags } => self.change(MapChange::Decommission(NodeId(*id)), flags).await,
         }
     }
 
@@ -177,7 +181,7 @@ impl AdminSession<'_> {
     async fn plan(&self, command: &PlanCommand) -> Result<ExitCode> {
         match command {
             PlanCommand::Show => {
-                let how = ChangeArgs {
+                let flags = ChangeArgs {
                     dry_run: true,
                     ..ChangeArgs::default()
                 };
@@ -186,10 +190,10 @@ impl AdminSession<'_> {
                 if !self.args.json && !is_idle {
                     print_stdout(&(tables::moves(&overview) + "\n"))?;
                 }
-                self.change(MapChange::Rebalance, &how).await
+                self.change(MapChange::Rebalance, &flags).await
             }
-            PlanCommand::Apply(how) => self.change(MapChange::Rebalance, how).await,
-            PlanCommand::Cancel { shard, how } => self.change(MapChange::Cancel(shard.map(ShardId)), how).await,
+            PlanCommand::Apply(flags) => self.change(MapChange::Rebalance, flags).await,
+            PlanCommand::Cancel { shard, flags } => self.change(MapChange::Cancel(shard.map(ShardId)), flags).await,
             PlanCommand::History => {
                 let overview = self.fresh_overview().await?;
                 let value = json::history(&overview.map).into();
@@ -216,18 +220,18 @@ impl AdminSession<'_> {
                     tables::explanation(&explanation, wall_ms())
                 })
             }
-            ShardCommand::Move { id, from, to, how } => {
+            ShardCommand::Move { id, from, to, flags } => {
                 let (shard, from, to) = (ShardId(*id), NodeId(*from), NodeId(*to));
                 let owner = self.args.who.clone();
-                self.change(MapChange::Move { shard, from, to, owner }, how).await
+                self.change(MapChange::Move { shard, from, to, owner }, flags).await
             }
             ShardCommand::Pin(target) => self.set_override(target, Constraint::Pin(NodeId(target.node))).await,
             ShardCommand::Exclude(target) => {
                 self.set_override(target, Constraint::Exclude(NodeId(target.node)))
                     .await
             }
-            ShardCommand::Lift { id, node, how } => {
-                self.change(MapChange::ClearOverride(ShardId(*id), NodeId(*node)), how)
+            ShardCommand::ClearOverride { id, node, flags } => {
+                self.change(MapChange::ClearOverride(ShardId(*id), NodeId(*node)), flags)
                     .await
             }
             ShardCommand::TransferLeader { id, to, force, dry_run } => {
@@ -244,7 +248,7 @@ impl AdminSession<'_> {
             owner: self.args.who.clone(),
             until_ms: wall_ms() + target.hours * 3_600_000,
         };
-        self.change(MapChange::Override(o), &target.how).await
+        self.change(MapChange::Override(o), &target.flags).await
     }
 
     async fn transfer(&self, shard: u32, to: Option<u64>, force: Option<String>, dry_run: bool) -> Result<ExitCode> {
@@ -301,20 +305,20 @@ impl AdminSession<'_> {
         let cells = |r: &(u32, u32, u64, u64)| vec![r.1.to_string(), r.0.to_string(), r.2.to_string(), r.3.to_string()];
         let cells: Vec<Vec<String>> = rows.iter().map(cells).collect();
         self.print(&value, || {
-            tables::table(&["shard", "live", "leader", "held ms"], &cells)
+            tables::table(&["shard", "live", "leader", "stalled ms"], &cells)
         })
     }
 
-    async fn change(&self, change: MapChange, how: &ChangeArgs) -> Result<ExitCode> {
+    async fn change(&self, change: MapChange, flags: &ChangeArgs) -> Result<ExitCode> {
         let Some((wanted, who)) = encode_change(&change, &self.args.who) else {
-            anyhow::bail!("no operator's change");
+            anyhow::bail!("this change cannot be requested by an operator");
         };
         let request = pb::ChangeRequest {
             change: Some(wanted),
             who,
-            force: how.force.clone(),
-            version: how.version,
-            dry_run: how.dry_run,
+            force: flags.force.clone(),
+            version: flags.version,
+            dry_run: flags.dry_run,
             // A manual join assumes that the node runs this build. A node that is too old stops itself.
             newest: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
         };
@@ -322,18 +326,18 @@ impl AdminSession<'_> {
         if let Some(refused) = &reply.refused {
             return self.report_refusal(refused);
         }
-        self.print(&json::change(&reply, how.dry_run), || {
-            tables::change(&reply, how.dry_run)
+        self.print(&json::change(&reply, flags.dry_run), || {
+            tables::change(&reply, flags.dry_run)
         })?;
-        if how.wait && !how.dry_run {
-            return self.wait(how).await;
+        if flags.wait && !flags.dry_run {
+            return self.wait(flags).await;
         }
         Ok(ExitCode::SUCCESS)
     }
 
     /// Waits until no moves remain and only active nodes lead shards. Prints progress to stderr.
-    async fn wait(&self, how: &ChangeArgs) -> Result<ExitCode> {
-        let deadline = Instant::now() + Duration::from_secs(how.timeout);
+    async fn wait(&self, flags: &ChangeArgs) -> Result<ExitCode> {
+        let deadline = Instant::now() + Duration::from_secs(flags.timeout);
         let (mut peak, mut last_line) = (0, String::new());
         loop {
             let o = self.client.overview().await?;
@@ -343,7 +347,7 @@ impl AdminSession<'_> {
                 .values()
                 .any(|node| o.map.node_state(*node) != placement::NodeState::Active);
             if left == 0 && !leads {
-                print_stderr("done: the map has come true");
+                print_stderr("done: no replica moves or leadership transfers remain");
                 return Ok(ExitCode::SUCCESS);
             }
             peak = peak.max(left);
@@ -353,7 +357,7 @@ impl AdminSession<'_> {
                 last_line = line;
             }
             if Instant::now() > deadline {
-                print_stderr("gave up waiting; it goes on by itself (see `plan show`)");
+                print_stderr("timed out waiting; the moves continue in the background (see `plan show`)");
                 return Ok(ExitCode::from(EXIT_WAIT_TIMEOUT));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -391,12 +395,12 @@ fn progress_line(o: &ClusterOverview, peak: usize, left: usize) -> String {
         .blocked
         .values()
         .next()
-        .map_or(String::new(), |why| format!("; waits for {why}"));
+        .map_or(String::new(), |why| format!("; blocked: {why}"));
     format!(
-        "{} {left} to go; {}{waits}",
+        "{} {left} remaining; {}{waits}",
         progress_bar(peak - left.min(peak), peak),
         if steps.is_empty() {
-            "leaders change".into()
+            "transferring leadership".into()
         } else {
             steps.join(", ")
         }
@@ -434,28 +438,28 @@ mod tests {
         let check = |steps: &[MoveStep], waits, peak, left, line: &str| {
             assert_eq!(progress_line(&overview(steps, waits), peak, left), line);
         };
-        check(&[], None, 0, 0, "[........................] 0 to go; leaders change");
-        check(&[], None, 4, 0, "[########################] 0 to go; leaders change");
+        check(&[], None, 0, 0, "[........................] 0 remaining; transferring leadership");
+        check(&[], None, 4, 0, "[########################] 0 remaining; transferring leadership");
         let soon = Some("a live auction closes soon");
         check(
             &[],
             soon,
             4,
             4,
-            "[........................] 4 to go; leaders change; waits for a live auction closes soon",
+            "[........................] 4 remaining; transferring leadership; blocked: a live auction closes soon",
         );
         let two = [MoveStep::CaughtUp, MoveStep::LeadershipTransferred];
-        let expected = "[############............] 2 to go; 1: caught up, 2: handed over";
+        let expected = "[############............] 2 remaining; 1: caught up, 2: handed over";
         check(&two, None, 4, 2, expected);
         check(
             &two,
             Some("node 4 to answer"),
             4,
             2,
-            &format!("{expected}; waits for node 4 to answer"),
+            &format!("{expected}; blocked: node 4 to answer"),
         );
         let first = "1: planned, 2: planned, 3: planned, 4: planned";
-        let expected = format!("[####....................] 5 to go; {first}");
+        let expected = format!("[####....................] 5 remaining; {first}");
         check(&[MoveStep::Planned; 4], None, 6, 5, &expected);
         check(&[MoveStep::Planned; 5], None, 6, 5, &expected);
     }

@@ -66,21 +66,21 @@ pub(crate) fn versions(reply: &pb::VersionsReply) -> String {
         .iter()
         .map(|n| match n.answers {
             true => vec![n.node.to_string(), n.build.clone(), n.newest.to_string()],
-            false => vec![n.node.to_string(), "doesn't answer".into(), "-".into()],
+            false => vec![n.node.to_string(), "unreachable".into(), "-".into()],
         })
         .collect();
     let common = reply.nodes.iter().map(|n| if n.answers { n.newest } else { 0 }).min();
     let next = match common {
-        Some(0) => "not all nodes answer".into(),
+        Some(0) => "some nodes are unreachable".into(),
         Some(common) if common > reply.cluster_version => {
-            format!("all builds know {common}: `cluster upgrade --to {common}` when nobody wants to go back")
+            format!("all nodes support {common}: run `cluster upgrade --to {common}` once you no longer need to roll back")
         }
-        _ => "no newer one is known to all builds".into(),
+        _ => "no newer version is supported by all nodes".into(),
     };
     format!(
         "cluster version {}; {next}\n\n{}",
         reply.cluster_version,
-        table(&["node", "build", "knows up to"], &rows)
+        table(&["node", "build", "max version"], &rows)
     )
 }
 
@@ -98,8 +98,9 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
         .count();
     let paused = if map.rebalance.paused { ", paused" } else { "" };
     let mut out = format!(
-        "{} shards: {led} of {} led, {fully_replicated} with all replicas answering\n{} nodes: {} answer\nmap: epoch {}, version {}{paused}\n\
-         moves: {} under way, {} shards still to go\n\n",
+        "{} shards plus meta: {led} of {} have a leader, {fully_replicated} have all replicas up\n{} nodes: {} up\n\
+         cluster map: epoch {}, version {}{paused}\n\
+         moves: {} in progress, {} shards left to move\n\n",
         map.shards,
         map.placement.len(),
         map.nodes.len(),
@@ -113,7 +114,7 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
         let (shard, node, from, why) = (shard.0, fence.node.0, fence.source.as_str(), &fence.reason);
         let _ = writeln!(
             out,
-            "shard {shard} is closed [shard_sealed]: to be founded anew from {from} on node {node} ({why})"
+            "shard {shard} is offline [shard_sealed]: being recreated from {from} on node {node} ({why})"
         );
     }
     for warning in &o.warnings {
@@ -143,11 +144,11 @@ pub(crate) fn nodes(o: &ClusterOverview) -> String {
                 .count();
             let held = o.map.shards_on(node.id).filter(|seat| seat.0 != ShardId::META).count();
             let map = if o.leaders.get(&ShardId::META) == Some(&node.id) {
-                "leads"
+                "leader"
             } else if o.map.replica_on(ShardId::META, node.id).is_some() {
-                "keeps"
+                "voter"
             } else {
-                "follows"
+                "learner"
             };
             vec![
                 node.id.0.to_string(),
@@ -165,7 +166,7 @@ pub(crate) fn nodes(o: &ClusterOverview) -> String {
         .collect();
     table(
         &[
-            "node", "zone", "region", "weight", "standing", "answers", "replicas", "leads", "map", "moves",
+            "node", "zone", "region", "weight", "state", "up", "replicas", "leaders", "meta", "moves",
         ],
         &rows,
     )
@@ -191,7 +192,7 @@ pub(crate) fn shards(o: &ClusterOverview) -> String {
                 .map_or(String::new(), |one| one.step.as_str().to_owned());
             vec![
                 if *shard == ShardId::META {
-                    "0 (map)".into()
+                    "0 (meta)".into()
                 } else {
                     shard.0.to_string()
                 },
@@ -202,13 +203,13 @@ pub(crate) fn shards(o: &ClusterOverview) -> String {
             ]
         })
         .collect();
-    table(&["shard", "leader", "replicas", "goal", "step"], &rows)
+    table(&["shard", "leader", "replicas", "target", "step"], &rows)
 }
 
 /// Moves in progress, pending moves and blocked leadership transfers.
 pub(crate) fn moves(o: &ClusterOverview) -> String {
     let in_progress = o.map.rebalance.moves.iter().map(|(shard, one)| {
-        let back = if one.rolling_back { " (going back)" } else { "" };
+        let back = if one.rolling_back { " (rolling back)" } else { "" };
         vec![
             shard.0.to_string(),
             or_dash(one.from.map(|end| end.0.0)),
@@ -226,7 +227,7 @@ pub(crate) fn moves(o: &ClusterOverview) -> String {
                 m.shard.0.to_string(),
                 or_dash(m.from.map(|node| node.0)),
                 or_dash(m.to.map(|node| node.0)),
-                "to begin".into(),
+                "pending".into(),
                 o.blocked.get(&m.shard).cloned().unwrap_or_default(),
                 m.reason,
             ]
@@ -241,16 +242,16 @@ pub(crate) fn moves(o: &ClusterOverview) -> String {
             shard.0.to_string(),
             or_dash(leader.map(|node| node.0)),
             "-".into(),
-            "to hand over".into(),
+            "leader transfer".into(),
             why.clone(),
             standing.unwrap_or_default(),
         ]
     });
     let rows: Vec<Vec<String>> = in_progress.chain(open).chain(led).collect();
     if rows.is_empty() {
-        return "nothing moves\n".into();
+        return "no moves in progress\n".into();
     }
-    table(&["shard", "from", "to", "step", "waits for", "why"], &rows)
+    table(&["shard", "from", "to", "step", "blocked by", "reason"], &rows)
 }
 
 pub(crate) fn history(map: &ClusterMap, now_ms: u64) -> String {
@@ -266,7 +267,7 @@ pub(crate) fn history(map: &ClusterMap, now_ms: u64) -> String {
                 ended.shard.0.to_string(),
                 or_dash(one.from.map(|end| end.0.0)),
                 or_dash(one.to.map(|end| end.0.0)),
-                if one.rolling_back { "taken back" } else { "done" }.into(),
+                if one.rolling_back { "rolled back" } else { "done" }.into(),
                 format!("{:.1} s", took as f64 / 1_000.0),
                 ago(ended.finished_ms, now_ms),
                 one.reason.clone(),
@@ -274,7 +275,7 @@ pub(crate) fn history(map: &ClusterMap, now_ms: u64) -> String {
         })
         .collect();
     table(
-        &["move", "shard", "from", "to", "outcome", "took", "ended", "why"],
+        &["move", "shard", "from", "to", "outcome", "took", "ended", "reason"],
         &rows,
     )
 }
@@ -296,7 +297,7 @@ pub(crate) fn ops(o: &ClusterOverview, now_ms: u64) -> String {
             ]
         })
         .collect();
-    table(&["when", "who", "what", "version", "forced because"], &rows) + "\n" + &moves(o)
+    table(&["when", "who", "action", "version", "force reason"], &rows) + "\n" + &moves(o)
 }
 
 /// The result of a cluster change or its dry run.
@@ -311,20 +312,20 @@ pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> String {
         .map(|m| vec![m.shard.to_string(), or_dash(m.from), or_dash(m.to), m.reason.clone()])
         .collect();
     if !rows.is_empty() {
-        out += &table(&["shard", "from", "to", "why"], &rows);
+        out += &table(&["shard", "from", "to", "reason"], &rows);
     }
     if !reply.leaders.is_empty() {
-        let _ = writeln!(out, "{} shards get another preferred leader", reply.leaders.len());
+        let _ = writeln!(out, "{} shards get a new preferred leader", reply.leaders.len());
     }
     let next = reply.base + 1;
     let _ = match (dry_run, rows.len()) {
         (true, n) => writeln!(
             out,
-            "{n} replicas would move; this is version {}: apply with --version {}",
+            "{n} replicas would move; the map is at version {}, so apply this plan with --version {}",
             reply.base, reply.base
         ),
-        (false, 0) => writeln!(out, "stored as version {next}; nothing has to move"),
-        (false, n) => writeln!(out, "stored as version {next}; {n} replicas move"),
+        (false, 0) => writeln!(out, "committed as map version {next}; no replicas need to move"),
+        (false, n) => writeln!(out, "committed as map version {next}; {n} replicas will move"),
     };
     out
 }
@@ -335,9 +336,9 @@ pub(crate) fn explanation(e: &PlacementExplanation, now_ms: u64) -> String {
         .iter()
         .map(|c| {
             let word = match (c.has_replica, c.in_target) {
-                (true, true) => "stays",
-                (true, false) => "would go",
-                (false, true) => "would come",
+                (true, true) => "keep",
+                (true, false) => "remove",
+                (false, true) => "add",
                 (false, false) => "",
             };
             vec![
@@ -357,10 +358,10 @@ pub(crate) fn explanation(e: &PlacementExplanation, now_ms: u64) -> String {
             "rank",
             "node",
             "zone",
-            "standing",
+            "state",
             "weight",
             "score",
-            "held/bound",
+            "replicas/limit",
             "replica",
         ],
         &rows,
@@ -379,7 +380,7 @@ pub(crate) fn explanation(e: &PlacementExplanation, now_ms: u64) -> String {
         let _ = writeln!(out, "note: {void}");
     }
     if let Some(goal) = &e.target {
-        let _ = writeln!(out, "on its way to nodes {}", node_list(goal.iter().copied()));
+        let _ = writeln!(out, "moving to nodes {}", node_list(goal.iter().copied()));
     }
     out
 }
@@ -400,15 +401,15 @@ mod tests {
     #[test]
     fn a_blocked_drain_is_listed() {
         let mut o = ClusterOverview::default();
-        assert_eq!(moves(&o), "nothing moves\n");
+        assert_eq!(moves(&o), "no moves in progress\n");
         o.leaders.insert(ShardId(7), NodeId(3));
         let standings = &mut o.map.rebalance.node_states;
         standings.insert(NodeId(3), placement::NodeState::Draining);
         o.blocked.insert(ShardId(7), "a live auction closes soon".into());
         assert_eq!(
             moves(&o),
-            "SHARD  FROM  TO  STEP          WAITS FOR                   WHY\n    \
-             7     3   -  to hand over  a live auction closes soon  node 3 is draining\n"
+            "SHARD  FROM  TO  STEP             BLOCKED BY                  REASON\n    \
+             7     3   -  leader transfer  a live auction closes soon  node 3 is draining\n"
         );
     }
 

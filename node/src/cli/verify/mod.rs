@@ -50,7 +50,7 @@ fn verify_error(
     match seq {
         Some(seq) => VerifyError {
             code: format!("event.{code}"),
-            what: format!("event {seq} does not hold: {what}"),
+            what: format!("event {seq} is invalid: {what}"),
         },
         None => VerifyError {
             code: format!("head.{code}"),
@@ -62,13 +62,13 @@ fn verify_error(
 /// Formats the result, including what the file cannot prove and, on the last line, what was checked.
 pub(crate) fn report(export: &Export, summary: &VerifiedSummary) -> String {
     let outcome = match (summary.outcome.as_deref(), summary.winner.as_deref()) {
-        (None, _) => "not over".to_string(),
+        (None, _) => "not closed".to_string(),
         (Some(outcome), None) => outcome.to_string(),
         (Some(outcome), Some(winner)) => format!("{outcome} to {winner}"),
     };
     let head = &export.head;
     format!(
-        "{}: {} events, {} bids, price {} {}, {outcome}\nhash {}\nunknown: {}\n{}\n",
+        "{}: {} events, {} bids, price {} {}, {outcome}\nhash {}\nnot verifiable: {}\n{}\n",
         head.auction,
         summary.events,
         summary.bids,
@@ -82,19 +82,19 @@ pub(crate) fn report(export: &Export, summary: &VerifiedSummary) -> String {
 
 /// Lists what cannot be verified from the file.
 fn unverifiable(export: &Export, summary: &VerifiedSummary) -> String {
-    let mut all = ["bids that were refused or kept back", "who stands behind an id"]
+    let mut all = ["rejected or withheld bids", "the person behind each id"]
         .map(str::to_owned)
         .to_vec();
     if !summary.exact {
-        all.insert(0, "hidden maxima".into());
+        all.insert(0, "hidden maximum bids".into());
     }
     if summary.reserve == ReserveDisclosure::Committed {
-        all.insert(0, "the sealed reserve (and with it whether it is met)".into());
+        all.insert(0, "the hidden reserve and whether it is met".into());
     }
     // Truncations are self-reported. The file alone cannot expose a server that hides a restore.
     for (epoch, after) in &export.truncations {
         all.push(format!(
-            "what came after version {after} before the history was cut there (epoch {epoch})"
+            "any events after version {after} that a restore discarded (epoch {epoch})"
         ));
     }
     all.join(", ")
@@ -104,30 +104,30 @@ fn unverifiable(export: &Export, summary: &VerifiedSummary) -> String {
 fn checked(export: &Export, summary: &VerifiedSummary) -> String {
     let (seq, phase) = (summary.events, export.head.claimed.phase.as_str());
     if seq == 0 {
-        return format!("checked: nothing but the form; it is {phase}, no event binds terms or seller yet");
+        return format!("checked: only the format; the auction is {phase}, and no event commits to its terms or seller yet");
     }
     let terms = if summary.terms_committed {
-        "terms and seller are those that it was opened with"
+        "the terms and seller match the opening event"
     } else {
-        "it never was live, so nothing binds terms and seller"
+        "the auction never went live, so no event commits to its terms or seller"
     };
     let reserve = match summary.reserve {
-        ReserveDisclosure::Revealed(amount) => format!("; the outcome fits the opened reserve of {amount}"),
+        ReserveDisclosure::Revealed(amount) => format!("; the outcome is consistent with the revealed reserve of {amount}"),
         ReserveDisclosure::Committed | ReserveDisclosure::None => String::new(),
     };
     let maxima = match summary.proxy_bids {
         0 => String::new(),
-        many => format!("; {many} hidden maxima were opened, and every price follows from them"),
+        many => format!("; {many} maximum bids were revealed, and every price follows from them"),
     };
     let bound = format!(
-        "checked: all {seq} events are bound to each other and follow the published rules; {terms}; \
-         every field of the head is what the events make it{reserve}{maxima}"
+        "checked: all {seq} events form a valid hash chain and follow the published rules; {terms}; \
+         the header matches the events{reserve}{maxima}"
     );
     if summary.outcome.is_some() {
-        format!("{bound}; closed at version {seq}, which is the end")
+        format!("{bound}; closed at version {seq}, so the history is complete")
     } else {
         format!(
-            "{bound}; {phase} at version {seq}: nothing after it is proved, and later events may have been left out"
+            "{bound}; {phase} at version {seq}: later events are not covered and may have been omitted"
         )
     }
 }

@@ -158,7 +158,7 @@ impl<'de> Deserialize<'de> for Hex {
             Ok(()) if is_lowercase => Ok(Hex(hash)),
             _ => Err(serde::de::Error::invalid_value(
                 serde::de::Unexpected::Str(&text),
-                &"64 small hex digits",
+                &"64 lowercase hex digits",
             )),
         }
     }
@@ -168,13 +168,13 @@ impl<'de> Deserialize<'de> for Hex {
 pub(crate) fn read(text: &str) -> Result<Export, VerifyError> {
     let mut lines = text.lines().zip(1..).peekable();
     let Some((first, _)) = lines.next().filter(|(line, _)| !line.trim().is_empty()) else {
-        return Err(file_error("empty", "there is no head in line 1".into()));
+        return Err(file_error("empty", "line 1 has no header".into()));
     };
     let format = parse::<Format>(first, 1)?.format;
     if !FORMATS.contains(&format.as_str()) {
         return Err(file_error(
             "format",
-            format!("the format is {format:?}, none of {FORMATS:?}"),
+            format!("unsupported format {format:?}; expected one of {FORMATS:?}"),
         ));
     }
     let HeaderLine {
@@ -184,7 +184,7 @@ pub(crate) fn read(text: &str) -> Result<Export, VerifyError> {
     if let Some((_, after)) = cuts.iter().find(|cut| cut.1 > auction.seq) {
         return Err(file_error(
             "value",
-            format!("a cut after version {after}, which there is not"),
+            format!("the header reports a truncation after version {after}, which does not exist"),
         ));
     }
     let newest = format == FORMATS[0];
@@ -194,11 +194,11 @@ pub(crate) fn read(text: &str) -> Result<Export, VerifyError> {
     ] {
         if is != newest {
             let (code, what) = if newest {
-                ("missing", "without")
+                ("missing", "must have")
             } else {
-                ("unknown", "with")
+                ("unknown", "must not have")
             };
-            return Err(file_error(code, format!("a head of {format} {what} {field}")));
+            return Err(file_error(code, format!("a {format} header {what} the field `{field}`")));
         }
     }
     let head = head(auction, maxima)?;
@@ -248,7 +248,7 @@ fn parse<'t, T: Deserialize<'t>>(line: &'t str, number: usize) -> Result<T, Veri
 fn head(auction: Auction, maxima: Vec<MaximumJson>) -> Result<ExportHeader, VerifyError> {
     let currency = Currency::parse(&auction.currency);
     let terms = Terms {
-        currency: currency.ok_or_else(|| file_error("value", format!("the currency {:?}", auction.currency)))?,
+        currency: currency.ok_or_else(|| file_error("value", format!("invalid currency {:?}", auction.currency)))?,
         start_price: auction.start_price,
         increments: auction.increments,
         reserve: auction.reserve.map(|reserve| Reserve {

@@ -89,7 +89,7 @@ fn a_draft_reports_that_only_its_format_was_checked() {
     let output = report(&export, &summary);
     assert_eq!(
         output.lines().last(),
-        Some("checked: nothing but the form; it is draft, no event binds terms or seller yet")
+        Some("checked: only the format; the auction is draft, and no event commits to its terms or seller yet")
     );
 }
 

@@ -12,24 +12,24 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 #[derive(Args)]
 pub(crate) struct BenchArgs {
-    /// An empty folder on the disk that is meant; what is made there is deleted again.
+    /// A directory on the disk to measure. The benchmark deletes the files that it creates.
     dir: PathBuf,
-    /// Shards that write.
+    /// Number of shards.
     #[arg(long, default_value_t = 64)]
     groups: u32,
-    /// Writers over all shards, each of which waits for its write.
+    /// Number of writers across all shards. Each waits for its write to become durable.
     #[arg(long, default_value_t = 64)]
     clients: u32,
-    /// A log for each shard, instead of one for all.
+    /// Give each shard its own WAL instead of a shared one.
     #[arg(long)]
     alone: bool,
-    /// How long.
+    /// Duration in seconds.
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
-    /// Bytes of an entry.
+    /// Entry size in bytes.
     #[arg(long, default_value_t = 200)]
     body: usize,
-    /// Instead: how long a start takes over a log of so many bytes.
+    /// Measure the recovery time of a WAL of this size instead.
     #[arg(long, value_name = "BYTES")]
     recover: Option<u64>,
 }
@@ -38,10 +38,10 @@ pub(crate) struct BenchArgs {
 pub(crate) fn bench(bench: &BenchArgs) -> Result<ExitCode> {
     ensure!(
         bench.groups > 0 && bench.clients > 0,
-        "at least one shard and one writer"
+        "--groups and --clients must be at least 1"
     );
     let dir = bench.dir.join("wal-bench");
-    ensure!(!dir.exists(), "{} is there already", dir.display());
+    ensure!(!dir.exists(), "{} already exists", dir.display());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

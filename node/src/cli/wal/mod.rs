@@ -4,8 +4,8 @@
 //! `raft_store::storage::wal::inspect` reads the log, and this module produces tables, JSON and exit codes:
 //!
 //! ```text
-//!   0  sound: no durable record is missing (with --group: none of that shard)
-//!   1  corrupt (with --group: the corruption affects that shard, or may)
+//!   0  intact: no durable record is missing (with --group: none of that shard)
+//!   1  damaged (with --group: the damage affects that shard, or may)
 //!   2  no log, unknown shard, unreadable log, or bad arguments
 //!   3  torn write: the last batch is incomplete and everything before it is intact, which is normal after a crash
 //! ```
@@ -36,25 +36,25 @@ const CHUNK: usize = 64 * 1024;
 
 #[derive(Subcommand)]
 pub(crate) enum WalCommand {
-    /// Segments and shards, as tables.
+    /// List the segments and shards.
     Ls(InspectArgs),
-    /// Every record, as it lies.
+    /// Print every record in log order.
     Dump(InspectArgs),
-    /// Whether all that was durable is there. Exit code 0: sound, 1: damaged, 2: can't be read, 3: the last batch is torn.
+    /// Check that no durable record is missing. Exit codes: 0 intact, 1 damaged, 2 unreadable, 3 torn last batch.
     Verify(InspectArgs),
-    /// The log alone under load: one run, one line of JSON.
+    /// Benchmark the WAL in isolation, and print one line of JSON.
     #[command(hide = true)]
     Bench(bench::BenchArgs),
 }
 
 #[derive(Args)]
 pub(crate) struct InspectArgs {
-    /// A node's folder, or the folder of its segments.
+    /// A node's data directory, or the directory of its WAL segments.
     dir: PathBuf,
-    /// Only this shard.
+    /// Inspect only this shard.
     #[arg(long, value_name = "N")]
     group: Option<u32>,
-    /// JSON: an object, or one a line (dump).
+    /// Print JSON. `dump` prints one object per line.
     #[arg(long)]
     json: bool,
 }
@@ -95,7 +95,7 @@ fn report(args: &InspectArgs) -> Result<(WalReport, Option<WalVerdict>), WalErro
     let report = inspect::read(&args.dir)?;
     let verdict = report.verdict(args.group);
     if let (Some(shard), None) = (args.group, verdict) {
-        print_stderr(&format!("wal_no_shard: the log holds nothing of shard {shard}"));
+        print_stderr(&format!("wal_no_shard: the WAL has no records of shard {shard}"));
     }
     Ok((report, verdict))
 }
@@ -146,7 +146,7 @@ fn verify(args: &InspectArgs) -> InspectResult {
 fn dump(args: &InspectArgs) -> InspectResult {
     let (mut text, mut failed) = (String::new(), Ok(ExitCode::SUCCESS));
     if !args.json {
-        text.push_str("SEGMENT  AT         BATCH        SHARD  NTH      KIND      WHAT\n");
+        text.push_str("SEGMENT  OFFSET     BATCH        SHARD  NTH      KIND      CONTENT\n");
     }
     let read = inspect::dump(&args.dir, args.group, &mut |line| {
         text.push_str(&if args.json { line_json(&line) } else { line_text(&line) });
@@ -186,10 +186,10 @@ fn line_json(line: &RecordSummary) -> String {
 
 fn summary_line(report: &WalReport) -> String {
     let owner = match report.lock_state {
-        LockState::Held(0) => "a node has it open".to_owned(),
-        LockState::Held(pid) => format!("process {pid} has it open"),
-        LockState::Free => "no node has it open".to_owned(),
-        LockState::Unknown => "whether a node has it open can't be told".to_owned(),
+        LockState::Held(0) => "in use by a node".to_owned(),
+        LockState::Held(pid) => format!("in use by process {pid}"),
+        LockState::Free => "not in use".to_owned(),
+        LockState::Unknown => "may be in use".to_owned(),
     };
     let used: u64 = report.segments.iter().map(|line| line.used).sum();
     let all: u64 = report.segments.iter().map(|line| line.bytes).sum();
@@ -220,7 +220,7 @@ fn segments(report: &WalReport) -> String {
         ]
     };
     let head = [
-        "SEGMENT", "FORMAT", "STATE", "USED", "OF", "RECORDS", "BATCHES", "SHARDS", "KEPT BY",
+        "SEGMENT", "FORMAT", "STATE", "USED", "SIZE", "RECORDS", "BATCHES", "SHARDS", "NEEDED BY",
     ];
     table(&head, report.segments.iter().map(row).collect())
 }
@@ -237,7 +237,7 @@ fn shards(report: &WalReport) -> String {
         let state = line
             .corruption
             .as_ref()
-            .map_or_else(|| "sound".to_owned(), |why| format!("hurt: {why}"));
+            .map_or_else(|| "intact".to_owned(), |why| format!("corrupt: {why}"));
         vec![
             line.shard.to_string(),
             small("born"),
@@ -251,7 +251,7 @@ fn shards(report: &WalReport) -> String {
     };
     let head = [
         "SHARD",
-        "BORN",
+        "REPLICA",
         "RECORDS",
         "ENTRIES",
         "VOTE",
@@ -267,12 +267,12 @@ fn verdict_text(report: &WalReport, shard: Option<u32>, verdict: Option<WalVerdi
     let mut out = String::new();
     for lost in &report.corrupt_ranges {
         let file = lost.file.display();
-        out += &format!("{file}: bytes {}-{} can't be read\n", lost.from, lost.to);
+        out += &format!("{file}: bytes {}-{} are unreadable\n", lost.from, lost.to);
     }
     for line in &report.shards {
         if let Some(why) = &line.corruption {
             let shard = line.shard;
-            out += &format!("shard {shard} is hurt: {why}; its replica must come back under a fresh id\n");
+            out += &format!("shard {shard} is corrupt: {why}; its replica must be rebuilt from its peers\n");
         }
     }
     if let Some(why) = &report.recovery_error {
@@ -284,17 +284,18 @@ fn verdict_text(report: &WalReport, shard: Option<u32>, verdict: Option<WalVerdi
     );
     out += &match verdict {
         Some(WalVerdict::Sound) if report.corrupt_ranges.is_empty() => {
-            format!("sound: {whose}, nothing that was durable is missing\n")
+            format!("intact: {whose}, no durable record is missing\n")
         }
         Some(WalVerdict::Sound) => {
-            format!("sound: {whose} lost nothing, as a tally behind the damage proves; the log is damaged\n")
+            format!("intact: {whose} lost no records, according to a later record count; the WAL is damaged elsewhere\n")
         }
         Some(WalVerdict::Torn) => format!(
-            "torn: the last batch is in pieces, and whose it is can't be told; before it, {whose} lost nothing. After a crash it \
-             was promised to nobody, and the next start cuts it; after an orderly stop it is damage\n"
+            "torn: the last batch is incomplete and may belong to any shard; before it, {whose} lost no records. After a crash \
+             this is normal: the batch was never acknowledged, and the next start truncates it. After a clean shutdown it \
+             means corruption\n"
         ),
         Some(WalVerdict::Damaged) => match shard {
-            Some(shard) => format!("damaged: what is lost is of shard {shard}, or may be\n"),
+            Some(shard) => format!("damaged: the lost records may belong to shard {shard}\n"),
             None => "damaged\n".to_owned(),
         },
         None => String::new(),
@@ -354,7 +355,7 @@ fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
 
 fn shard_list(shards: &[u32]) -> String {
     match shards {
-        [] => "nobody".to_owned(),
+        [] => "-".to_owned(),
         few if few.len() <= 8 => few.iter().map(u32::to_string).collect::<Vec<_>>().join(" "),
         many => format!("{} shards", many.len()),
     }

@@ -64,20 +64,20 @@ impl BackupManifest {
 
     /// Parses a manifest and checks its format, checksum and total size.
     pub(super) fn decode(bytes: &[u8]) -> Result<BackupManifest, BackupError> {
-        let corrupt = |what: String| BackupError::Corrupt(format!("the manifest: {what}"));
+        let corrupt = |what: String| BackupError::Corrupt(format!("invalid manifest: {what}"));
         let manifest: BackupManifest = serde_json::from_slice(bytes).map_err(|error| corrupt(error.to_string()))?;
         if manifest.format != FORMAT {
             return Err(corrupt(format!(
-                "its form is {}, and this build reads {FORMAT}",
+                "its format is {}, but this build reads {FORMAT}",
                 manifest.format
             )));
         }
         if manifest.checksum()? != manifest.seal {
-            return Err(corrupt("fails its seal".into()));
+            return Err(corrupt("checksum mismatch".into()));
         }
         let sum: u64 = manifest.parts.iter().map(|part| part.bytes).sum();
         if sum != manifest.bytes {
-            return Err(corrupt("its parts don't add up".into()));
+            return Err(corrupt("the part sizes do not add up to the total".into()));
         }
         Ok(manifest)
     }

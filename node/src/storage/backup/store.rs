@@ -186,7 +186,7 @@ impl BackupStore {
             manifest.shard, manifest.taken_ms, manifest.index
         );
         if own != name {
-            return Err(BackupError::Corrupt(format!("{name}: its manifest is of {own}")));
+            return Err(BackupError::Corrupt(format!("{name}: its manifest belongs to {own}")));
         }
         Ok(manifest)
     }
@@ -199,7 +199,7 @@ impl BackupStore {
         if got.meta.size > max {
             let size = got.meta.size;
             return Err(BackupError::Corrupt(format!(
-                "{path}: {size} bytes, and {max} at most were put"
+                "{path}: has {size} bytes, expected at most {max}"
             )));
         }
         Ok(got.bytes().await?)
@@ -210,7 +210,7 @@ impl BackupStore {
         let manifest = self.manifest(name).await?;
         let corrupt = |what: String| BackupError::Corrupt(format!("{name}: {what}"));
         if manifest.bytes > MAX_BACKUP_BYTES {
-            return Err(corrupt(format!("{} bytes are beyond every image", manifest.bytes)));
+            return Err(corrupt(format!("{} bytes exceed the 4 GiB limit", manifest.bytes)));
         }
         let dir = self.path(name);
         let mut body = Vec::with_capacity(manifest.bytes as usize);
@@ -219,7 +219,7 @@ impl BackupStore {
                 .read_object(&dir.clone().join(part.name.as_str()), part.bytes)
                 .await
             {
-                Err(BackupError::Missing(path)) => return Err(corrupt(format!("{path} is gone"))),
+                Err(BackupError::Missing(path)) => return Err(corrupt(format!("{path} is missing"))),
                 other => other?,
             };
             if bytes.len() as u64 != part.bytes {
@@ -240,7 +240,7 @@ impl BackupStore {
         let summary = tokio::task::spawn_blocking(move || raft_store::verify_backup(state)).await;
         let summary = summary
             .map_err(|error| corrupt(error.to_string()))?
-            .map_err(|error| corrupt(format!("what it holds is not sound: {error}")))?;
+            .map_err(|error| corrupt(format!("its state failed verification: {error}")))?;
         let declared = (
             manifest.index,
             manifest.top,
@@ -256,7 +256,7 @@ impl BackupStore {
             hex::encode(summary.digest),
         );
         if declared != actual {
-            return Err(corrupt(format!("it says {declared:?}, and holds {actual:?}")));
+            return Err(corrupt(format!("the manifest declares {declared:?}, but the data has {actual:?}")));
         }
         Ok((manifest, summary, body))
     }

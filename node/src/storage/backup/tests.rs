@@ -136,7 +136,7 @@ impl StoredBackup {
 
     async fn error_code(&self) -> String {
         match self.store.read(&self.name).await {
-            Ok(_) => "sound".into(),
+            Ok(_) => "valid".into(),
             Err(error) => error.to_string().split(']').next().unwrap()[1..].to_owned(),
         }
     }
@@ -167,16 +167,16 @@ async fn a_backup_round_trips_and_any_corruption_is_detected() {
             corrupt(&stored.file(name));
             assert_eq!(stored.error_code().await, "backup_damaged", "{name}: {what}");
         };
-        check("a byte less", &|file| {
+        check("one byte truncated", &|file| {
             change(file, |bytes| bytes.truncate(bytes.len() - 1))
         })
         .await;
-        check("half of it", &|file| {
+        check("half truncated", &|file| {
             change(file, |bytes| bytes.truncate(bytes.len() / 2))
         })
         .await;
-        check("nothing of it", &|file| change(file, Vec::clear)).await;
-        check("a byte more", &|file| change(file, |bytes| bytes.push(b'x'))).await;
+        check("emptied", &|file| change(file, Vec::clear)).await;
+        check("one byte appended", &|file| change(file, |bytes| bytes.push(b'x'))).await;
         for at in 0..8 {
             // Flip the lowest bit, which never turns JSON whitespace into other whitespace.
             let flip = |bytes: &mut Vec<u8>| {
@@ -188,13 +188,13 @@ async fn a_backup_round_trips_and_any_corruption_is_detected() {
     }
     let stored = StoredBackup::new(&image).await;
     std::fs::remove_file(stored.file("part-00001")).unwrap();
-    assert_eq!(stored.error_code().await, "backup_damaged", "a part that is gone");
+    assert_eq!(stored.error_code().await, "backup_damaged", "a missing part");
     let stored = StoredBackup::new(&image).await;
     let [a, b] = ["part-00000", "part-00001"].map(|name| stored.file(name));
     std::fs::copy(&a, stored.file("x")).unwrap();
     std::fs::rename(&b, &a).unwrap();
     std::fs::rename(stored.file("x"), &b).unwrap();
-    assert_eq!(stored.error_code().await, "backup_damaged", "parts that changed places");
+    assert_eq!(stored.error_code().await, "backup_damaged", "swapped parts");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -207,14 +207,14 @@ async fn tampering_is_detected_despite_valid_checksums() {
     body[at + 4] = b'8';
     let (name, _) = whole.put(1, 1, &image.0, &body.into(), 1).await.unwrap();
     let error = whole.read(&name).await.unwrap_err().to_string();
-    assert!(error.contains("is not sound") || error.contains("and holds"), "{error}");
+    assert!(error.contains("failed verification") || error.contains("but the data has"), "{error}");
     // A backup that was moved to another shard's directory is rejected.
     let stored = StoredBackup::new(&image).await;
     let other = stored.name.replace("shard-0001", "shard-0002");
     std::fs::create_dir_all(stored.dir.path().join("shard-0002")).unwrap();
     std::fs::rename(stored.dir.path().join(&stored.name), stored.dir.path().join(&other)).unwrap();
     let error = stored.store.read(&other).await.unwrap_err().to_string();
-    assert!(error.contains("its manifest is of shard-0001"), "{error}");
+    assert!(error.contains("its manifest belongs to shard-0001"), "{error}");
 }
 
 /// An object store that simulates a crash of the writer: every put fails after `left` puts.
@@ -226,7 +226,7 @@ struct CrashingStore {
 
 impl std::fmt::Display for CrashingStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Dying")
+        f.write_str("CrashingStore")
     }
 }
 
@@ -239,7 +239,7 @@ impl ObjectStore for CrashingStore {
             .is_err()
         {
             return Err(object_store::Error::NotSupported {
-                source: "the caller is dead".into(),
+                source: "simulated crash".into(),
             });
         }
         self.inner.put_opts(to, what, how).await
@@ -289,7 +289,7 @@ async fn an_interrupted_write_leaves_no_backup() {
             if puts > parts { (true, 1) } else { (false, 0) },
             "after {puts} puts"
         );
-        assert_eq!(listed.len(), usize::from(puts > 0), "what was begun is named");
+        assert_eq!(listed.len(), usize::from(puts > 0), "an unfinished backup is listed");
         if let Some(listed) = listed.first().filter(|_| finished == 0) {
             let error = store.read(&listed.name).await.unwrap_err();
             assert!(matches!(error, BackupError::Missing(_)), "{error}");
@@ -309,7 +309,7 @@ async fn a_backup_is_never_overwritten() {
         ),
         "{again:?}"
     );
-    assert_eq!(stored.error_code().await, "sound");
+    assert_eq!(stored.error_code().await, "valid");
 }
 
 #[test]

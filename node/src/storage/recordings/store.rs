@@ -60,7 +60,7 @@ impl RecordingStorage {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             got => got?,
         };
-        let log_unreadable = |why: &str| tracing::warn!(%dir, why, "a recording's manifest can't be read");
+        let log_unreadable = |why: &str| tracing::warn!(%dir, why, "cannot read a recording's manifest; skipping the recording");
         if got.meta.size > MANIFEST_MAX {
             log_unreadable("it is too large");
             return Ok(None);
@@ -69,7 +69,7 @@ impl RecordingStorage {
         Ok(match manifest {
             Ok(manifest) if manifest.format == FORMAT => Some(manifest),
             Ok(manifest) => {
-                log_unreadable(&format!("its form is {}", manifest.format));
+                log_unreadable(&format!("unsupported format {}", manifest.format));
                 None
             }
             Err(error) => {
@@ -119,7 +119,7 @@ impl RecordingStorage {
         let has_room = location::has_free_space(dir, *free, more as u64);
         if !has_room.map_err(|error| StoreError(error.to_string()))? {
             return Err(StoreError(format!(
-                "the disk has less than {free} bytes free: media.record_free_bytes"
+                "the disk has less than {free} bytes free (media.record_free_bytes)"
             )));
         }
         Ok(())

@@ -53,8 +53,8 @@ pub(crate) async fn run_retention<F: Future<Output = bool>>(
             Ok(SweepStats {
                 finalized: ended,
                 deleted,
-            }) => tracing::info!(ended, deleted, "recordings swept"),
-            Err(error) => tracing::warn!(%error, "recordings can't be swept; tried again later"),
+            }) => tracing::info!(ended, deleted, "cleaned up recordings"),
+            Err(error) => tracing::warn!(%error, "cannot clean up recordings; will retry at the next sweep"),
         }
     }
 }
