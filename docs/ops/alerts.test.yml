@@ -1,5 +1,5 @@
-# Unit tests of alerts.yml: `promtool test rules docs/ops/alerts.test.yml`. For each alert a moment at which it must fire,
-# with the words that somebody would read, and one at which it must be silent over the same data.
+# Unit tests for alerts.yml: `promtool test rules docs/ops/alerts.test.yml`. Each alert is evaluated twice on the same
+# series: when it must fire with the expected summary, and when it must not fire.
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 tests:
@@ -14,7 +14,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", job: "rushroom", instance: "n1"}
             exp_annotations:
-              summary: "n1 doesn't answer"
+              summary: "n1 is down: its metrics cannot be scraped"
               runbook: docs/operations/runbooks.md#rushroomnodedown
       - alertname: RushroomNodeDown
         eval_time: 45s
@@ -29,7 +29,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", job: "rushroom"}
             exp_annotations:
-              summary: "no node is scraped: all other alerts are blind"
+              summary: "No Rushroom node is being scraped, so no other alert can fire"
               runbook: docs/operations/runbooks.md#rushroomnotwatched
       - alertname: RushroomNotWatched
         eval_time: 4m
@@ -46,7 +46,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
-              summary: "n1 hears 0 other nodes, though all of them run"
+              summary: "n1 receives heartbeats from only 0 peers, although all nodes are up"
               runbook: docs/operations/runbooks.md#rushroomnodecutoff
       - alertname: RushroomNodeCutOff
         eval_time: 1m
@@ -61,7 +61,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
-              summary: "n1 runs but says that it isn't ready"
+              summary: "n1 is running but not ready"
               runbook: docs/operations/runbooks.md#rushroomnodenotready
       - alertname: RushroomNodeNotReady
         eval_time: 4m
@@ -69,7 +69,7 @@ tests:
   - name: RushroomNodeCrashed
     interval: 15s
     input_series:
-      - {series: 'rushroom_node_last_end{instance="n1",how="crashed"}', values: '1x300'}
+      - {series: 'rushroom_node_last_exit{instance="n1",how="crashed"}', values: '1x300'}
       - {series: 'rushroom_node_uptime_seconds{instance="n1"}', values: '0+15x300'}
     alert_rule_test:
       - alertname: RushroomNodeCrashed
@@ -77,7 +77,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1", how: "crashed"}
             exp_annotations:
-              summary: "n1 came back within the hour; before that it crashed"
+              summary: "n1 crashed and restarted within the last hour"
               runbook: docs/operations/runbooks.md#rushroomnodecrashed
       - alertname: RushroomNodeCrashed
         eval_time: 65m
@@ -85,14 +85,14 @@ tests:
   - name: RushroomStateDiverged
     interval: 15s
     input_series:
-      - {series: 'rushroom_node_last_end{instance="n1",how="diverged"}', values: '_ _ _ 1x20'}
+      - {series: 'rushroom_node_last_exit{instance="n1",how="diverged"}', values: '_ _ _ 1x20'}
     alert_rule_test:
       - alertname: RushroomStateDiverged
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: "page", instance: "n1", how: "diverged"}
             exp_annotations:
-              summary: "n1 stopped because its state of a shard was not the others'"
+              summary: "n1 stopped because its state of a shard diverged from the other replicas"
               runbook: docs/operations/runbooks.md#rushroomstatediverged
       - alertname: RushroomStateDiverged
         eval_time: 30s
@@ -108,7 +108,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
-              summary: "2 versions run side by side for longer than a roll takes"
+              summary: "2 build versions have been running together for longer than a rolling upgrade takes"
               runbook: docs/operations/runbooks.md#rushroomversionsmixed
       - alertname: RushroomVersionsMixed
         eval_time: 5h
@@ -116,15 +116,15 @@ tests:
   - name: RushroomCertExpires
     interval: 15s
     input_series:
-      - {series: 'rushroom_node_tls_left_days{instance="n1",what="certificate"}', values: '5x300'}
-      - {series: 'rushroom_node_tls_left_days{instance="n1",what="authority"}', values: '700x300'}
+      - {series: 'rushroom_node_tls_expiry_days{instance="n1",what="certificate"}', values: '5x300'}
+      - {series: 'rushroom_node_tls_expiry_days{instance="n1",what="authority"}', values: '700x300'}
     alert_rule_test:
       - alertname: RushroomCertExpires
         eval_time: 61m
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1", what: "certificate"}
             exp_annotations:
-              summary: "n1: what it shows or trusts (certificate) is over in 5.0 days"
+              summary: "n1: the TLS certificate expires in 5.0 days"
               runbook: docs/operations/runbooks.md#rushroomcertexpires
       - alertname: RushroomCertExpires
         eval_time: 50m
@@ -140,7 +140,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1", at: "dial", code: "tls_unknown_ca"}
             exp_annotations:
-              summary: "n1: handshakes fail (dial, tls_unknown_ca), 17 lately"
+              summary: "n1: 17 recent TLS failures (dial, tls_unknown_ca)"
               runbook: docs/operations/runbooks.md#rushroomtlsfails
       - alertname: RushroomTlsFails
         eval_time: 11m
@@ -157,7 +157,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
-              summary: "all builds know cluster version 2, and nobody has gone there for a day"
+              summary: "All nodes have supported cluster version 2 for a day, but it is not active"
               runbook: docs/operations/runbooks.md#rushroomupgradeopen
       - alertname: RushroomUpgradeOpen
         eval_time: 23h
@@ -175,7 +175,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", shard: "7"}
             exp_annotations:
-              summary: "nobody leads shard 7: its bids wait and its clocks stand"
+              summary: "Shard 7 has no leader: its bids are waiting and its clock is stopped"
               runbook: docs/operations/runbooks.md#rushroomshardleaderless
       - alertname: RushroomShardLeaderless
         eval_time: 15s
@@ -183,15 +183,15 @@ tests:
   - name: RushroomLeadersChange
     interval: 15s
     input_series:
-      - {series: 'rushroom_shard_offices_total{instance="n1",shard="7",after="failed"}', values: '0x8 10x60'}
-      - {series: 'rushroom_shard_offices_total{instance="n1",shard="7",after="start"}', values: '0 99x60'}
+      - {series: 'rushroom_shard_leader_epochs_total{instance="n1",shard="7",after="failed"}', values: '0x8 10x60'}
+      - {series: 'rushroom_shard_leader_epochs_total{instance="n1",shard="7",after="start"}', values: '0 99x60'}
     alert_rule_test:
       - alertname: RushroomLeadersChange
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: "ticket", shard: "7"}
             exp_annotations:
-              summary: "shard 7 changed its leader 10 times in ten minutes"
+              summary: "Shard 7 changed leader 10 times in 10 minutes"
               runbook: docs/operations/runbooks.md#rushroomleaderschange
       - alertname: RushroomLeadersChange
         eval_time: 1m
@@ -207,7 +207,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket", node: "3"}
             exp_annotations:
-              summary: "a replica on node 3 lacks 1500 entries"
+              summary: "A replica on node 3 is 1500 log entries behind"
               runbook: docs/operations/runbooks.md#rushroomreplicalags
       - alertname: RushroomReplicaLags
         eval_time: 1m45s
@@ -215,14 +215,14 @@ tests:
   - name: RushroomReplicaShut
     interval: 15s
     input_series:
-      - {series: 'rushroom_shard_shut_replicas{instance="n1"}', values: '4x40'}
+      - {series: 'rushroom_shard_offline_replicas{instance="n1"}', values: '4x40'}
     alert_rule_test:
       - alertname: RushroomReplicaShut
         eval_time: 5m15s
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
-              summary: "4 replicas of n1 aren't open"
+              summary: "4 replicas assigned to n1 are offline"
               runbook: docs/operations/runbooks.md#rushroomreplicashut
       - alertname: RushroomReplicaShut
         eval_time: 4m
@@ -230,15 +230,15 @@ tests:
   - name: RushroomColdDamaged
     interval: 15s
     input_series:
-      - {series: 'rushroom_cold_damaged_records_total{instance="n1"}', values: '0x20 1x300'}
-      - {series: 'rushroom_cold_damaged_records_total{instance="n2"}', values: '2x320'}
+      - {series: 'rushroom_cold_corrupt_records_total{instance="n1"}', values: '0x20 1x300'}
+      - {series: 'rushroom_cold_corrupt_records_total{instance="n2"}', values: '2x320'}
     alert_rule_test:
       - alertname: RushroomColdDamaged
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
-              summary: "n1 has damaged records of auctions that are over"
+              summary: "n1 has corrupt records in cold storage"
               runbook: docs/operations/runbooks.md#rushroomcolddamaged
       - alertname: RushroomColdDamaged
         eval_time: 4m
@@ -249,15 +249,15 @@ tests:
   - name: RushroomClockHeld
     interval: 15s
     input_series:
-      - {series: 'rushroom_shard_held_ms_total{instance="n1",shard="7"}', values: '0+1500x40'}
-      - {series: 'rushroom_shard_held_ms_total{instance="n1",shard="8"}', values: '0+600x40'}
+      - {series: 'rushroom_shard_clock_stall_ms_total{instance="n1",shard="7"}', values: '0+1500x40'}
+      - {series: 'rushroom_shard_clock_stall_ms_total{instance="n1",shard="8"}', values: '0+600x40'}
     alert_rule_test:
       - alertname: RushroomClockHeld
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: "page", shard: "7"}
             exp_annotations:
-              summary: "shard 7: 100 ms of each second don't count as bidding time"
+              summary: "The clock of shard 7 is stalled for 100 ms per second"
               runbook: docs/operations/runbooks.md#rushroomclockheld
       - alertname: RushroomClockHeld
         eval_time: 45s
@@ -265,16 +265,16 @@ tests:
   - name: RushroomClockUnfit
     interval: 15s
     input_series:
-      - {series: 'rushroom_raft_unfit{instance="n1",reason="clock_step"}', values: '0 0 1x40'}
-      - {series: 'rushroom_raft_unfit{instance="n1",reason="disk_stalled"}', values: '1x40'}
-      - {series: 'rushroom_raft_unfit{instance="n2",reason="clock_step"}', values: '0x40'}
+      - {series: 'rushroom_raft_degraded{instance="n1",reason="clock_step"}', values: '0 0 1x40'}
+      - {series: 'rushroom_raft_degraded{instance="n1",reason="disk_stalled"}', values: '1x40'}
+      - {series: 'rushroom_raft_degraded{instance="n2",reason="clock_step"}', values: '0x40'}
     alert_rule_test:
       - alertname: RushroomClockUnfit
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1", reason: "clock_step"}
             exp_annotations:
-              summary: "n1 should not lead: clock_step is not its peers'"
+              summary: "n1 is degraded: its clock disagrees with its peers (clock_step)"
               runbook: docs/operations/runbooks.md#rushroomclockunfit
       - alertname: RushroomClockUnfit
         eval_time: 45s
@@ -291,7 +291,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page"}
             exp_annotations:
-              summary: "one close in a hundred is told 248 ms late or more"
+              summary: "The p99 delay of auction closes is 248 ms"
               runbook: docs/operations/runbooks.md#rushroomcloselate
       - alertname: RushroomCloseLate
         eval_time: 15s
@@ -299,14 +299,14 @@ tests:
   - name: RushroomStampsClamped
     interval: 15s
     input_series:
-      - {series: 'rushroom_shard_clamped_stamps_total{instance="n1",shard="7"}', values: '0 0 0 1x20'}
+      - {series: 'rushroom_shard_clamped_timestamps_total{instance="n1",shard="7"}', values: '0 0 0 1x20'}
     alert_rule_test:
       - alertname: RushroomStampsClamped
         eval_time: 1m30s
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1", shard: "7"}
             exp_annotations:
-              summary: "shard 7: stamps outside their bounds, which no good leader makes"
+              summary: "Shard 7 clamped out-of-bounds timestamps, which indicates a bug"
               runbook: docs/operations/runbooks.md#rushroomstampsclamped
       - alertname: RushroomStampsClamped
         eval_time: 30s
@@ -323,7 +323,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
-              summary: "n1: one fsync in a hundred takes 0.25 s or more"
+              summary: "n1: the p99 WAL fsync latency is 0.25 s"
               runbook: docs/operations/runbooks.md#rushroomfsyncslow
       - alertname: RushroomFsyncSlow
         eval_time: 4m
@@ -338,7 +338,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
-              summary: "n1: the log's disk hasn't answered for 3 s"
+              summary: "n1: a WAL write has been stalled for 3 s"
               runbook: docs/operations/runbooks.md#rushroomfsyncstalled
       - alertname: RushroomFsyncStalled
         eval_time: 15s
@@ -354,7 +354,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
-              summary: "n1: at this pace the log's disk is full within four hours"
+              summary: "n1: the WAL disk is predicted to be full within 4 hours"
               runbook: docs/operations/runbooks.md#rushroomdiskfills
       - alertname: RushroomDiskFills
         eval_time: 5m
@@ -369,7 +369,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
-              summary: "n1: the log's disk is nearly full"
+              summary: "n1: the WAL disk is nearly full"
               runbook: docs/operations/runbooks.md#rushroomdisklow
       - alertname: RushroomDiskLow
         eval_time: 45s
@@ -384,7 +384,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
-              summary: "n1: the log's disk is full and its reserve in use"
+              summary: "n1: the WAL disk is full and the reserve is in use"
               runbook: docs/operations/runbooks.md#rushroomdiskfull
       - alertname: RushroomDiskFull
         eval_time: 15s
@@ -394,7 +394,7 @@ tests:
     input_series:
       - {series: 'rushroom_edge_bids_total{instance="n1",outcome="accepted"}', values: '0+90x60'}
       - {series: 'rushroom_edge_bids_total{instance="n1",outcome="timeout"}', values: '0+10x60'}
-      # Somebody's program runs wild, which is no reason to sleep.
+      # A flood of rate-limited bids must not hide the alert.
       - {series: 'rushroom_edge_bids_total{instance="n1",outcome="rate"}', values: '0+100000x60'}
     alert_rule_test:
       - alertname: RushroomBidsUnanswered
@@ -402,7 +402,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page"}
             exp_annotations:
-              summary: "10% of all bids get no verdict"
+              summary: "10% of bids get no verdict"
               runbook: docs/operations/runbooks.md#rushroombidsunanswered
       - alertname: RushroomBidsUnanswered
         eval_time: 45s
@@ -419,7 +419,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
-              summary: "one bid in a hundred waits 0.99 s or longer for its verdict"
+              summary: "The p99 bid latency is 0.99 s"
               runbook: docs/operations/runbooks.md#rushroombidsslow
       - alertname: RushroomBidsSlow
         eval_time: 4m
@@ -434,7 +434,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", instance: "n1", fate: "turned_away"}
             exp_annotations:
-              summary: "n1 turned 40 connections away in five minutes"
+              summary: "n1 refused 40 connections in 5 minutes"
               runbook: docs/operations/runbooks.md#rushroomedgefull
       - alertname: RushroomEdgeFull
         eval_time: 45s
@@ -442,17 +442,17 @@ tests:
   - name: RushroomWorkGivenUp
     interval: 15s
     input_series:
-      - {series: 'rushroom_shard_undone_goods{instance="n1",work="given_up"}', values: '0x4 2x40'}
-      - {series: 'rushroom_shard_undone_goods{instance="n2",work="given_up"}', values: '0x4 1x40'}
-      # Tried again by itself.
-      - {series: 'rushroom_shard_undone_goods{instance="n2",work="waiting"}', values: '9x45'}
+      - {series: 'rushroom_shard_media_jobs_pending{instance="n1",work="given_up"}', values: '0x4 2x40'}
+      - {series: 'rushroom_shard_media_jobs_pending{instance="n2",work="given_up"}', values: '0x4 1x40'}
+      # Jobs that are retried automatically do not count.
+      - {series: 'rushroom_shard_media_jobs_pending{instance="n2",work="waiting"}', values: '9x45'}
     alert_rule_test:
       - alertname: RushroomWorkGivenUp
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
-              summary: "sellers' pictures and films that were tried too often: 3"
+              summary: "3 image or video jobs failed after all retries"
               runbook: docs/operations/runbooks.md#rushroomworkgivenup
       - alertname: RushroomWorkGivenUp
         eval_time: 1m45s
@@ -460,16 +460,16 @@ tests:
   - name: RushroomMoveStuck
     interval: 15s
     input_series:
-      - {series: 'rushroom_moves_under_way{instance="n1"}', values: '0 2x200'}
-      - {series: 'rushroom_moves_work_total{instance="n1",kind="promote",outcome="done"}', values: '0 1x200'}
-      - {series: 'rushroom_moves_work_total{instance="n1",kind="promote",outcome="refused"}', values: '0+1x200'}
+      - {series: 'rushroom_moves_in_progress{instance="n1"}', values: '0 2x200'}
+      - {series: 'rushroom_moves_steps_total{instance="n1",kind="promote",outcome="done"}', values: '0 1x200'}
+      - {series: 'rushroom_moves_steps_total{instance="n1",kind="promote",outcome="refused"}', values: '0+1x200'}
     alert_rule_test:
       - alertname: RushroomMoveStuck
         eval_time: 31m
         exp_alerts:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
-              summary: "2 moves are under way and none goes on"
+              summary: "2 replica moves are making no progress"
               runbook: docs/operations/runbooks.md#rushroommovestuck
       - alertname: RushroomMoveStuck
         eval_time: 20m
@@ -484,7 +484,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
-              summary: "moves have been paused for an hour: dead nodes aren't replaced"
+              summary: "Moves have been paused for an hour, so dead nodes are not being replaced"
               runbook: docs/operations/runbooks.md#rushroommovespaused
       - alertname: RushroomMovesPaused
         eval_time: 50m
@@ -499,7 +499,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "info"}
             exp_annotations:
-              summary: "a guard rail was overridden by force"
+              summary: "An operator forced a cluster change past a safety check"
               runbook: docs/operations/runbooks.md#rushroomforced
       - alertname: RushroomForced
         eval_time: 30s

@@ -68,6 +68,6 @@ async fn render(extract::State(health): extract::State<Health>) -> impl IntoResp
     crate::metrics::alive(health.began.elapsed(), (health.look)().reasons.is_empty());
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
-        health.metrics.render(),
+        crate::metrics::render(&health.metrics),
     )
 }

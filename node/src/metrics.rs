@@ -1,39 +1,44 @@
 //! The node's own metrics, and the Prometheus recorder behind `/metrics`. Each other crate declares its own metrics.
 
 use anyhow::{Context as _, Result};
-use metrics::Unit;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use std::fmt::Write as _;
 
 const INFO: &str = "rushroom_node_info";
-const COMMANDS: &str = "rushroom_node_remote_commands_total";
-const REFUSED: &str = "rushroom_node_remote_refused_total";
-const ROUND_TRIP: &str = "rushroom_node_clock_round_trip_seconds";
-const STREAMS: &str = "rushroom_node_stream_commands_total";
+const REMOTE_COMMANDS: &str = "rushroom_node_remote_commands_total";
+const REMOTE_SHED: &str = "rushroom_node_remote_refused_total";
+const CLOCK_ROUND_TRIP: &str = "rushroom_node_clock_round_trip_seconds";
+const STREAM_COMMANDS: &str = "rushroom_node_stream_commands_total";
 const ARCHIVED: &str = "rushroom_node_archived_events_total";
 const ARCHIVE_FAILED: &str = "rushroom_node_archive_failed_total";
-const TLS_LEFT: &str = "rushroom_node_tls_left_days";
+const TLS_EXPIRY: &str = "rushroom_node_tls_expiry_days";
 const TLS_FAILED: &str = "rushroom_node_tls_failed_total";
 const TLS_ROTATED: &str = "rushroom_node_tls_rotated_total";
-const NOT_ALLOWED: &str = "rushroom_node_not_allowed_total";
-
-/// Seconds per day.
-const DAY: f64 = 86_400.0;
-
+const UNAUTHORIZED: &str = "rushroom_node_unauthorized_calls_total";
 const UPTIME: &str = "rushroom_node_uptime_seconds";
 const READY: &str = "rushroom_node_ready";
-const LAST_END: &str = "rushroom_node_last_end";
-const CHANGES: &str = "rushroom_node_admin_changes_total";
+const LAST_EXIT: &str = "rushroom_node_last_exit";
+const ADMIN_CHANGES: &str = "rushroom_node_admin_changes_total";
+
+/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
+const ALIASES: &[(&str, &str)] = &[
+    ("rushroom_node_tls_left_days", TLS_EXPIRY),
+    ("rushroom_node_not_allowed_total", UNAUTHORIZED),
+    ("rushroom_node_last_end", LAST_EXIT),
+];
+
+const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// Histogram buckets for `_ms` metrics, which are measured on a shard's clock.
 const BUCKETS_MS: &[f64] = &[
     1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0, 250.0, 500.0, 1000.0, 2500.0, 10_000.0,
 ];
 /// Histogram buckets for counts of commands or records.
-const BUCKETS_PIECES: &[f64] = &[
+const BUCKETS_COUNTS: &[f64] = &[
     1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0,
 ];
 /// Histogram buckets for `_seconds` metrics.
-const BUCKETS: &[f64] = &[
+const BUCKETS_SECONDS: &[f64] = &[
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
 ];
 
@@ -47,52 +52,43 @@ const BUCKETS_RESIDENCE: &[f64] = &[
 /// Installs the recorder and describes every metric of every crate. Once per process.
 pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
     let handle = PrometheusBuilder::new()
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), BUCKETS)
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), BUCKETS_SECONDS)
         .context("metric buckets")?
         .set_buckets_for_metric(Matcher::Suffix("_ms".into()), BUCKETS_MS)
         .context("metric buckets")?
-        .set_buckets_for_metric(Matcher::Suffix("_commands".into()), BUCKETS_PIECES)
+        .set_buckets_for_metric(Matcher::Suffix("_commands".into()), BUCKETS_COUNTS)
         .context("metric buckets")?
-        .set_buckets_for_metric(Matcher::Suffix("_records".into()), BUCKETS_PIECES)
+        .set_buckets_for_metric(Matcher::Suffix("_records".into()), BUCKETS_COUNTS)
         .context("metric buckets")?
         .set_buckets_for_metric(Matcher::Full(RESIDENCE.into()), BUCKETS_RESIDENCE)
         .context("metric buckets")?
         .install_recorder()
         .context("installing the metrics recorder")?;
-    metrics::describe_counter!(ARCHIVED, Unit::Count, "events written to the archive");
+    metrics::describe_counter!(ARCHIVED, "Events written to the archive");
     metrics::describe_counter!(
         ARCHIVE_FAILED,
-        Unit::Count,
-        "tries to archive a shard that failed: it is tried again every second, and nothing is lost"
+        "Failed attempts to archive a shard; each is retried after a second without data loss"
     );
-    metrics::describe_gauge!(
-        INFO,
-        Unit::Count,
-        "Always 1; its labels say which build and node answers"
-    );
-    metrics::describe_counter!(COMMANDS, Unit::Count, "Commands sent to other nodes");
+    metrics::describe_gauge!(INFO, "Always 1; the labels give the node id and build version");
+    metrics::describe_counter!(REMOTE_COMMANDS, "Commands forwarded to other nodes");
     metrics::describe_counter!(
-        REFUSED,
-        Unit::Count,
-        "Commands not sent: too many under way, or no connection"
+        REMOTE_SHED,
+        "Commands not forwarded because too many were in flight or the peer was not connected"
     );
-    metrics::describe_histogram!(
-        ROUND_TRIP,
-        Unit::Seconds,
-        "Round trip of clock readings from other nodes"
+    metrics::describe_histogram!(CLOCK_ROUND_TRIP, "Round-trip time of clock pings to other nodes");
+    metrics::describe_counter!(
+        STREAM_COMMANDS,
+        "Stream up and down commands sent to auctions, by result"
     );
-    metrics::describe_counter!(STREAMS, Unit::Count, "Stream events told to auctions, by result");
-    metrics::describe_gauge!(UPTIME, Unit::Seconds, "Since this process began");
-    metrics::describe_gauge!(READY, Unit::Count, "1 while /readyz says yes");
+    metrics::describe_gauge!(UPTIME, "Time since the process started");
+    metrics::describe_gauge!(READY, "1 while /readyz reports ready");
     metrics::describe_gauge!(
-        LAST_END,
-        Unit::Count,
-        "Always 1; its label says how the process before this one ended: first, clean, crashed, failed, diverged"
+        LAST_EXIT,
+        "Always 1; the label (how) gives the previous process's exit: first (none), clean, crashed, failed or diverged"
     );
     metrics::describe_counter!(
-        CHANGES,
-        Unit::Count,
-        "Changes that operators asked of this node, by outcome (done, shown, a refusal's code) and whether by force"
+        ADMIN_CHANGES,
+        "Cluster changes requested through this node, by whether they were forced and by outcome: done, shown (dry run) or a rejection code"
     );
     describe_tls();
     raft_store::metrics::describe();
@@ -104,35 +100,65 @@ pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
     Ok(handle)
 }
 
+fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let tables = [
+        ALIASES,
+        raft_store::metrics::ALIASES,
+        router::metrics::ALIASES,
+        sfu::metrics::ALIASES,
+    ];
+    tables.into_iter().flatten().copied()
+}
+
+/// Renders `/metrics`. Renamed metrics are copied under their deprecated names here, so that recording costs no more.
+pub(crate) fn render(recorder: &PrometheusHandle) -> String {
+    let page = recorder.render();
+    let mut copies = String::new();
+    // The exporter ends each metric family with a blank line.
+    for family in page.split("\n\n") {
+        let name = family
+            .lines()
+            .find_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
+        for (old, new) in aliases().filter(|(_, new)| name == Some(*new)) {
+            let _ = writeln!(copies, "# HELP {old} Deprecated: use {new}");
+            for line in family.lines().filter(|line| !line.starts_with("# HELP ")) {
+                let _ = writeln!(copies, "{}", line.replacen(new, old, 1));
+            }
+            copies.push('\n');
+        }
+    }
+    page + &copies
+}
+
 /// Counts commands forwarded to a peer.
 pub(crate) fn remote_commands(n: usize) {
-    metrics::counter!(COMMANDS).increment(n as u64);
+    metrics::counter!(REMOTE_COMMANDS).increment(n as u64);
 }
 
 /// Counts a command that was shed instead of forwarded.
-pub(crate) fn remote_refused() {
-    metrics::counter!(REFUSED).increment(1);
+pub(crate) fn remote_command_shed() {
+    metrics::counter!(REMOTE_SHED).increment(1);
 }
 
 /// Records the RTT of a clock ping.
-pub(crate) fn round_trip(micros: u64) {
-    metrics::histogram!(ROUND_TRIP).record(micros as f64 / 1e6);
+pub(crate) fn clock_round_trip(micros: u64) {
+    metrics::histogram!(CLOCK_ROUND_TRIP).record(micros as f64 / 1e6);
 }
 
 /// Counts a stream up or down command, by result.
 pub(crate) fn stream_command(result: &'static str) {
-    metrics::counter!(STREAMS, "result" => result).increment(1);
+    metrics::counter!(STREAM_COMMANDS, "result" => result).increment(1);
 }
 
 /// Sets the uptime and readiness gauges.
-pub(crate) fn alive(uptime: std::time::Duration, ready: bool) {
+pub(crate) fn node_status(uptime: std::time::Duration, ready: bool) {
     metrics::gauge!(UPTIME).set(uptime.as_secs_f64());
     metrics::gauge!(READY).set(f64::from(u8::from(ready)));
 }
 
 /// Reports how the previous process exited.
-pub(crate) fn last_end(how: &'static str) {
-    metrics::gauge!(LAST_END, "how" => how).set(1.0);
+pub(crate) fn last_exit(how: &'static str) {
+    metrics::gauge!(LAST_EXIT, "how" => how).set(1.0);
 }
 
 /// Counts an admin change request, by outcome.
@@ -141,12 +167,12 @@ pub(crate) fn admin_change(outcome: String, forced: bool) {
 }
 
 fn admin_change_counter(outcome: String, forced: bool) -> metrics::Counter {
-    metrics::counter!(CHANGES, "outcome" => outcome, "forced" => if forced { "yes" } else { "no" })
+    metrics::counter!(ADMIN_CHANGES, "outcome" => outcome, "forced" => if forced { "yes" } else { "no" })
 }
 
 /// Sets the time until a certificate expires.
-pub(crate) fn tls_left(what: &'static str, seconds: i64) {
-    metrics::gauge!(TLS_LEFT, "what" => what).set(seconds as f64 / DAY);
+pub(crate) fn tls_expiry(what: &'static str, seconds: i64) {
+    metrics::gauge!(TLS_EXPIRY, "what" => what).set(seconds as f64 / SECONDS_PER_DAY);
 }
 
 /// Counts a failed handshake or certificate reload.
@@ -155,7 +181,7 @@ pub(crate) fn tls_failed(at: &'static str, code: &'static str) {
 }
 
 /// Exports all TLS failure counters at zero. An alert sees no increase in a series that starts with its first failure.
-pub(crate) fn tls_begins() {
+pub(crate) fn initialize_tls() {
     for at in ["dial", "accept", "rotate"] {
         for code in crate::tls::CODES {
             metrics::counter!(TLS_FAILED, "at" => at, "code" => code).increment(0);
@@ -169,23 +195,21 @@ pub(crate) fn tls_rotated() {
 }
 
 /// Counts a call that failed authorization.
-pub(crate) fn not_allowed() {
-    metrics::counter!(NOT_ALLOWED).increment(1);
+pub(crate) fn unauthorized_call() {
+    metrics::counter!(UNAUTHORIZED).increment(1);
 }
 
 fn describe_tls() {
     metrics::describe_gauge!(
-        TLS_LEFT,
-        Unit::Count,
-        "Days until this node's certificate, or the authority that it trusts, is over"
+        TLS_EXPIRY,
+        "Days until expiry, by certificate (what): certificate (this node's) or authority (its CA's)"
     );
     metrics::describe_counter!(
         TLS_FAILED,
-        Unit::Count,
-        "Handshakes that failed (accept, dial) and replaced files that were not taken (rotate), by code"
+        "TLS failures by code and operation (at): accept or dial (handshakes), or rotate (certificate reloads)"
     );
-    metrics::describe_counter!(TLS_ROTATED, Unit::Count, "Times that new certificates came into use");
-    metrics::describe_counter!(NOT_ALLOWED, Unit::Count, "Calls refused because of who called");
+    metrics::describe_counter!(TLS_ROTATED, "Successful certificate reloads");
+    metrics::describe_counter!(UNAUTHORIZED, "gRPC calls rejected because the caller is not authorized");
 }
 
 pub(crate) fn archived(events: u64) {
@@ -194,4 +218,47 @@ pub(crate) fn archived(events: u64) {
 
 pub(crate) fn archive_failed() {
     metrics::counter!(ARCHIVE_FAILED).increment(1);
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    /// The type line and samples of the family `name`, with the name removed.
+    fn family(page: &str, name: &str) -> Vec<String> {
+        let type_line = format!("# TYPE {name} ");
+        let lines = page.lines().skip_while(|line| !line.starts_with(&type_line));
+        let lines = lines.take_while(|line| !line.is_empty());
+        lines.map(|line| line.replace(name, "")).collect()
+    }
+
+    #[test]
+    fn each_deprecated_name_has_the_type_labels_and_values_of_its_metric() {
+        let kinds: [fn(&'static str, u32); 3] = [
+            |name, value| metrics::counter!(name, "shard" => value.to_string()).increment(value.into()),
+            |name, value| metrics::gauge!(name).set(f64::from(value)),
+            |name, value| metrics::histogram!(name, "leg" => "hop").record(f64::from(value)),
+        ];
+        for record in kinds {
+            let builder = PrometheusBuilder::new().set_buckets(BUCKETS_MS).unwrap();
+            let recorder = builder.build_recorder();
+            metrics::with_local_recorder(&recorder, || {
+                describe_tls();
+                for ((_, new), value) in aliases().zip(1..) {
+                    record(new, value);
+                    record(new, value + 100);
+                }
+            });
+            let page = render(&recorder.handle());
+            for (old, new) in aliases() {
+                assert!(family(&page, new).len() > 1, "{new} has no samples");
+                assert_eq!(family(&page, old), family(&page, new), "{old}");
+                assert!(page.contains(&format!("# HELP {old} Deprecated: use {new}\n")), "{old}");
+                for header in ["HELP", "TYPE"] {
+                    assert_eq!(page.matches(&format!("# {header} {old} ")).count(), 1, "{old}");
+                }
+            }
+        }
+    }
 }

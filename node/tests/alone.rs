@@ -21,7 +21,7 @@ async fn a_clock_is_told_as_it_runs_after_a_rest() {
         let metrics = metrics.text().await.unwrap();
         let resting = metrics
             .lines()
-            .find(|line| line.starts_with("rushroom_raft_resting_groups"));
+            .find(|line| line.starts_with("rushroom_raft_quiesced_groups"));
         if resting.is_some_and(|line| line.ends_with(&all)) {
             break;
         }

@@ -181,7 +181,7 @@ async fn a_disk_that_hangs_loses_its_leaderships_and_says_so() {
         page.lines()
             .any(|l| l.starts_with(name) && l.contains(label) && l.ends_with(end))
     };
-    assert!(told("rushroom_raft_unfit{", "disk_stalled", " 1"), "{page}");
+    assert!(told("rushroom_raft_degraded{", "disk_stalled", " 1"), "{page}");
     std::fs::remove_file(&hangs).unwrap();
     until("it is ready again", || async {
         say(&cluster.nodes[place].http, "/readyz").await.0 == 200

@@ -124,7 +124,7 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
 }
 
 /// Metrics that are exported only when TLS is enabled.
-const WITH_TLS: &[&str] = &["rushroom_node_tls_left_days", "rushroom_node_tls_failed_total"];
+const WITH_TLS: &[&str] = &["rushroom_node_tls_expiry_days", "rushroom_node_tls_failed_total"];
 
 /// After one bid and one close, every monitored metric must be exported. An alert on a missing metric would never fire.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -150,7 +150,7 @@ async fn certificates_are_replaced_under_running_bids() {
     for bid in bids {
         bid.await.unwrap();
     }
-    let left = metric(&cluster, 1, "rushroom_node_tls_left_days{what=\"certificate\"}").await;
+    let left = metric(&cluster, 1, "rushroom_node_tls_expiry_days{what=\"certificate\"}").await;
     assert!((89.0..=90.0).contains(&left), "{left} days are left");
     assert!(cluster.logs().contains("[tls_wrong_name]"));
     cluster.assert_no_panic();
@@ -253,7 +253,7 @@ fn a_node_with_files_that_are_not_good_together_does_not_start() {
         ]
         .concat(),
     );
-    assert!(told.contains("all three or none"), "{told}");
+    assert!(told.contains("set all of tls.ca, tls.cert and tls.key, or none"), "{told}");
     let told = start(&[set("grpc.listen", "0.0.0.0:0")]);
-    assert!(told.contains("would talk without TLS"), "{told}");
+    assert!(told.contains("a non-loopback address requires TLS"), "{told}");
 }

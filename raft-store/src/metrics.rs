@@ -8,341 +8,289 @@
 use crate::fitness::Unfit;
 use auction::{Reply, goods::Stage};
 use metrics::{
-    Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+    Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 use placement::{NodeId, ShardId};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const BIDS: &str = "rushroom_shard_commands_judged_total";
-const LANE: &str = "rushroom_shard_lane_depth_commands";
-const FLYING: &str = "rushroom_shard_flying_commands";
-const TRIP: &str = "rushroom_shard_commit_trip_ms";
-const ENTRY: &str = "rushroom_shard_entry_size_commands";
-const BEATS: &str = "rushroom_shard_beats_total";
-const HELD: &str = "rushroom_shard_held_ms_total";
-const STRAINED: &str = "rushroom_shard_strained";
-const CLAMPED: &str = "rushroom_shard_clamped_stamps_total";
-const OFFICES: &str = "rushroom_shard_offices_total";
-const LATE: &str = "rushroom_shard_close_late_ms";
-const GOODS: &str = "rushroom_shard_undone_goods";
-const FOLLOWERS: &str = "rushroom_feed_followers";
-const RESYNCS: &str = "rushroom_feed_resyncs_total";
-const MOVES: &str = "rushroom_moves_under_way";
-const GOALS: &str = "rushroom_moves_shards_to_go";
-const WORK: &str = "rushroom_moves_work_total";
-const WORK_TIME: &str = "rushroom_moves_work_seconds";
-const RESTING: &str = "rushroom_raft_resting_groups";
-const WOKEN: &str = "rushroom_raft_woken_total";
-const STOOD: &str = "rushroom_raft_elections_stood_total";
-const HEARTBEATS: &str = "rushroom_raft_heartbeats_total";
-const HOME: &str = "rushroom_raft_leaders_sent_home_total";
-const PEERS: &str = "rushroom_raft_peers_alive";
+const COMMANDS: &str = "rushroom_shard_commands_total";
+const QUEUE_DEPTH: &str = "rushroom_shard_queue_depth_commands";
+const IN_FLIGHT: &str = "rushroom_shard_inflight_commands";
+const COMMIT_LATENCY: &str = "rushroom_shard_commit_latency_ms";
+const ENTRY_SIZE: &str = "rushroom_shard_entry_size_commands";
+const TICK_ENTRIES: &str = "rushroom_shard_tick_entries_total";
+const TICK_DELAY: &str = "rushroom_shard_tick_delay_ms";
+const STALL_TIME: &str = "rushroom_shard_clock_stall_ms_total";
+const STALLS: &str = "rushroom_shard_clock_stalls_total";
+const STALL_OVER_LIMIT: &str = "rushroom_shard_clock_stall_over_limit";
+const CLAMPED: &str = "rushroom_shard_clamped_timestamps_total";
+const LEADER_EPOCHS: &str = "rushroom_shard_leader_epochs_total";
+const CLOSE_DELAY: &str = "rushroom_shard_close_late_ms";
+const MEDIA_JOBS: &str = "rushroom_shard_media_jobs_pending";
 const LEADS: &str = "rushroom_shard_leads";
-const SHUT: &str = "rushroom_shard_shut_replicas";
-const LAG: &str = "rushroom_raft_lag_entries";
+const OFFLINE_REPLICAS: &str = "rushroom_shard_offline_replicas";
+const FEED_SUBSCRIBERS: &str = "rushroom_feed_subscribers";
+const FEED_RESYNCS: &str = "rushroom_feed_resyncs_total";
+
+const MOVES: &str = "rushroom_moves_in_progress";
+const MOVES_PENDING: &str = "rushroom_moves_pending_shards";
+const MOVE_STEPS: &str = "rushroom_moves_steps_total";
+const MOVE_STEP_TIME: &str = "rushroom_moves_step_seconds";
+const MOVES_PAUSED: &str = "rushroom_moves_paused";
 const MAP_PEERS: &str = "rushroom_map_peers";
 const MAP_VERSION: &str = "rushroom_map_version";
 const CLUSTER_VERSION: &str = "rushroom_cluster_version";
-const NEWEST: &str = "rushroom_cluster_version_newest";
-const PAUSED: &str = "rushroom_moves_paused";
-const UNFIT: &str = "rushroom_raft_unfit";
-const GIVEN: &str = "rushroom_raft_leaders_given_away_total";
-const UNPREPARED: &str = "rushroom_wal_files_not_prepared_total";
-const SENT: &str = "rushroom_snapshot_sent_bytes_total";
-const RECEIVED: &str = "rushroom_snapshot_received_bytes_total";
-const RESUMED: &str = "rushroom_snapshot_resumed_total";
-const BROKEN: &str = "rushroom_snapshot_broken_total";
+const NEWEST_VERSION: &str = "rushroom_cluster_version_newest";
+
+const QUIESCED: &str = "rushroom_raft_quiesced_groups";
+const WAKEUPS: &str = "rushroom_raft_wakeups_total";
+const CAMPAIGNS: &str = "rushroom_raft_campaigns_total";
+const HEARTBEATS: &str = "rushroom_raft_heartbeats_total";
+const PREFERRED_TRANSFERS: &str = "rushroom_raft_preferred_leader_transfers_total";
+const DEGRADED_TRANSFERS: &str = "rushroom_raft_degraded_leader_transfers_total";
+const PEERS_ALIVE: &str = "rushroom_raft_peers_alive";
+const LAG: &str = "rushroom_raft_lag_entries";
+const DEGRADED: &str = "rushroom_raft_degraded";
 const LOG_MEMORY: &str = "rushroom_raft_log_memory_bytes";
-const COLD: &str = "rushroom_cold_auctions";
-const COLD_BYTES: &str = "rushroom_cold_bytes";
-const PAGED_OUT: &str = "rushroom_cold_paged_out_auctions_total";
-const COLD_READS: &str = "rushroom_cold_reads_total";
-const COLD_FAILED: &str = "rushroom_cold_failures_total";
-const COLD_DAMAGED: &str = "rushroom_cold_damaged_records_total";
-const FSYNC: &str = "rushroom_wal_fsync_seconds";
-const FSYNCED: &str = "rushroom_wal_fsynced_bytes_total";
-const BATCH: &str = "rushroom_wal_fsync_batch_records";
-const STALLED: &str = "rushroom_wal_stalled_seconds";
-const SEGMENTS: &str = "rushroom_wal_segments";
-const FREE: &str = "rushroom_wal_disk_free_bytes";
-const PRESSURE: &str = "rushroom_wal_disk_pressure";
-const CUTS: &str = "rushroom_wal_cut_tails_total";
-const RATE: &str = "rushroom_clock_rate_ppm";
-const WALL_OFF: &str = "rushroom_clock_wall_off_ms";
+
+const STALL_TRANSFERS: &str = "rushroom_clock_stall_leader_transfers_total";
+const CLOCK_RATE: &str = "rushroom_clock_rate_ppm";
+const WALL_OFFSET: &str = "rushroom_clock_wall_offset_ms";
 const WALL_ERROR: &str = "rushroom_clock_wall_error_ms";
-const JUMPS: &str = "rushroom_clock_steps_total";
-const GIVEN_UP: &str = "rushroom_clock_strained_given_up_total";
-const BEAT_LATE: &str = "rushroom_shard_beat_late_ms";
-const HOLDS: &str = "rushroom_shard_holds_total";
-const HURT: &str = "rushroom_wal_hurt_shards";
+const CLOCK_STEPS: &str = "rushroom_clock_steps_total";
+
+const SNAPSHOT_SENT: &str = "rushroom_snapshot_sent_bytes_total";
+const SNAPSHOT_RECEIVED: &str = "rushroom_snapshot_received_bytes_total";
+const SNAPSHOT_RESUMED: &str = "rushroom_snapshot_resumed_total";
+const SNAPSHOT_FAILURES: &str = "rushroom_snapshot_failures_total";
+const COLD_AUCTIONS: &str = "rushroom_cold_auctions";
+const COLD_BYTES: &str = "rushroom_cold_bytes";
+const COLD_PAGED_OUT: &str = "rushroom_cold_paged_out_auctions_total";
+const COLD_READS: &str = "rushroom_cold_reads_total";
+const COLD_FAILURES: &str = "rushroom_cold_failures_total";
+const COLD_CORRUPT: &str = "rushroom_cold_corrupt_records_total";
+const FSYNC_TIME: &str = "rushroom_wal_fsync_seconds";
+const FSYNC_BYTES: &str = "rushroom_wal_fsynced_bytes_total";
+const FSYNC_BATCH: &str = "rushroom_wal_fsync_batch_records";
+const WAL_STALLED: &str = "rushroom_wal_stalled_seconds";
+const WAL_SEGMENTS: &str = "rushroom_wal_segments";
+const DISK_FREE: &str = "rushroom_wal_disk_free_bytes";
+const DISK_PRESSURE: &str = "rushroom_wal_disk_pressure";
+const PREALLOCATION_FAILURES: &str = "rushroom_wal_preallocation_failures_total";
+const TORN_TAILS: &str = "rushroom_wal_torn_tails_total";
+const CORRUPT_SHARDS: &str = "rushroom_wal_corrupt_shards";
+
+/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
+pub const ALIASES: &[(&str, &str)] = &[
+    ("rushroom_shard_commands_judged_total", COMMANDS),
+    ("rushroom_shard_lane_depth_commands", QUEUE_DEPTH),
+    ("rushroom_shard_flying_commands", IN_FLIGHT),
+    ("rushroom_shard_commit_trip_ms", COMMIT_LATENCY),
+    ("rushroom_shard_beats_total", TICK_ENTRIES),
+    ("rushroom_shard_beat_late_ms", TICK_DELAY),
+    ("rushroom_shard_held_ms_total", STALL_TIME),
+    ("rushroom_shard_holds_total", STALLS),
+    ("rushroom_shard_strained", STALL_OVER_LIMIT),
+    ("rushroom_shard_clamped_stamps_total", CLAMPED),
+    ("rushroom_shard_offices_total", LEADER_EPOCHS),
+    ("rushroom_shard_undone_goods", MEDIA_JOBS),
+    ("rushroom_shard_shut_replicas", OFFLINE_REPLICAS),
+    ("rushroom_feed_followers", FEED_SUBSCRIBERS),
+    ("rushroom_moves_under_way", MOVES),
+    ("rushroom_moves_shards_to_go", MOVES_PENDING),
+    ("rushroom_moves_work_total", MOVE_STEPS),
+    ("rushroom_moves_work_seconds", MOVE_STEP_TIME),
+    ("rushroom_raft_resting_groups", QUIESCED),
+    ("rushroom_raft_woken_total", WAKEUPS),
+    ("rushroom_raft_elections_stood_total", CAMPAIGNS),
+    ("rushroom_raft_leaders_sent_home_total", PREFERRED_TRANSFERS),
+    ("rushroom_raft_leaders_given_away_total", DEGRADED_TRANSFERS),
+    ("rushroom_clock_strained_given_up_total", STALL_TRANSFERS),
+    ("rushroom_raft_unfit", DEGRADED),
+    ("rushroom_snapshot_broken_total", SNAPSHOT_FAILURES),
+    ("rushroom_cold_damaged_records_total", COLD_CORRUPT),
+    ("rushroom_wal_files_not_prepared_total", PREALLOCATION_FAILURES),
+    ("rushroom_wal_cut_tails_total", TORN_TAILS),
+    ("rushroom_wal_hurt_shards", CORRUPT_SHARDS),
+    ("rushroom_clock_wall_off_ms", WALL_OFFSET),
+];
 
 /// Describes every metric. Call it once per process, after installing the recorder.
 pub fn describe() {
-    describe_gauge!(
-        MOVES,
-        Unit::Count,
-        "Moves of replicas under way, at the node that leads shard 0"
-    );
-    describe_gauge!(
-        GOALS,
-        Unit::Count,
-        "Shards that aren't where they should be, at the node that leads shard 0"
-    );
+    describe_shards();
+    describe_cluster();
+    describe_raft();
+    describe_clock();
+    describe_storage();
+    initialize();
+}
+
+fn describe_shards() {
     describe_counter!(
-        WORK,
-        Unit::Count,
-        "Changes of a group's members or leader that the mover asked for, by kind and outcome"
+        COMMANDS,
+        "Command replies by outcome: accepted, a rejection code, or the reason that there was no verdict"
     );
-    describe_histogram!(WORK_TIME, Unit::Seconds, "How long each of those took, by kind");
-    describe_counter!(
-        BIDS,
-        Unit::Count,
-        "Commands answered, by outcome: accepted, a refusal's code, or no verdict"
-    );
+    describe_gauge!(QUEUE_DEPTH, "Commands queued at a shard's leader");
     describe_gauge!(
-        LANE,
-        Unit::Count,
-        "Commands that wait in a shard's lanes, at its leader"
+        IN_FLIGHT,
+        "Commands that a shard's leader has proposed but not yet applied"
     );
+    describe_histogram!(COMMIT_LATENCY, "Time from proposing an entry until it is applied");
+    describe_histogram!(ENTRY_SIZE, "Commands per log entry");
+    describe_counter!(TICK_ENTRIES, "Log entries that only advance the shard clock");
+    describe_histogram!(TICK_DELAY, "Time from when a tick entry was due until it was proposed");
+    describe_counter!(STALL_TIME, "Real time during which the shard clock was stalled");
+    describe_counter!(STALLS, "Clock stalls recorded in the log");
     describe_gauge!(
-        FLYING,
-        Unit::Count,
-        "Commands proposed and not yet applied, at a shard's leader"
-    );
-    describe_histogram!(TRIP, Unit::Milliseconds, "From proposing an entry to having it applied");
-    describe_histogram!(ENTRY, Unit::Count, "Commands in one entry");
-    describe_counter!(BEATS, Unit::Count, "Entries whose only work was to move the clock");
-    describe_counter!(HELD, Unit::Milliseconds, "Real time that did not count as bidding time");
-    describe_gauge!(
-        STRAINED,
-        Unit::Count,
-        "1 while so much of it doesn't count here that another replica should lead"
+        STALL_OVER_LIMIT,
+        "1 while the shard clock stalls so much that another replica should lead"
     );
     describe_counter!(
         CLAMPED,
-        Unit::Count,
-        "Stamps outside their bounds; anything but 0 is a bug"
+        "Timestamps clamped to their bounds; any value above 0 is a bug"
     );
     describe_counter!(
-        OFFICES,
-        Unit::Count,
-        "Offices taken by this node's replicas, by why the last one ended"
+        LEADER_EPOCHS,
+        "Leader epochs started on this node, by how the previous one ended (after): start, deposed or failed"
     );
     describe_histogram!(
-        LATE,
-        Unit::Milliseconds,
-        "From a close's due stamp on the leader's clock to its commit"
+        CLOSE_DELAY,
+        "Shard time from an auction's deadline until its close is committed"
     );
-    describe_gauge!(FOLLOWERS, Unit::Count, "Open followers of auctions' feeds");
+    describe_gauge!(
+        MEDIA_JOBS,
+        "Unfinished image and video jobs in the shards led here, by stage (work): working, waiting or given_up"
+    );
+    describe_gauge!(LEADS, "1 for each shard that this node leads, otherwise 0");
+    describe_gauge!(OFFLINE_REPLICAS, "Replicas that are assigned to this node but not open");
+    describe_gauge!(FEED_SUBSCRIBERS, "Open subscriptions to auction feeds");
     describe_counter!(
-        RESYNCS,
-        Unit::Count,
-        "Followers that fell behind and were brought up from the event log"
+        FEED_RESYNCS,
+        "Feed subscribers that lagged and caught up from the event log"
     );
-    describe_pulse();
-    describe_cold();
-    describe_vitals();
-    describe_clock();
-    describe_wal();
-    show();
 }
 
-/// Initializes series to zero, so that alerts and dashboards see their first increase.
-fn show() {
-    for kind in ["add learner", "promote", "hand over", "remove", "settle"] {
-        counter!(WORK, "kind" => kind, "outcome" => "done").increment(0);
-    }
-    counter!(WOKEN, "by" => "proposal").increment(0);
-    for unlabelled in [STOOD, HEARTBEATS, HOME, RESYNCS, CUTS] {
-        counter!(unlabelled).increment(0);
-    }
-    for reason in Unfit::ALL {
-        unfit(reason, false);
-    }
-    counter!(GIVEN_UP).increment(0);
-    counter!(JUMPS).increment(0);
-    followers(0);
-    moving(0, 0);
+fn describe_cluster() {
+    describe_gauge!(MOVES, "Replica moves in progress, reported by the leader of shard 0");
+    describe_gauge!(
+        MOVES_PENDING,
+        "Shards not yet at their target placement, reported by the leader of shard 0"
+    );
+    describe_counter!(
+        MOVE_STEPS,
+        "Membership changes and leadership transfers requested for moves, by kind and outcome"
+    );
+    describe_histogram!(MOVE_STEP_TIME, "Duration of a move step, by kind");
+    describe_gauge!(MOVES_PAUSED, "1 while an operator has paused all moves");
+    describe_gauge!(
+        MAP_PEERS,
+        "Other nodes in this node's cluster map, except those that have left"
+    );
+    describe_gauge!(MAP_VERSION, "Version of this node's cluster map");
+    describe_gauge!(CLUSTER_VERSION, "Active cluster version in this node's cluster map");
+    describe_gauge!(NEWEST_VERSION, "Highest cluster version that this build supports");
 }
 
-fn describe_pulse() {
-    describe_gauge!(RESTING, Unit::Count, "Replicas here that rest: no ticks, no heartbeats");
+fn describe_raft() {
+    describe_gauge!(QUIESCED, "Quiesced replicas on this node");
     describe_counter!(
-        WOKEN,
-        Unit::Count,
-        "Replicas that rested and were woken, by what for: proposal, vote, came (a node), start, orphan (leader lost), asked, wanted (a command went to a leader elsewhere)"
+        WAKEUPS,
+        "Wake-ups of quiesced replicas, by cause (by): proposal, vote, start (of an auction), came (a node returned), orphan (leader lost), asked (by a peer) or wanted (command sent to a remote leader)"
     );
-    describe_counter!(STOOD, Unit::Count, "Times that a replica here stood for election");
+    describe_counter!(CAMPAIGNS, "Election campaigns started by this node's replicas");
     describe_counter!(
         HEARTBEATS,
-        Unit::Count,
-        "Rounds of heartbeats said by groups led here; beats of a live shard make them needless"
+        "Rounds of Raft heartbeats sent by the groups led here; tick entries replace them in a busy shard"
     );
     describe_counter!(
-        HOME,
-        Unit::Count,
-        "Leaderships handed from here to the node that the map prefers"
+        PREFERRED_TRANSFERS,
+        "Leadership transfers from this node to a shard's preferred leader"
     );
-    describe_gauge!(PEERS, Unit::Count, "Other nodes whose pulse comes");
+    describe_counter!(
+        DEGRADED_TRANSFERS,
+        "Leadership transfers attempted because this node is degraded, by outcome: done or stayed"
+    );
+    describe_gauge!(PEERS_ALIVE, "Peers from which this node receives heartbeats");
     describe_gauge!(
-        UNFIT,
-        Unit::Count,
-        "1 while a reason (label) speaks against this node's leading: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step, wall_time"
+        LAG,
+        "Maximum replication lag in the groups led here, by follower (node)"
     );
-    describe_counter!(
-        GIVEN,
-        Unit::Count,
-        "Leaderships that this node, being unfit, tried to give away, by outcome"
+    describe_gauge!(
+        DEGRADED,
+        "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step or wall_time"
     );
+    describe_gauge!(LOG_MEMORY, "Estimated memory of all Raft logs");
 }
 
 fn describe_clock() {
-    describe_gauge!(
-        RATE,
-        Unit::Count,
-        "How much faster a peer's monotonic clock runs than this node's, parts per million over 10 s, by peer"
+    describe_counter!(
+        STALL_TRANSFERS,
+        "Leadership transfers from this node because of clock stalls"
     );
     describe_gauge!(
-        WALL_OFF,
-        Unit::Milliseconds,
-        "This node's wall clock minus the median of all that speak"
+        CLOCK_RATE,
+        "Drift of a peer's monotonic clock against this node's over 10 s, by peer (node); positive if the peer is faster"
+    );
+    describe_gauge!(
+        WALL_OFFSET,
+        "This node's wall clock minus the median of all reachable nodes"
     );
     describe_gauge!(
         WALL_ERROR,
-        Unit::Milliseconds,
-        "Within this of the median lie more than half of the wall clocks"
+        "Distance from the median within which a majority of the wall clocks fall"
     );
-    describe_counter!(
-        JUMPS,
-        Unit::Count,
-        "Times that this node's monotonic clock was found to have jumped"
-    );
-    describe_counter!(
-        GIVEN_UP,
-        Unit::Count,
-        "Leaderships handed away because the shard's clock stood too much here"
-    );
-    describe_histogram!(
-        BEAT_LATE,
-        Unit::Milliseconds,
-        "From when a beat was due by its pace to when it was proposed"
-    );
-    describe_counter!(HOLDS, Unit::Count, "Stretches of held time declared in the log");
+    describe_counter!(CLOCK_STEPS, "Detected jumps of this node's monotonic clock");
 }
 
-fn describe_cold() {
+fn describe_storage() {
+    describe_counter!(SNAPSHOT_SENT, "Snapshot bytes sent to lagging replicas");
+    describe_counter!(SNAPSHOT_RECEIVED, "Snapshot bytes received");
+    describe_counter!(SNAPSHOT_RESUMED, "Snapshot transfers resumed after an interruption");
+    describe_counter!(SNAPSHOT_FAILURES, "Snapshot transfers that ended without an install");
+    describe_gauge!(COLD_AUCTIONS, "Settled auctions paged out to this node's disk");
+    describe_gauge!(COLD_BYTES, "Total size of the cold auction records");
+    describe_counter!(COLD_PAGED_OUT, "Page-outs of settled auctions");
+    describe_counter!(COLD_READS, "Reads of cold auctions");
+    describe_counter!(COLD_FAILURES, "Failed page-outs; the auctions stay in memory");
+    describe_counter!(COLD_CORRUPT, "Corrupt cold records found; they are never served");
+    describe_histogram!(FSYNC_TIME, "Duration of a WAL fdatasync");
+    describe_counter!(FSYNC_BYTES, "Bytes made durable in the WAL");
+    describe_histogram!(FSYNC_BATCH, "WAL records per fdatasync (group commit size)");
+    describe_gauge!(WAL_STALLED, "Age of the WAL write in progress, sampled every second");
+    describe_gauge!(WAL_SEGMENTS, "WAL segment files");
+    describe_gauge!(DISK_FREE, "Free space on the WAL disk");
     describe_gauge!(
-        COLD,
-        Unit::Count,
-        "Settled auctions of this node's replicas that lie on disk instead of in memory"
-    );
-    describe_gauge!(LOG_MEMORY, Unit::Bytes, "Estimated memory of all Raft logs");
-    describe_gauge!(COLD_BYTES, Unit::Bytes, "Size of the records of cold auctions");
-    describe_counter!(PAGED_OUT, Unit::Count, "Settled auctions that left memory");
-    describe_counter!(COLD_READS, Unit::Count, "Reads of auctions that aren't in memory");
-    describe_counter!(
-        COLD_FAILED,
-        Unit::Count,
-        "Times that settled auctions couldn't be written, and stayed in memory"
+        DISK_PRESSURE,
+        "0: enough free space; 1: below log.low_water_bytes; 2: full and using the reserve"
     );
     describe_counter!(
-        COLD_DAMAGED,
-        Unit::Count,
-        "Records of settled auctions that were found damaged: they are never served"
+        PREALLOCATION_FAILURES,
+        "WAL segments that could not be preallocated because of a full disk or an I/O error"
     );
+    describe_counter!(TORN_TAILS, "Torn WAL tails truncated at startup");
+    describe_gauge!(CORRUPT_SHARDS, "Shards with corrupt WAL records, found at startup");
 }
 
-fn describe_vitals() {
-    describe_gauge!(
-        LEADS,
-        Unit::Count,
-        "1 where this node leads a shard, 0 for all other shards of the map"
-    );
-    describe_gauge!(
-        GOODS,
-        Unit::Count,
-        "Pictures and films in the shards led here that aren't done, by how far they are: working, waiting, given_up"
-    );
-    describe_gauge!(
-        SHUT,
-        Unit::Count,
-        "Replicas that the map gives this node and that aren't open here"
-    );
-    describe_gauge!(
-        LAG,
-        Unit::Count,
-        "Log entries that a node's replicas lack at most, in the groups led here, by node"
-    );
-    describe_gauge!(
-        MAP_PEERS,
-        Unit::Count,
-        "Other nodes of the cluster that haven't left it, by this node's map"
-    );
-    describe_gauge!(
-        MAP_VERSION,
-        Unit::Count,
-        "The version of the cluster map that this node has"
-    );
-    describe_gauge!(
-        CLUSTER_VERSION,
-        Unit::Count,
-        "The cluster version that all nodes rely on, by this node's map"
-    );
-    describe_gauge!(NEWEST, Unit::Count, "The newest cluster version that this build knows");
-    describe_gauge!(PAUSED, Unit::Count, "1 while an operator has paused all moves");
-}
-
-fn describe_snapshots() {
-    describe_counter!(
-        SENT,
-        Unit::Bytes,
-        "Bytes of snapshots sent to replicas that were too far behind"
-    );
-    describe_counter!(RECEIVED, Unit::Bytes, "Bytes of snapshots that came in");
-    describe_counter!(
-        RESUMED,
-        Unit::Count,
-        "Transfers that went on where one before them broke off"
-    );
-    describe_counter!(
-        BROKEN,
-        Unit::Count,
-        "Transfers that didn't end with an installed snapshot"
-    );
-}
-
-fn describe_wal() {
-    describe_snapshots();
-    describe_histogram!(FSYNC, Unit::Seconds, "One fdatasync of the log");
-    describe_counter!(FSYNCED, Unit::Bytes, "Bytes made durable");
-    describe_histogram!(BATCH, Unit::Count, "Log records made durable by one fdatasync");
-    describe_gauge!(
-        STALLED,
-        Unit::Seconds,
-        "For how long the disk has had the batch in hand, looked at once a second"
-    );
-    describe_gauge!(SEGMENTS, Unit::Count, "Segment files of the log");
-    describe_gauge!(FREE, Unit::Bytes, "Free room on the log's disk");
-    describe_gauge!(
-        PRESSURE,
-        Unit::Count,
-        "0: room enough; 1: below the low-water mark; 2: the disk is full and the reserve in use"
-    );
-    describe_counter!(
-        UNPREPARED,
-        Unit::Count,
-        "Files for the log that could not be prepared, for want of room or by an I/O error"
-    );
-    describe_counter!(CUTS, Unit::Count, "Torn ends of the log that were cut at a start");
-    describe_gauge!(
-        HURT,
-        Unit::Count,
-        "Shards whose replica here was hurt by damage in the log, found at the start"
-    );
+/// Initializes series to zero, so that alerts and dashboards see their first increase.
+fn initialize() {
+    for kind in ["add learner", "promote", "hand over", "remove", "settle"] {
+        counter!(MOVE_STEPS, "kind" => kind, "outcome" => "done").increment(0);
+    }
+    counter!(WAKEUPS, "by" => "proposal").increment(0);
+    for unlabelled in [CAMPAIGNS, HEARTBEATS, PREFERRED_TRANSFERS, FEED_RESYNCS, TORN_TAILS] {
+        counter!(unlabelled).increment(0);
+    }
+    for reason in Unfit::ALL {
+        degraded(reason, false);
+    }
+    counter!(STALL_TRANSFERS).increment(0);
+    counter!(CLOCK_STEPS).increment(0);
+    feed_subscribers(0);
+    moves_in_progress(0, 0);
 }
 
 /// Counts a command's reply by outcome.
-pub fn judged(reply: &Reply) {
+pub fn command_reply(reply: &Reply) {
     let outcome = match reply {
         Reply::Verdict(verdict) => verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted"),
         Reply::NotLeader { .. } => "not_leader",
@@ -352,133 +300,133 @@ pub fn judged(reply: &Reply) {
         Reply::NotJudged => "not_judged",
         Reply::Unknown => "unknown",
     };
-    counter!(BIDS, "outcome" => outcome).increment(1);
+    counter!(COMMANDS, "outcome" => outcome).increment(1);
 }
 
 /// Metric handles of one leader epoch, cached because the leader updates them on every tick.
-pub struct OfOffice {
-    lane: Gauge,
-    flying: Gauge,
-    trip: Histogram,
-    entry: Histogram,
-    beats: Counter,
-    held: Counter,
-    held_told: AtomicU64,
-    strained: Gauge,
+pub struct EpochMetrics {
+    queue_depth: Gauge,
+    in_flight: Gauge,
+    commit_latency: Histogram,
+    entry_size: Histogram,
+    tick_entries: Counter,
+    stall_time: Counter,
+    reported_stall_ms: AtomicU64,
+    stall_over_limit: Gauge,
     clamped: Counter,
-    late: Histogram,
-    beat_late: Histogram,
-    holds: Counter,
+    close_delay: Histogram,
+    tick_delay: Histogram,
+    stalls: Counter,
 }
 
-impl OfOffice {
+impl EpochMetrics {
     /// Counts a new leader epoch in `shard`. `after` is why the previous one ended.
-    pub fn taken(shard: ShardId, after: &'static str) -> Self {
+    pub fn start(shard: ShardId, after: &'static str) -> Self {
         let shard = shard.0.to_string();
         // Initialize the series, so that an alert sees the first increase.
         for other in ["deposed", "failed"] {
-            counter!(OFFICES, "shard" => shard.clone(), "after" => other).increment(0);
+            counter!(LEADER_EPOCHS, "shard" => shard.clone(), "after" => other).increment(0);
         }
-        counter!(OFFICES, "shard" => shard.clone(), "after" => after).increment(1);
+        counter!(LEADER_EPOCHS, "shard" => shard.clone(), "after" => after).increment(1);
         Self {
-            lane: gauge!(LANE, "shard" => shard.clone()),
-            flying: gauge!(FLYING, "shard" => shard.clone()),
-            trip: histogram!(TRIP),
-            entry: histogram!(ENTRY),
-            beats: counter!(BEATS, "shard" => shard.clone()),
-            held: counter!(HELD, "shard" => shard.clone()),
-            held_told: AtomicU64::new(0),
-            strained: gauge!(STRAINED, "shard" => shard.clone()),
-            holds: counter!(HOLDS, "shard" => shard.clone()),
-            beat_late: histogram!(BEAT_LATE),
+            queue_depth: gauge!(QUEUE_DEPTH, "shard" => shard.clone()),
+            in_flight: gauge!(IN_FLIGHT, "shard" => shard.clone()),
+            commit_latency: histogram!(COMMIT_LATENCY),
+            entry_size: histogram!(ENTRY_SIZE),
+            tick_entries: counter!(TICK_ENTRIES, "shard" => shard.clone()),
+            stall_time: counter!(STALL_TIME, "shard" => shard.clone()),
+            reported_stall_ms: AtomicU64::new(0),
+            stall_over_limit: gauge!(STALL_OVER_LIMIT, "shard" => shard.clone()),
+            stalls: counter!(STALLS, "shard" => shard.clone()),
+            tick_delay: histogram!(TICK_DELAY),
             clamped: counter!(CLAMPED, "shard" => shard),
-            late: histogram!(LATE),
+            close_delay: histogram!(CLOSE_DELAY),
         }
     }
 
     /// Records the queued and in-flight commands, and the shard's total of clamped timestamps.
-    pub fn look(&self, waiting: usize, flying: usize, clamped: u64) {
-        self.lane.set(waiting as f64);
-        self.flying.set(flying as f64);
+    pub fn record_queue(&self, queued: usize, in_flight: usize, clamped: u64) {
+        self.queue_depth.set(queued as f64);
+        self.in_flight.set(in_flight as f64);
         self.clamped.absolute(clamped);
     }
 
     /// Records the epoch's total stall time, and whether the stall ratio is over its limit.
-    pub fn clock(&self, held_ms: u64, strained: bool) {
-        let told = self.held_told.swap(held_ms, Ordering::Relaxed);
-        self.held.increment(held_ms.saturating_sub(told));
-        self.strained.set(f64::from(u8::from(strained)));
+    pub fn record_stall(&self, total_ms: u64, over_limit: bool) {
+        let reported = self.reported_stall_ms.swap(total_ms, Ordering::Relaxed);
+        self.stall_time.increment(total_ms.saturating_sub(reported));
+        self.stall_over_limit.set(f64::from(u8::from(over_limit)));
     }
 
     /// Records a proposed entry. One without commands counts as a tick entry.
     pub fn proposed(&self, commands: usize) {
         if commands == 0 {
-            self.beats.increment(1);
+            self.tick_entries.increment(1);
         } else {
-            self.entry.record(commands as f64);
+            self.entry_size.record(commands as f64);
         }
     }
 
     /// Records how late a tick entry was proposed.
-    pub fn beat_late(&self, ms: u64) {
-        self.beat_late.record(ms as f64);
+    pub fn tick_delay(&self, ms: u64) {
+        self.tick_delay.record(ms as f64);
     }
 
     /// Counts the clock stalls logged in an entry.
-    pub fn holds(&self, count: usize) {
-        self.holds.increment(count as u64);
+    pub fn stalls_logged(&self, count: usize) {
+        self.stalls.increment(count as u64);
     }
 
     /// Records an entry's commit latency.
-    pub fn committed(&self, trip_ms: f64) {
-        self.trip.record(trip_ms);
+    pub fn committed(&self, latency_ms: f64) {
+        self.commit_latency.record(latency_ms);
     }
 
     /// Records how long after its deadline a close was committed.
     pub fn close_late(&self, ms: u64) {
-        self.late.record(ms as f64);
+        self.close_delay.record(ms as f64);
     }
 }
 
-impl Drop for OfOffice {
+impl Drop for EpochMetrics {
     fn drop(&mut self) {
-        self.lane.set(0.0);
-        self.flying.set(0.0);
-        self.strained.set(0.0);
+        self.queue_depth.set(0.0);
+        self.in_flight.set(0.0);
+        self.stall_over_limit.set(0.0);
     }
 }
 
 /// Records a peer's monotonic clock rate relative to the local one.
-pub fn rate(node: NodeId, ppm: i64) {
-    gauge!(RATE, "node" => node.0.to_string()).set(ppm as f64);
+pub fn peer_clock_rate(node: NodeId, ppm: i64) {
+    gauge!(CLOCK_RATE, "node" => node.0.to_string()).set(ppm as f64);
 }
 
 /// Records the local wall clock's offset from the median, and the median's error.
-pub fn wall(off_us: i64, error_us: u64) {
-    gauge!(WALL_OFF).set(off_us as f64 / 1e3);
+pub fn wall_clock_offset(offset_us: i64, error_us: u64) {
+    gauge!(WALL_OFFSET).set(offset_us as f64 / 1e3);
     gauge!(WALL_ERROR).set(error_us as f64 / 1e3);
 }
 
 /// Counts a jump of the local monotonic clock.
-pub fn jumped() {
-    counter!(JUMPS).increment(1);
+pub fn clock_jumped() {
+    counter!(CLOCK_STEPS).increment(1);
 }
 
 /// Counts a leadership transferred because of clock stalls.
-pub fn given_up() {
-    counter!(GIVEN_UP).increment(1);
+pub fn stall_transfer() {
+    counter!(STALL_TRANSFERS).increment(1);
 }
 
 /// Records the moves in progress, and the shards that are not yet at their target placement.
-pub fn moving(moves: usize, goals: usize) {
+pub fn moves_in_progress(moves: usize, pending_shards: usize) {
     gauge!(MOVES).set(moves as f64);
-    gauge!(GOALS).set(goals as f64);
+    gauge!(MOVES_PENDING).set(pending_shards as f64);
 }
 
 /// Records a step that the mover requested from a group's leader.
-pub fn move_work(kind: &'static str, done: bool, took: std::time::Duration) {
-    counter!(WORK, "kind" => kind, "outcome" => if done { "done" } else { "refused" }).increment(1);
-    histogram!(WORK_TIME, "kind" => kind).record(took.as_secs_f64());
+pub fn move_step(kind: &'static str, done: bool, took: std::time::Duration) {
+    counter!(MOVE_STEPS, "kind" => kind, "outcome" => if done { "done" } else { "refused" }).increment(1);
+    histogram!(MOVE_STEP_TIME, "kind" => kind).record(took.as_secs_f64());
 }
 
 /// Records whether this node leads a shard.
@@ -487,56 +435,56 @@ pub fn leads(shard: ShardId, leads: bool) {
 }
 
 /// Records the number of unfinished media jobs in `stage`.
-pub fn undone(stage: Stage, count: usize) {
-    gauge!(GOODS, "work" => stage.word()).set(count as f64);
+pub fn pending_media_jobs(stage: Stage, count: usize) {
+    gauge!(MEDIA_JOBS, "work" => stage.word()).set(count as f64);
 }
 
 /// Records the number of assigned replicas that are not open.
-pub fn shut(count: usize) {
-    gauge!(SHUT).set(count as f64);
+pub fn offline_replicas(count: usize) {
+    gauge!(OFFLINE_REPLICAS).set(count as f64);
 }
 
 /// Records a node's maximum replication lag over the groups led here.
-pub fn lag(node: NodeId, entries: u64) {
+pub fn replication_lag(node: NodeId, entries: u64) {
     gauge!(LAG, "node" => node.0.to_string()).set(entries as f64);
 }
 
 /// Records the active cluster version, and the highest that this build supports.
 pub fn versions(cluster: u32, newest: u32) {
     gauge!(CLUSTER_VERSION).set(f64::from(cluster));
-    gauge!(NEWEST).set(f64::from(newest));
+    gauge!(NEWEST_VERSION).set(f64::from(newest));
 }
 
 /// Records the cluster map's version, its peer count, and whether moves are paused.
-pub fn map(version: u64, peers: usize, paused: bool) {
+pub fn cluster_map(version: u64, peers: usize, paused: bool) {
     gauge!(MAP_VERSION).set(version as f64);
     gauge!(MAP_PEERS).set(peers as f64);
-    gauge!(PAUSED).set(f64::from(u8::from(paused)));
+    gauge!(MOVES_PAUSED).set(f64::from(u8::from(paused)));
 }
 
 /// Records a feed subscription starting (+1) or ending (-1).
-pub fn followers(change: i32) {
-    gauge!(FOLLOWERS).increment(f64::from(change));
+pub fn feed_subscribers(change: i32) {
+    gauge!(FEED_SUBSCRIBERS).increment(f64::from(change));
 }
 
 /// Counts a feed subscriber that had to catch up from the event log.
-pub fn resync() {
-    counter!(RESYNCS).increment(1);
+pub fn feed_resync() {
+    counter!(FEED_RESYNCS).increment(1);
 }
 
 /// Records the number of quiesced replicas.
-pub fn resting(count: u64) {
-    gauge!(RESTING).set(count as f64);
+pub fn quiesced_groups(count: u64) {
+    gauge!(QUIESCED).set(count as f64);
 }
 
 /// Counts the wake-up of a quiesced replica, by cause.
-pub fn woken(by: &'static str) {
-    counter!(WOKEN, "by" => by).increment(1);
+pub fn wakeup(by: &'static str) {
+    counter!(WAKEUPS, "by" => by).increment(1);
 }
 
 /// Counts a campaign.
-pub fn stood() {
-    counter!(STOOD).increment(1);
+pub fn campaign() {
+    counter!(CAMPAIGNS).increment(1);
 }
 
 /// Counts a round of Raft heartbeats.
@@ -545,48 +493,48 @@ pub fn heartbeat() {
 }
 
 /// Counts a leadership transfer to the preferred leader.
-pub fn sent_home() {
-    counter!(HOME).increment(1);
+pub fn preferred_leader_transfer() {
+    counter!(PREFERRED_TRANSFERS).increment(1);
 }
 
 /// Records the number of live peers.
 pub fn peers_alive(count: usize) {
-    gauge!(PEERS).set(count as f64);
+    gauge!(PEERS_ALIVE).set(count as f64);
 }
 
 /// Records whether a health problem is present.
-pub fn unfit(reason: Unfit, is_so: bool) {
-    gauge!(UNFIT, "reason" => reason.code()).set(f64::from(u8::from(is_so)));
+pub fn degraded(reason: Unfit, present: bool) {
+    gauge!(DEGRADED, "reason" => reason.code()).set(f64::from(u8::from(present)));
 }
 
 /// Counts an unhealthy node's attempt to transfer a leadership.
-pub fn given_away(done: bool) {
-    counter!(GIVEN, "outcome" => if done { "done" } else { "stayed" }).increment(1);
+pub fn degraded_transfer(done: bool) {
+    counter!(DEGRADED_TRANSFERS, "outcome" => if done { "done" } else { "stayed" }).increment(1);
 }
 
 /// Counts a failure to prepare a WAL segment.
-pub fn unprepared() {
-    counter!(UNPREPARED).increment(1);
+pub fn wal_preallocation_failed() {
+    counter!(PREALLOCATION_FAILURES).increment(1);
 }
 
 /// Counts the bytes of an outgoing snapshot chunk.
 pub fn snapshot_sent(bytes: usize) {
-    counter!(SENT).increment(bytes as u64);
+    counter!(SNAPSHOT_SENT).increment(bytes as u64);
 }
 
 /// Counts the bytes of an incoming snapshot chunk.
 pub fn snapshot_received(bytes: usize) {
-    counter!(RECEIVED).increment(bytes as u64);
+    counter!(SNAPSHOT_RECEIVED).increment(bytes as u64);
 }
 
 /// Counts a resumed snapshot transfer.
 pub fn snapshot_resumed() {
-    counter!(RESUMED).increment(1);
+    counter!(SNAPSHOT_RESUMED).increment(1);
 }
 
 /// Counts a failed snapshot transfer.
-pub fn snapshot_broken() {
-    counter!(BROKEN).increment(1);
+pub fn snapshot_failed() {
+    counter!(SNAPSHOT_FAILURES).increment(1);
 }
 
 /// Records the estimated memory of this node's Raft logs.
@@ -595,18 +543,18 @@ pub fn log_memory(bytes: u64) {
 }
 
 /// Records the number and total size of this node's cold auctions.
-pub fn cold(auctions: u64, bytes: u64) {
-    gauge!(COLD).set(auctions as f64);
+pub fn cold_size(auctions: u64, bytes: u64) {
+    gauge!(COLD_AUCTIONS).set(auctions as f64);
     gauge!(COLD_BYTES).set(bytes as f64);
     // Initialize the counters, so that dashboards show zero instead of no data.
-    for never in [PAGED_OUT, COLD_READS, COLD_FAILED, COLD_DAMAGED] {
-        counter!(never).increment(0);
+    for name in [COLD_PAGED_OUT, COLD_READS, COLD_FAILURES, COLD_CORRUPT] {
+        counter!(name).increment(0);
     }
 }
 
 /// Counts auctions paged out to the cold store.
 pub fn cold_paged_out(auctions: usize) {
-    counter!(PAGED_OUT).increment(auctions as u64);
+    counter!(COLD_PAGED_OUT).increment(auctions as u64);
 }
 
 /// Counts a read of a cold auction.
@@ -616,43 +564,43 @@ pub fn cold_read() {
 
 /// Counts a failed page-out, after which the auctions stay in memory.
 pub fn cold_failed() {
-    counter!(COLD_FAILED).increment(1);
+    counter!(COLD_FAILURES).increment(1);
 }
 
 /// Counts a corrupt cold record.
-pub fn cold_damaged() {
-    counter!(COLD_DAMAGED).increment(1);
+pub fn cold_corrupt() {
+    counter!(COLD_CORRUPT).increment(1);
 }
 
 /// Records the duration and batch size of one WAL fdatasync.
 pub fn fsync(seconds: f64, records: usize, bytes: u64) {
-    histogram!(FSYNC).record(seconds);
-    histogram!(BATCH).record(records as f64);
-    counter!(FSYNCED).increment(bytes);
+    histogram!(FSYNC_TIME).record(seconds);
+    histogram!(FSYNC_BATCH).record(records as f64);
+    counter!(FSYNC_BYTES).increment(bytes);
 }
 
 /// Records the age of the WAL batch in progress.
-pub fn stalled(seconds: f64) {
-    gauge!(STALLED).set(seconds);
+pub fn wal_stalled(seconds: f64) {
+    gauge!(WAL_STALLED).set(seconds);
 }
 
 /// Records the number of WAL segments.
-pub fn segments(count: usize) {
-    gauge!(SEGMENTS).set(count as f64);
+pub fn wal_segments(count: usize) {
+    gauge!(WAL_SEGMENTS).set(count as f64);
 }
 
 /// Records the WAL disk's free bytes and its `wal::Pressure` level.
-pub fn disk(free: u64, pressure: u8) {
-    gauge!(FREE).set(free as f64);
-    gauge!(PRESSURE).set(f64::from(pressure));
+pub fn wal_disk(free: u64, pressure: u8) {
+    gauge!(DISK_FREE).set(free as f64);
+    gauge!(DISK_PRESSURE).set(f64::from(pressure));
 }
 
 /// Counts a torn WAL tail that recovery truncated.
-pub fn cut() {
-    counter!(CUTS).increment(1);
+pub fn wal_torn_tail() {
+    counter!(TORN_TAILS).increment(1);
 }
 
 /// Records the number of groups with corrupt WAL records.
-pub fn hurt(count: usize) {
-    gauge!(HURT).set(count as f64);
+pub fn wal_corrupt_shards(count: usize) {
+    gauge!(CORRUPT_SHARDS).set(count as f64);
 }

@@ -1,98 +1,92 @@
 //! The edge's metrics: names, units, descriptions and recording functions.
 
-use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use std::time::Duration;
 
 const SOCKETS: &str = "rushroom_edge_sockets";
 const CONNECTIONS: &str = "rushroom_edge_connections_total";
 const CLOSES: &str = "rushroom_edge_closes_total";
 const ROOMS: &str = "rushroom_edge_rooms";
-const RESUBSCRIBES: &str = "rushroom_edge_refollows_total";
+const RESUBSCRIBES: &str = "rushroom_edge_feed_resubscriptions_total";
 const ENCODED: &str = "rushroom_edge_encoded_frames_total";
 const SENT: &str = "rushroom_edge_sent_frames_total";
 const LAG_SNAPSHOTS: &str = "rushroom_edge_viewer_snapshots_total";
 const CHAT_SKIPPED: &str = "rushroom_edge_chat_skipped_total";
 const BIDS: &str = "rushroom_edge_bids_total";
-const ADMISSION_WAIT: &str = "rushroom_edge_gate_wait_seconds";
+const ADMISSION_WAIT: &str = "rushroom_edge_admission_wait_seconds";
 const BID_TIME: &str = "rushroom_edge_bid_seconds";
-const LOCAL_VERDICTS: &str = "rushroom_edge_bids_settled_total";
-const BIDS_SHED: &str = "rushroom_edge_bids_turned_away_total";
-const THROTTLES: &str = "rushroom_edge_gave_way_total";
-const SHARD_REPLIES: &str = "rushroom_edge_asks_total";
+const LOCAL_VERDICTS: &str = "rushroom_edge_bids_answered_locally_total";
+const BIDS_SHED: &str = "rushroom_edge_bids_shed_total";
+const THROTTLES: &str = "rushroom_edge_socket_yields_total";
+const SHARD_REQUESTS: &str = "rushroom_edge_shard_requests_total";
 const PROBLEMS: &str = "rushroom_edge_problems_total";
 const SIGN_INS_FAILED: &str = "rushroom_edge_sign_ins_failed_total";
 const LIMITED: &str = "rushroom_edge_limited_total";
-const INDEX_UPDATES: &str = "rushroom_edge_ties_total";
+const INDEX_UPDATES: &str = "rushroom_edge_account_index_updates_total";
 const PUSHES: &str = "rushroom_edge_pushes_total";
-const REDIS_ERRORS: &str = "rushroom_edge_commons_failed_total";
-const MEDIA_JOBS: &str = "rushroom_edge_goods_total";
-const VIDEO_LATENCY: &str = "rushroom_edge_seen_delay_seconds";
+const REDIS_ERRORS: &str = "rushroom_edge_redis_errors_total";
+const MEDIA_JOBS: &str = "rushroom_edge_media_jobs_total";
+const VIDEO_LATENCY: &str = "rushroom_edge_video_latency_seconds";
+
+/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
+pub const ALIASES: &[(&str, &str)] = &[
+    ("rushroom_edge_refollows_total", RESUBSCRIBES),
+    ("rushroom_edge_gate_wait_seconds", ADMISSION_WAIT),
+    ("rushroom_edge_bids_settled_total", LOCAL_VERDICTS),
+    ("rushroom_edge_bids_turned_away_total", BIDS_SHED),
+    ("rushroom_edge_gave_way_total", THROTTLES),
+    ("rushroom_edge_asks_total", SHARD_REQUESTS),
+    ("rushroom_edge_ties_total", INDEX_UPDATES),
+    ("rushroom_edge_commons_failed_total", REDIS_ERRORS),
+    ("rushroom_edge_goods_total", MEDIA_JOBS),
+    ("rushroom_edge_seen_delay_seconds", VIDEO_LATENCY),
+];
 
 /// Registers the metric descriptions. Called once by `node`.
 pub fn describe() {
-    describe_gauge!(SOCKETS, Unit::Count, "WebSockets open at this edge");
+    describe_gauge!(SOCKETS, "WebSockets open at this edge");
     describe_counter!(
         CONNECTIONS,
-        Unit::Count,
-        "HTTP connections by outcome: accepted, turned_away (limit reached) or silent (no request in time)"
+        "HTTP connections by outcome (fate): accepted, turned_away (limit reached) or silent (no request in time)"
     );
-    describe_counter!(CLOSES, Unit::Count, "WebSockets closed by the edge, by close code");
-    describe_gauge!(ROOMS, Unit::Count, "auctions with a feed at this edge");
+    describe_counter!(CLOSES, "WebSockets closed by the edge, by close code");
+    describe_gauge!(ROOMS, "Auctions with a feed at this edge");
     describe_counter!(
         RESUBSCRIBES,
-        Unit::Count,
-        "feed resubscriptions, by whether events were missed"
+        "Feed resubscriptions, by whether events were missed (gap)"
     );
-    describe_counter!(
-        ENCODED,
-        Unit::Count,
-        "frames encoded for rooms (each is shared by all viewers)"
-    );
-    describe_counter!(SENT, Unit::Count, "frames sent to viewers");
-    describe_counter!(
-        LAG_SNAPSHOTS,
-        Unit::Count,
-        "snapshots sent to viewers that lagged too far"
-    );
-    describe_counter!(CHAT_SKIPPED, Unit::Count, "chat messages skipped for slow viewers");
+    describe_counter!(ENCODED, "Frames encoded for rooms (each is shared by all viewers)");
+    describe_counter!(SENT, "Frames sent to viewers");
+    describe_counter!(LAG_SNAPSHOTS, "Snapshots sent to viewers that lagged too far");
+    describe_counter!(CHAT_SKIPPED, "Chat messages skipped for slow viewers");
     describe_counter!(
         BIDS,
-        Unit::Count,
-        "bids by outcome: accepted, a rejection code, timeout, unavailable"
+        "Bids by outcome: accepted, a rejection code, timeout, unavailable"
     );
     describe_counter!(
         LOCAL_VERDICTS,
-        Unit::Count,
-        "bids answered from the local replica: definitively too low or too late, or a retry"
+        "Bids answered from the local replica: definitively too low or too late, or a retry"
     );
-    describe_counter!(BIDS_SHED, Unit::Count, "bids shed with busy by admission control");
+    describe_counter!(BIDS_SHED, "Bids shed with busy by admission control");
     describe_counter!(
         THROTTLES,
-        Unit::Count,
-        "times a pipelining WebSocket client was throttled because of scheduler lag"
+        "Times a pipelining WebSocket client was throttled because of scheduler lag"
     );
     describe_histogram!(
         ADMISSION_WAIT,
-        Unit::Seconds,
-        "time that bids waited for an admission permit before being sent to the leader"
+        "Time that bids waited for an admission permit before being sent to the leader"
     );
-    describe_histogram!(
-        BID_TIME,
-        Unit::Seconds,
-        "bid latency from arrival at the edge to the verdict"
-    );
+    describe_histogram!(BID_TIME, "Bid latency from arrival at the edge to the verdict");
     describe_counter!(
-        SHARD_REPLIES,
-        Unit::Count,
-        "shard replies by kind; only 'verdict' in a stable cluster"
+        SHARD_REQUESTS,
+        "Requests to shards by reply (answer); only verdict in a stable cluster"
     );
-    describe_counter!(SIGN_INS_FAILED, Unit::Count, "failed sign-ins by provider and reason");
-    describe_counter!(PROBLEMS, Unit::Count, "HTTP error responses by code");
-    describe_counter!(LIMITED, Unit::Count, "requests refused by a rate limit, by kind");
+    describe_counter!(SIGN_INS_FAILED, "Failed sign-ins by provider and reason");
+    describe_counter!(PROBLEMS, "HTTP error responses by code");
+    describe_counter!(LIMITED, "Requests refused by a rate limit, by kind");
     describe_histogram!(
         VIDEO_LATENCY,
-        Unit::Seconds,
-        "video latency reported by viewers, by leg: uplink, hops, receive, buffer, decode, display, whole (their sum), hammer (age of the displayed frame at the close)"
+        "Video latency reported by viewers, by leg: uplink, hops, receive, buffer, decode, display, whole (their sum), hammer (age of the displayed frame at the close)"
     );
     describe_background_tasks();
     initialize();
@@ -101,23 +95,19 @@ pub fn describe() {
 fn describe_background_tasks() {
     describe_counter!(
         MEDIA_JOBS,
-        Unit::Count,
-        "image and video jobs on this node, by outcome: ready, refused (permanent), failed (will be retried), put_off (store unreachable)"
+        "Image and video jobs on this node, by outcome (fate): ready, refused (permanent), failed (will be retried), put_off (store unreachable)"
     );
     describe_counter!(
         REDIS_ERRORS,
-        Unit::Count,
-        "failed Redis requests by purpose: limits, denied (revocations), viewers, chat"
+        "Failed Redis requests by purpose (about): limits, denied (revocations), viewers, chat"
     );
     describe_counter!(
         PUSHES,
-        Unit::Count,
-        "push notifications by outcome: sent, gone (subscription expired), refused (by the push service), lost (retries exhausted), full (queue overflow)"
+        "Push notifications by outcome (fate): sent, gone (subscription expired), refused (by the push service), lost (retries exhausted), full (queue overflow)"
     );
     describe_counter!(
         INDEX_UPDATES,
-        Unit::Count,
-        "updates of users' auction indexes by outcome: said (applied), again (retried), lost (retries exhausted), full (queue overflow)"
+        "Updates of users' auction indexes by outcome (fate): said (applied), again (retried), lost (retries exhausted), full (queue overflow)"
     );
 }
 
@@ -212,7 +202,7 @@ pub(crate) fn socket_throttled() {
 }
 
 pub(crate) fn shard_reply(reply: &'static str) {
-    counter!(SHARD_REPLIES, "answer" => reply).increment(1);
+    counter!(SHARD_REQUESTS, "answer" => reply).increment(1);
 }
 
 pub(crate) fn login_failed(provider: &str, code: &'static str) {

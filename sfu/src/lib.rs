@@ -32,7 +32,7 @@
 mod config;
 mod error;
 mod media;
-mod metrics;
+pub mod metrics;
 mod net;
 mod publisher;
 pub mod record;

@@ -1,16 +1,16 @@
 //! The SFU's metrics. Each one is named, described and updated only in this file.
 
-use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use std::time::{Duration, Instant};
 
 const PACKETS_IN: &str = "rushroom_media_packets_in_total";
 const PACKETS_OUT: &str = "rushroom_media_packets_out_total";
 const PACKETS_LOST: &str = "rushroom_media_packets_lost_total";
-const FEC_RECOVERED: &str = "rushroom_media_packets_mended_total";
-const PARENT_FAILOVERS: &str = "rushroom_media_parents_silent_total";
+const FEC_RECOVERED: &str = "rushroom_media_packets_fec_recovered_total";
+const PARENT_FAILOVERS: &str = "rushroom_media_parent_failovers_total";
 const RETRANSMITTED: &str = "rushroom_media_packets_retransmitted_total";
 const DROPPED: &str = "rushroom_media_dropped_total";
-const KEYFRAME_REQUESTS: &str = "rushroom_media_keyframe_asks_total";
+const KEYFRAME_REQUESTS: &str = "rushroom_media_keyframe_requests_total";
 const VIEWERS: &str = "rushroom_media_viewers";
 const PUBLISHERS: &str = "rushroom_media_publishers";
 const REFUSED: &str = "rushroom_media_refused_total";
@@ -19,8 +19,16 @@ const RESIDENCE: &str = "rushroom_media_residence_seconds";
 const TRUNK_ROUND_TRIP: &str = "rushroom_media_trunk_round_trip_seconds";
 const DELAY: &str = "rushroom_media_delay_seconds";
 const LAYER_CHANGES: &str = "rushroom_media_layer_changes_total";
-const SHED_LAYERS: &str = "rushroom_media_spared_layers";
+const SHED_LAYERS: &str = "rushroom_media_shed_layers";
 const RECORDED: &str = "rushroom_media_recorded_segments_total";
+
+/// Deprecated metric names, each with the metric that `/metrics` also exports under that name.
+pub const ALIASES: &[(&str, &str)] = &[
+    ("rushroom_media_packets_mended_total", FEC_RECOVERED),
+    ("rushroom_media_parents_silent_total", PARENT_FAILOVERS),
+    ("rushroom_media_keyframe_asks_total", KEYFRAME_REQUESTS),
+    ("rushroom_media_spared_layers", SHED_LAYERS),
+];
 
 /// Registers the metrics' descriptions. Called once at startup.
 pub(crate) fn describe() {
@@ -30,81 +38,49 @@ pub(crate) fn describe() {
 }
 
 fn describe_packets() {
-    describe_counter!(
-        PACKETS_IN,
-        Unit::Count,
-        "RTP packets received, by source (way): publisher or trunk"
-    );
-    describe_counter!(
-        PACKETS_OUT,
-        Unit::Count,
-        "RTP packets sent, by destination (way): viewer or trunk"
-    );
-    describe_counter!(
-        PACKETS_LOST,
-        Unit::Count,
-        "RTP packets lost on a trunk after all retries"
-    );
-    describe_counter!(
-        FEC_RECOVERED,
-        Unit::Count,
-        "RTP packets lost on a trunk and recovered by FEC"
-    );
+    describe_counter!(PACKETS_IN, "RTP packets received, by source (way): publisher or trunk");
+    describe_counter!(PACKETS_OUT, "RTP packets sent, by destination (way): viewer or trunk");
+    describe_counter!(PACKETS_LOST, "RTP packets lost on a trunk after all retries");
+    describe_counter!(FEC_RECOVERED, "RTP packets lost on a trunk and recovered by FEC");
     describe_counter!(
         RETRANSMITTED,
-        Unit::Count,
         "RTP packets retransmitted, by destination (way): viewer or trunk"
     );
     describe_counter!(
         PARENT_FAILOVERS,
-        Unit::Count,
         "Failovers of a relayed stream from a silent parent to its standby"
     );
-    describe_counter!(
-        DROPPED,
-        Unit::Count,
-        "Packets and messages dropped by the SFU, by cause (where)"
-    );
+    describe_counter!(DROPPED, "Packets and messages dropped by the SFU, by cause (where)");
     describe_counter!(
         KEYFRAME_REQUESTS,
-        Unit::Count,
         "Keyframe requests sent upstream, by destination (way): publisher or trunk"
     );
 }
 
 fn describe_sessions() {
-    describe_gauge!(VIEWERS, Unit::Count, "Viewers connected to this node");
-    describe_gauge!(PUBLISHERS, Unit::Count, "Publishers connected to this node");
-    describe_counter!(REFUSED, Unit::Count, "Media requests refused, by code");
-    describe_histogram!(
-        JOIN,
-        Unit::Seconds,
-        "Time from a viewer's offer to the end of its DTLS handshake"
-    );
+    describe_gauge!(VIEWERS, "Viewers connected to this node");
+    describe_gauge!(PUBLISHERS, "Publishers connected to this node");
+    describe_counter!(REFUSED, "Media requests refused, by code");
+    describe_histogram!(JOIN, "Time from a viewer's offer to the end of its DTLS handshake");
     describe_histogram!(
         RESIDENCE,
-        Unit::Seconds,
         "Time from a packet's arrival at this node until it is sent to a viewer; samples the oldest packet of one send in 17"
     );
-    describe_histogram!(TRUNK_ROUND_TRIP, Unit::Seconds, "Round-trip time to a parent relay");
+    describe_histogram!(TRUNK_ROUND_TRIP, "Round-trip time to a parent relay");
     describe_histogram!(
         DELAY,
-        Unit::Seconds,
         "Video frame delay, by leg: uplink (capture to complete at the origin) or hop (complete at the parent, on average, to complete here); samples one frame in 16"
     );
     describe_counter!(
         LAYER_CHANGES,
-        Unit::Count,
         "Simulcast layer switches of viewers, by direction (to): higher or lower"
     );
     describe_gauge!(
         SHED_LAYERS,
-        Unit::Count,
         "Simulcast layers that an overloaded send worker (lane) withholds from its viewers; new viewers are refused while all workers are above 0"
     );
     describe_counter!(
         RECORDED,
-        Unit::Count,
         "Recording segments, by outcome: stored, dropped (the queue to the store was full) or failed (the store returned an error)"
     );
 }
@@ -118,7 +94,7 @@ fn initialize() {
         packets_out(peer, 0);
         retransmitted(peer, 0);
     }
-    for outcome in [Recorded::Stored, Recorded::Dropped, Recorded::Failed] {
+    for outcome in [SegmentOutcome::Stored, SegmentOutcome::Dropped, SegmentOutcome::Failed] {
         counter!(RECORDED, "outcome" => outcome.name()).increment(0);
     }
     for to in ["higher", "lower"] {
@@ -135,23 +111,23 @@ fn initialize() {
 
 /// Outcome of storing a recording segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Recorded {
+pub(crate) enum SegmentOutcome {
     Stored,
     Dropped,
     Failed,
 }
 
-impl Recorded {
+impl SegmentOutcome {
     fn name(self) -> &'static str {
         match self {
-            Recorded::Stored => "stored",
-            Recorded::Dropped => "dropped",
-            Recorded::Failed => "failed",
+            SegmentOutcome::Stored => "stored",
+            SegmentOutcome::Dropped => "dropped",
+            SegmentOutcome::Failed => "failed",
         }
     }
 }
 
-pub(crate) fn recorded(outcome: Recorded) {
+pub(crate) fn recorded(outcome: SegmentOutcome) {
     counter!(RECORDED, "outcome" => outcome.name()).increment(1);
 }
 
@@ -268,14 +244,14 @@ impl ResidenceSampler {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DelayLeg {
     /// From capture until the frame is complete at the origin.
-    UplinkTiming,
+    Uplink,
     /// From complete at the parent until complete on this node.
     Hop,
 }
 
 pub(crate) fn delay(leg: DelayLeg, took: Duration) {
     let leg = match leg {
-        DelayLeg::UplinkTiming => "uplink",
+        DelayLeg::Uplink => "uplink",
         DelayLeg::Hop => "hop",
     };
     histogram!(DELAY, "leg" => leg).record(took.as_secs_f64());

@@ -449,7 +449,7 @@ async fn failed_media_job(test: &mut AlertTest) -> Result<()> {
 /// Serves fake metrics, because neither a faulty leader nor a faulty system clock is available.
 async fn clamped_timestamps(test: &mut AlertTest) -> Result<()> {
     clock_step(test).await?;
-    let metrics = FakeMetrics::serve("rushroom_shard_clamped_stamps_total{shard=\"1\"}").await?;
+    let metrics = FakeMetrics::serve("rushroom_shard_clamped_timestamps_total{shard=\"1\"}").await?;
     let mut targets = test.cluster.urls();
     targets.push(metrics.url.clone());
     test.prometheus.scrape(&targets)?;
@@ -464,7 +464,7 @@ async fn clamped_timestamps(test: &mut AlertTest) -> Result<()> {
 }
 
 async fn clock_step(test: &mut AlertTest) -> Result<()> {
-    let metrics = FakeMetrics::serve("rushroom_raft_unfit{reason=\"clock_step\"}").await?;
+    let metrics = FakeMetrics::serve("rushroom_raft_degraded{reason=\"clock_step\"}").await?;
     let mut targets = test.cluster.urls();
     targets.push(metrics.url.clone());
     test.prometheus.scrape(&targets)?;

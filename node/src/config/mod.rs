@@ -9,6 +9,7 @@
 mod address;
 mod keys;
 mod preflight;
+mod resolve;
 mod rules;
 mod source;
 mod value;
@@ -17,54 +18,76 @@ mod warnings;
 pub(crate) use address::is_wildcard;
 pub(crate) use keys::{Config, KEYS};
 pub(crate) use preflight::preflight;
-pub(crate) use rules::{SHARDS_MAX, listed, operators};
+pub(crate) use rules::{MAX_SHARDS, parse_operators, split_list};
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
-pub(crate) use value::{LogFormat, PaymentsProvider, node_line};
+pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
 use placement::{Node, NodeId};
 use std::fmt::Write as _;
-use value::Shape;
+use value::TomlType;
 
 /// A configuration error or warning.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Fault {
+pub(crate) struct ConfigError {
     /// The setting's dotted name.
     pub(crate) key: String,
     /// The origin of the value: file and line, variable or flag.
-    pub(crate) place: String,
+    pub(crate) origin: String,
     /// The message for the operator.
-    pub(crate) what: String,
+    pub(crate) message: String,
 }
 
-impl std::fmt::Display for Fault {
+impl ConfigError {
+    fn new(key: &str, origin: impl Into<String>, message: impl Into<String>) -> ConfigError {
+        ConfigError {
+            key: key.into(),
+            origin: origin.into(),
+            message: message.into(),
+        }
+    }
+}
+
+impl std::fmt::Display for ConfigError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} ({}): {}", self.key, self.place, self.what)
+        write!(f, "{} ({}): {}", self.key, self.origin, self.message)
     }
 }
 
 /// Parses and validates the configuration. Later sources override earlier ones.
-pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<Fault>> {
-    let mut faults: Vec<Fault> = sources.iter().flat_map(|s| s.faults()).collect();
-    let config = Config::parse(sources, &mut faults);
+pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<ConfigError>> {
+    let mut errors: Vec<ConfigError> = sources.iter().flat_map(|s| s.errors()).collect();
+    let config = Config::parse(sources, &mut errors);
     if let Some(config) = &config {
-        rules::check(config, &mut faults);
+        rules::check(config, &mut errors);
     }
     match config {
-        Some(config) if faults.is_empty() => Ok(config),
-        _ => Err(faults),
+        Some(config) if errors.is_empty() => Ok(config),
+        _ => Err(errors),
     }
 }
 
 impl Config {
-    /// This node's entry among the initial members: its zone, region and advertised addresses.
-    pub(crate) fn own_row(&self) -> Option<Node> {
-        self.founders().into_iter().find(|node| node.id.0 == self.node_id)
+    /// The file and line, variable or flag that sets `key`, or `default`.
+    fn origin(&self, key: &str) -> &str {
+        self.origins.get(key).map_or("default", String::as_str)
     }
 
-    /// The initial members of the cluster, or only this node if `cluster.founders` is empty.
-    pub(crate) fn founders(&self) -> Vec<Node> {
-        if !self.cluster_founders.0.is_empty() {
-            return self.cluster_founders.0.clone();
+    /// Whether a file, a variable or a flag sets `key`.
+    pub(crate) fn is_set(&self, key: &str) -> bool {
+        self.origin(key) != "default"
+    }
+
+    /// This node's entry among the initial members: its zone, region and advertised addresses.
+    pub(crate) fn own_member(&self) -> Option<Node> {
+        self.initial_members()
+            .into_iter()
+            .find(|node| node.id.0 == self.node_id)
+    }
+
+    /// The initial members of the cluster, or only this node if `cluster.initial_members` is empty.
+    pub(crate) fn initial_members(&self) -> Vec<Node> {
+        if !self.cluster_initial_members.0.is_empty() {
+            return self.cluster_initial_members.0.clone();
         }
         vec![Node {
             id: NodeId(self.node_id),
@@ -88,8 +111,7 @@ impl Config {
 
 /// The output of `config default`: a TOML file with every default and its description.
 pub(crate) fn default_file() -> String {
-    let mut out =
-        String::from("# Rushroom's settings with their defaults. Each can be set as RUSHROOM_SECTION_KEY too.\n");
+    let mut out = String::from("# Rushroom's default settings. The variable RUSHROOM_SECTION_KEY overrides a key.\n");
     let mut section = "";
     for key in KEYS {
         let (table, name) = key.name.split_once('.').unwrap_or(("", key.name));
@@ -102,19 +124,19 @@ pub(crate) fn default_file() -> String {
         } else {
             format!(" [{}]", key.unit)
         };
-        let value = match key.shape {
-            Shape::Whole | Shape::Truth => key.default.to_string(),
-            Shape::List => "[]".to_string(),
-            Shape::Text | Shape::Other => format!("\"{}\"", key.default),
+        let value = match key.toml_type {
+            TomlType::Integer | TomlType::Boolean => key.default.to_string(),
+            TomlType::StringArray => "[]".to_string(),
+            TomlType::String | TomlType::Other => format!("\"{}\"", key.default),
         };
-        let _ = write!(out, "# {}{unit}\n{name} = {value}\n", key.doc);
+        let _ = write!(out, "# {}{unit}\n{name} = {value}\n", key.description);
     }
     out
 }
 
 /// The output of `config doc`: a Markdown table of all settings.
-pub(crate) fn doc() -> String {
-    let mut out = String::from("| setting | variable | kind | default | meaning |\n|---|---|---|---|---|\n");
+pub(crate) fn reference_table() -> String {
+    let mut out = String::from("| Key | Variable | Type | Default | Description |\n|---|---|---|---|---|\n");
     for key in KEYS {
         let unit = if key.unit.is_empty() {
             String::new()
@@ -122,10 +144,14 @@ pub(crate) fn doc() -> String {
             format!(" ({})", key.unit)
         };
         let variable = source::variable(key.name);
+        let aliases = match key.aliases {
+            [] => String::new(),
+            aliases => format!(" Deprecated alias: `{}`.", aliases.join("`, `")),
+        };
         let _ = writeln!(
             out,
-            "| `{}` | `{variable}` | {}{unit} | `{}` | {} |",
-            key.name, key.kind, key.default, key.doc
+            "| `{}` | `{variable}` | {}{unit} | `{}` | {}{aliases} |",
+            key.name, key.type_name, key.default, key.description
         );
     }
     out
@@ -137,16 +163,16 @@ mod tests {
     use super::*;
 
     /// The errors that these three sources produce.
-    fn faults(toml: &str, vars: &[(&str, &str)], sets: &[&str]) -> Vec<Fault> {
+    fn errors(toml: &str, vars: &[(&str, &str)], sets: &[&str]) -> Vec<ConfigError> {
         let file = TomlFile::parse("file", toml);
         let vars = vars.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         let (vars, sets) = (
-            Environment::of(vars),
+            Environment::from_vars(vars),
             sets.iter().map(ToString::to_string).collect::<Vec<_>>(),
         );
         match read(&[&file, &vars, &Flags::parse(&sets)]) {
             Ok(_) => Vec::new(),
-            Err(faults) => faults,
+            Err(errors) => errors,
         }
     }
 
@@ -155,15 +181,15 @@ mod tests {
     }
 
     fn check_all(toml: &str, vars: &[(&str, &str)], sets: &[&str], expect: &[&str]) {
-        let found: Vec<String> = faults(toml, vars, sets)
+        let found: Vec<String> = errors(toml, vars, sets)
             .iter()
-            .map(|f| format!("{} ({})", f.key, f.place))
+            .map(|e| format!("{} ({})", e.key, e.origin))
             .collect();
         assert_eq!(found, expect, "{toml:?} {vars:?} {sets:?}");
     }
 
     #[test]
-    fn faults_come_all_at_once_and_name_their_place() {
+    fn all_errors_are_reported_with_their_origin() {
         check("", &[], &[]);
         check(
             "[node]\nid = 'x'\nzon = 'a'\n[http]\nlisten = 'here'",
@@ -172,11 +198,11 @@ mod tests {
         );
         check("[node]\nid = 'x'", &["node.id=3"], &[]);
         check(
-            "[clock]\nhold_ms = 250",
-            &["raft.heartbeat_ms=100", "clock.beat_ms=300"],
+            "[clock]\nmax_lead_ms = 250",
+            &["raft.heartbeat_ms=100", "clock.tick_ms=300"],
             &[
                 "raft.election_min_ms (raft.election_min_ms: default, raft.heartbeat_ms: --set)",
-                "clock.beat_ms (clock.beat_ms: --set, clock.hold_ms: file:2)",
+                "clock.tick_ms (clock.tick_ms: --set, clock.max_lead_ms: file:2)",
             ],
         );
         check(
@@ -204,33 +230,33 @@ mod tests {
             &[
                 "TOML (file:1)",
                 "node.id (RUSHROOM_NODE_ID)",
-                "clock.step_ms (clock.step_ms: --set, clock.hold_ms: default)",
+                "clock.step_ms (clock.step_ms: --set, clock.max_lead_ms: default)",
             ],
         );
     }
 
     #[test]
-    fn a_value_that_cannot_be_read_hides_no_other_fault() {
+    fn an_unparsable_value_hides_no_other_error() {
         check(
-            "[node]\nid = 'x'\n[clock]\nbeat_ms = 300\nstep_ms = 'y'",
+            "[node]\nid = 'x'\n[clock]\ntick_ms = 300\nstep_ms = 'y'",
             &[],
             &[
                 "node.id (file:2)",
                 "clock.step_ms (file:5)",
-                "clock.beat_ms (clock.beat_ms: file:4, clock.hold_ms: default)",
+                "clock.tick_ms (clock.tick_ms: file:4, clock.max_lead_ms: default)",
             ],
         );
-        // Rules that depend on the unparsable `hold_ms` are skipped.
+        // Rules that depend on the unparsable `max_lead_ms` are skipped.
         check(
-            "[clock]\nhold_ms = 'long'\nbeat_ms = 300",
+            "[clock]\nmax_lead_ms = 'long'\ntick_ms = 300",
             &[],
-            &["clock.hold_ms (file:2)"],
+            &["clock.max_lead_ms (file:2)"],
         );
     }
 
     #[test]
-    fn a_file_says_of_what_kind_its_values_are() {
-        for (line, fault) in [
+    fn toml_types_are_enforced() {
+        for (line, error) in [
             ("zone = 3", Some("node.zone (file:2)")),
             ("zone = true", Some("node.zone (file:2)")),
             ("zone = ['a']", Some("node.zone (file:2)")),
@@ -243,22 +269,25 @@ mod tests {
             ("id = 1_0", None),
             ("id.x = 1", Some("node.id.x (file:2)")),
             ("[demo]\nenabled = 'false'", Some("demo.enabled (file:3)")),
-            ("[cluster]\nfounders = [1]", Some("cluster.founders (file:3)")),
-            ("[cluster]\nfounders = ''", Some("cluster.founders (file:3)")),
+            (
+                "[cluster]\ninitial_members = [1]",
+                Some("cluster.initial_members (file:3)"),
+            ),
+            (
+                "[cluster]\ninitial_members = ''",
+                Some("cluster.initial_members (file:3)"),
+            ),
             ("[nodes]", Some("nodes (file:2)")),
             ("[http]", None),
         ] {
-            check(&format!("[node]\n{line}"), &[], &fault.into_iter().collect::<Vec<_>>());
+            check(&format!("[node]\n{line}"), &[], &error.into_iter().collect::<Vec<_>>());
         }
-        let told = faults("[node]\nzone = 3", &[], &[])[0].to_string();
-        assert_eq!(
-            told,
-            "node.zone (file:2): must be a text in quotes, but is a whole number without quotes"
-        );
+        let message = errors("[node]\nzone = 3", &[], &[])[0].to_string();
+        assert_eq!(message, "node.zone (file:2): expected a string, found an integer");
     }
 
     #[test]
-    fn browsers_are_told_where_they_can_come() {
+    fn media_and_turn_addresses_are_validated() {
         let table: &[(&str, &[&str])] = &[
             (
                 "media.ip=0.0.0.0",
@@ -266,12 +295,12 @@ mod tests {
             ),
             ("media.ip=0.0.0.0 media.announce=192.0.2.1", &[]),
             ("media.ip=0.0.0.0 media.announce=0.0.0.0", &["media.announce (--set)"]),
-            ("media.ip_also=::1 media.tcp_port=443", &[]),
+            ("media.secondary_ip=::1 media.tcp_port=443", &[]),
             (
-                "media.ip_also=10.0.0.1",
-                &["media.ip_also (media.ip_also: --set, media.ip: default)"],
+                "media.secondary_ip=10.0.0.1",
+                &["media.secondary_ip (media.secondary_ip: --set, media.ip: default)"],
             ),
-            ("media.ip_also=::", &["media.ip_also (--set)"]),
+            ("media.secondary_ip=::", &["media.secondary_ip (--set)"]),
             ("media.publisher_port=65500", &["media.publisher_port (--set)"]),
             ("turn.urls=stun:[::1]:3478", &[]),
             ("turn.urls=turn:a.example turn.secret=s", &[]),
@@ -299,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_variable_is_no_silent_default() {
+    fn a_misspelled_variable_is_an_error() {
         let table: &[(&str, &[&str])] = &[
             ("RUSHROOM_NODE_ID", &[]),
             ("RUSHROOM_NOED_ID", &["RUSHROOM_NOED_ID (environment)"]),
@@ -313,49 +342,49 @@ mod tests {
         for (name, expect) in table {
             check_all("", &[(name, "7")], &[], expect);
         }
-        let told = faults("", &[("RUSHROOM_NOED_ID", "7")], &["node.zoen=b"]);
-        let hints: Vec<_> = told
+        let found = errors("", &[("RUSHROOM_NOED_ID", "7")], &["node.zoen=b"]);
+        let hints: Vec<_> = found
             .iter()
-            .map(|f| f.what.rsplit_once("did you mean ").map(|(_, key)| key))
+            .map(|e| e.message.rsplit_once("did you mean ").map(|(_, key)| key))
             .collect();
         assert_eq!(hints, [Some("RUSHROOM_NODE_ID?"), Some("node.zone?")]);
     }
 
     #[test]
-    fn founders_are_lines() {
+    fn initial_members_are_validated() {
         let a = "id=1 zone=a region=x grpc=127.0.0.1:1 http=http://127.0.0.1:2 trunk=127.0.0.1:3";
         let b = "id=2 zone=b region=x grpc=127.0.0.1:4 http=http://127.0.0.1:5 trunk=127.0.0.1:6";
         let secret = format!("[cluster]\nsecret = '{}'\n", "07".repeat(32));
-        check(&format!("{secret}founders = ['{a}', '{b}']"), &[], &[]);
+        check(&format!("{secret}initial_members = ['{a}', '{b}']"), &[], &[]);
         check(
-            &format!("[cluster]\nfounders = ['{a}', '{b}']"),
+            &format!("[cluster]\ninitial_members = ['{a}', '{b}']"),
             &[],
-            &["cluster.secret (cluster.secret: default, cluster.founders: file:2)"],
+            &["cluster.secret (cluster.secret: default, cluster.initial_members: file:2)"],
         );
         check(
-            &format!("{secret}founders = ['{a}', '{a}']"),
+            &format!("{secret}initial_members = ['{a}', '{a}']"),
             &[],
-            &["cluster.founders (file:3)"],
+            &["cluster.initial_members (file:3)"],
         );
         check(
-            &format!("{secret}founders = ['{b}']"),
+            &format!("{secret}initial_members = ['{b}']"),
             &[],
-            &["cluster.founders (cluster.founders: file:3, node.id: default)"],
+            &["cluster.initial_members (cluster.initial_members: file:3, node.id: default)"],
         );
         check(
-            &format!("{secret}founders = ['id=1 zone=a']"),
+            &format!("{secret}initial_members = ['id=1 zone=a']"),
             &[],
-            &["cluster.founders (file:3)"],
+            &["cluster.initial_members (file:3)"],
         );
     }
 
     #[test]
-    fn the_default_file_reads_as_the_defaults() {
+    fn the_default_file_parses_to_the_defaults() {
         let file = TomlFile::parse("default", &default_file());
         assert_eq!(read(&[&file]).err().map(|e| format!("{e:?}")), None);
         for key in KEYS {
             assert_eq!(file.get(key.name).unwrap().text, key.default, "{}", key.name);
-            assert!(doc().contains(key.name));
+            assert!(reference_table().contains(key.name));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The part of `config check` that uses the node's own parsers and reads the files that the settings name. It finds what
 //! would stop the node at startup. It creates no file and opens no connection.
 
-use super::{Config, Fault};
+use super::{Config, ConfigError};
 use crate::{objects, tls::Tls};
 use anyhow::{Context as _, Result, ensure};
 use std::path::PathBuf;
@@ -19,18 +19,15 @@ const CHECKS: [(&str, Check); 6] = [
 ];
 
 /// All errors that would stop a node with this configuration on this machine.
-pub(crate) fn preflight(config: &Config) -> Result<Vec<Fault>> {
+pub(crate) fn preflight(config: &Config) -> Result<Vec<ConfigError>> {
     // Clients spawn their connection tasks when they are built. This runtime is never driven, so the tasks never run.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _context = runtime.enter();
-    let fault = |(key, check): (&str, Check)| {
-        Some(Fault {
-            what: format!("{:#}", check(config).err()?),
-            key: key.into(),
-            place: config.places.get(key).cloned().unwrap_or_default(),
-        })
+    let error = |(key, check): (&str, Check)| {
+        let message = format!("{:#}", check(config).err()?);
+        Some(ConfigError::new(key, config.origin(key), message))
     };
-    Ok(CHECKS.into_iter().filter_map(fault).collect())
+    Ok(CHECKS.into_iter().filter_map(error).collect())
 }
 
 fn data_directory(config: &Config) -> Result<()> {

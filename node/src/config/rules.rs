@@ -3,20 +3,20 @@
 //! A rule is skipped if one of its keys failed to parse, to avoid follow-on errors. A violation lists the origin of
 //! each key involved, because any of them may be the one to fix.
 
-use super::{Config, Fault};
+use super::{Config, ConfigError};
 use crate::objects;
 use std::collections::BTreeSet;
 
 /// The most auction shards that a cluster can have.
-pub(crate) const SHARDS_MAX: u32 = 4096;
+pub(crate) const MAX_SHARDS: u32 = 4096;
 
 /// Parses a comma-separated list of account ids. Returns `None` if one is invalid.
-pub(crate) fn operators(list: &str) -> Option<Vec<auction::Id>> {
-    listed(list).map(auction::Id::parse).collect()
+pub(crate) fn parse_operators(list: &str) -> Option<Vec<auction::Id>> {
+    split_list(list).map(auction::Id::parse).collect()
 }
 
 /// The trimmed, non-empty items of a comma-separated list.
-pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn split_list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
@@ -27,13 +27,13 @@ fn is_base_url(url: &str) -> bool {
 }
 
 /// Whether the URL is safe from eavesdropping: HTTPS, or HTTP on loopback.
-fn is_safe(url: &str) -> bool {
+fn is_secure_url(url: &str) -> bool {
     let loopback = ["http://127.0.0.1", "http://[::1]", "http://localhost"];
-    let begins = |start: &&str| {
+    let is_prefix = |start: &&str| {
         url.strip_prefix(*start)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/']))
     };
-    url.starts_with("https://") || loopback.iter().any(begins)
+    url.starts_with("https://") || loopback.iter().any(is_prefix)
 }
 
 /// One validation rule.
@@ -41,209 +41,215 @@ struct Rule {
     /// The keys that the rule reads. The error is reported under the first.
     keys: &'static [&'static str],
     /// The condition that a valid configuration meets.
-    holds: fn(&Config) -> bool,
+    is_valid: fn(&Config) -> bool,
     /// The error message.
-    what: &'static str,
+    message: &'static str,
 }
 
 const RULES: &[Rule] = &[
     Rule {
         keys: &["node.id"],
-        holds: |c| c.node_id > 0,
-        what: "ids begin at 1",
+        is_valid: |c| c.node_id > 0,
+        message: "must be at least 1",
     },
     Rule {
         keys: &["cluster.shards"],
-        holds: |c| (1..=SHARDS_MAX).contains(&c.cluster_shards),
-        what: "must be 1..=4096",
+        is_valid: |c| (1..=MAX_SHARDS).contains(&c.cluster_shards),
+        message: "must be between 1 and 4096",
     },
     Rule {
         keys: &["raft.election_min_ms", "raft.heartbeat_ms"],
-        holds: |c| c.raft_heartbeat_ms > 0 && c.raft_heartbeat_ms.saturating_mul(2) <= c.raft_election_min_ms,
-        what: "must be at least twice raft.heartbeat_ms, or one late heartbeat unseats a leader",
+        is_valid: |c| c.raft_heartbeat_ms > 0 && c.raft_heartbeat_ms.saturating_mul(2) <= c.raft_election_min_ms,
+        message: "must be at least twice raft.heartbeat_ms (itself at least 1), or one late heartbeat causes an election",
     },
     Rule {
         keys: &["raft.election_max_ms", "raft.election_min_ms"],
-        holds: |c| c.raft_election_min_ms < c.raft_election_max_ms,
-        what: "must be above raft.election_min_ms, or candidates collide",
+        is_valid: |c| c.raft_election_min_ms < c.raft_election_max_ms,
+        message: "must be greater than raft.election_min_ms, or elections end in split votes",
     },
     Rule {
-        keys: &["raft.snapshot_piece_bytes"],
-        holds: |c| (4096..=1 << 20).contains(&c.raft_snapshot_piece_bytes),
-        what: "from 4096 to 1048576: no node takes a longer one",
+        keys: &["raft.snapshot_chunk_bytes"],
+        is_valid: |c| (4096..=1 << 20).contains(&c.raft_snapshot_chunk_bytes),
+        message: "must be between 4096 and 1048576, because nodes reject larger chunks",
     },
     Rule {
-        keys: &["clock.step_ms", "clock.hold_ms"],
-        holds: |c| c.clock_step_ms < c.clock_hold_ms,
-        what: "must be below clock.hold_ms",
+        keys: &["clock.step_ms", "clock.max_lead_ms"],
+        is_valid: |c| c.clock_step_ms < c.clock_max_lead_ms,
+        message: "must be less than clock.max_lead_ms",
     },
     Rule {
-        keys: &["clock.beat_ms", "clock.hold_ms"],
-        holds: |c| c.clock_beat_ms > 0 && c.clock_beat_ms < c.clock_hold_ms,
-        what: "must be 1 or more and below clock.hold_ms, or the clock holds between two beats",
+        keys: &["clock.tick_ms", "clock.max_lead_ms"],
+        is_valid: |c| c.clock_tick_ms > 0 && c.clock_tick_ms < c.clock_max_lead_ms,
+        message: "must be at least 1 and less than clock.max_lead_ms, or the clock stalls between tick entries",
     },
     Rule {
-        keys: &["lanes.window", "lanes.entry_max", "lanes.pipeline"],
-        holds: |c| c.lanes_window > 0 && c.lanes_entry_max > 0 && c.lanes_pipeline > 0,
-        what: "must be 1 or more, each, or nothing is ever logged",
+        keys: &[
+            "proposer.max_in_flight",
+            "proposer.max_batch",
+            "proposer.pipeline_depth",
+        ],
+        is_valid: |c| c.proposer_max_in_flight > 0 && c.proposer_max_batch > 0 && c.proposer_pipeline_depth > 0,
+        message: "each of these must be at least 1, or no command is ever proposed",
     },
     Rule {
         keys: &["auth.url"],
-        holds: |c| c.auth_url.is_empty() || is_base_url(&c.auth_url),
-        what: "is no base URL, as in https://auction.example.com",
+        is_valid: |c| c.auth_url.is_empty() || is_base_url(&c.auth_url),
+        message: "must be a base URL without a path, such as https://auction.example.com",
     },
     Rule {
         keys: &["auth.oidc_issuer", "auth.oidc"],
-        holds: |c| c.auth_oidc_issuer.is_empty() == c.auth_oidc.is_empty(),
-        what: "goes with auth.oidc: both or neither",
+        is_valid: |c| c.auth_oidc_issuer.is_empty() == c.auth_oidc.is_empty(),
+        message: "must be set together with auth.oidc",
     },
     Rule {
         keys: &["auth.oidc_issuer"],
-        holds: |c| c.auth_oidc_issuer.is_empty() || is_safe(&c.auth_oidc_issuer),
-        what: "must be https: whoever reads along could be anybody (http only on loopback)",
+        is_valid: |c| c.auth_oidc_issuer.is_empty() || is_secure_url(&c.auth_oidc_issuer),
+        message: "must use https, or an eavesdropper could impersonate any user (http is allowed only on loopback)",
     },
     Rule {
         keys: &["auth.token_s", "auth.session_days"],
-        holds: |c| (30..=86_400).contains(&c.auth_token_s) && (1..=3_650).contains(&c.auth_session_days),
-        what: "from 30 to 86400 s, and auth.session_days from 1 to 3650",
+        is_valid: |c| (30..=86_400).contains(&c.auth_token_s) && (1..=3_650).contains(&c.auth_session_days),
+        message: "must be between 30 and 86400, and auth.session_days between 1 and 3650",
     },
     Rule {
         keys: &["auth.operators"],
-        holds: |c| operators(&c.auth_operators).is_some(),
-        what: "names accounts by id, with commas between them",
+        is_valid: |c| parse_operators(&c.auth_operators).is_some(),
+        message: "must be a comma-separated list of account ids",
     },
     Rule {
-        keys: &["media.lanes"],
-        holds: |c| c.media_lanes <= 64,
-        what: "at most 64",
+        keys: &["media.send_threads"],
+        is_valid: |c| c.media_send_threads <= 64,
+        message: "must be at most 64",
     },
     Rule {
         keys: &["media.record_to"],
-        holds: |c| c.media_record_to.is_empty() || objects::could_open(&c.media_record_to).is_ok(),
-        what: "is neither s3://BUCKET/PREFIX nor file:///FOLDER",
+        is_valid: |c| c.media_record_to.is_empty() || objects::could_open(&c.media_record_to).is_ok(),
+        message: "must be s3://BUCKET/PREFIX or file:///DIRECTORY",
     },
     Rule {
         keys: &["media.ip", "media.announce"],
-        holds: |c| !c.media_ip.is_unspecified() || c.media_announce.is_some(),
-        what: "is every address of this machine: media.announce must say which one browsers are to come to",
+        is_valid: |c| !c.media_ip.is_unspecified() || c.media_announce.is_some(),
+        message: "is a wildcard address; set media.announce to the address that browsers should connect to",
     },
     Rule {
-        keys: &["media.ip_also", "media.ip"],
-        holds: |c| {
-            c.media_ip_also
-                .is_none_or(|also| also.is_ipv4() != c.media_ip.is_ipv4())
+        keys: &["media.secondary_ip", "media.ip"],
+        is_valid: |c| {
+            c.media_secondary_ip
+                .is_none_or(|ip| ip.is_ipv4() != c.media_ip.is_ipv4())
         },
-        what: "must be of the other family than media.ip",
+        message: "must be in a different IP family than media.ip",
     },
     Rule {
-        keys: &["media.ip_also"],
-        holds: |c| c.media_ip_also.is_none_or(|also| !also.is_unspecified()),
-        what: "must be one address, which browsers can be told",
+        keys: &["media.secondary_ip"],
+        is_valid: |c| c.media_secondary_ip.is_none_or(|ip| !ip.is_unspecified()),
+        message: "must not be a wildcard address, because it is advertised to browsers",
     },
     Rule {
         keys: &["media.announce"],
-        holds: |c| c.media_announce.is_none_or(|announce| !announce.is_unspecified()),
-        what: "must be one address, which browsers can be told",
+        is_valid: |c| c.media_announce.is_none_or(|announce| !announce.is_unspecified()),
+        message: "must not be a wildcard address, because it is advertised to browsers",
     },
     Rule {
         keys: &["media.publisher_port"],
-        holds: |c| c.media_publisher_port <= 65_472,
-        what: "at most 65472: 64 ports follow",
+        is_valid: |c| c.media_publisher_port <= 65_472,
+        message: "must be at most 65472, because it starts a range of 64 ports",
     },
     Rule {
         keys: &["turn.secret", "turn.urls"],
-        holds: |c| c.turn_urls.has_relays() != c.turn_secret.is_empty(),
-        what: "goes with a turn: or turns: URL in turn.urls: both or neither",
+        is_valid: |c| c.turn_urls.has_turn_server() != c.turn_secret.is_empty(),
+        message: "must be set if and only if turn.urls has a turn: or turns: URL",
     },
     Rule {
         keys: &["turn.ttl_s"],
-        holds: |c| (60..=604_800).contains(&c.turn_ttl_s),
-        what: "must be 60..=604800",
+        is_valid: |c| (60..=604_800).contains(&c.turn_ttl_s),
+        message: "must be between 60 and 604800",
     },
     Rule {
         keys: &["limits.bids_per_s", "limits.frames_per_s", "limits.address_sockets"],
-        holds: |c| c.limits_bids_per_s > 0 && c.limits_frames_per_s > 0 && c.limits_address_sockets > 0,
-        what: "must be 1 or more, each, or nobody can bid",
+        is_valid: |c| c.limits_bids_per_s > 0 && c.limits_frames_per_s > 0 && c.limits_address_sockets > 0,
+        message: "each of these must be at least 1, or no user can bid",
     },
     Rule {
         keys: &["limits.reads_per_s"],
-        holds: |c| c.limits_reads_per_s > 0,
-        what: "must be 1 or more, or nobody can search without an account",
+        is_valid: |c| c.limits_reads_per_s > 0,
+        message: "must be at least 1, or guests cannot search",
     },
     Rule {
         keys: &["telemetry.sample_ppm"],
-        holds: |c| c.telemetry_sample_ppm <= 1_000_000,
-        what: "at most 1000000",
+        is_valid: |c| c.telemetry_sample_ppm <= 1_000_000,
+        message: "must be at most 1000000",
     },
     Rule {
         keys: &["grpc.listen", "http.listen"],
-        holds: |c| c.http_listen != c.grpc_listen || c.http_listen.port() == 0,
-        what: "is http.listen too",
+        is_valid: |c| c.http_listen != c.grpc_listen || c.http_listen.port() == 0,
+        message: "must differ from http.listen",
     },
     Rule {
         keys: &["listen.backlog"],
-        holds: |c| (1..=1_000_000).contains(&c.listen_backlog),
-        what: "from 1 to 1000000",
+        is_valid: |c| (1..=1_000_000).contains(&c.listen_backlog),
+        message: "must be between 1 and 1000000",
     },
     Rule {
         keys: &["demo.enabled", "http.listen"],
-        holds: |c| !c.demo_enabled || c.http_listen.ip().is_loopback(),
-        what: "lets everyone stop nodes: only with http.listen on loopback",
+        is_valid: |c| !c.demo_enabled || c.http_listen.ip().is_loopback(),
+        message: "lets anyone stop nodes, so http.listen must be a loopback address",
     },
     Rule {
         keys: &["grpc.listen", "tls.cert", "grpc.allow_plaintext"],
-        holds: |c| c.grpc_allow_plaintext || c.grpc_listen.ip().is_loopback() || !c.tls_cert.is_empty(),
-        what: "beyond loopback nodes would talk without TLS; set tls.* (or see grpc.allow_plaintext)",
+        is_valid: |c| c.grpc_allow_plaintext || c.grpc_listen.ip().is_loopback() || !c.tls_cert.is_empty(),
+        message: "a non-loopback address requires TLS; set tls.ca, tls.cert and tls.key, or see grpc.allow_plaintext",
     },
     Rule {
         keys: &["tls.cert", "tls.ca", "tls.key"],
-        holds: |c| c.tls_cert.is_empty() == c.tls_ca.is_empty() && c.tls_cert.is_empty() == c.tls_key.is_empty(),
-        what: "tls.ca, tls.cert and tls.key go together: all three or none",
+        is_valid: |c| c.tls_cert.is_empty() == c.tls_ca.is_empty() && c.tls_cert.is_empty() == c.tls_key.is_empty(),
+        message: "set all of tls.ca, tls.cert and tls.key, or none",
     },
     Rule {
-        keys: &["tls.look_ms"],
-        holds: |c| (100..=3_600_000).contains(&c.tls_look_ms),
-        what: "must be 100..=3600000",
+        keys: &["tls.reload_interval_ms"],
+        is_valid: |c| (100..=3_600_000).contains(&c.tls_reload_interval_ms),
+        message: "must be between 100 and 3600000",
     },
     Rule {
-        keys: &["cluster.founders", "node.id"],
-        holds: |c| c.cluster_founders.0.is_empty() || c.cluster_founders.0.iter().any(|n| n.id.0 == c.node_id),
-        what: "this node (node.id) is not among them",
+        keys: &["cluster.initial_members", "node.id"],
+        is_valid: |c| {
+            c.cluster_initial_members.0.is_empty() || c.cluster_initial_members.0.iter().any(|n| n.id.0 == c.node_id)
+        },
+        message: "must include this node (node.id)",
     },
     Rule {
         keys: &["cluster.secret"],
-        holds: |c| c.cluster_secret.is_empty() || is_seed(&c.cluster_secret),
-        what: "must be 64 hex digits",
+        is_valid: |c| c.cluster_secret.is_empty() || is_seed(&c.cluster_secret),
+        message: "must be 64 hex digits",
     },
     Rule {
         keys: &["cluster.secrets_old"],
-        holds: |c| listed(&c.cluster_secrets_old).all(is_seed),
-        what: "64 hex digits each, with commas between them",
+        is_valid: |c| split_list(&c.cluster_secrets_old).all(is_seed),
+        message: "must be a comma-separated list of secrets, each 64 hex digits",
     },
     Rule {
-        keys: &["cluster.secret", "cluster.founders"],
-        holds: |c| !c.cluster_secret.is_empty() || c.cluster_founders.0.len() < 2,
-        what: "must be set when there is more than one node: each must verify the others' tokens",
+        keys: &["cluster.secret", "cluster.initial_members"],
+        is_valid: |c| !c.cluster_secret.is_empty() || c.cluster_initial_members.0.len() < 2,
+        message: "must be set when there is more than one node, so that nodes accept each other's tokens",
     },
     Rule {
-        keys: &["cluster.join", "cluster.founders"],
-        holds: |c| c.cluster_join.is_empty() || c.cluster_founders.0.is_empty(),
-        what: "a node founds a cluster or joins one, not both",
+        keys: &["cluster.join", "cluster.initial_members"],
+        is_valid: |c| c.cluster_join.is_empty() || c.cluster_initial_members.0.is_empty(),
+        message: "cannot be combined with cluster.initial_members: a node either bootstraps a cluster or joins one",
     },
     Rule {
         keys: &["cluster.secret", "cluster.join"],
-        holds: |c| !c.cluster_secret.is_empty() || c.cluster_join.is_empty(),
-        what: "must be the secret of the cluster that the node joins",
+        is_valid: |c| !c.cluster_secret.is_empty() || c.cluster_join.is_empty(),
+        message: "must be the secret of the cluster that the node joins",
     },
     Rule {
         keys: &["grpc.deadline_ms"],
-        holds: |c| (100..=60_000).contains(&c.grpc_deadline_ms),
-        what: "must be 100..=60000",
+        is_valid: |c| (100..=60_000).contains(&c.grpc_deadline_ms),
+        message: "must be between 100 and 60000",
     },
     Rule {
         keys: &["grpc.in_flight"],
-        holds: |c| c.grpc_in_flight > 0,
-        what: "must be at least 1",
+        is_valid: |c| c.grpc_in_flight > 0,
+        message: "must be at least 1",
     },
 ];
 
@@ -251,26 +257,24 @@ fn is_seed(text: &str) -> bool {
     hex::decode(text).is_ok_and(|bytes| bytes.len() == 32)
 }
 
-/// Appends an error to `faults` for each violated rule.
-pub(super) fn check(config: &Config, faults: &mut Vec<Fault>) {
-    let unread: BTreeSet<String> = faults.iter().map(|f| f.key.clone()).collect();
-    for rule in RULES.iter().filter(|r| !(r.holds)(config)) {
-        if rule.keys.iter().any(|key| unread.contains(*key)) {
+/// Appends an error to `errors` for each violated rule.
+pub(super) fn check(config: &Config, errors: &mut Vec<ConfigError>) {
+    let unparsed: BTreeSet<String> = errors.iter().map(|error| error.key.clone()).collect();
+    for rule in RULES.iter().filter(|r| !(r.is_valid)(config)) {
+        if rule.keys.iter().any(|key| unparsed.contains(*key)) {
             continue;
         }
-        let at = |key: &&'static str| config.places.get(key).map_or("default", String::as_str);
-        let place = match rule.keys {
-            [key] => at(key).to_string(),
+        let origin = match rule.keys {
+            [key] => config.origin(key).to_string(),
             keys => {
-                let each: Vec<String> = keys.iter().map(|key| format!("{key}: {}", at(key))).collect();
+                let each: Vec<String> = keys
+                    .iter()
+                    .map(|key| format!("{key}: {}", config.origin(key)))
+                    .collect();
                 each.join(", ")
             }
         };
-        faults.push(Fault {
-            key: rule.keys[0].into(),
-            place,
-            what: rule.what.into(),
-        });
+        errors.push(ConfigError::new(rule.keys[0], origin, rule.message));
     }
 }
 
@@ -280,7 +284,7 @@ mod tests {
     use crate::config::KEYS;
 
     #[test]
-    fn rules_speak_of_keys_that_exist() {
+    fn rules_refer_only_to_existing_keys() {
         for key in RULES.iter().flat_map(|r| r.keys) {
             assert!(KEYS.iter().any(|k| k.name == *key), "{key}");
         }

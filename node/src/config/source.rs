@@ -1,11 +1,12 @@
 //! Configuration sources: a TOML file, environment variables and `--set` flags, behind one trait for unit testing.
 //!
 //! Later sources override earlier ones: defaults, the file, `RUSHROOM_*`, then `--set`. A source yields raw text and
-//! its origin (file and line, variable or flag), and `keys` parses the text. Only TOML values are typed, and the type
+//! its origin (file and line, variable or flag), and `resolve` parses the text. Only TOML values are typed, and the type
 //! is enforced: `zone = 3` is not a string, and `"8080"` is not a number.
 
-use super::value::{Shape, Value};
-use super::{Fault, KEYS};
+use super::ConfigError;
+use super::keys::accepted_names;
+use super::value::{TomlType, Value};
 use std::collections::BTreeMap;
 use toml::de::{DeTable, DeValue};
 
@@ -15,25 +16,27 @@ pub(crate) struct Setting {
     /// The value as text.
     pub(super) text: String,
     /// The origin: file and line, variable or flag.
-    pub(super) place: String,
+    pub(super) origin: String,
     /// The TOML type, or `None` for an untyped source.
-    shape: Option<Shape>,
+    toml_type: Option<TomlType>,
 }
 
 impl Setting {
     /// An untyped value.
-    fn plain(text: &str, place: String) -> Setting {
+    fn untyped(text: &str, origin: String) -> Setting {
         Setting {
             text: text.to_string(),
-            place,
-            shape: None,
+            origin,
+            toml_type: None,
         }
     }
 
     /// Checks the TOML type, if there is one, and parses the value.
     pub(super) fn read<T: Value>(&self) -> Result<T, String> {
-        match self.shape {
-            Some(shape) if shape != T::SHAPE => Err(format!("must be {}, but is {}", T::SHAPE.words(), shape.words())),
+        match self.toml_type {
+            Some(found) if found != T::TOML_TYPE => {
+                Err(format!("expected {}, found {}", T::TOML_TYPE.name(), found.name()))
+            }
             _ => T::parse(&self.text),
         }
     }
@@ -44,31 +47,39 @@ pub(crate) trait Source {
     /// Looks up a key by its dotted name.
     fn get(&self, key: &str) -> Option<Setting>;
     /// Syntax errors and unknown keys in this source.
-    fn faults(&self) -> Vec<Fault>;
+    fn errors(&self) -> Vec<ConfigError>;
 }
 
-/// The error for an unknown key, with a suggestion if a known key is similar.
-fn unknown(key: &str, place: &str) -> Fault {
-    let near = KEYS.iter().map(|k| (distance(k.name, key), k.name)).min();
-    let hint = near
-        .filter(|(far, _)| *far <= TYPOS)
-        .map(|(_, name)| format!("; did you mean {name}?"));
-    Fault {
-        key: key.to_string(),
-        place: place.to_string(),
-        what: format!("there is no such setting{}", hint.unwrap_or_default()),
-    }
+/// The current name of the setting that `name` is a likely typo of. `spell` converts a key to the syntax of `name`.
+fn suggestion(name: &str, spell: fn(&str) -> String) -> Option<String> {
+    let candidates = accepted_names().map(|(accepted, current)| (edit_distance(&spell(accepted), name), current));
+    let (distance, key) = candidates.min()?;
+    (distance <= MAX_TYPO_DISTANCE).then(|| spell(key))
+}
+
+fn unknown_setting(name: &str, origin: &str, suggestion: Option<String>) -> ConfigError {
+    let hint = suggestion.map(|key| format!("; did you mean {key}?"));
+    ConfigError::new(name, origin, format!("unknown setting{}", hint.unwrap_or_default()))
+}
+
+fn unknown_key(key: &str, origin: &str) -> ConfigError {
+    unknown_setting(key, origin, suggestion(key, str::to_owned))
 }
 
 fn is_key(name: &str) -> bool {
-    KEYS.iter().any(|k| k.name == name)
+    accepted_names().any(|(accepted, _)| accepted == name)
+}
+
+/// The section of every accepted name.
+fn sections() -> impl Iterator<Item = &'static str> {
+    accepted_names().filter_map(|(name, _)| name.split('.').next())
 }
 
 /// Maximum edit distance at which a name counts as a typo of a known key.
-const TYPOS: usize = 2;
+const MAX_TYPO_DISTANCE: usize = 2;
 
 /// Levenshtein distance.
-fn distance(a: &str, b: &str) -> usize {
+fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.chars().enumerate() {
@@ -86,7 +97,7 @@ fn distance(a: &str, b: &str) -> usize {
 #[derive(Debug)]
 pub(crate) struct TomlFile {
     values: BTreeMap<String, Setting>,
-    faults: Vec<Fault>,
+    errors: Vec<ConfigError>,
 }
 
 impl TomlFile {
@@ -94,25 +105,21 @@ impl TomlFile {
     pub(crate) fn parse(name: &str, text: &str) -> TomlFile {
         let mut file = TomlFile {
             values: BTreeMap::new(),
-            faults: Vec::new(),
+            errors: Vec::new(),
         };
-        let lines = Lines { name, text };
+        let lines = LineIndex { name, text };
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in errors {
-            let place = lines.place(error.span().map_or(0, |s| s.start));
-            file.faults.push(Fault {
-                key: "TOML".into(),
-                place,
-                what: error.message().to_string(),
-            });
+            let origin = lines.origin(error.span().map_or(0, |s| s.start));
+            file.errors.push(ConfigError::new("TOML", origin, error.message()));
         }
-        if file.faults.is_empty() {
+        if file.errors.is_empty() {
             file.flatten("", table.get_ref(), &lines);
         }
         file
     }
 
-    fn flatten(&mut self, path: &str, table: &DeTable<'_>, lines: &Lines<'_>) {
+    fn flatten(&mut self, path: &str, table: &DeTable<'_>, lines: &LineIndex<'_>) {
         for (key, value) in table {
             let name = key.get_ref();
             let dotted = if path.is_empty() {
@@ -120,34 +127,33 @@ impl TomlFile {
             } else {
                 format!("{path}.{name}")
             };
-            let place = lines.place(key.span().start);
-            let (shape, text) = match value.get_ref() {
+            let origin = lines.origin(key.span().start);
+            let (toml_type, text) = match value.get_ref() {
                 DeValue::Table(inner) => {
-                    let section = format!("{dotted}.");
-                    if inner.is_empty() && !KEYS.iter().any(|k| k.name.starts_with(&section)) {
-                        self.faults.push(unknown(&dotted, &place));
+                    if inner.is_empty() && !sections().any(|section| section == dotted) {
+                        self.errors.push(unknown_key(&dotted, &origin));
                     }
                     self.flatten(&dotted, inner, lines);
                     continue;
                 }
                 DeValue::Array(items) => match items.iter().map(|i| i.get_ref().as_str()).collect::<Option<Vec<_>>>() {
-                    Some(texts) => (Shape::List, texts.join("\n")),
-                    None => (Shape::Other, String::new()),
+                    Some(texts) => (TomlType::StringArray, texts.join("\n")),
+                    None => (TomlType::Other, String::new()),
                 },
-                DeValue::String(text) => (Shape::Text, text.to_string()),
-                DeValue::Boolean(truth) => (Shape::Truth, truth.to_string()),
-                DeValue::Integer(whole) => (Shape::Whole, decimal(whole.as_str(), whole.radix())),
-                DeValue::Float(_) | DeValue::Datetime(_) => (Shape::Other, String::new()),
+                DeValue::String(text) => (TomlType::String, text.to_string()),
+                DeValue::Boolean(boolean) => (TomlType::Boolean, boolean.to_string()),
+                DeValue::Integer(integer) => (TomlType::Integer, decimal(integer.as_str(), integer.radix())),
+                DeValue::Float(_) | DeValue::Datetime(_) => (TomlType::Other, String::new()),
             };
             if !is_key(&dotted) {
-                self.faults.push(unknown(&dotted, &place));
+                self.errors.push(unknown_key(&dotted, &origin));
             }
             self.values.insert(
                 dotted,
                 Setting {
                     text,
-                    place,
-                    shape: Some(shape),
+                    origin,
+                    toml_type: Some(toml_type),
                 },
             );
         }
@@ -160,14 +166,14 @@ fn decimal(text: &str, radix: u32) -> String {
 }
 
 /// Maps byte offsets to `file:line`.
-struct Lines<'a> {
+struct LineIndex<'a> {
     name: &'a str,
     text: &'a str,
 }
 
-impl Lines<'_> {
-    fn place(&self, at: usize) -> String {
-        let before = self.text.as_bytes().iter().take(at);
+impl LineIndex<'_> {
+    fn origin(&self, offset: usize) -> String {
+        let before = self.text.as_bytes().iter().take(offset);
         format!("{}:{}", self.name, 1 + before.filter(|b| **b == b'\n').count())
     }
 }
@@ -176,8 +182,8 @@ impl Source for TomlFile {
     fn get(&self, key: &str) -> Option<Setting> {
         self.values.get(key).cloned()
     }
-    fn faults(&self) -> Vec<Fault> {
-        self.faults.clone()
+    fn errors(&self) -> Vec<ConfigError> {
+        self.errors.clone()
     }
 }
 
@@ -194,13 +200,13 @@ pub(crate) fn variable(key: &str) -> String {
 
 impl Environment {
     /// The environment of this process.
-    pub(crate) fn own() -> Environment {
+    pub(crate) fn from_process() -> Environment {
         let text = |s: std::ffi::OsString| s.to_string_lossy().into_owned();
-        Environment::of(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
+        Environment::from_vars(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
     }
 
     /// Keeps the `RUSHROOM_*` variables among `vars`, except those of the admin CLI.
-    pub(crate) fn of(vars: impl IntoIterator<Item = (String, String)>) -> Environment {
+    pub(crate) fn from_vars(vars: impl IntoIterator<Item = (String, String)>) -> Environment {
         Environment(
             vars.into_iter()
                 .filter(|(name, _)| name.starts_with("RUSHROOM_") && !ADMIN_CLI_VARIABLES.contains(&name.as_str()))
@@ -212,39 +218,21 @@ impl Environment {
 impl Source for Environment {
     fn get(&self, key: &str) -> Option<Setting> {
         let name = variable(key);
-        self.0.get(&name).map(|text| Setting::plain(text, name))
+        self.0.get(&name).map(|text| Setting::untyped(text, name))
     }
 
     /// Other tools share the prefix (`RUSHROOM_BIN`, `RUSHROOM_NETNS`). An unknown variable is therefore an error only
     /// if it names a configuration section or looks like a typo of a key.
-    fn faults(&self) -> Vec<Fault> {
-        let known: Vec<String> = KEYS.iter().map(|k| variable(k.name)).collect();
-        let section = |name: &str| {
-            KEYS.iter().any(|k| {
-                let section = k.name.split('.').next().unwrap_or_default();
-                name.starts_with(&variable(&format!("{section}.")))
-            })
-        };
-        let mut faults = Vec::new();
-        for name in self.0.keys().filter(|name| !known.contains(name)) {
-            let near = known
-                .iter()
-                .map(|k| (distance(k, name), k))
-                .min()
-                .filter(|(far, _)| *far <= TYPOS);
-            if near.is_none() && !section(name) {
-                continue;
+    fn errors(&self) -> Vec<ConfigError> {
+        let is_known = |name: &str| accepted_names().any(|(key, _)| variable(key) == name);
+        let mut errors = Vec::new();
+        for name in self.0.keys().filter(|name| !is_known(name)) {
+            let similar = suggestion(name, variable);
+            if similar.is_some() || sections().any(|section| name.starts_with(&(variable(section) + "_"))) {
+                errors.push(unknown_setting(name, "environment", similar));
             }
-            let hint = near
-                .map(|(_, key)| format!("; did you mean {key}?"))
-                .unwrap_or_default();
-            faults.push(Fault {
-                key: name.clone(),
-                place: "environment".into(),
-                what: format!("there is no such setting{hint}"),
-            });
         }
-        faults
+        errors
     }
 }
 
@@ -252,7 +240,7 @@ impl Source for Environment {
 #[derive(Debug, Default)]
 pub(crate) struct Flags {
     values: BTreeMap<String, String>,
-    faults: Vec<Fault>,
+    errors: Vec<ConfigError>,
 }
 
 impl Flags {
@@ -263,15 +251,13 @@ impl Flags {
             match pair.split_once('=').map(|(key, value)| (key.trim(), value.trim())) {
                 Some((key, value)) => {
                     if !is_key(key) {
-                        flags.faults.push(unknown(key, "--set"));
+                        flags.errors.push(unknown_key(key, "--set"));
                     }
                     flags.values.insert(key.to_string(), value.to_string());
                 }
-                None => flags.faults.push(Fault {
-                    key: named(pair).into(),
-                    place: "--set".into(),
-                    what: "is not key=value".into(),
-                }),
+                None => flags
+                    .errors
+                    .push(ConfigError::new(leading_key(pair), "--set", "expected key=value")),
             }
         }
         flags
@@ -279,18 +265,18 @@ impl Flags {
 }
 
 /// The key at the start of an argument that lacks `=`. The rest is never printed, because it may be a secret.
-fn named(pair: &str) -> &str {
-    let keys = KEYS.iter().map(|key| key.name);
-    let meant = keys.filter(|key| pair.trim_start().starts_with(key));
-    meant.max_by_key(|key| key.len()).unwrap_or("a setting")
+fn leading_key(pair: &str) -> &str {
+    let keys = accepted_names().map(|(name, _)| name);
+    let matching = keys.filter(|key| pair.trim_start().starts_with(key));
+    matching.max_by_key(|key| key.len()).unwrap_or("a setting")
 }
 
 impl Source for Flags {
     fn get(&self, key: &str) -> Option<Setting> {
-        self.values.get(key).map(|text| Setting::plain(text, "--set".into()))
+        self.values.get(key).map(|text| Setting::untyped(text, "--set".into()))
     }
-    fn faults(&self) -> Vec<Fault> {
-        self.faults.clone()
+    fn errors(&self) -> Vec<ConfigError> {
+        self.errors.clone()
     }
 }
 
@@ -299,15 +285,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_as_far_apart_as_their_letters() {
-        for (a, b, far) in [
+    fn edit_distance_counts_insertions_deletions_and_substitutions() {
+        for (a, b, distance) in [
             ("", "", 0),
             ("node.id", "node.id", 0),
             ("node.id", "noed.id", 2),
             ("a", "", 1),
             ("zone", "zon", 1),
         ] {
-            assert_eq!((distance(a, b), distance(b, a)), (far, far), "{a} {b}");
+            assert_eq!(
+                (edit_distance(a, b), edit_distance(b, a)),
+                (distance, distance),
+                "{a} {b}"
+            );
         }
     }
 }

@@ -6,86 +6,86 @@ use std::path::PathBuf;
 
 /// The TOML type of a value: string, integer, boolean or array of strings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Shape {
-    Text,
-    Whole,
-    Truth,
-    List,
+pub(crate) enum TomlType {
+    String,
+    Integer,
+    Boolean,
+    StringArray,
     /// Floats, dates and arrays of non-strings, which no setting accepts.
     Other,
 }
 
-impl Shape {
+impl TomlType {
     /// The type's name in error messages.
-    pub(super) fn words(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
-            Shape::Text => "a text in quotes",
-            Shape::Whole => "a whole number without quotes",
-            Shape::Truth => "true or false without quotes",
-            Shape::List => "a list of texts",
-            Shape::Other => "something else",
+            TomlType::String => "a string",
+            TomlType::Integer => "an integer",
+            TomlType::Boolean => "a boolean",
+            TomlType::StringArray => "an array of strings",
+            TomlType::Other => "an unsupported type",
         }
     }
 }
 
 /// A type that a setting can have.
-pub(crate) trait Value: Sized {
+pub(crate) trait Value: Sized + PartialEq {
     /// The type's name in the configuration reference.
-    const KIND: &'static str;
+    const TYPE_NAME: &'static str;
     /// The TOML type that a file must use.
-    const SHAPE: Shape = Shape::Text;
+    const TOML_TYPE: TomlType = TomlType::String;
     /// Parses `text`. The error message omits the key, which the caller adds.
     fn parse(text: &str) -> Result<Self, String>;
 }
 
 impl Value for u64 {
-    const KIND: &'static str = "whole number";
-    const SHAPE: Shape = Shape::Whole;
+    const TYPE_NAME: &'static str = "integer";
+    const TOML_TYPE: TomlType = TomlType::Integer;
     fn parse(text: &str) -> Result<u64, String> {
         text.replace('_', "")
             .parse()
-            .map_err(|_| format!("`{text}` is not a whole number"))
+            .map_err(|_| format!("`{text}` is not a non-negative integer"))
     }
 }
 
 impl Value for u32 {
-    const KIND: &'static str = "whole number";
-    const SHAPE: Shape = Shape::Whole;
+    const TYPE_NAME: &'static str = "integer";
+    const TOML_TYPE: TomlType = TomlType::Integer;
     fn parse(text: &str) -> Result<u32, String> {
         text.replace('_', "")
             .parse()
-            .map_err(|_| format!("`{text}` is not a whole number below 2^32"))
+            .map_err(|_| format!("`{text}` is not a non-negative integer below 2^32"))
     }
 }
 
 impl Value for u16 {
-    const KIND: &'static str = "port";
-    const SHAPE: Shape = Shape::Whole;
+    const TYPE_NAME: &'static str = "port";
+    const TOML_TYPE: TomlType = TomlType::Integer;
     fn parse(text: &str) -> Result<u16, String> {
-        text.parse().map_err(|_| format!("`{text}` is not a port"))
+        text.parse().map_err(|_| format!("`{text}` is not a port number"))
     }
 }
 
 impl Value for bool {
-    const KIND: &'static str = "true or false";
-    const SHAPE: Shape = Shape::Truth;
+    const TYPE_NAME: &'static str = "boolean";
+    const TOML_TYPE: TomlType = TomlType::Boolean;
     fn parse(text: &str) -> Result<bool, String> {
         text.parse().map_err(|_| format!("`{text}` is neither true nor false"))
     }
 }
 
 impl Value for String {
-    const KIND: &'static str = "text";
+    const TYPE_NAME: &'static str = "string";
     fn parse(text: &str) -> Result<String, String> {
         Ok(text.to_string())
     }
 }
 
 impl Value for PathBuf {
-    const KIND: &'static str = "path";
+    const TYPE_NAME: &'static str = "path";
     fn parse(text: &str) -> Result<PathBuf, String> {
         if text.is_empty() {
-            Err("a path must not be empty".into())
+            Err("the path must not be empty".into())
         } else {
             Ok(PathBuf::from(text))
         }
@@ -93,7 +93,7 @@ impl Value for PathBuf {
 }
 
 impl Value for SocketAddr {
-    const KIND: &'static str = "address:port";
+    const TYPE_NAME: &'static str = "address:port";
     fn parse(text: &str) -> Result<SocketAddr, String> {
         text.parse()
             .map_err(|_| format!("`{text}` is not an address with a port, such as 127.0.0.1:8080"))
@@ -101,23 +101,23 @@ impl Value for SocketAddr {
 }
 
 impl Value for IpAddr {
-    const KIND: &'static str = "address";
+    const TYPE_NAME: &'static str = "IP address";
     fn parse(text: &str) -> Result<IpAddr, String> {
         text.parse().map_err(|_| format!("`{text}` is not an IP address"))
     }
 }
 
 impl Value for Option<IpAddr> {
-    const KIND: &'static str = "address or empty";
+    const TYPE_NAME: &'static str = "IP address or empty";
     fn parse(text: &str) -> Result<Option<IpAddr>, String> {
         (!text.is_empty()).then(|| IpAddr::parse(text)).transpose()
     }
 }
 
 impl Value for router::Proxies {
-    const KIND: &'static str = "addresses and networks";
+    const TYPE_NAME: &'static str = "addresses and CIDR ranges";
     fn parse(text: &str) -> Result<router::Proxies, String> {
-        text.parse().map_err(|bad: router::InvalidNetwork| bad.to_string())
+        text.parse().map_err(|error: router::InvalidNetwork| error.to_string())
     }
 }
 
@@ -127,30 +127,32 @@ pub(crate) struct IceServers(pub(crate) Vec<String>);
 
 impl IceServers {
     /// Whether the list has a TURN server, which needs credentials.
-    pub(crate) fn has_relays(&self) -> bool {
+    pub(crate) fn has_turn_server(&self) -> bool {
         self.0.iter().any(|url| url.starts_with("turn"))
     }
 }
 
 impl Value for IceServers {
-    const KIND: &'static str = "list of stun:, turn: or turns: URLs";
-    const SHAPE: Shape = Shape::List;
+    const TYPE_NAME: &'static str = "list of stun:, turn: or turns: URLs";
+    const TOML_TYPE: TomlType = TomlType::StringArray;
     fn parse(text: &str) -> Result<IceServers, String> {
         // Restrict the characters, because the URIs go between angle brackets in a `Link` header.
-        let plain = |c: char| c.is_ascii_alphanumeric() || "-._~:[]?=".contains(c);
-        let good = |url: &str| {
-            let place = url
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._~:[]?=".contains(c);
+        let is_valid = |url: &str| {
+            let parts = url
                 .split_once(':')
                 .filter(|(scheme, _)| ["stun", "stuns", "turn", "turns"].contains(scheme));
-            place.is_some_and(|(_, place)| !place.is_empty() && !place.starts_with('/') && place.chars().all(plain))
+            parts.is_some_and(|(_, host)| !host.is_empty() && !host.starts_with('/') && host.chars().all(is_allowed))
         };
         let urls: Vec<&str> = text
             .split(['\n', ';'])
             .map(str::trim)
             .filter(|u| !u.is_empty())
             .collect();
-        match urls.iter().find(|url| !good(url)) {
-            Some(url) => Err(format!("`{url}` is not like turn:turn.example.com:3478?transport=udp")),
+        match urls.iter().find(|url| !is_valid(url)) {
+            Some(url) => Err(format!(
+                "`{url}` is not a STUN or TURN URL such as turn:turn.example.com:3478?transport=udp"
+            )),
             None => Ok(IceServers(urls.into_iter().map(String::from).collect())),
         }
     }
@@ -166,7 +168,7 @@ pub(crate) enum LogFormat {
 }
 
 impl Value for LogFormat {
-    const KIND: &'static str = "text or json";
+    const TYPE_NAME: &'static str = "text or json";
     fn parse(text: &str) -> Result<LogFormat, String> {
         match text {
             "text" => Ok(LogFormat::Text),
@@ -186,7 +188,7 @@ pub(crate) enum PaymentsProvider {
 }
 
 impl Value for PaymentsProvider {
-    const KIND: &'static str = "direct or fake";
+    const TYPE_NAME: &'static str = "direct or fake";
     fn parse(text: &str) -> Result<PaymentsProvider, String> {
         match text {
             "direct" => Ok(PaymentsProvider::Direct),
@@ -198,31 +200,27 @@ impl Value for PaymentsProvider {
 
 /// The initial members that bootstrap a cluster, one per line.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Founders(pub(crate) Vec<Node>);
+pub(crate) struct InitialMembers(pub(crate) Vec<Node>);
 
-impl Value for Founders {
-    const KIND: &'static str = "list of `id=1 zone=a region=x grpc=host:port http=url trunk=host:port`";
-    const SHAPE: Shape = Shape::List;
-    fn parse(text: &str) -> Result<Founders, String> {
+impl Value for InitialMembers {
+    const TYPE_NAME: &'static str = "list of `id=1 zone=a region=x grpc=host:port http=url trunk=host:port`";
+    const TOML_TYPE: TomlType = TomlType::StringArray;
+    fn parse(text: &str) -> Result<InitialMembers, String> {
         let lines = text.split(['\n', ';']).map(str::trim).filter(|l| !l.is_empty());
-        let nodes = lines.map(founder).collect::<Result<Vec<_>, _>>()?;
+        let nodes = lines.map(parse_member).collect::<Result<Vec<_>, _>>()?;
         let mut ids: Vec<u64> = nodes.iter().map(|n| n.id.0).collect();
         ids.sort_unstable();
         ids.dedup();
         if ids.len() == nodes.len() {
-            Ok(Founders(nodes))
+            Ok(InitialMembers(nodes))
         } else {
-            Err("two founders have the same id".into())
+            Err("two members have the same id".into())
         }
     }
 }
 
-/// Parses a node description in the syntax of a `cluster.founders` entry.
-pub(crate) fn node_line(line: &str) -> Result<Node, String> {
-    founder(line)
-}
-
-fn founder(line: &str) -> Result<Node, String> {
+/// Parses a node description in the syntax of a `cluster.initial_members` entry.
+pub(crate) fn parse_member(line: &str) -> Result<Node, String> {
     let mut node = Node {
         id: NodeId(0),
         zone: String::new(),
@@ -232,10 +230,10 @@ fn founder(line: &str) -> Result<Node, String> {
         http: String::new(),
         trunk: String::new(),
     };
-    for word in line.split_whitespace() {
-        let (key, value) = word
+    for field in line.split_whitespace() {
+        let (key, value) = field
             .split_once('=')
-            .ok_or_else(|| format!("`{word}` in `{line}` is not key=value"))?;
+            .ok_or_else(|| format!("`{field}` in `{line}` is not key=value"))?;
         match key {
             "id" => node.id = NodeId(u64::parse(value)?),
             "weight" => node.weight = u32::parse(value)?,
@@ -244,22 +242,22 @@ fn founder(line: &str) -> Result<Node, String> {
             "grpc" => node.grpc = value.into(),
             "http" => node.http = value.into(),
             "trunk" => node.trunk = value.into(),
-            other => return Err(format!("a founder has no `{other}`")),
+            other => return Err(format!("unknown field `{other}` in `{line}`")),
         }
     }
-    let missing = [
+    let required = [
         ("zone", &node.zone),
         ("region", &node.region),
         ("grpc", &node.grpc),
         ("http", &node.http),
     ];
-    for (name, value) in missing {
+    for (name, value) in required {
         if value.is_empty() {
-            return Err(format!("founder `{line}` has no {name}"));
+            return Err(format!("`{line}` is missing `{name}=`"));
         }
     }
     if node.id.0 == 0 {
-        return Err(format!("founder `{line}` has no id (from 1)"));
+        return Err(format!("`{line}` needs an `id=` of 1 or more"));
     }
     Ok(node)
 }

@@ -2,36 +2,28 @@
 //! startup, and `admin status` shows them. Settings that cannot work are errors instead (`rules`).
 
 use super::address::{is_loopback, is_wildcard};
-use super::{Config, Fault, PaymentsProvider, listed};
+use super::{Config, ConfigError, PaymentsProvider, split_list};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 /// A random 32-byte secret has about 30 distinct bytes, and practically never fewer than this.
-const SECRET_DISTINCT_BYTES_MIN: usize = 16;
+const MIN_DISTINCT_SECRET_BYTES: usize = 16;
 
 /// A key and its warning message.
 type Warning = (&'static str, String);
 
 impl Config {
     /// Each warning names its fix, and never contains a secret.
-    pub(crate) fn warnings(&self) -> Vec<Fault> {
-        let checks = [security, founders, addresses, integrations];
-        let fault = |(key, what): Warning| Fault {
-            key: key.into(),
-            place: self.places.get(key).cloned().unwrap_or_default(),
-            what,
-        };
-        checks.iter().flat_map(|check| check(self)).map(fault).collect()
-    }
-
-    /// Whether a file, a variable or a flag sets `key`.
-    pub(crate) fn is_set(&self, key: &str) -> bool {
-        self.places.get(key).is_some_and(|place| place != "default")
+    pub(crate) fn warnings(&self) -> Vec<ConfigError> {
+        let checks = [security, initial_members, addresses, integrations];
+        let found = checks.iter().flat_map(|check| check(self));
+        let found = found.map(|(key, message)| ConfigError::new(key, self.origin(key), message));
+        found.chain(self.deprecations.iter().cloned()).collect()
     }
 
     /// Whether clients on other machines can reach this node, directly or through a proxy.
     fn is_public(&self) -> bool {
-        let advertised = self.own_row().map(|row| row.http).unwrap_or_default();
+        let advertised = self.own_member().map(|row| row.http).unwrap_or_default();
         let mut urls = [&advertised, &self.http_url, &self.auth_url].into_iter();
         !self.http_listen.ip().is_loopback()
             || self.http_proxies != router::Proxies::default()
@@ -41,25 +33,25 @@ impl Config {
 
 fn is_guessable(secret: &str) -> bool {
     let distinct = |bytes: Vec<u8>| BTreeSet::from_iter(bytes).len();
-    !secret.is_empty() && hex::decode(secret).is_ok_and(|bytes| distinct(bytes) < SECRET_DISTINCT_BYTES_MIN)
+    !secret.is_empty() && hex::decode(secret).is_ok_and(|bytes| distinct(bytes) < MIN_DISTINCT_SECRET_BYTES)
 }
 
-fn those_that_apply<const N: usize>(table: [(bool, &'static str, &str); N]) -> Vec<Warning> {
+fn applicable<const N: usize>(table: [(bool, &'static str, &str); N]) -> Vec<Warning> {
     let applying = table.into_iter().filter(|(applies, ..)| *applies);
-    applying.map(|(_, key, what)| (key, what.to_owned())).collect()
+    applying.map(|(_, key, message)| (key, message.to_owned())).collect()
 }
 
 fn security(config: &Config) -> Vec<Warning> {
-    those_that_apply([
+    applicable([
         (
             is_guessable(&config.cluster_secret),
             "cluster.secret",
             "is easy to guess, so anyone can forge tokens; rotate to the output of `openssl rand -hex 32`",
         ),
         (
-            listed(&config.cluster_secrets_old).any(is_guessable),
+            split_list(&config.cluster_secrets_old).any(is_guessable),
             "cluster.secrets_old",
-            "holds a secret that is easy to guess, so anyone can forge tokens; remove it",
+            "contains a secret that is easy to guess, so anyone can forge tokens; remove it",
         ),
         (
             config.payments_provider == PaymentsProvider::Fake && config.is_public(),
@@ -74,9 +66,9 @@ fn security(config: &Config) -> Vec<Warning> {
     ])
 }
 
-/// An initial member is known to the cluster by its row of `cluster.founders`, whatever its other keys say.
-fn founders(config: &Config) -> Vec<Warning> {
-    let rows = &config.cluster_founders.0;
+/// An initial member is known to the cluster by its row of `cluster.initial_members`, whatever its other keys say.
+fn initial_members(config: &Config) -> Vec<Warning> {
+    let rows = &config.cluster_initial_members.0;
     let Some(row) = rows.iter().find(|row| row.id.0 == config.node_id) else {
         return Vec::new();
     };
@@ -95,29 +87,29 @@ fn founders(config: &Config) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (key, value, field, used) in pairs {
         if !value.is_empty() && value != used {
-            let what = format!(
-                "is `{value}`, but the cluster uses `{field}={used}` from this node's row of cluster.founders; make them equal"
+            let message = format!(
+                "is `{value}`, but the cluster uses `{field}={used}` from this node's row of cluster.initial_members; make them equal"
             );
-            warnings.push((key, what));
+            warnings.push((key, message));
         }
     }
     if rows.len() > 1 && row.trunk.parse::<SocketAddr>().is_err() {
-        let what = "this node's row has no `trunk=IP:PORT`, so it relays no video; add one";
-        warnings.push(("cluster.founders", what.into()));
+        let message = "this node's row has no `trunk=IP:PORT`, so it relays no video; add one";
+        warnings.push(("cluster.initial_members", message.into()));
     }
     warnings
 }
 
 fn addresses(config: &Config) -> Vec<Warning> {
-    let Some(row) = config.own_row() else {
+    let Some(row) = config.own_member() else {
         return Vec::new();
     };
-    let (grpc_key, http_key) = match config.cluster_founders.0.is_empty() {
+    let (grpc_key, http_key) = match config.cluster_initial_members.0.is_empty() {
         true => ("grpc.advertise", "http.url"),
-        false => ("cluster.founders", "cluster.founders"),
+        false => ("cluster.initial_members", "cluster.initial_members"),
     };
-    let founders = config.cluster_founders.0.iter().map(|node| &node.grpc);
-    let mut peers = founders.chain([&config.cluster_join]).filter(|peer| !peer.is_empty());
+    let members = config.cluster_initial_members.0.iter().map(|node| &node.grpc);
+    let mut peers = members.chain([&config.cluster_join]).filter(|peer| !peer.is_empty());
     let has_remote_peer = peers.any(|peer| !is_loopback(peer));
     let grpc = format!(
         "this node advertises the gRPC address {}, which other machines cannot reach; set a routable HOST:PORT",
@@ -128,7 +120,7 @@ fn addresses(config: &Config) -> Vec<Warning> {
         row.http
     );
     let has_no_public_media = config.media_announce.unwrap_or(config.media_ip).is_loopback();
-    those_that_apply([
+    applicable([
         (
             is_wildcard(&row.grpc) || (is_loopback(&row.grpc) && has_remote_peer),
             grpc_key,
@@ -136,7 +128,7 @@ fn addresses(config: &Config) -> Vec<Warning> {
         ),
         (is_wildcard(&row.http), http_key, &http),
         (
-            has_no_public_media && config.media_ip_also.is_none() && config.is_public(),
+            has_no_public_media && config.media_secondary_ip.is_none() && config.is_public(),
             "media.ip",
             "is a loopback address, so browsers on other machines get no video; set a routable address",
         ),
@@ -145,7 +137,7 @@ fn addresses(config: &Config) -> Vec<Warning> {
 
 fn integrations(config: &Config) -> Vec<Warning> {
     const NO_CLIENT_SECRET: &str = "is empty, so sign-in with this provider fails; set the client secret";
-    those_that_apply([
+    applicable([
         (
             !config.auth_google.is_empty() && config.auth_google_secret.is_empty(),
             "auth.google_secret",
@@ -170,7 +162,7 @@ mod tests {
     use crate::config::{Flags, read};
 
     const SECRET: &str = "cluster.secret=5bd1e995a1b2c3d4e5f60718293a4b5c6d7e8f90a1b2c3d4e5f60718293a4b5c";
-    const ROW: &str = "cluster.founders=id=1 zone=z1 region=local grpc=127.0.0.1:1 http=http://127.0.0.1:2";
+    const ROW: &str = "cluster.initial_members=id=1 zone=z1 region=local grpc=127.0.0.1:1 http=http://127.0.0.1:2";
 
     #[track_caller]
     fn assert_warns(settings: &[&str], keys: &[&str]) {
@@ -212,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_contradict_the_founders_row() {
+    fn keys_that_contradict_the_initial_member_row() {
         assert_warns(&[ROW], &[]);
         assert_warns(&[ROW, "node.zone=z1", "grpc.advertise=127.0.0.1:1"], &[]);
         assert_warns(&[ROW, "node.zone=a"], &["node.zone"]);
@@ -220,7 +212,7 @@ mod tests {
         let addresses = [ROW, "grpc.advertise=127.0.0.1:3", "http.url=http://127.0.0.1:4"];
         assert_warns(&addresses, &["grpc.advertise", "http.url"]);
         let two = format!("{ROW};id=2 zone=z2 region=local grpc=127.0.0.1:3 http=http://127.0.0.1:4");
-        assert_warns(&[SECRET, &two], &["cluster.founders"]);
+        assert_warns(&[SECRET, &two], &["cluster.initial_members"]);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! at once. Both ends enforce it. In-flight calls fail as on any disconnect, and the client reconnects with its current
 //! certificates.
 //!
-//! This module logs no expiry warning. The alert on `rushroom_node_tls_left_days` covers that.
+//! This module logs no expiry warning. The alert on `rushroom_node_tls_expiry_days` covers that.
 
 use super::TlsFault;
 use super::load::wall;
