@@ -5,8 +5,8 @@
 //!
 //! The node installs the recorder and serves `/metrics`.
 
-use crate::fitness::Unfit;
-use auction::{Reply, goods::Stage};
+use crate::health::HealthProblem;
+use auction::{Reply, item_media::JobStatus};
 use metrics::{
     Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
@@ -280,7 +280,7 @@ fn initialize() {
     for unlabelled in [CAMPAIGNS, HEARTBEATS, PREFERRED_TRANSFERS, FEED_RESYNCS, TORN_TAILS] {
         counter!(unlabelled).increment(0);
     }
-    for reason in Unfit::ALL {
+    for reason in HealthProblem::ALL {
         degraded(reason, false);
     }
     counter!(STALL_TRANSFERS).increment(0);
@@ -296,8 +296,8 @@ pub fn command_reply(reply: &Reply) {
         Reply::NotLeader { .. } => "not_leader",
         Reply::WrongEpoch { .. } => "wrong_epoch",
         Reply::Busy { .. } => "busy",
-        Reply::NoRoom { .. } => "disk_full",
-        Reply::NotJudged => "not_judged",
+        Reply::DiskFull { .. } => "disk_full",
+        Reply::NotExecuted => "not_judged",
         Reply::Unknown => "unknown",
     };
     counter!(COMMANDS, "outcome" => outcome).increment(1);
@@ -434,9 +434,9 @@ pub fn leads(shard: ShardId, leads: bool) {
     gauge!(LEADS, "shard" => shard.0.to_string()).set(f64::from(u8::from(leads)));
 }
 
-/// Records the number of unfinished media jobs in `stage`.
-pub fn pending_media_jobs(stage: Stage, count: usize) {
-    gauge!(MEDIA_JOBS, "work" => stage.word()).set(count as f64);
+/// Records the number of unfinished media jobs with `status`.
+pub fn pending_media_jobs(status: JobStatus, count: usize) {
+    gauge!(MEDIA_JOBS, "work" => status.as_str()).set(count as f64);
 }
 
 /// Records the number of assigned replicas that are not open.
@@ -503,7 +503,7 @@ pub fn peers_alive(count: usize) {
 }
 
 /// Records whether a health problem is present.
-pub fn degraded(reason: Unfit, present: bool) {
+pub fn degraded(reason: HealthProblem, present: bool) {
     gauge!(DEGRADED, "reason" => reason.code()).set(f64::from(u8::from(present)));
 }
 
@@ -589,7 +589,7 @@ pub fn wal_segments(count: usize) {
     gauge!(WAL_SEGMENTS).set(count as f64);
 }
 
-/// Records the WAL disk's free bytes and its `wal::Pressure` level.
+/// Records the WAL disk's free bytes and its `wal::DiskPressure` level.
 pub fn wal_disk(free: u64, pressure: u8) {
     gauge!(DISK_FREE).set(free as f64);
     gauge!(DISK_PRESSURE).set(f64::from(pressure));

@@ -512,7 +512,7 @@ async fn expiring_certificate(test: &mut AlertTest) -> Result<()> {
     );
     let text = format!(
         "[node]\nid = 9\ndir = \"{}\"\n[http]\nlisten = \"127.0.0.1:{http}\"\n[grpc]\nlisten = \"127.0.0.1:{grpc}\"\n[cluster]\nshards = 1\n\
-         [tls]\nca = \"{}\"\ncert = \"{}\"\nkey = \"{}\"\nlook_ms = 500\n",
+         [tls]\nca = \"{}\"\ncert = \"{}\"\nkey = \"{}\"\nreload_interval_ms = 500\n",
         at("data"),
         at("ca/ca.crt"),
         at("now/node-9.crt"),

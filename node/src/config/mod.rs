@@ -10,15 +10,16 @@ mod address;
 mod keys;
 mod preflight;
 mod resolve;
-mod rules;
+pub(crate) mod secrets;
 mod source;
+mod validate;
 mod value;
 mod warnings;
 
 pub(crate) use address::is_wildcard;
 pub(crate) use keys::{Config, KEYS};
 pub(crate) use preflight::preflight;
-pub(crate) use rules::{MAX_SHARDS, parse_operators, split_list};
+pub(crate) use validate::{MAX_SHARDS, parse_operators, split_list};
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
 pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
@@ -58,7 +59,7 @@ pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<ConfigError>> 
     let mut errors: Vec<ConfigError> = sources.iter().flat_map(|s| s.errors()).collect();
     let config = Config::parse(sources, &mut errors);
     if let Some(config) = &config {
-        rules::check(config, &mut errors);
+        validate::check(config, &mut errors);
     }
     match config {
         Some(config) if errors.is_empty() => Ok(config),

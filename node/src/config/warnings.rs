@@ -1,5 +1,5 @@
 //! Settings that start a node but are probably mistakes. `config check` prints these warnings, the node logs them at
-//! startup, and `admin status` shows them. Settings that cannot work are errors instead (`rules`).
+//! startup, and `admin status` shows them. Settings that cannot work are errors instead (`validate`).
 
 use super::address::{is_loopback, is_wildcard};
 use super::{Config, ConfigError, PaymentsProvider, split_list};

@@ -1,0 +1,292 @@
+//! Validation rules on the parsed configuration: value ranges and constraints between keys.
+//!
+//! A rule is skipped if one of its keys failed to parse, to avoid follow-on errors. A violation lists the origin of
+//! each key involved, because any of them may be the one to fix.
+
+use super::{Config, ConfigError};
+use crate::storage::location;
+use std::collections::BTreeSet;
+
+/// The most auction shards that a cluster can have.
+pub(crate) const MAX_SHARDS: u32 = 4096;
+
+/// Parses a comma-separated list of account ids. Returns `None` if one is invalid.
+pub(crate) fn parse_operators(list: &str) -> Option<Vec<auction::Id>> {
+    split_list(list).map(auction::Id::parse).collect()
+}
+
+/// The trimmed, non-empty items of a comma-separated list.
+pub(crate) fn split_list(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|part| !part.is_empty())
+}
+
+fn is_base_url(url: &str) -> bool {
+    let host = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+    let plain = |host: &str| host.bytes().all(|b| b.is_ascii_alphanumeric() || b".-:[]".contains(&b));
+    host.is_some_and(|host| !host.is_empty() && plain(host))
+}
+
+/// Whether the URL is safe from eavesdropping: HTTPS, or HTTP on loopback.
+fn is_secure_url(url: &str) -> bool {
+    let loopback = ["http://127.0.0.1", "http://[::1]", "http://localhost"];
+    let is_prefix = |start: &&str| {
+        url.strip_prefix(*start)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/']))
+    };
+    url.starts_with("https://") || loopback.iter().any(is_prefix)
+}
+
+/// One validation rule.
+struct Rule {
+    /// The keys that the rule reads. The error is reported under the first.
+    keys: &'static [&'static str],
+    /// The condition that a valid configuration meets.
+    is_valid: fn(&Config) -> bool,
+    /// The error message.
+    message: &'static str,
+}
+
+const RULES: &[Rule] = &[
+    Rule {
+        keys: &["node.id"],
+        is_valid: |c| c.node_id > 0,
+        message: "must be at least 1",
+    },
+    Rule {
+        keys: &["cluster.shards"],
+        is_valid: |c| (1..=MAX_SHARDS).contains(&c.cluster_shards),
+        message: "must be between 1 and 4096",
+    },
+    Rule {
+        keys: &["raft.election_min_ms", "raft.heartbeat_ms"],
+        is_valid: |c| c.raft_heartbeat_ms > 0 && c.raft_heartbeat_ms.saturating_mul(2) <= c.raft_election_min_ms,
+        message: "must be at least twice raft.heartbeat_ms (itself at least 1), or one late heartbeat causes an election",
+    },
+    Rule {
+        keys: &["raft.election_max_ms", "raft.election_min_ms"],
+        is_valid: |c| c.raft_election_min_ms < c.raft_election_max_ms,
+        message: "must be greater than raft.election_min_ms, or elections end in split votes",
+    },
+    Rule {
+        keys: &["raft.snapshot_chunk_bytes"],
+        is_valid: |c| (4096..=1 << 20).contains(&c.raft_snapshot_chunk_bytes),
+        message: "must be between 4096 and 1048576, because nodes reject larger chunks",
+    },
+    Rule {
+        keys: &["clock.step_ms", "clock.max_lead_ms"],
+        is_valid: |c| c.clock_step_ms < c.clock_max_lead_ms,
+        message: "must be less than clock.max_lead_ms",
+    },
+    Rule {
+        keys: &["clock.tick_ms", "clock.max_lead_ms"],
+        is_valid: |c| c.clock_tick_ms > 0 && c.clock_tick_ms < c.clock_max_lead_ms,
+        message: "must be at least 1 and less than clock.max_lead_ms, or the clock stalls between tick entries",
+    },
+    Rule {
+        keys: &[
+            "proposer.max_in_flight",
+            "proposer.max_batch",
+            "proposer.pipeline_depth",
+        ],
+        is_valid: |c| c.proposer_max_in_flight > 0 && c.proposer_max_batch > 0 && c.proposer_pipeline_depth > 0,
+        message: "each of these must be at least 1, or no command is ever proposed",
+    },
+    Rule {
+        keys: &["auth.url"],
+        is_valid: |c| c.auth_url.is_empty() || is_base_url(&c.auth_url),
+        message: "must be a base URL without a path, such as https://auction.example.com",
+    },
+    Rule {
+        keys: &["auth.oidc_issuer", "auth.oidc"],
+        is_valid: |c| c.auth_oidc_issuer.is_empty() == c.auth_oidc.is_empty(),
+        message: "must be set together with auth.oidc",
+    },
+    Rule {
+        keys: &["auth.oidc_issuer"],
+        is_valid: |c| c.auth_oidc_issuer.is_empty() || is_secure_url(&c.auth_oidc_issuer),
+        message: "must use https, or an eavesdropper could impersonate any user (http is allowed only on loopback)",
+    },
+    Rule {
+        keys: &["auth.token_s", "auth.session_days"],
+        is_valid: |c| (30..=86_400).contains(&c.auth_token_s) && (1..=3_650).contains(&c.auth_session_days),
+        message: "must be between 30 and 86400, and auth.session_days between 1 and 3650",
+    },
+    Rule {
+        keys: &["auth.operators"],
+        is_valid: |c| parse_operators(&c.auth_operators).is_some(),
+        message: "must be a comma-separated list of account ids",
+    },
+    Rule {
+        keys: &["media.send_threads"],
+        is_valid: |c| c.media_send_threads <= 64,
+        message: "must be at most 64",
+    },
+    Rule {
+        keys: &["media.record_to"],
+        is_valid: |c| c.media_record_to.is_empty() || location::validate_url(&c.media_record_to).is_ok(),
+        message: "must be s3://BUCKET/PREFIX or file:///DIRECTORY",
+    },
+    Rule {
+        keys: &["media.ip", "media.announce"],
+        is_valid: |c| !c.media_ip.is_unspecified() || c.media_announce.is_some(),
+        message: "is a wildcard address; set media.announce to the address that browsers should connect to",
+    },
+    Rule {
+        keys: &["media.secondary_ip", "media.ip"],
+        is_valid: |c| {
+            c.media_secondary_ip
+                .is_none_or(|ip| ip.is_ipv4() != c.media_ip.is_ipv4())
+        },
+        message: "must be in a different IP family than media.ip",
+    },
+    Rule {
+        keys: &["media.secondary_ip"],
+        is_valid: |c| c.media_secondary_ip.is_none_or(|ip| !ip.is_unspecified()),
+        message: "must not be a wildcard address, because it is advertised to browsers",
+    },
+    Rule {
+        keys: &["media.announce"],
+        is_valid: |c| c.media_announce.is_none_or(|announce| !announce.is_unspecified()),
+        message: "must not be a wildcard address, because it is advertised to browsers",
+    },
+    Rule {
+        keys: &["media.publisher_port"],
+        is_valid: |c| c.media_publisher_port <= 65_472,
+        message: "must be at most 65472, because it starts a range of 64 ports",
+    },
+    Rule {
+        keys: &["turn.secret", "turn.urls"],
+        is_valid: |c| c.turn_urls.has_turn_server() != c.turn_secret.is_empty(),
+        message: "must be set if and only if turn.urls has a turn: or turns: URL",
+    },
+    Rule {
+        keys: &["turn.ttl_s"],
+        is_valid: |c| (60..=604_800).contains(&c.turn_ttl_s),
+        message: "must be between 60 and 604800",
+    },
+    Rule {
+        keys: &["limits.bids_per_s", "limits.frames_per_s", "limits.address_sockets"],
+        is_valid: |c| c.limits_bids_per_s > 0 && c.limits_frames_per_s > 0 && c.limits_address_sockets > 0,
+        message: "each of these must be at least 1, or no user can bid",
+    },
+    Rule {
+        keys: &["limits.reads_per_s"],
+        is_valid: |c| c.limits_reads_per_s > 0,
+        message: "must be at least 1, or guests cannot search",
+    },
+    Rule {
+        keys: &["telemetry.sample_ppm"],
+        is_valid: |c| c.telemetry_sample_ppm <= 1_000_000,
+        message: "must be at most 1000000",
+    },
+    Rule {
+        keys: &["grpc.listen", "http.listen"],
+        is_valid: |c| c.http_listen != c.grpc_listen || c.http_listen.port() == 0,
+        message: "must differ from http.listen",
+    },
+    Rule {
+        keys: &["listen.backlog"],
+        is_valid: |c| (1..=1_000_000).contains(&c.listen_backlog),
+        message: "must be between 1 and 1000000",
+    },
+    Rule {
+        keys: &["demo.enabled", "http.listen"],
+        is_valid: |c| !c.demo_enabled || c.http_listen.ip().is_loopback(),
+        message: "lets anyone stop nodes, so http.listen must be a loopback address",
+    },
+    Rule {
+        keys: &["grpc.listen", "tls.cert", "grpc.allow_plaintext"],
+        is_valid: |c| c.grpc_allow_plaintext || c.grpc_listen.ip().is_loopback() || !c.tls_cert.is_empty(),
+        message: "a non-loopback address requires TLS; set tls.ca, tls.cert and tls.key, or see grpc.allow_plaintext",
+    },
+    Rule {
+        keys: &["tls.cert", "tls.ca", "tls.key"],
+        is_valid: |c| c.tls_cert.is_empty() == c.tls_ca.is_empty() && c.tls_cert.is_empty() == c.tls_key.is_empty(),
+        message: "set all of tls.ca, tls.cert and tls.key, or none",
+    },
+    Rule {
+        keys: &["tls.reload_interval_ms"],
+        is_valid: |c| (100..=3_600_000).contains(&c.tls_reload_interval_ms),
+        message: "must be between 100 and 3600000",
+    },
+    Rule {
+        keys: &["cluster.initial_members", "node.id"],
+        is_valid: |c| {
+            c.cluster_initial_members.0.is_empty() || c.cluster_initial_members.0.iter().any(|n| n.id.0 == c.node_id)
+        },
+        message: "must include this node (node.id)",
+    },
+    Rule {
+        keys: &["cluster.secret"],
+        is_valid: |c| c.cluster_secret.is_empty() || is_seed(&c.cluster_secret),
+        message: "must be 64 hex digits",
+    },
+    Rule {
+        keys: &["cluster.secrets_old"],
+        is_valid: |c| split_list(&c.cluster_secrets_old).all(is_seed),
+        message: "must be a comma-separated list of secrets, each 64 hex digits",
+    },
+    Rule {
+        keys: &["cluster.secret", "cluster.initial_members"],
+        is_valid: |c| !c.cluster_secret.is_empty() || c.cluster_initial_members.0.len() < 2,
+        message: "must be set when there is more than one node, so that nodes accept each other's tokens",
+    },
+    Rule {
+        keys: &["cluster.join", "cluster.initial_members"],
+        is_valid: |c| c.cluster_join.is_empty() || c.cluster_initial_members.0.is_empty(),
+        message: "cannot be combined with cluster.initial_members: a node either bootstraps a cluster or joins one",
+    },
+    Rule {
+        keys: &["cluster.secret", "cluster.join"],
+        is_valid: |c| !c.cluster_secret.is_empty() || c.cluster_join.is_empty(),
+        message: "must be the secret of the cluster that the node joins",
+    },
+    Rule {
+        keys: &["grpc.deadline_ms"],
+        is_valid: |c| (100..=60_000).contains(&c.grpc_deadline_ms),
+        message: "must be between 100 and 60000",
+    },
+    Rule {
+        keys: &["grpc.in_flight"],
+        is_valid: |c| c.grpc_in_flight > 0,
+        message: "must be at least 1",
+    },
+];
+
+fn is_seed(text: &str) -> bool {
+    hex::decode(text).is_ok_and(|bytes| bytes.len() == 32)
+}
+
+/// Appends an error to `errors` for each violated rule.
+pub(super) fn check(config: &Config, errors: &mut Vec<ConfigError>) {
+    let unparsed: BTreeSet<String> = errors.iter().map(|error| error.key.clone()).collect();
+    for rule in RULES.iter().filter(|r| !(r.is_valid)(config)) {
+        if rule.keys.iter().any(|key| unparsed.contains(*key)) {
+            continue;
+        }
+        let origin = match rule.keys {
+            [key] => config.origin(key).to_string(),
+            keys => {
+                let each: Vec<String> = keys
+                    .iter()
+                    .map(|key| format!("{key}: {}", config.origin(key)))
+                    .collect();
+                each.join(", ")
+            }
+        };
+        errors.push(ConfigError::new(rule.keys[0], origin, rule.message));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::KEYS;
+
+    #[test]
+    fn rules_refer_only_to_existing_keys() {
+        for key in RULES.iter().flat_map(|r| r.keys) {
+            assert!(KEYS.iter().any(|k| k.name == *key), "{key}");
+        }
+    }
+}

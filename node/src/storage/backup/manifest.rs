@@ -1,0 +1,84 @@
+//! The backup manifest: lists a backup's parts with their checksums, and the state that they must decode to.
+
+use super::BackupError;
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+
+/// The format that this build writes and reads.
+pub(super) const FORMAT: &str = "rushroom-backup/1";
+/// Maximum size of a manifest.
+pub(super) const MAX_MANIFEST_BYTES: usize = 1 << 20;
+
+/// One chunk of a backup, stored as one object.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BackupPart {
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
+    pub(crate) sha256: String,
+}
+
+/// The content of `manifest.json`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BackupManifest {
+    pub(crate) format: String,
+    pub(crate) shard: u32,
+    /// The cluster's number of auction shards. A backup can be restored only into a cluster with the same number.
+    pub(crate) shards: u32,
+    pub(crate) index: u64,
+    pub(crate) top: u64,
+    pub(crate) auctions: u64,
+    pub(crate) events: u64,
+    /// Digest of the shard's state, in hex.
+    pub(crate) digest: String,
+    /// Wall-clock time of the backup, in Unix milliseconds.
+    pub(crate) taken_ms: u64,
+    pub(crate) bytes: u64,
+    pub(crate) parts: Vec<BackupPart>,
+    /// Checksum: the SHA-256 of this manifest with `seal` empty.
+    pub(crate) seal: String,
+}
+
+/// Lower-case hex of SHA-256.
+pub(super) fn sha256(bytes: &[u8]) -> String {
+    hex::encode(digest(&SHA256, bytes))
+}
+
+impl BackupManifest {
+    fn checksum(&self) -> Result<String, BackupError> {
+        let open = BackupManifest {
+            seal: String::new(),
+            ..self.clone()
+        };
+        let bytes = serde_json::to_vec(&open).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        Ok(sha256(&bytes))
+    }
+
+    /// Fills in the checksum and serializes the manifest.
+    pub(super) fn encode(mut self) -> Result<(BackupManifest, Vec<u8>), BackupError> {
+        self.seal = self.checksum()?;
+        let bytes = serde_json::to_vec_pretty(&self).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        Ok((self, bytes))
+    }
+
+    /// Parses a manifest and checks its format, checksum and total size.
+    pub(super) fn decode(bytes: &[u8]) -> Result<BackupManifest, BackupError> {
+        let corrupt = |what: String| BackupError::Corrupt(format!("the manifest: {what}"));
+        let manifest: BackupManifest = serde_json::from_slice(bytes).map_err(|error| corrupt(error.to_string()))?;
+        if manifest.format != FORMAT {
+            return Err(corrupt(format!(
+                "its form is {}, and this build reads {FORMAT}",
+                manifest.format
+            )));
+        }
+        if manifest.checksum()? != manifest.seal {
+            return Err(corrupt("fails its seal".into()));
+        }
+        let sum: u64 = manifest.parts.iter().map(|part| part.bytes).sum();
+        if sum != manifest.bytes {
+            return Err(corrupt("its parts don't add up".into()));
+        }
+        Ok(manifest)
+    }
+}

@@ -1,0 +1,153 @@
+//! Periodic cleanup of recordings: finalizes those left open by a crash, and deletes expired ones and those of deleted
+//! drafts.
+//!
+//! Only the node that made a recording finalizes it, after a restart, because other nodes cannot tell whether it is
+//! still being written. Any node may delete a recording.
+
+use super::RecordingStorage;
+use futures_util::TryStreamExt as _;
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt as _, PutPayload};
+use sfu::record::MANIFEST;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Sweep interval.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
+const DAY_MS: u64 = 24 * 3_600_000;
+
+/// The result of one sweep.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct SweepStats {
+    /// Recordings finalized after a crash.
+    pub(super) finalized: usize,
+    /// Recordings deleted because they expired or their draft was deleted.
+    pub(super) deleted: usize,
+}
+
+fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    since.as_millis() as u64
+}
+
+/// Sweeps at startup and then periodically. `days` is the retention period, and 0 keeps recordings forever.
+/// `is_deleted` returns whether an auction is a deleted draft.
+pub(crate) async fn run_retention<F: Future<Output = bool>>(
+    store: Arc<RecordingStorage>,
+    node: u64,
+    days: u32,
+    is_deleted: impl Fn(String) -> F,
+) {
+    let started_ms = now_ms();
+    let mut every = tokio::time::interval(SWEEP_INTERVAL);
+    loop {
+        every.tick().await;
+        let oldest_ms = (days > 0).then(|| now_ms().saturating_sub(u64::from(days) * DAY_MS));
+        let swept = async {
+            let mut swept = store.sweep(node, started_ms, oldest_ms).await?;
+            swept.deleted += store.delete_drafts(&is_deleted).await?;
+            Ok::<_, object_store::Error>(swept)
+        };
+        match swept.await {
+            Ok(swept) if swept == SweepStats::default() => {}
+            Ok(SweepStats {
+                finalized: ended,
+                deleted,
+            }) => tracing::info!(ended, deleted, "recordings swept"),
+            Err(error) => tracing::warn!(%error, "recordings can't be swept; tried again later"),
+        }
+    }
+}
+
+impl RecordingStorage {
+    /// Finalizes the open recordings of `node` that began before `started_ms`, and deletes all recordings that were
+    /// last written before `oldest_ms`.
+    pub(super) async fn sweep(
+        &self,
+        node: u64,
+        started_ms: u64,
+        oldest_ms: Option<u64>,
+    ) -> object_store::Result<SweepStats> {
+        let mut swept = SweepStats::default();
+        for auction in self.subdirectories(&self.prefix).await? {
+            for recording in self.subdirectories(&auction).await? {
+                if let Some(oldest_ms) = oldest_ms
+                    && self.is_older(&recording, oldest_ms).await?
+                {
+                    self.delete(&recording).await?;
+                    swept.deleted += 1;
+                } else {
+                    swept.finalized += usize::from(self.finalize(&recording, node, started_ms).await?);
+                }
+            }
+        }
+        Ok(swept)
+    }
+
+    /// Deletes the recordings of all auctions for which `is_deleted` is true, and returns their number.
+    pub(super) async fn delete_drafts<F: Future<Output = bool>>(
+        &self,
+        is_deleted: impl Fn(String) -> F,
+    ) -> object_store::Result<usize> {
+        let mut deleted = 0;
+        for auction in self.subdirectories(&self.prefix).await? {
+            if !is_deleted(auction.filename().unwrap_or_default().to_owned()).await {
+                continue;
+            }
+            for recording in self.subdirectories(&auction).await? {
+                self.delete(&recording).await?;
+                deleted += 1;
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Finalizes a recording if an earlier run of this node left it open.
+    async fn finalize(&self, recording: &Path, node: u64, started_ms: u64) -> object_store::Result<bool> {
+        let Some(mut manifest) = self.manifest(recording).await? else {
+            return Ok(false);
+        };
+        let earlier = |start_us: u64| start_us / 1_000 < started_ms;
+        let ours = manifest.node == node && manifest.segments.first().is_some_and(|first| earlier(first.start_us));
+        if !ours || !manifest.close() {
+            return Ok(false);
+        }
+        let bytes = serde_json::to_vec(&manifest).map_err(|error| object_store::Error::Generic {
+            store: "recordings",
+            source: error.into(),
+        })?;
+        let path = recording.clone().join(MANIFEST);
+        self.store.put(&path, PutPayload::from(bytes)).await?;
+        Ok(true)
+    }
+
+    /// Whether the recording was last written before `than_ms`. Without a manifest, its newest file decides.
+    async fn is_older(&self, recording: &Path, than_ms: u64) -> object_store::Result<bool> {
+        let older =
+            |file: &ObjectMeta| u64::try_from(file.last_modified.timestamp_millis()).is_ok_and(|ms| ms < than_ms);
+        match self.store.head(&recording.clone().join(MANIFEST)).await {
+            Ok(manifest) => Ok(older(&manifest)),
+            Err(object_store::Error::NotFound { .. }) => {
+                let files: Vec<ObjectMeta> = self.store.list(Some(recording)).try_collect().await?;
+                Ok(files.iter().all(older))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Deletes the manifest last, so that the next sweep resumes an interrupted deletion.
+    async fn delete(&self, recording: &Path) -> object_store::Result<()> {
+        let files: Vec<ObjectMeta> = self.store.list(Some(recording)).try_collect().await?;
+        let (manifest, files): (Vec<ObjectMeta>, Vec<ObjectMeta>) = files
+            .into_iter()
+            .partition(|file| file.location.filename() == Some(MANIFEST));
+        for file in files.into_iter().chain(manifest) {
+            match self.store.delete(&file.location).await {
+                // Another node may have deleted it first.
+                Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
