@@ -19,6 +19,7 @@ mod bootstrap;
 pub mod clock;
 pub mod codec;
 pub mod config;
+mod error;
 mod group;
 pub mod health;
 pub mod host;
@@ -36,10 +37,11 @@ pub mod transport;
 pub mod types;
 
 pub use config::{Options, RaftOptions};
+pub use error::{DIVERGED, OpenError, ReadError};
 pub use health::HealthProblem;
 pub use host::{
-    ChangeError, ChangeRequest, ClockReading, DIVERGED, GroupStatus, Host, NodeVersion, OpenError, PendingChanges,
-    ReadConsistency, ReadError, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
+    ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, NodeVersion, PendingChanges,
+    ReadConsistency, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};

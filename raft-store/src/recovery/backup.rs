@@ -10,11 +10,7 @@
 //!
 //! `node::backup` stores the backups.
 
-use crate::{
-    host::{Host, ReadError},
-    state::{ReplicatedState, machine::run_blocking},
-    storage::snapshot::{self, StateSnapshot as Taken},
-};
+use crate::{host::Host, state::{ReplicatedState, machine::run_blocking}, storage::snapshot::{self, StateSnapshot as Taken}, error::ReadError};
 use auction::verify;
 use bytes::Bytes;
 use placement::ShardId;
