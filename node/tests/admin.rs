@@ -120,7 +120,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "node decommission 3",
         1,
-        "refused [too_few]: only 2 nodes would take shards, and each shard wants 3 replicas (--force",
+        "refused [too_few]: only 2 nodes would accept shards, but each shard needs 3 replicas (--force",
     ),
     (
         "shard move 1 --from 1 --to 2",
@@ -131,7 +131,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "plan apply --version 99",
         1,
-        "refused [stale]: the plan is of version 99",
+        "refused [stale]: the plan is based on map version 99",
     ),
     (
         "cluster upgrade --to 2",
@@ -141,7 +141,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "cluster upgrade --to 9",
         1,
-        "refused [version_newer]: node 1: its build knows up to cluster version 4, not 9",
+        "refused [version_newer]: node 1: its build supports up to cluster version 4, not 9",
     ),
     (
         "shard transfer-leader 1 --to 9",
@@ -269,7 +269,7 @@ async fn leadership_goes_where_it_is_sent() {
         ("shard list", "0 (map)"),
         ("plan show", "0 replicas would move"),
         ("shard explain 1", "HELD/BOUND"),
-        ("shard explain 0", "note: shard 0 is the cluster's map"),
+        ("shard explain 0", "note: shard 0 stores the cluster map"),
         ("shard top", "LIVE"),
         ("plan history", "OUTCOME"),
         ("completion bash", "rushroom"),

@@ -325,7 +325,7 @@ const CHANGES: &[(&str, &str, u16, &str)] = &[
         r#"{"kind": "exclude", "shard": 2, "node": 3}"#,
         "{}",
         200,
-        "exclusions are left out",
+        "exclusions are ignored",
     ),
     (
         r#"{"kind": "exclude", "shard": 0, "node": 3}"#,

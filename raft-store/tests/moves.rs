@@ -354,7 +354,7 @@ async fn changes_are_compared_and_written_down() {
     assert_eq!(
         refused.to_string(),
         format!(
-            "the plan is of version {}; the map is at {}: read it again",
+            "the plan is based on map version {}, but the map is at version {}: plan again",
             plan.base,
             plan.base + 1
         )

@@ -185,6 +185,6 @@ mod tests {
             assert_eq!(copy.digest(), bidders.digest(), "{who} {standing:?} {staff}");
             assert_eq!((copy.shown(), copy.shut), (bidders.shown(), bidders.shut.clone()));
         }
-        assert_eq!(bidders.limit(&id("bob")), 5, "the seller's word holds again");
+        assert_eq!(bidders.limit(&id("bob")), 5, "the seller's approval applies again");
     }
 }

@@ -161,10 +161,10 @@ impl Settled {
     /// # Errors
     /// If `parts` is inconsistent or describes an auction that could still change.
     pub fn from_parts(parts: AuctionParts) -> Result<Settled, BadParts> {
-        let number = parts.settled.ok_or(BadParts("it isn't settled"))?;
+        let number = parts.settled.ok_or(BadParts("the auction is not finalized"))?;
         let auction = auction_of(parts)?;
         if !auction.is_settled() {
-            return Err(BadParts("settled, and not over"));
+            return Err(BadParts("a finalized auction can still change"));
         }
         Ok(Settled::new(number, auction))
     }
@@ -260,7 +260,7 @@ impl Shelf {
     /// Adds the next finalized auction from a snapshot.
     pub(crate) fn restore(&mut self, settled: Settled) -> Result<(), BadParts> {
         if settled.number != self.next {
-            return Err(BadParts("settled auctions with a gap"));
+            return Err(BadParts("finalized auctions are not numbered consecutively"));
         }
         self.next += 1;
         self.sum = self.sum.plus(&settled.digest);

@@ -298,7 +298,7 @@ mod tests {
         assert_eq!(
             (house.slow_s, house.quiet.len(), house.hosts.len()),
             (5, 0, 1),
-            "a host is silent no more"
+            "becoming a moderator ends a mute"
         );
         assert_eq!(house.words.iter().collect::<Vec<_>>(), ["scam"]);
     }
@@ -322,7 +322,7 @@ mod tests {
         };
         let next = |auction: &AuctionId| (auction.as_str() == "next").then_some(&seller);
         houses.apply(&ask, next).unwrap();
-        assert_eq!(houses.0.len(), 2, "an auction's rules outlive it for a while");
+        assert_eq!(houses.0.len(), 2, "settings outlive their auction until eviction");
         assert_eq!(houses.apply(&ask, |_| None), Err(Reason::NotFound));
         let others = (0..HOUSES_MAX).map(|n| (id(&std::format!("over{n}")), House::of(&seller)));
         others.for_each(|(auction, house)| houses.0.put(auction, Arc::new(house)));

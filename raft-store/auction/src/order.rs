@@ -446,7 +446,7 @@ mod tests {
             (order.stage, order.hold.as_str(), order.amount),
             (Stage::Settled, "h-1", 500)
         );
-        assert!(order.next.is_empty(), "it is kept for good, without the other bidders");
+        assert!(order.next.is_empty(), "a settled order drops its runners-up");
     }
 
     #[test]

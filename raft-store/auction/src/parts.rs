@@ -179,7 +179,7 @@ impl Shard {
     /// If the snapshot is inconsistent (a duplicate id, a gap in a log) or has an unsupported rules version.
     pub fn from_parts(limits: Limits, parts: Parts) -> Result<Shard, BadParts> {
         if parts.auctions.iter().any(|a| a.rules > RULES_VERSION) || parts.rules > RULES_VERSION {
-            return Err(BadParts("newer rules than this build knows"));
+            return Err(BadParts("the rules version is newer than this build supports"));
         }
         let mut shard = Shard::new(limits);
         shard.rules = parts.rules.max(1);
@@ -191,7 +191,7 @@ impl Shard {
         shard.shelf = Shelf::of(parts.cold);
         for parts in parts.auctions {
             if shard.is_here(&parts.id) {
-                return Err(BadParts("an auction twice"));
+                return Err(BadParts("duplicate auction id"));
             }
             if parts.settled.is_some() {
                 shard.shelf.restore(Settled::from_parts(parts)?)?;
@@ -251,7 +251,7 @@ pub(crate) fn auction_parts(a: &Auction) -> AuctionParts {
 pub(crate) fn auction_of(parts: AuctionParts) -> Result<Auction, BadParts> {
     for (event, seq) in parts.events.iter().zip(1..) {
         if event.seq != seq || event.auction != parts.id {
-            return Err(BadParts("a log with a gap"));
+            return Err(BadParts("an event log has a gap"));
         }
     }
     let seen = parts.once.into_iter().map(|o| {

@@ -547,7 +547,7 @@ mod tests {
             (person.sessions.len(), has("s0"), has("s1"), has("new")),
             (SESSIONS_MAX, true, false, true)
         );
-        assert_eq!(ask(&mut people, 300, sign_in("new")).unwrap(), person, "asked again");
+        assert_eq!(ask(&mut people, 300, sign_in("new")).unwrap(), person, "sign-in is idempotent");
         let person = ask(&mut people, 400, Wish::SignOut { session: None }).unwrap();
         assert!(person.sessions.is_empty());
     }
@@ -577,7 +577,7 @@ mod tests {
         let seller = Rights::MEMBER.and(Rights::SELLER);
         let office = grant(Rights::SELLER.and(Rights::OPERATOR));
         let person = ask(&mut people, 1, office).unwrap();
-        assert_eq!(person.rights, seller.and(Rights::OPERATOR), "a member all the same");
+        assert_eq!(person.rights, seller.and(Rights::OPERATOR), "MEMBER is always added");
         let forgotten = ask(&mut people, 2, Wish::Erase).unwrap();
         assert_eq!((forgotten.rights, forgotten.name.as_str()), (seller, ""));
         let again = ask(&mut people, 3, sign_in("t")).unwrap();
@@ -596,7 +596,7 @@ mod tests {
         assert_eq!(
             ask(&mut people, 2, sign_in("t")).unwrap().name,
             "Anna",
-            "not the provider's again"
+            "the provider's name does not overwrite it"
         );
         let name = "x".repeat(TEXT_MAX + 1);
         assert_eq!(ask(&mut people, 3, Wish::Rename { name }), Err(Refusal::TooLong));

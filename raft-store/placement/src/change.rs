@@ -279,44 +279,44 @@ impl fmt::Display for Refusal {
             Refusal::TooFew { left, wanted } => {
                 write!(
                     f,
-                    "only {left} nodes would take shards, and each shard wants {wanted} replicas"
+                    "only {left} nodes would accept shards, but each shard needs {wanted} replicas"
                 )
             }
-            Refusal::Last(node) => write!(f, "node {} is the last that takes shards", node.0),
+            Refusal::Last(node) => write!(f, "node {} is the last node that accepts shards", node.0),
             Refusal::NotThere(shard, node) => write!(f, "node {} has no replica of shard {}", node.0, shard.0),
             Refusal::There(shard, node) => write!(f, "node {} has a replica of shard {} already", node.0, shard.0),
-            Refusal::TakesNone(node) => write!(f, "node {} takes no shards", node.0),
+            Refusal::TakesNone(node) => write!(f, "node {} accepts no shards", node.0),
             Refusal::SameZone(shard, zone) => {
                 write!(f, "shard {} would have two replicas in zone {zone}", shard.0)
             }
-            Refusal::UnderWay(shard) => write!(f, "a move of shard {} is under way", shard.0),
-            Refusal::NothingToCancel => f.write_str("nothing is under way that could still be cancelled"),
-            Refusal::NotNewer { now } => write!(f, "the cluster is at version {now} already; there is no way back"),
+            Refusal::UnderWay(shard) => write!(f, "a move of shard {} is in progress", shard.0),
+            Refusal::NothingToCancel => f.write_str("there is nothing that can still be cancelled"),
+            Refusal::NotNewer { now } => write!(f, "the cluster is at version {now} already, and cannot be downgraded"),
             Refusal::TooOld { node, newest, wanted } => write!(
                 f,
-                "node {}: its build knows up to cluster version {newest}, not {wanted}: give it a newer build",
+                "node {}: its build supports up to cluster version {newest}, not {wanted}: upgrade the node first",
                 node.0
             ),
             Refusal::Unheard(node) => write!(
                 f,
-                "node {} doesn't answer: bring it back, or decommission it, so that no old build comes back later",
+                "node {} is unreachable, so its build is unknown: restart or decommission it first",
                 node.0
             ),
             Refusal::GivesUp(shard) => write!(
                 f,
-                "shard {}: whatever its present replicas have and the new one hasn't is lost for good",
+                "shard {}: recovery permanently discards data that only its current replicas have",
                 shard.0
             ),
-            Refusal::NotSealed(shard) => write!(f, "shard {} isn't being founded anew", shard.0),
-            Refusal::Sealed(shard) => write!(f, "shard {} is closed while it is founded anew", shard.0),
+            Refusal::NotSealed(shard) => write!(f, "shard {} is not being recovered", shard.0),
+            Refusal::Sealed(shard) => write!(f, "shard {} is offline while it is being recovered", shard.0),
             Refusal::NotWhole(shard, why) | Refusal::NotNow(shard, why) => write!(f, "shard {}: {why}", shard.0),
             Refusal::ClosesSoon { shard, in_ms } => {
                 write!(f, "a live auction of shard {} closes in {in_ms} ms", shard.0)
             }
             Refusal::TooLong { what, most } => write!(f, "the {what} is longer than {most} characters"),
-            Refusal::NoReason => f.write_str("guard rails are overridden for a reason only, and none was given"),
-            Refusal::TooHeavy(weight) => write!(f, "a weight of {weight}: at most {WEIGHT_MAX}"),
-            Refusal::Stale { of, now } => write!(f, "the plan is of version {of}; the map is at {now}: read it again"),
+            Refusal::NoReason => f.write_str("forcing a change requires a reason"),
+            Refusal::TooHeavy(weight) => write!(f, "weight {weight} exceeds the maximum of {WEIGHT_MAX}"),
+            Refusal::Stale { of, now } => write!(f, "the plan is based on map version {of}, but the map is at version {now}: plan again"),
         }
     }
 }

@@ -72,8 +72,8 @@ fn explain_meta(map: &ClusterMap) -> Explained {
     let mut candidates: Vec<Candidate> = map.nodes.values().map(candidate).collect();
     candidates.sort_by_key(|candidate| (!candidate.has, candidate.rank.unwrap_or(usize::MAX)));
     let note = format!(
-        "shard 0 is the cluster's map: an odd number of nodes keep it, {META_VOTERS} at most, in distinct zones if they can; \
-         weights and overrides don't count, who keeps it stays, and all others follow it without a vote"
+        "shard 0 stores the cluster map: it has an odd number of voters, at most {META_VOTERS}, in distinct zones if possible; \
+         weights and overrides do not apply, current voters stay, and all other nodes are learners"
     );
     Explained {
         shard: ShardId::META,

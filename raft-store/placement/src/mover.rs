@@ -170,7 +170,7 @@ impl Work {
 pub struct Decision {
     /// The new map, if it changed. Store it before doing any of the work.
     pub map: Option<ClusterMap>,
-    /// One line per change, for the log and the audit log.
+    /// One log line per change.
     pub news: Vec<String>,
     /// Operations for group leaders, as (shard, leader, operation).
     pub work: Vec<(ShardId, NodeId, Work)>,
@@ -254,7 +254,7 @@ impl Run<'_> {
             // The plan is rejected if no node can take the shards. The next pass tries again.
             if let Ok(plan) = crate::plan(&self.map, &change, self.limits.rules, self.facts.now_ms, None) {
                 self.map = plan.map;
-                self.news(format!("node {} was silent for too long: it is lost", node.0));
+                self.news(format!("node {} was unreachable for too long: marked as lost", node.0));
             }
         }
     }
@@ -269,7 +269,7 @@ impl Run<'_> {
             let closed = open.is_none_or(|seats| seats.keys().all(|shard| *shard == ShardId::META));
             if self.map.standing(node) == Standing::Decommissioned && !holds && closed {
                 self.map.steering.watchers.remove(&node);
-                self.news(format!("node {} has gone: it holds nothing any more", node.0));
+                self.news(format!("node {} is fully decommissioned: it holds no replicas", node.0));
             }
         }
     }
@@ -362,7 +362,7 @@ impl Run<'_> {
                     self.work(*shard, Work::HandOver(Some(to)));
                     continue;
                 }
-                None => "an active node with a replica to answer",
+                None => "an active node with a replica to be reachable",
             };
             // Keep the wait reason of the shard's move, if it has one.
             if !self.out.waits.contains_key(shard) {

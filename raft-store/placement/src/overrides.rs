@@ -75,7 +75,7 @@ pub(crate) fn holding(map: &ClusterMap, shard: ShardId, replicas: usize, now_ms:
         let why = match o.wish {
             _ if o.until_ms <= now_ms => Some("it has expired".to_owned()),
             Wish::Exclude(_) => None,
-            _ if map.share(node) == 0 => Some(format!("node {} takes no shards", node.0)),
+            _ if map.share(node) == 0 => Some(format!("node {} accepts no shards", node.0)),
             Wish::Pin(_) if holding.pins.len() >= replicas => Some("more pins than replicas".into()),
             Wish::Pin(_) if zones.len() >= replicas && holding.pins.iter().any(|pin| zone(*pin) == zone(node)) => {
                 Some("two pins in one zone".into())
@@ -84,7 +84,7 @@ pub(crate) fn holding(map: &ClusterMap, shard: ShardId, replicas: usize, now_ms:
         };
         match (why, o.wish) {
             (Some(why), wish) => void.push(format!(
-                "shard {}: {} {} of {} is left out: {why}",
+                "shard {}: {} {} of {} is ignored: {why}",
                 shard.0,
                 wish.word(),
                 node.0,
@@ -102,7 +102,7 @@ pub(crate) fn holding(map: &ClusterMap, shard: ShardId, replicas: usize, now_ms:
     if !holding.excluded.is_empty() && left < replicas.min(taking.len()) {
         holding.excluded.clear();
         void.push(format!(
-            "shard {}: exclusions are left out: too few nodes would remain",
+            "shard {}: exclusions are ignored: too few nodes would remain",
             shard.0
         ));
     }
@@ -147,7 +147,7 @@ mod tests {
 
     fn void(wish: Wish) -> String {
         let (word, node) = (wish.word(), wish.node().0);
-        format!("shard 1: {word} {node} of ann is left out: it has expired")
+        format!("shard 1: {word} {node} of ann is ignored: it has expired")
     }
 
     /// Checks whether an override that expires at `until_ms` is active at `now_ms`, in both `holding` and `explain`.
@@ -167,7 +167,7 @@ mod tests {
         assert_eq!(holding(&map, SHARD, 3, now_ms), expect, "{what}");
         let told = explain(&map, SHARD, Rules::default(), now_ms);
         assert_eq!(told.void, expect.1, "{what}");
-        assert_eq!(told.overrides, map.steering.overrides, "{what}: told while it is there");
+        assert_eq!(told.overrides, map.steering.overrides, "{what}: listed while it is stored");
     }
 
     #[test]

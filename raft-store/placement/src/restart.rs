@@ -15,10 +15,10 @@ use crate::{ClusterMap, Facts, GroupFacts, NodeId, Refusal, ReplicaId, ShardId, 
 pub fn may_stop(map: &ClusterMap, facts: &Facts, limits: &Limits, node: NodeId) -> Result<(), Refusal> {
     for (shard, _) in map.shards_on(node) {
         let Some(group) = facts.groups.get(&shard) else {
-            return Err(Refusal::NotWhole(shard, "it has no leader that answers".into()));
+            return Err(Refusal::NotWhole(shard, "it has no reachable leader".into()));
         };
         if group.is_changing() {
-            return Err(Refusal::NotWhole(shard, "a change of its members is under way".into()));
+            return Err(Refusal::NotWhole(shard, "a membership change is in progress".into()));
         }
         let voters = group.voting();
         let goes = map.replica_on(shard, node);
@@ -26,7 +26,7 @@ pub fn may_stop(map: &ClusterMap, facts: &Facts, limits: &Limits, node: NodeId) 
         let left = voters.iter().filter(stays).count();
         if left * 2 <= voters.len() {
             let why = format!(
-                "without node {} only {left} of its {} replicas are open and have the whole log",
+                "without node {} only {left} of its {} replicas are running and caught up",
                 node.0,
                 voters.len()
             );
@@ -108,13 +108,13 @@ mod tests {
         let rows: [(&str, Wrong, &str, &str); 8] = [
             ("nothing", |_, _| {}, "", ""),
             (
-                "node 3 doesn't answer",
+                "node 3 is unreachable",
                 |facts, _| drop(facts.seats.remove(&NodeId(3))),
                 "not_whole",
                 "not_whole",
             ),
             (
-                "node 3 answers, and its replica isn't open",
+                "node 3 is reachable, but its replica is not open",
                 |facts, _| facts.seats.get_mut(&NodeId(3)).unwrap().clear(),
                 "not_whole",
                 "not_whole",
@@ -128,7 +128,7 @@ mod tests {
                 "not_whole",
             ),
             (
-                "node 3 lacks a little",
+                "node 3 lags within the limit",
                 |facts, third| {
                     group(facts).lag.insert(third, 64);
                 },

@@ -116,7 +116,7 @@ fn what_fails_is_tried_again_later_and_then_no_more() {
         let end = if tries + 1 == TRIES_MAX { GivenUp } else { Waiting };
         steps.push((at, "node", fail(2, false), Ok((end, 2))));
     }
-    assert_eq!(at, 60_000, "a minute is long enough for what passes by itself");
+    assert_eq!(at, 60_000, "the backoff outlasts a transient failure");
     told(&steps);
     // A file that crashes every worker is given up too.
     let galleries = told(&given_up());
@@ -191,7 +191,7 @@ fn what_is_over_takes_no_more_and_is_forgotten_when_there_are_many() {
     assert_eq!(ask("lot", add("a"), true).0, Err(Reason::NotFound));
     assert_eq!(ask("lot", add("a"), false).0, Ok(1));
     assert_eq!(ask("lot", add("b"), true).0, Err(Reason::Closed));
-    assert_eq!(ask("lot", add("a"), true).0, Ok(1), "said twice it is done once");
+    assert_eq!(ask("lot", add("a"), true).0, Ok(1), "a repeated add is idempotent");
     assert_eq!(ask("lot", Step::Drop { id: id("a") }, true).0, Ok(0));
     assert_eq!(ask("on", add("a"), false).0, Ok(1));
     assert_eq!(ask("shown", add("a"), false).0, Ok(1));

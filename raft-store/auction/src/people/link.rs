@@ -236,7 +236,7 @@ mod tests {
         assert_eq!(
             (eve.leads.as_ref(), eve.sessions.len()),
             (Some(&id("m-ann")), 0),
-            "sent on"
+            "redirected to the account"
         );
         assert_eq!(
             ask(&mut people, "m-ann", enter("m-eve")),

@@ -52,9 +52,9 @@ fn an_auction_settles_when_nothing_can_change_it_any_more() {
     );
     assert_eq!(world.one(3, cancel("a")).outcome, Ok(()));
     let settled = |world: &World| world.shard.settled_count();
-    assert_eq!(settled(&world), 0, "a stream is up, a refusal is remembered");
+    assert_eq!(settled(&world), 0, "a stream is up and a rejection is stored");
     assert_eq!(world.one(4, command("a", "system", Some("d"), down)).outcome, Ok(()));
-    assert_eq!(settled(&world), 0, "a refusal is remembered");
+    assert_eq!(settled(&world), 0, "a rejection is stored");
     let again = command("a", "system", Some("up2"), up);
     assert_eq!(world.one(5, again).outcome, Err(Reason::Closed), "no stream comes back");
     let low = world.one(6, bid("a", "ann", "low", 1));
@@ -98,12 +98,12 @@ fn a_settled_auction_answers_for_ever_and_remembers_no_refusal() {
         assert_eq!(
             world.shard.early(&command).map(|v| v.outcome),
             Some(Err(reason)),
-            "at the door, too"
+            "also as an early rejection"
         );
         assert_eq!(
             world.shard.settled(&command).map(|v| v.outcome),
             Some(Err(reason)),
-            "anywhere"
+            "on any replica"
         );
     }
     let known = world.one(2_700, cancel("a"));
@@ -154,11 +154,11 @@ fn only_the_lowest_number_goes_and_what_went_comes_as_a_guest() {
     assert_eq!(
         world.shard.parts().auctions.len(),
         2,
-        "a guest is no part: {:?}",
+        "a paged-in auction is not in the snapshot: {:?}",
         world.shard.cold()
     );
     assert_eq!(world.one(3, bid("b", "ann", "k", 9)).outcome, Err(Reason::Closed));
-    assert!(world.shard.send_away(1).is_none(), "no guest");
+    assert!(world.shard.send_away(1).is_none(), "not paged in");
     assert!(world.shard.send_away(0).is_some());
     assert!(world.shard.send_away(0).is_none());
     assert!(!world.shard.is_here(&id("b")));
@@ -179,25 +179,25 @@ fn parts_of_settled_auctions_that_contradict_themselves_are_refused() {
     assert_eq!(change(|_| {}), Ok(true));
     assert_eq!(
         change(|p| p.auctions.swap(0, 1)),
-        Err(BadParts("settled auctions with a gap"))
+        Err(BadParts("finalized auctions are not numbered consecutively"))
     );
     assert_eq!(
         change(|p| p.cold.count = 1),
-        Err(BadParts("settled auctions with a gap"))
+        Err(BadParts("finalized auctions are not numbered consecutively"))
     );
     assert_eq!(
         change(|p| p.auctions[1].id = id("a")),
-        Err(BadParts("an auction twice"))
+        Err(BadParts("duplicate auction id"))
     );
     assert_eq!(
         change(|p| p.auctions[1].phase = Phase::Live),
-        Err(BadParts("settled, and not over"))
+        Err(BadParts("a finalized auction can still change"))
     );
-    assert_eq!(change(|p| p.auctions[1].price += 1), Ok(false), "the digest tells");
+    assert_eq!(change(|p| p.auctions[1].price += 1), Ok(false), "the digest differs");
     assert_eq!(
         change(|p| p.cold.sum = p.cold.sum.plus(&[1; 32])),
         Ok(false),
-        "the digest tells"
+        "the digest differs"
     );
 }
 
@@ -275,7 +275,7 @@ fn difference(seed: u64, forgets: bool) -> (Option<String>, u64) {
             paging.shard.raise_rules(RULES_VERSION);
         }
         if straight.apply(entry) != paging.apply(entry, forgets) {
-            return (Some(format!("entry {i} was judged otherwise")), 0);
+            return (Some(format!("entry {i} gave a different result")), 0);
         }
         if straight.digest() != paging.shard.digest() {
             return (Some(format!("after entry {i} the digests differ")), 0);
@@ -291,7 +291,7 @@ fn difference(seed: u64, forgets: bool) -> (Option<String>, u64) {
     let whole = Shard::from_parts(LIMITS, parts).unwrap();
     let same = whole.digest() == straight.digest() && whole.parts() == straight.parts();
     (
-        (!same).then(|| "all together isn't the whole".into()),
+        (!same).then(|| "cold and in-memory auctions do not add up to the reference".into()),
         paging.shard.cold().count,
     )
 }
@@ -306,12 +306,12 @@ fn where_a_settled_auction_lies_never_shows() {
     }
     assert!(
         cold > 100 || std::env::var_os("AUCTION_SEED").is_some(),
-        "{cold} paged out: too tame"
+        "{cold} paged out: too few to test paging"
     );
 }
 
 #[test]
 fn an_apply_that_forgets_what_was_paged_out_is_caught() {
     let caught = (0..300).find(|&seed| difference(seed, true).0.is_some());
-    assert!(caught.is_some(), "not in 300 stories");
+    assert!(caught.is_some(), "not in 300 scenarios");
 }

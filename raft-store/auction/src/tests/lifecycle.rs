@@ -151,7 +151,7 @@ fn every_cell() {
                 assert_eq!(
                     (after, world.shard.parts().auctions),
                     (before, digest),
-                    "a refusal changes nothing"
+                    "a rejection changes nothing"
                 );
             }
         }

@@ -114,7 +114,7 @@ fn a_refusal_is_remembered_for_its_time_and_an_accepted_id_for_ever() {
     world.one(100, bid("bob", "no", 100));
     assert_eq!(world.one(1_099, bid("bob", "no", 100)).outcome, Err(Reason::Low));
     assert!(world.one(1_099, bid("bob", "no", 100)).dup);
-    assert!(!world.one(1_100, bid("bob", "no", 100)).dup, "judged anew at 1,100");
+    assert!(!world.one(1_100, bid("bob", "no", 100)).dup, "executed again at 1,100");
     assert!(world.one(50_000, bid("ann", "yes", 100)).dup);
 }
 
@@ -127,9 +127,9 @@ fn with_many_refusals_alive_the_door_is_shut() {
         assert_eq!(world.shard.early(&good), None);
         world.one(at, bid("bob", key, 1));
     }
-    let early = world.shard.early(&good).expect("the bound is used up");
+    let early = world.shard.early(&good).expect("the rejection limit is reached");
     assert_eq!((early.outcome, early.seq), (Err(Reason::Rate), 2));
-    assert_eq!(world.shard.early(&bid("cyd", "good", 1_000)), None, "others go on");
+    assert_eq!(world.shard.early(&bid("cyd", "good", 1_000)), None, "other bidders are unaffected");
     // Commands already in flight are still executed and recorded, and nothing is evicted.
     assert_eq!(world.one(400, bid("bob", "k4", 1)).outcome, Err(Reason::Low));
     assert!(world.one(500, bid("bob", "k1", 1)).dup);
@@ -154,13 +154,13 @@ fn early_refusals_are_of_absorbing_facts_only() {
     let mut world = live(Limits::default());
     world.one(0, bid("ann", "k", 200));
     let rows = [
-        ("below the least", bid("bob", "e", 200), Some("low")),
+        ("below the minimum", bid("bob", "e", 200), Some("low")),
         ("enough", bid("bob", "e", 201), None),
         ("the leader may be outbid meanwhile", bid("ann", "e", 1), None),
-        ("the seller is told so by the log", bid("seller", "e", 1), None),
+        ("the seller is rejected through the log", bid("seller", "e", 1), None),
         ("so is a guest", bid("guest-1", "e", 1), None),
         (
-            "a maximum below the least",
+            "a maximum below the minimum",
             command(
                 "a",
                 "bob",
@@ -172,7 +172,7 @@ fn early_refusals_are_of_absorbing_facts_only() {
             ),
             Some("low"),
         ),
-        ("too much is no absorbing fact", bid("bob", "e", u64::MAX), None),
+        ("too_big is not an early rejection", bid("bob", "e", u64::MAX), None),
         (
             "unknown may be created",
             command("b", "bob", Some("e"), Action::Bid { amount: 1 }),

@@ -417,7 +417,7 @@ fn each_planted_mistake_is_caught() {
     ];
     for (plant, want) in plants {
         let caught = (0..60).find(|&seed| broken(seed, Some(plant)).contains(want));
-        assert!(caught.is_some(), "{plant:?} was not caught by {want:?} in 60 stories");
+        assert!(caught.is_some(), "{plant:?} was not caught by {want:?} in 60 scenarios");
     }
 }
 
@@ -459,10 +459,10 @@ fn parts_that_contradict_each_other_are_refused() {
     assert_eq!(change(|_| {}), Ok(()));
     assert_eq!(
         change(|p| p.auctions.push(p.auctions[0].clone())),
-        Err(BadParts("an auction twice"))
+        Err(BadParts("duplicate auction id"))
     );
     assert_eq!(
         change(|p| drop(p.auctions[0].events.remove(0))),
-        Err(BadParts("a log with a gap"))
+        Err(BadParts("an event log has a gap"))
     );
 }

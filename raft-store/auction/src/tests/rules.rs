@@ -22,7 +22,7 @@ fn an_auction_keeps_the_rules_that_it_went_live_with() {
     start(&mut world, "before", 0);
     let before = world.shard.digest();
     world.shard.raise_rules(1);
-    assert_eq!(world.shard.digest(), before, "rules that it has already change nothing");
+    assert_eq!(world.shard.digest(), before, "raising to the current version changes nothing");
     world.shard.raise_rules(4);
     assert_eq!(world.shard.rules(), RULES_VERSION, "never beyond what this code knows");
     start(&mut world, "after", 1_000);
@@ -31,7 +31,7 @@ fn an_auction_keeps_the_rules_that_it_went_live_with() {
     assert_eq!(
         bid(&mut world, "before", 1_001, jump),
         Ok(()),
-        "went live by the first rules"
+        "went live under rules version 1"
     );
     let newest = if RULES_VERSION >= 4 {
         Err(Reason::TooBig)
@@ -58,7 +58,7 @@ fn parts_of_newer_rules_make_no_shard() {
     assert!(Shard::from_parts(Limits::default(), good).is_ok());
     for parts in [shard, auction] {
         let refused = Shard::from_parts(Limits::default(), parts).unwrap_err();
-        assert_eq!(refused, BadParts("newer rules than this build knows"));
+        assert_eq!(refused, BadParts("the rules version is newer than this build supports"));
     }
 }
 

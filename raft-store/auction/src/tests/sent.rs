@@ -41,11 +41,11 @@ fn check(before: Option<(u64, Money)>, at: u64, sent: Option<u64>, amount: Money
     assert_eq!(judged.outcome, want);
     if let (Some(door), None) = (door, known) {
         let low = amount <= 500 && door.outcome == Err(Reason::Low);
-        assert!(door.outcome == want || low, "at the door: {door:?}");
+        assert!(door.outcome == want || low, "early rejection: {door:?}");
     }
     if want == Err(Reason::Expired) {
         let (door, anywhere) = (world.shard.early(&again), world.shard.settled(&again));
-        assert_eq!(door, anywhere, "at the door, and on any replica");
+        assert_eq!(door, anywhere, "the early rejection equals the final verdict");
         let reason = if amount <= 500 { Reason::Low } else { Reason::Expired };
         assert_eq!(door.map(|v| v.outcome), Some(Err(reason)));
         assert_eq!(world.shard.parts().auctions, before.auctions, "no record, no change");
@@ -196,10 +196,10 @@ fn an_id_that_was_refused_once_is_never_accepted() {
         expired += old;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {
-        assert!(expired > 1_000, "{expired} too old: the stories are too tame");
+        assert!(expired > 1_000, "{expired} expired: too few to test expiry");
         for plant in [Plant::NeverTooOld, Plant::ForgetsEarly] {
             let found: BTreeSet<u64> = (0..120).filter(|&seed| torn(seed, Some(plant)).0 > 0).collect();
-            assert!(found.len() > 20, "{plant:?} is found out by {found:?} only");
+            assert!(found.len() > 20, "{plant:?} is caught by {found:?} only");
         }
     }
 }

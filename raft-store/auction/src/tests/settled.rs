@@ -71,10 +71,10 @@ fn a_replica_that_is_behind_is_never_contradicted() {
         wrong_early += early;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {
-        assert!(answers > 10_000, "{answers} answers: the stories are too tame");
+        assert!(answers > 10_000, "{answers} local verdicts: too few to test them");
         assert!(
             wrong_early > 0,
-            "the stories don't tell `settled` from what only a leader may say"
+            "the scenarios do not distinguish final verdicts from early rejections"
         );
     }
 }
@@ -94,7 +94,7 @@ fn an_id_that_was_judged_keeps_its_verdict_though_its_bid_would_be_too_low_by_no
     let again = world.shard.settled(&first).expect("known");
     assert_eq!((again.outcome, again.dup), (Ok(()), true));
     let other = command("a", "ann", Some("k2"), Action::Bid { amount: 100 });
-    let refused = world.shard.settled(&other).expect("too low for good");
+    let refused = world.shard.settled(&other).expect("permanently too low");
     assert_eq!(refused.outcome, Err(Reason::Low));
     assert_eq!(
         world

@@ -251,7 +251,7 @@ fn reserve() {
         assert_eq!(
             world.view().definition.terms.reserve,
             Some(sealed(150)),
-            "opened once {when}"
+            "revealed once {when}"
         );
     }
     let hidden = check(terms.clone(), "0 | ann | 150 | ok | 150 | ann |");

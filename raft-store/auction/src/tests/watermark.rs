@@ -189,7 +189,7 @@ fn a_hold_comes_after_all_else_at_its_stamp_in_each_open_auction() {
         ..Entry::default()
     });
     assert_eq!(types(&done), ["a bid@500", "a bid@500", "a held@500", "a bid@501"]);
-    assert_eq!(world.shard.parts().holds, [], "nobody waits for it any more");
+    assert_eq!(world.shard.parts().holds, [], "every auction has passed the stall");
     assert_eq!(world.shard.clamped(), 0);
 }
 

@@ -37,13 +37,13 @@ pub(super) fn check(head: &Head, end: &Replay<'_>) -> Check {
         phase => phase == "scheduled",
     };
     holds(shown.start_at_ms.is_some() == waits, "start_at_ms", || {
-        format!("a start at {:?} while {}", shown.start_at_ms, shown.phase)
+        format!("start time {:?} does not fit phase {}", shown.start_at_ms, shown.phase)
     })?;
     reserve(head, end)?;
     // The replay already matched each commitment to its maximum, so only the count is left.
     let due = if end.exact() { end.sealed } else { 0 };
     holds(head.maxima.len() == due, "maxima", || {
-        format!("{} maxima are opened where {due} are due", head.maxima.len())
+        format!("{} proxy bids are revealed, expected {due}", head.maxima.len())
     })
 }
 
@@ -56,7 +56,7 @@ fn phase(head: &Head, end: &Replay<'_>) -> Check {
         At::Closed => shown == "closed",
     };
     holds(fits, "phase", || {
-        format!("the head says {shown:?}, but the events leave it {:?}", end.at)
+        format!("the header claims {shown:?}, but the events end in {:?}", end.at)
     })
 }
 
@@ -65,9 +65,9 @@ fn reserve(head: &Head, end: &Replay<'_>) -> Check {
     let due = end.seal.is_some() && matches!(end.outcome.as_deref(), Some("sold" | "unsold"));
     holds(head.terms.reserve.is_some() == due, "reserve", || {
         String::from(if due {
-            "there was a reserve, but it isn't opened"
+            "the reserve was committed to but is not revealed"
         } else {
-            "a reserve is shown that is not to be opened"
+            "the header reveals a reserve that must be absent or hidden"
         })
     })?;
     if let Some(reserve) = head.terms.reserve {
@@ -79,7 +79,7 @@ fn reserve(head: &Head, end: &Replay<'_>) -> Check {
     holds(!end.bound || told == end.seal.is_some(), "reserve_met", || {
         let seal = if end.seal.is_some() { "a" } else { "no" };
         format!(
-            "the head says {:?}, but there is {seal} reserve",
+            "the header claims {:?}, but there is {seal} reserve",
             head.shown.reserve_met
         )
     })
@@ -87,7 +87,7 @@ fn reserve(head: &Head, end: &Replay<'_>) -> Check {
 
 fn same<T: PartialEq + Debug>(field: &'static str, shown: &T, replayed: &T) -> Check {
     holds(shown == replayed, field, || {
-        format!("the head says {shown:?}, the events make it {replayed:?}")
+        format!("the header claims {shown:?}, but the events give {replayed:?}")
     })
 }
 

@@ -77,7 +77,7 @@ pub(super) fn fields(line: &Line) -> Check {
     }
     let most = line.amount.unwrap_or(0).max(line.price);
     holds(most <= MONEY_MAX, "amount", || {
-        format!("{most} is beyond every auction")
+        format!("{most} exceeds the largest supported amount")
     })
 }
 
@@ -85,18 +85,18 @@ pub(super) fn fields(line: &Line) -> Check {
 pub(super) fn digest(head: &Head, line: &Line) -> Check {
     if line.ty != "open" {
         return holds(line.digest == digest_of(line), "digest", || {
-            String::from("the digest is not that of the line's particulars")
+            String::from("the digest does not match the event's details")
         });
     }
     holds(line.seller.as_ref() == Some(&head.seller), "seller", || {
         format!(
-            "the head names {:?}, the chain was opened for {:?}",
+            "the header names {:?}, but the auction was opened for {:?}",
             head.seller, line.seller
         )
     })?;
     holds(line.digest == Some(opening(head, line)), "terms", || {
         String::from(
-            "version, texts or terms in the head, or who started it by which command, are not what the chain was opened with",
+            "the header's version, texts or terms, or the start command, do not match the open event's digest",
         )
     })
 }

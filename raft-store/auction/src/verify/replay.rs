@@ -75,10 +75,10 @@ impl<'a> Replay<'a> {
         digest(self.head, line)?;
         let hash = chain::link(&self.head.auction, self.hash.as_ref(), &cells(line)?);
         holds(hash == line.h, "hash", || {
-            String::from("the hash doesn't follow from the line and the one before")
+            String::from("the hash does not match the event and the previous hash")
         })?;
         holds(line.ct >= self.ct, "ct", || {
-            format!("its stamp {} lies before {}", line.ct, self.ct)
+            format!("time {} is before the previous event's time {}", line.ct, self.ct)
         })?;
         self.time(line)?;
         match line.ty.as_str() {
@@ -100,18 +100,18 @@ impl<'a> Replay<'a> {
     fn time(&self, line: &Line) -> Check {
         let only_open = line.ty == "open" || (line.ty == "close" && line.outcome.as_deref() == Some("cancelled"));
         match self.at {
-            At::Before => holds(only_open, "time", || String::from("it is not open yet")),
-            At::Closed => Err(("time", String::from("it was closed before"))),
+            At::Before => holds(only_open, "time", || String::from("the auction is not open yet")),
+            At::Closed => Err(("time", String::from("the auction is already closed"))),
             At::Live => {
                 let last = line.ct == self.dl && matches!(line.ty.as_str(), "close" | "held");
                 holds(line.ct < self.dl || last, "time", || {
-                    format!("at {} it was over: it ended at {}", line.ct, self.dl)
+                    format!("event at {}, but the auction ended at {}", line.ct, self.dl)
                 })
             }
             At::Paused { until: Some(until), .. } => {
                 let fits = line.ct < until || line.ct == until && line.ty == "resume";
                 holds(fits, "time", || {
-                    format!("at {} the pause was over: it ended at {until}", line.ct)
+                    format!("event at {}, but the pause ended at {until}", line.ct)
                 })
             }
             At::Paused { .. } => Ok(()),
@@ -119,14 +119,14 @@ impl<'a> Replay<'a> {
     }
 
     fn live(&self) -> Check {
-        holds(self.at == At::Live, "phase", || String::from("it is not live"))
+        holds(self.at == At::Live, "phase", || String::from("the auction is not live"))
     }
 
     /// Checks that the price, leading bidder and deadline are unchanged.
     fn same(&self, line: &Line) -> Check {
         self.same_price(line)?;
         holds(line.leader == self.leader, "leader", || {
-            String::from("another leader without a bid")
+            String::from("the leading bidder changed without a bid")
         })?;
         self.deadline(line, self.dl)
     }
@@ -150,7 +150,7 @@ impl<'a> Replay<'a> {
         (self.bound, self.seal) = (true, line.seal);
         if let Some(reserve) = self.head.terms.reserve {
             holds(line.seal == Some(reserve.seal(&self.head.auction)), "reserve", || {
-                String::from("the reserve that the head opens is not the one that was sealed")
+                String::from("the revealed reserve does not match its commitment")
             })?;
         }
         self.same(line)
@@ -168,12 +168,12 @@ impl<'a> Replay<'a> {
         self.sealed += 1;
         let found = self.head.maxima.iter().find(|maximum| maximum.seq == line.seq);
         holds(found.is_some() || !self.exact(), "maximum", || {
-            String::from("a sealed maximum that isn't opened")
+            String::from("a committed proxy bid is not revealed")
         })?;
         let bidder = line.actor.as_deref().unwrap_or("");
         let fits = found.is_none_or(|maximum| maximum.seal(&self.head.auction, bidder) == *seal);
         holds(fits, "maximum", || {
-            String::from("the maximum that the head opens is not the one that was sealed")
+            String::from("the revealed proxy bid does not match its commitment")
         })?;
         Ok(found.map(|maximum| maximum.amount))
     }
@@ -185,13 +185,13 @@ impl<'a> Replay<'a> {
         let least = terms.least(self.price, self.leader.is_some());
         let buys = terms.buy_now.is_some_and(|now| amount >= now);
         holds(amount >= least, "amount", || {
-            format!("{amount} is below the least next bid, {least}")
+            format!("{amount} is below the minimum next bid, {least}")
         })?;
         holds(line.actor.as_ref() != Some(&self.head.seller), "actor", || {
             String::from("the seller bids")
         })?;
         holds(buys || line.actor != self.leader, "actor", || {
-            String::from("the leader bid on")
+            String::from("the leading bidder bid again")
         })?;
         if line.leader == line.actor {
             holds(line.price == amount, "price", || {
@@ -199,12 +199,12 @@ impl<'a> Replay<'a> {
             })?;
         } else {
             holds(line.leader.is_some() && line.leader == self.leader, "leader", || {
-                String::from("someone leads who didn't bid")
+                String::from("someone leads without having bid")
             })?;
             let most = terms.above(amount);
             let fits = (amount..=most).contains(&line.price);
             holds(fits, "price", || {
-                format!("an answer of {} to {amount}, with {most} at most", line.price)
+                format!("a proxy response of {} to {amount}, expected at most {most}", line.price)
             })?;
         }
         if buys {
@@ -224,7 +224,7 @@ impl<'a> Replay<'a> {
     fn bought(&mut self, line: &Line) -> Check {
         let right = self.head.terms.buy_now.unwrap_or(0);
         holds(line.price == right && line.leader == line.actor, "price", || {
-            format!("sold at once at {} instead of {right}", line.price)
+            format!("buy-now price {} instead of {right}", line.price)
         })?;
         self.deadline(line, line.ct)?;
         self.cut(line, self.dl - line.ct, 0)
@@ -253,7 +253,7 @@ impl<'a> Replay<'a> {
         let price = terms.lifted(price, self.maximum);
         holds(line.price == price && line.leader == *leader, "answer", || {
             format!(
-                "{} leads at {}, where the maxima make it {price}",
+                "{} leads at {}, but the proxy bids give {price}",
                 line.leader.as_deref().unwrap_or("nobody"),
                 line.price
             )
@@ -282,7 +282,7 @@ impl<'a> Replay<'a> {
             String::from("only the leader can raise")
         })?;
         holds(line.leader == self.leader, "leader", || {
-            String::from("another leader without a bid")
+            String::from("the leading bidder changed without a bid")
         })?;
         self.deadline(line, self.dl)?;
         match self.opened(line)? {
@@ -320,7 +320,7 @@ impl<'a> Replay<'a> {
 
     fn resume(&mut self, line: &Line) -> Check {
         let At::Paused { since, until } = self.at else {
-            return Err(("phase", String::from("it is not paused")));
+            return Err(("phase", String::from("the auction is not paused")));
         };
         // Without an actor, the cause must be the pause's timer or the stream coming back.
         let streamed = self.streamed == Some(line.ct) && until.is_none();
@@ -367,7 +367,7 @@ impl<'a> Replay<'a> {
         if outcome == "cancelled" {
             holds(line.actor.is_some(), "actor", || String::from("cancelled by nobody"))?;
             holds(self.at != At::Live || line.ct < self.dl, "time", || {
-                String::from("cancelled after its end")
+                String::from("cancelled after the deadline")
             })?;
         } else {
             self.live()?;
@@ -375,7 +375,7 @@ impl<'a> Replay<'a> {
                 format!("closed at {}, but it ends at {}", line.ct, self.dl)
             })?;
             holds(line.actor.is_none() && line.id.is_none(), "actor", || {
-                String::from("a close that someone sent")
+                String::from("a close by timer has an actor or command id")
             })?;
             self.sale(outcome)?;
         }

@@ -13,12 +13,12 @@ impl Run<'_> {
                 continue;
             }
             let Some(group) = self.facts.groups.get(&shard) else {
-                self.wait(shard, "its group has no leader that answers");
+                self.wait(shard, "a reachable leader of its Raft group");
                 continue;
             };
             if group.is_changing() {
                 // `tidy_groups` completes the membership change first.
-                self.wait(shard, "a change of members is under way");
+                self.wait(shard, "a membership change to finish");
             } else if one.back {
                 self.go_back(shard, &one, group);
             } else {
@@ -31,7 +31,7 @@ impl Run<'_> {
         let true_step = borne_out(one, group);
         if true_step < one.step {
             self.news(format!(
-                "shard {}: move {}: the group doesn't know of it any more",
+                "shard {}: move {}: the group's membership does not confirm the recorded step",
                 shard.0, one.id
             ));
             self.record(shard, true_step);
@@ -54,7 +54,7 @@ impl Run<'_> {
                     self.record(shard, Step::CaughtUp);
                 } else {
                     let lag = lag.map_or("all".to_owned(), |lag| lag.to_string());
-                    self.wait(shard, format!("node {} to catch up: it lacks {lag} entries", node.0));
+                    self.wait(shard, format!("node {} to catch up: it is missing {lag} entries", node.0));
                 }
             }
             (Step::CaughtUp, Some((_, replica))) if group.votes(replica) => self.joined(shard, one),
@@ -144,14 +144,14 @@ impl Run<'_> {
         // A voter that is down only raises the quorum, so removing it is a repair.
         let removes_failed = matches!(work, Work::Remove { replica, .. } if !self.is_open(shard, replica));
         if !self.majority_alive(shard, then) {
-            self.wait(shard, "a majority of the new members to answer");
+            self.wait(shard, "a majority of the new voters to be reachable");
             if one.to.is_none() && !one.back && self.has_hurt(shard, then) {
                 // Avoid a deadlock: this move needs the corrupt replica replaced, and that waits for this move.
                 if let Some(kept) = self.map.steering.moves.get_mut(&shard) {
                     kept.back = true;
                 }
                 self.news(format!(
-                    "shard {}: move {} goes back: a replica that stays is hurt",
+                    "shard {}: move {} is rolling back: a remaining replica is corrupt",
                     shard.0, one.id
                 ));
             }
@@ -182,7 +182,7 @@ impl Run<'_> {
                 if let Some(kept) = self.map.steering.moves.get_mut(&shard) {
                     kept.back = false;
                 }
-                self.news(format!("shard {}: move {} can't go back any more", shard.0, one.id));
+                self.news(format!("shard {}: move {} can no longer be rolled back", shard.0, one.id));
             }
             Some((node, _)) if node == group.leader => self.give_away(shard, one, one.from.map(|from| from.0)),
             Some((_, replica)) => {
@@ -194,7 +194,7 @@ impl Run<'_> {
                 self.map.steering.end(shard, self.facts.now_ms);
                 settle_goal(&mut self.map, shard);
                 self.news(format!(
-                    "shard {}: move {} was taken back: {}",
+                    "shard {}: move {} was rolled back: {}",
                     shard.0,
                     one.id,
                     told(one)
@@ -211,7 +211,7 @@ impl Run<'_> {
             !watches && seats.and_then(|seats| seats.get(&shard)) == Some(replica)
         });
         if let Some((node, _)) = still {
-            self.wait(shard, format!("node {} to throw its replica away", node.0));
+            self.wait(shard, format!("node {} to delete its replica", node.0));
             return;
         }
         self.map.steering.end(shard, self.facts.now_ms);

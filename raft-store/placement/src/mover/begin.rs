@@ -34,24 +34,24 @@ impl Run<'_> {
                 .sort_by_key(|replica| goal.iter().position(|node| *node == replica.0));
             self.map.epoch += u64::from(before != placement.replicas);
         }
-        self.news(format!("shard {} is where it should be", shard.0));
+        self.news(format!("shard {} has reached its target placement", shard.0));
     }
 
     fn begin(&mut self, shard: ShardId, from: Option<NodeId>, to: Option<NodeId>) {
         let forced = self.map.steering.forced.clone();
         let Some(group) = self.facts.groups.get(&shard) else {
-            self.wait(shard, "its group has no leader that answers");
+            self.wait(shard, "a reachable leader of its Raft group");
             return;
         };
         if group.is_changing() {
-            self.wait(shard, "a change of members is under way");
+            self.wait(shard, "a membership change to finish");
             return;
         }
         if to.is_some_and(|to| self.map.standing(to) != Standing::Active) {
             // The target kept a replica on a draining node, but a move that could not be rolled back has removed it.
             renew_goal(&mut self.map, shard, self.limits.rules, self.facts.now_ms);
             self.news(format!(
-                "shard {}: its goal was of other nodes, and is made anew",
+                "shard {}: its target included an inactive node and was recomputed",
                 shard.0
             ));
             return;
@@ -59,7 +59,7 @@ impl Run<'_> {
         if let Some(to) = to
             && !self.facts.alive(to)
         {
-            self.wait(shard, format!("node {} to answer", to.0));
+            self.wait(shard, format!("node {} to be reachable", to.0));
             return;
         }
         if to.is_none() {
@@ -67,13 +67,13 @@ impl Run<'_> {
             let mut left = group.voting();
             left.retain(|replica| Some(*replica) != goes);
             if self.has_hurt(shard, &left) {
-                self.wait(shard, "a hurt replica to be replaced");
+                self.wait(shard, "a corrupt replica to be replaced");
                 return;
             }
         }
         let busy = [from, to].into_iter().flatten().find(|node| self.loaded(shard, *node));
         if let Some(node) = busy {
-            self.wait(shard, format!("moves of node {}", node.0));
+            self.wait(shard, format!("other moves of node {} to finish", node.0));
             return;
         }
         if self.defers_move(shard, forced.is_some()) {

@@ -163,7 +163,7 @@ impl World {
             if host.seats.insert(shard, replica).is_none() {
                 assert!(
                     !self.buried.contains(&replica),
-                    "{replica:?} was thrown away, and came back"
+                    "{replica:?} was deleted and opened again"
                 );
                 let first = *self.opened.entry(replica).or_insert(id);
                 assert_eq!(first, id, "{replica:?} on two nodes");
@@ -397,7 +397,7 @@ impl World {
                 );
                 let gone = |r: &&ReplicaId| self.buried.contains(r) && !self.damaged.contains(r);
                 let gone = voters.iter().find(gone);
-                assert_eq!(gone, None, "{shard:?}: thrown away, and it may still vote");
+                assert_eq!(gone, None, "{shard:?}: a deleted replica is still a voter");
             }
         }
     }
@@ -498,7 +498,7 @@ impl World {
         let look = self.looks.last().unwrap();
         let left = decide(&look.0, &look.1, &self.limits);
         panic!(
-            "never settles: {:?} {:?}\n{:#?}",
+            "never converges: {:?} {:?}\n{:#?}",
             left.work, left.waits, self.map.steering
         );
     }
@@ -584,7 +584,7 @@ fn whoever_dies_moves_end_and_nothing_is_lost() {
     }
     assert!(
         replay.is_some() || ended.iter().all(|n| *n > 0),
-        "a kind of move never came: {ended:?}"
+        "a kind of move never occurred: {ended:?}"
     );
-    eprintln!("moves that ended, were taken back, replaced hurt replicas: {ended:?}");
+    eprintln!("moves finished, rolled back, replacing corrupt replicas: {ended:?}");
 }

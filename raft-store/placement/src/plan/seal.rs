@@ -118,12 +118,12 @@ mod tests {
             (of.replica, of.since_ms, of.why.as_str()),
             (ReplicaId(map.replica_ids + 1), 1_001, "two disks gone")
         );
-        assert_eq!(sealed.placement, map.placement, "nothing is thrown away yet");
+        assert_eq!(sealed.placement, map.placement, "no replica is discarded yet");
         let founded = found(&sealed).unwrap();
         assert_eq!(founded.replicas_of(SHARD), &[(NodeId(1), of.replica)]);
         assert!(founded.epoch > sealed.epoch && !founded.is_sealed(SHARD));
         let goal: BTreeSet<NodeId> = founded.steering.goal[&SHARD].iter().copied().collect();
-        assert_eq!(goal, (1..=3).map(NodeId).collect(), "back to three, by the mover");
+        assert_eq!(goal, (1..=3).map(NodeId).collect(), "the target has three replicas again");
     }
 
     #[test]
