@@ -1,0 +1,168 @@
+//! Checks the alert rules and dashboard in `docs/ops` against the exported metrics and the runbooks.
+//!
+//! ```text
+//!   docs/ops/alerts.yml, dashboard.json --names of metrics--> declared in some metrics.rs?  on a real node's /metrics?
+//!                      '--names of alerts--> a runbook in docs/operations/runbooks.md?  a unit test?  fired for real by `chaos alerts`?
+//! ```
+//!
+//! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
+
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+/// The rest of each line that starts with `key`.
+fn after(text: &str, key: &str) -> Vec<String> {
+    let lines = text.lines().filter_map(|line| line.trim().strip_prefix(key));
+    lines.map(|rest| rest.trim().to_owned()).collect()
+}
+
+/// The alert rules without comments, followed by the dashboard's queries.
+fn expressions() -> String {
+    let rules = read("docs/ops/alerts.yml");
+    let mut all: String = rules
+        .lines()
+        .filter(|l| !l.trim_start().starts_with('#'))
+        .collect::<Vec<_>>()
+        .join("\n");
+    let dashboard: serde_json::Value = serde_json::from_str(&read("docs/ops/dashboard.json")).unwrap();
+    for panel in dashboard["panels"].as_array().unwrap() {
+        for target in panel["targets"].as_array().into_iter().flatten() {
+            all.push('\n');
+            all.push_str(target["expr"].as_str().unwrap());
+        }
+    }
+    all
+}
+
+/// The metric names in a text: words that start with `rushroom_`.
+fn names(text: &str) -> BTreeSet<String> {
+    let word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let words = text.split(|c| !word(c));
+    words
+        .filter(|w| w.starts_with("rushroom_"))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// The metric names declared in the crates' `metrics.rs` files.
+fn declared() -> BTreeSet<String> {
+    let files = ["node", "raft-store", "router", "sfu"].map(|c| read(&format!("{c}/src/metrics.rs")));
+    let consts = files
+        .iter()
+        .flat_map(|text| text.lines().filter(|line| line.contains("const ")));
+    consts.flat_map(names).collect()
+}
+
+/// Strips the suffix of a histogram series, giving the declared name.
+fn base(name: &str) -> &str {
+    ["_bucket", "_sum", "_count"]
+        .iter()
+        .find_map(|part| name.strip_suffix(part))
+        .unwrap_or(name)
+}
+
+#[test]
+fn every_monitored_metric_is_declared() {
+    let (monitored, declared) = (names(&expressions()), declared());
+    assert!(
+        monitored.len() > 40 && declared.len() > 50,
+        "{} of {}",
+        monitored.len(),
+        declared.len()
+    );
+    let unknown: Vec<_> = monitored.iter().filter(|name| !declared.contains(base(name))).collect();
+    assert!(
+        unknown.is_empty(),
+        "watched, and declared in no metrics.rs: {unknown:?}"
+    );
+}
+
+#[test]
+fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
+    let rules = read("docs/ops/alerts.yml");
+    let alerts = after(&rules, "- alert:");
+    assert!(alerts.len() > 20, "{alerts:?}");
+    let unique: BTreeSet<_> = alerts.iter().collect();
+    assert_eq!(unique.len(), alerts.len(), "an alert is there twice: {alerts:?}");
+
+    let links = after(&rules, "runbook:");
+    let wanted: Vec<_> = alerts
+        .iter()
+        .map(|a| format!("docs/operations/runbooks.md#{}", a.to_lowercase()))
+        .collect();
+    assert_eq!(links, wanted, "each alert links the runbook of its own name");
+
+    let operations = read("docs/operations/runbooks.md");
+    let headings: BTreeSet<_> = after(&operations, "### Rushroom")
+        .into_iter()
+        .map(|h| format!("Rushroom{h}"))
+        .collect();
+    assert_eq!(
+        headings.iter().collect::<BTreeSet<_>>(),
+        unique,
+        "headings of docs/operations/runbooks.md (left), alerts (right)"
+    );
+
+    let tests: BTreeSet<_> = after(&read("docs/ops/alerts.test.yml"), "- alertname:")
+        .into_iter()
+        .collect();
+    assert_eq!(
+        tests.iter().collect::<BTreeSet<_>>(),
+        unique,
+        "alerts with unit tests (left), alerts (right)"
+    );
+}
+
+/// Metrics that are exported only when TLS is enabled.
+const WITH_TLS: &[&str] = &["rushroom_node_tls_left_days", "rushroom_node_tls_failed_total"];
+
+/// After one bid and one close, every monitored metric must be exported. An alert on a missing metric would never fire.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_monitored_metric_is_exported() {
+    let cluster = Cluster::start("").await;
+    let api = cluster.api(0);
+    let (seller, bidders) = create_users(&api, 1).await;
+    let (selling, bidding) = (api.with_token(&seller.token), api.with_token(&bidders[0].token));
+    let duration_ms = testkit::timing::window_ms(3_000);
+    selling.create(&auction("ops", duration_ms)).await.unwrap();
+    selling.start("ops").await.unwrap();
+    bidding.bid("ops", 1_000, "b1").await.unwrap();
+    let mut monitored = names(&expressions());
+    monitored.retain(|name| !WITH_TLS.contains(&name.as_str()));
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let mut exported = BTreeSet::new();
+        for node in &cluster.nodes {
+            let page = reqwest::get(format!("{}/metrics", node.http))
+                .await
+                .unwrap()
+                .text()
+                .await
+                .unwrap();
+            let series = page.lines().filter(|line| !line.starts_with('#'));
+            exported.extend(
+                series
+                    .filter_map(|line| line.split(['{', ' ']).next())
+                    .map(str::to_owned),
+            );
+        }
+        let missing: Vec<_> = monitored.iter().filter(|name| !exported.contains(*name)).collect();
+        if missing.is_empty() {
+            break;
+        }
+        assert!(Instant::now() < deadline, "watched, and on no node's page: {missing:?}");
+        // The auction has not closed yet.
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    }
+    cluster.assert_no_panic();
+}
