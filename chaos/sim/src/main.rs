@@ -48,57 +48,57 @@ use std::{
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The shards' real code in a simulated world, seed by seed: machines, networks, disks and clocks go wrong.
+/// Deterministic simulation of the real shard code under machine, network, disk and clock faults.
 #[derive(clap::Parser, Clone, Debug)]
 #[command(name = "chaos-sim")]
 struct SimOptions {
-    /// One seed, in this process; else many, each in a process of its own.
+    /// Run only this seed, in this process.
     #[arg(long)]
     seed: Option<u64>,
-    /// How many seeds.
+    /// Number of seeds to run, each in its own process.
     #[arg(long, default_value_t = 20)]
     seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// How long people act under faults, simulated seconds.
+    /// Duration of the fault phase, in simulated seconds.
     #[arg(long, default_value_t = 15)]
     seconds: u64,
-    /// How many at a time; as many as there are processors, if absent.
+    /// Seeds to run in parallel. Defaults to the number of CPUs.
     #[arg(long)]
     jobs: Option<usize>,
-    /// No new seed is begun after so many real seconds.
+    /// Start no new seed after this many real seconds.
     #[arg(long)]
     within: Option<u64>,
-    /// Every node makes this mistake: the seeds must find it, or the command fails. `all`: each in turn.
+    /// Inject this bug into every node, and fail unless a seed detects it. `all` tries each mutant in turn.
     #[arg(long)]
     plant: Option<String>,
-    /// Windows so narrow that lanes fall behind, as they do under a crowd.
+    /// Use small proposal windows, so that command queues build a backlog as they do under heavy load.
     #[arg(long)]
     narrow: bool,
-    /// Something that happens in a given way, in place of people and faults.
+    /// Run a scripted scenario instead of the random workload and faults.
     #[arg(long)]
     scene: Option<Scenario>,
-    /// Each seed runs twice, and must have the same trace twice.
+    /// Run each seed twice, and fail if the traces differ.
     #[arg(long)]
     twice: bool,
-    /// Gets the history of a seed that failed (of a single seed: in any case, but for `--only-failed`).
+    /// Directory for the histories of failed seeds. With `--seed`, the history of a passing run is saved too.
     #[arg(long)]
     out: Option<PathBuf>,
-    /// A single seed that passes leaves nothing behind: thousands would fill the disk.
+    /// With `--seed`, save the history only if the run fails.
     #[arg(long)]
     only_failed: bool,
-    /// Tells what every check looked at.
+    /// Print the report of every checker.
     #[arg(long)]
     verbose: bool,
 }
 
-/// What happens in a given way; the seed says when, and to whom.
+/// A scripted scenario. The seed picks the timing and the node.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 enum Scenario {
-    /// All shards rest, and a machine loses its power without a word.
+    /// A machine silently loses power while all shards are quiesced.
     Dark,
-    /// A crowd bids on one auction beside others in its shard, and nothing is broken.
+    /// One hot auction saturates a healthy shard that also holds other auctions.
     Storm,
 }
 
@@ -328,7 +328,7 @@ fn run_seeds(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     });
     let missed = missed_floors(&totals, ran, options);
     for what in &missed {
-        writeln!(out, "reached too little: {what}")?;
+        writeln!(out, "insufficient coverage: {what}")?;
     }
     let failed = totals.failed.len() + missed.len();
     writeln!(out, "# pass {}\n# fail {failed}\n{figures}", totals.passed)?;
@@ -377,7 +377,7 @@ fn missed_floors(totals: &Totals, ran: u64, options: &SimOptions) -> Vec<String>
             CountSource::Resent => &totals.resent,
         };
         let (n, floor) = (counts.get(*what).copied().unwrap_or(0), floor * ran / 100);
-        (n < floor).then(|| format!("{what}: {n} in {ran} seeds, not {floor}"))
+        (n < floor).then(|| format!("{what}: {n} in {ran} seeds, expected at least {floor}"))
     });
     few.collect()
 }
@@ -406,12 +406,12 @@ fn seed(seed: u64, options: &SimOptions, totals: &Mutex<Totals>) {
                 let reason = if same {
                     output
                 } else {
-                    format!("another trace at the second time\n{output}")
+                    format!("the second run produced a different trace\n{output}")
                 };
                 totals.failed.insert(seed, reason);
             }
         }
-        Ok((None, output)) => drop(totals.failed.insert(seed, format!("it broke off: {output}"))),
+        Ok((None, output)) => drop(totals.failed.insert(seed, format!("the process ended without a result: {output}"))),
         Err(error) => drop(totals.failed.insert(seed, error.to_string())),
     }
 }

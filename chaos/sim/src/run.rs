@@ -179,7 +179,7 @@ impl Simulation {
         for (at, reason) in ended {
             if !self.nemesis.explains_exit(at) {
                 self.invariants
-                    .report(format!("S5: node {} ended by itself: {reason}", at + 1));
+                    .report(format!("S5: node {} exited unexpectedly: {reason}", at + 1));
             }
             self.cluster.kill(at, false);
         }
@@ -242,7 +242,7 @@ impl Simulation {
         let deadline = self.cluster.now_ms + ms;
         while !condition(self) {
             if self.cluster.now_ms >= deadline {
-                return Err(format!("{what} not within {ms} ms: {}", self.state()));
+                return Err(format!("{what}: timed out after {ms} ms: {}", self.state()));
             }
             self.tick()?;
         }
@@ -252,7 +252,7 @@ impl Simulation {
     fn state(&self) -> String {
         let leaders = self.cluster.query_hosts(|node, host| (node, host.leaders()));
         format!(
-            "{} unanswered, open {:?}, leaders {leaders:?}",
+            "{} commands pending, open {:?}, leaders {leaders:?}",
             self.workload.pending.load(Ordering::Relaxed),
             self.workload.open()
         )
@@ -264,7 +264,7 @@ impl Simulation {
         for at in 0..INITIAL_MEMBERS as usize {
             self.cluster.boot(at).map_err(|error| error.to_string())?;
         }
-        self.run_until(BOOT_DEADLINE_MS, "S1: all nodes ready", Simulation::ready)?;
+        self.run_until(BOOT_DEADLINE_MS, "S1: waiting for all nodes to be ready", Simulation::ready)?;
         let first = self.cluster.now_ms + 500;
         self.nemesis.begin_at(first);
         let end = first + options.seconds * 1_000;
@@ -282,15 +282,15 @@ impl Simulation {
         *self.workload.stage.lock() = WorkloadStage::Draining;
         self.run_until(
             LIVENESS_DEADLINE_MS,
-            "S1: everything answered and closed",
+            "S1: waiting for all commands to complete and all auctions to close",
             |simulation| {
                 simulation.workload.pending.load(Ordering::Relaxed) == 0 && simulation.workload.open().is_empty()
             },
         )?;
-        self.run_until(MOVES_DEADLINE_MS, "S1: all moves over", Simulation::moves_finished)?;
+        self.run_until(MOVES_DEADLINE_MS, "S1: waiting for all replica moves to finish", Simulation::moves_finished)?;
         self.run_until(
             CONVERGENCE_DEADLINE_MS,
-            "S1: all replicas equal",
+            "S1: waiting for the replicas to converge",
             Simulation::replicas_converged,
         )?;
         // Let the last events reach the viewers.
@@ -332,7 +332,7 @@ impl Simulation {
             Ok(()) => self.workload.nodes.store(node.0, Ordering::Relaxed),
             Err(error) => self
                 .invariants
-                .report(format!("S5: node {} doesn't boot: {error}", node.0)),
+                .report(format!("S5: node {} failed to boot: {error}", node.0)),
         }
     }
 
@@ -349,23 +349,23 @@ impl Simulation {
             (0..simulation.cluster.booted).all(|at| !clocks::is_flagged(&simulation.cluster, at))
         };
         // Two faulty clocks can leave every node flagged, and then none could take over leadership.
-        self.run_until(clocks::CLEAR_DEADLINE_MS, "S10: everybody is trusted", trusted)?;
+        self.run_until(clocks::CLEAR_DEADLINE_MS, "S10: waiting until no node is flagged", trusted)?;
         let (at, faults) = self.skew_checker.inject_skew(&mut self.cluster);
         self.run_until(
             clocks::DETECTION_DEADLINE_MS,
-            &format!("S10: {faults} at node {} is seen", at + 1),
+            &format!("S10: waiting for {faults} at node {} to be detected", at + 1),
             |simulation| clocks::is_flagged(&simulation.cluster, at),
         )?;
         self.run_until(
             clocks::STEP_DOWN_DEADLINE_MS,
-            &format!("S10: node {} leads nothing", at + 1),
+            &format!("S10: waiting for node {} to step down", at + 1),
             |simulation| clocks::leads_nothing(&simulation.cluster, at),
         )?;
         self.cluster.machines[at].rate_ppm = 0;
         self.cluster.machines[at].wall_error_ms = 0;
         self.run_until(
             clocks::CLEAR_DEADLINE_MS,
-            &format!("S10: node {} is trusted again", at + 1),
+            &format!("S10: waiting for node {} to be cleared", at + 1),
             |simulation| (0..simulation.cluster.booted).all(|at| !clocks::is_flagged(&simulation.cluster, at)),
         )
     }

@@ -63,9 +63,9 @@ pub(super) async fn choose(
                 second_viewer,
             });
         }
-        tracing::info!(auction, "its leader moved while we took aim; looking again");
+        tracing::info!(auction, "the auction's leader moved; choosing another kill target");
     }
-    bail!("after {ATTEMPTS_MAX} looks no live auction has a leader outside the viewer's node that stays")
+    bail!("after {ATTEMPTS_MAX} attempts, no live auction has a stable leader outside the viewer's node")
 }
 
 /// The live auction with the most bids that the viewer's node does not lead, and its leader's node index.
@@ -102,7 +102,7 @@ pub(super) async fn leader_of(clients: &ClientFactory, auction: &str) -> Result<
 
 async fn cluster(clients: &ClientFactory) -> Result<Cluster> {
     let api = clients.api().pinned(VIEWER);
-    api.cluster().await.context("asking for the cluster")
+    api.cluster().await.context("fetching the cluster status")
 }
 
 fn leader_in(cluster: &Cluster, auction: &str) -> Option<usize> {

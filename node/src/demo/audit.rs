@@ -55,7 +55,7 @@ pub(super) async fn check(
                 .filter(|(a, _)| a == id)
                 .all(|(_, w)| viewer_agrees(&export.events, w));
             if !shown {
-                report_violation(&mut report.winners_ok, id, node_index, "a viewer was shown another end");
+                report_violation(&mut report.winners_ok, id, node_index, "a viewer saw a different close, a gap or a duplicate");
             }
         }
         if hashes.len() > 1 {
@@ -71,7 +71,7 @@ pub(super) async fn check(
 
 fn report_violation(holds: &mut bool, auction: &str, node_index: usize, reason: &str) {
     *holds = false;
-    tracing::error!(auction, node_index, reason, "a promise is broken");
+    tracing::error!(auction, node_index, reason, "a guarantee is violated");
 }
 
 /// Fetches one replica's export. Waits up to `CATCH_UP_TIMEOUT` for it to include the close.
@@ -88,7 +88,7 @@ async fn closed_export(clients: &ClientFactory, id: &str, node_index: usize) -> 
         let timed_out = tokio::time::Instant::now() >= deadline;
         match export {
             Some(export) if timed_out || export.events.last().is_some_and(|e| e.ty == "close") => return Ok(export),
-            None if timed_out => anyhow::bail!("node {} gives no export of {id}", node_index + 1),
+            None if timed_out => anyhow::bail!("node {} returned no export of {id}", node_index + 1),
             _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
@@ -126,7 +126,7 @@ fn duplicate_bids(events: &[ExportedEvent]) -> Vec<(String, String)> {
 fn check_winner(events: &[ExportedEvent]) -> Result<(), String> {
     let closes = events.iter().filter(|e| e.ty == "close").count();
     let Some(close) = events.last().filter(|e| e.ty == "close" && closes == 1) else {
-        return Err(format!("{closes} closes, or something after one"));
+        return Err(format!("{closes} close events, or an event after the close"));
     };
     let last = events.iter().rev().find(|e| e.ty == "bid");
     let sold = close.outcome.as_deref() == Some("sold");

@@ -29,7 +29,7 @@ impl ClientFactory {
             seed,
             ..ApiOptions::default()
         })
-        .context("an API client")?;
+        .context("creating an API client")?;
         Ok(ClientFactory { api, urls, seed })
     }
 

@@ -34,47 +34,47 @@ const RESTART_DELAY: Duration = Duration::from_secs(10);
 /// Poll interval for nodes that have exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What can be asked of the demo.
+/// The options of `rushroom demo`.
 #[derive(Args)]
 pub(crate) struct DemoArgs {
-    /// Folder for settings, logs and data; a temporary one if absent.
+    /// Directory for configuration, logs and data. Defaults to a temporary one.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// First port (twelve are used); free ones if absent.
+    /// First of twelve consecutive ports. Defaults to random free ports.
     #[arg(long, value_name = "BASE")]
     port: Option<u16>,
     /// Print nothing but errors.
     #[arg(long)]
     quiet: bool,
-    /// A show without bots.
+    /// Run the auctions without bots.
     #[arg(long)]
     no_bots: bool,
-    /// Nodes talk in the clear; else by certificates of the demo's own authority.
+    /// Use plaintext between nodes, instead of mutual TLS with the demo's own CA.
     #[arg(long)]
     plain: bool,
     /// Write the nodes' addresses and pids here once all are ready, and again after each restart.
     #[arg(long, value_name = "FILE")]
     ports_file: Option<PathBuf>,
-    /// Of the bots and the show.
+    /// Random seed of the bots.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Run a script instead of the show.
+    /// Run a test script instead of the simulated auctions.
     #[arg(long, value_name = "NAME")]
     script: Option<Script>,
-    /// Where the script writes what it found, as JSON.
+    /// Write the script's report to this file, as JSON.
     #[arg(long, value_name = "FILE", requires = "script")]
     report: Option<PathBuf>,
     /// Check outcomes only: the script reports its latencies, but does not fail on them.
     #[arg(long, requires = "script")]
     no_latency_limits: bool,
-    /// About how long the script takes; the show stops after it.
+    /// Stop after this many seconds. With a script, its approximate duration.
     #[arg(long)]
     seconds: Option<u64>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Script {
-    /// The whole way once: bids, video, a kill, closes, checks.
+    /// End-to-end test: bids and video across a node kill, then a check of every replica.
     Smoke,
 }
 
@@ -86,7 +86,7 @@ pub(crate) async fn run(demo: DemoArgs) -> Result<ExitCode> {
             tempfile::Builder::new()
                 .prefix("rushroom-demo-")
                 .tempdir()
-                .context("a temporary folder")?,
+                .context("creating a temporary directory")?,
         ),
     };
     let dir = demo
@@ -95,7 +95,7 @@ pub(crate) async fn run(demo: DemoArgs) -> Result<ExitCode> {
         .or_else(|| temporary.as_ref().map(|t| t.path().to_path_buf()))
         .unwrap_or_default();
     if demo.script.is_some() && dir.join("node1").exists() {
-        anyhow::bail!("{} holds a cluster; the script wants an empty folder", dir.display());
+        anyhow::bail!("{} already holds a cluster; a script needs an empty directory", dir.display());
     }
     let mut cluster = Cluster::prepare(
         &std::path::absolute(dir)?,
@@ -174,7 +174,7 @@ async fn show(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) ->
             let id = cluster.nodes[index].id;
             print_unless_quiet(
                 demo,
-                &format!("node {id} is down ({status}); back in {} s\n", RESTART_DELAY.as_secs()),
+                &format!("node {id} is down ({status}); restarting it in {} s\n", RESTART_DELAY.as_secs()),
             )?;
             tokio::time::sleep(RESTART_DELAY).await;
             cluster.restart(index).await?;

@@ -94,7 +94,7 @@ impl Report {
         require(self.winners_ok, "an auction has a wrong winner, or none".into());
         require(
             self.hash_chain_ok,
-            "a hash chain doesn't hold, or replicas differ".into(),
+            "a hash chain is invalid, or replicas differ".into(),
         );
         require(self.failover_ms.is_some(), "no bid was accepted after the kill".into());
         for (frames, label) in [
@@ -103,14 +103,14 @@ impl Report {
             (self.second_frames_before_kill, "frames from the node to be killed"),
             (
                 self.second_frames_after_kill,
-                "frames after the kill for those who watched there",
+                "frames after the kill for the viewer of the killed node",
             ),
         ] {
             require(frames >= FRAMES_MIN, format!("only {frames} {label}"));
         }
         require(
             self.second_again_ms.is_some(),
-            "who watched at the killed node got no picture again".into(),
+            "the viewer of the killed node never received video again".into(),
         );
         failures
     }

@@ -100,7 +100,7 @@ pub(super) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: Can
                 let pause = match round.await {
                     Ok(()) => INTERVAL,
                     Err(error) => {
-                        tracing::warn!(stage = series.slug, error = %format!("{error:#}"), "a round of the show failed");
+                        tracing::warn!(stage = series.slug, error = %format!("{error:#}"), "a demo auction failed; retrying");
                         RETRY_DELAY
                     }
                 };
@@ -177,7 +177,7 @@ async fn round(
     }
     let (socket, notices) = clients.connect(None, 0, rng.roll());
     let watched = Watcher::new(socket, notices, id.clone()).run(round_ended.clone()).await;
-    tracing::info!(auction = id, events = watched.events, "a round of the show is over");
+    tracing::info!(auction = id, events = watched.events, "a demo auction closed");
     drop(guard);
     if let Some(video) = video {
         video.stop().await;

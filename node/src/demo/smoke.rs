@@ -139,14 +139,14 @@ async fn kill_and_restart(
     tracing::info!(
         node = report.killed_node,
         auction = target.auction,
-        "killed the leader of the hottest auction"
+        "killed the leader of the busiest auction"
     );
     tokio::time::sleep(DOWNTIME).await;
     cluster.restart(target.node_index).await?;
     tracing::info!(
         node = report.killed_node,
         after_ms = killed.elapsed().as_millis() as u64,
-        "started it again"
+        "restarted the killed node"
     );
     // Require new frames well after the kill, not just those that were in flight.
     frames
@@ -155,7 +155,7 @@ async fn kill_and_restart(
         .context("waiting for video after the kill")?;
     let first = tokio::time::timeout(FRAMES_TIMEOUT, reconnected)
         .await
-        .context("the second viewer, whose node was killed, got no picture again")??;
+        .context("the second viewer, whose node was killed, never received video again")??;
     report.second_again_ms = first.map(|at| at.saturating_duration_since(killed).as_millis() as u64);
     target
         .second_viewer
@@ -197,7 +197,7 @@ async fn choose_hot_auction(clients: &ClientFactory, rng: &mut Dice) -> Result<(
             _ => {}
         }
     }
-    bail!("no shard is led in the first region")
+    bail!("no shard has its leader in the first region")
 }
 
 /// Starts bidders and watchers for all auctions.
@@ -274,7 +274,7 @@ async fn finish(workload: Workload, timeout: Duration) -> Result<(Vec<BidLog>, V
         bid_logs.push(
             tokio::time::timeout_at(deadline, bid_log)
                 .await
-                .context("a contender did not end")??,
+                .context("a bidder did not stop")??,
         );
     }
     Ok((bid_logs, watched))

@@ -21,7 +21,7 @@ impl DemoPublisher {
     ) -> Result<DemoPublisher> {
         let nodes = clients.urls().len();
         let urls = (0..nodes).map(|i| format!("{}/whip/{auction}", clients.urls()[(node_index + i) % nodes]));
-        let signal = HttpSignal::new(urls.collect(), Some(token.to_string())).context("a WHIP client")?;
+        let signal = HttpSignal::new(urls.collect(), Some(token.to_string())).context("creating a WHIP client")?;
         let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal)).context("publishing")?;
         Ok(DemoPublisher(publisher))
     }
@@ -62,7 +62,7 @@ impl FrameCounter {
     }
 
     fn start(urls: Vec<String>, token: &str) -> Result<FrameCounter> {
-        let signal = HttpSignal::new(urls, Some(token.to_string())).context("a WHEP client")?;
+        let signal = HttpSignal::new(urls, Some(token.to_string())).context("creating a WHEP client")?;
         let viewer = Viewer::start(ViewerOptions::default(), Arc::new(signal));
         Ok(FrameCounter {
             seen: viewer.seen(),
@@ -91,7 +91,7 @@ impl FrameCounter {
         let waiting = tokio::time::timeout(timeout, seen.wait_for(|s| s.frames >= frames));
         waiting
             .await
-            .with_context(|| format!("only {} of {frames} pictures came", self.count()))?
+            .with_context(|| format!("received only {} of {frames} frames", self.count()))?
             .context("the viewer ended")?;
         Ok(())
     }

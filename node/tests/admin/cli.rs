@@ -82,7 +82,7 @@ async fn a_node_joins_drains_and_is_decommissioned() {
     assert_eq!(code, 0, "{err}");
     assert!(
         replica_count(&cluster, 4) > 0,
-        "the new node holds nothing: {:#}",
+        "the new node has no replicas: {:#}",
         json(&cluster, "status")
     );
     check_weight_changes(&cluster);
@@ -385,13 +385,13 @@ async fn a_waiting_restart_transfers_leadership_of_idle_shards() {
         err.contains(&format!("node {node}: shard {idle} is led by node")),
         "{err}"
     );
-    assert_eq!(leader(&cluster, hot), node, "nobody disturbs what closes soon");
+    assert_eq!(leader(&cluster, hot), node, "the closing shard must keep its leader");
     assert_ne!(leader(&cluster, idle), node);
 
     selling.cancel("soon", "enough").await.unwrap();
     let (code, _, err) = admin(&cluster, 0, &roll(restart_timeout_s()));
     assert_eq!(code, 0, "{err}");
-    assert_ne!(leader(&cluster, idle), node, "it stays where it was handed to");
+    assert_ne!(leader(&cluster, idle), node, "leadership must stay transferred");
     cluster.assert_no_panic();
 }
 
@@ -423,7 +423,7 @@ async fn a_restarted_node_reports_the_latest_cluster_map() {
         let message: Value = serde_json::from_slice(&polling.await.unwrap()).unwrap();
         let newest = message["version"].as_u64().unwrap() >= wanted;
         assert!(newest || message["may_be_old"] == true, "{wanted}: {message}");
-        assert!(newest, "the others answer: it can know: {message}");
+        assert!(newest, "a quorum is reachable, so the map must be current: {message}");
     }
     cluster.assert_no_panic();
 }

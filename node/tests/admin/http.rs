@@ -45,7 +45,7 @@ impl AdminClient {
                     return at;
                 }
             }
-            assert!(Instant::now() < deadline, "nobody leads shard {shard}");
+            assert!(Instant::now() < deadline, "shard {shard} has no leader");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -84,7 +84,7 @@ async fn next_event(stream: &mut Response, read: &mut Vec<u8>) -> Value {
     loop {
         let Some(end) = read.windows(2).position(|two| two == b"\n\n") else {
             let more = tokio::time::timeout(TIMEOUT, stream.chunk()).await;
-            let more = more.expect("nothing more is told").unwrap();
+            let more = more.expect("timed out waiting for an event").unwrap();
             read.extend_from_slice(&more.expect("the stream has ended"));
             continue;
         };
@@ -122,7 +122,7 @@ async fn check_joins_and_versions(admin: &AdminClient, cluster: &Cluster) {
     assert_eq!((status, &preview["stored"]), (200, &json!(false)), "{preview}");
     assert!(
         !admin.audit(cluster).await.contains("olga"),
-        "a dry run is not written down"
+        "a dry run must not be audited"
     );
 }
 
@@ -161,7 +161,7 @@ async fn download_backup(admin: &AdminClient, cluster: &Cluster, shard: u32) -> 
     let leads = admin.leader(cluster, shard).await;
     assert!(
         !admin.audit(cluster).await.contains("copied"),
-        "what was only shown is no copy"
+        "a dry run must not be audited as a backup"
     );
     let other = (leads + 1) % 3;
     let (status, refusal) = fetch(admin.request(cluster, other, Method::GET, &path)).await;
@@ -184,7 +184,7 @@ async fn download_backup(admin: &AdminClient, cluster: &Cluster, shard: u32) -> 
         (&json!(1), &json!(body.len())),
         "{head}"
     );
-    assert!(admin.audit(cluster).await.contains("copied"), "a copy is written down");
+    assert!(admin.audit(cluster).await.contains("copied"), "a backup must be audited");
     body
 }
 
@@ -250,7 +250,7 @@ async fn a_shard_is_backed_up_and_restored_over_http() {
         (200, &json!(false), &json!(1)),
         "{preview}"
     );
-    assert_eq!(admin.get(&cluster, "overview").await["sealed"], json!([]), "only shown");
+    assert_eq!(admin.get(&cluster, "overview").await["sealed"], json!([]), "a dry run must not fence");
     let (names, done) = collect_events(admin.restore(&cluster, shard, "", &backup)).await;
     assert_eq!(
         (names.first().unwrap().as_str(), names.last().unwrap().as_str()),
@@ -462,7 +462,7 @@ async fn check_event_stream(admin: &AdminClient, cluster: &Cluster) {
         // Unrelated updates, such as leader changes, may arrive first.
         while seen["version"].as_u64() < Some(version) {
             let now = next_event(&mut stream, &mut read).await;
-            assert_ne!(now, seen, "what didn't change is told again");
+            assert_ne!(now, seen, "an unchanged overview was sent again");
             seen = now;
         }
         assert_eq!(seen["paused"], paused, "{seen}");

@@ -291,7 +291,7 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
         // The shard's leader reports the outage, and all nodes stay ready.
         let deadline = Instant::now() + TIMEOUT;
         while !has_archive_warning(&cluster).await {
-            assert!(Instant::now() < deadline, "{stop_signal}: nobody says so");
+            assert!(Instant::now() < deadline, "{stop_signal}: no node warns about the archive");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         if resume_signal.is_empty() {
@@ -309,7 +309,7 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
     let deadline = Instant::now() + TIMEOUT;
     let kept = async || archive.records("chat/jar", None, 9).await.unwrap_or_default();
     while !kept().await.iter().any(|note| note.body.contains(LAST_MESSAGE)) {
-        assert!(Instant::now() < deadline, "nobody knows the last words");
+        assert!(Instant::now() < deadline, "the last chat message was not archived");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     cluster.assert_no_panic();
@@ -327,7 +327,7 @@ async fn chat_then_kill_all(cluster: &mut Cluster, who: &Session) {
     };
     let deadline = Instant::now() + TIMEOUT;
     while !cluster.nodes.iter().any(written) {
-        assert!(Instant::now() < deadline, "nobody writes it down");
+        assert!(Instant::now() < deadline, "the message is in no node's outbox");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     cluster.kill(&[0, 1, 2]);
@@ -348,7 +348,7 @@ async fn closed_auctions_are_readable_without_a_quorum() {
         let response = reqwest::get(format!("{left}/api/v1/auctions/{path}")).await;
         response.unwrap().status().as_u16()
     };
-    assert_eq!(request("jar?at_least=2").await, 200, "its own replica has it all");
+    assert_eq!(request("jar?at_least=2").await, 200, "the local replica must be up to date");
     cluster.kill(&[0, 1]);
     // Without a quorum a live auction is unavailable, but a closed one is immutable and can still be read.
     let statuses = tokio::join!(request("jar"), request("jar/events"), request("lamp"));

@@ -87,7 +87,7 @@ impl Fixture {
             "foreign" => Some(token("another cluster's secret", 60_000)),
             "garbage" => Some("not.a.token".into()),
             "none" => Some(format!("eyJhbGciOiJub25lIn0.{}.", self.kim.split('.').nth(1).unwrap())),
-            other => panic!("nobody is called {other}"),
+            other => panic!("unknown caller {other}"),
         }
     }
 
@@ -288,7 +288,7 @@ async fn next(socket: &mut Socket) -> (WsResponse, Value) {
         }
         (WsResponse::Ended, Value::Null)
     };
-    tokio::time::timeout(TIMEOUT, waiting).await.expect("an answer")
+    tokio::time::timeout(TIMEOUT, waiting).await.expect("a response")
 }
 
 /// Connects as `who`, sends one frame, and returns the next `n` responses.
@@ -358,22 +358,22 @@ async fn a_websocket_is_closed_when_its_token_expires() {
         }
         match next(&mut busy).await.0 {
             WsResponse::Code(code) if code == "low" => {
-                assert!(!late, "bid {n} was judged though its token had ended");
+                assert!(!late, "bid {n} was processed after its token expired");
                 decided += 1;
             }
-            WsResponse::Code(code) if code == "auth" => assert!(wall_ms() >= expires_ms, "refused before its end"),
+            WsResponse::Code(code) if code == "auth" => assert!(wall_ms() >= expires_ms, "refused before the token expired"),
             WsResponse::Closed(4401) => break,
             other => panic!("bid {n}: {other:?}"),
         }
     }
     assert!(
         wall_ms() >= expires_ms && decided > 0,
-        "{decided} bids were judged while the token lived"
+        "{decided} bids were processed while the token was valid"
     );
     assert_eq!(
         next(&mut idle).await.0,
         WsResponse::Closed(4401),
-        "a silent socket is closed as well"
+        "an idle socket must be closed too"
     );
     fixture.assert_unchanged_since(&before).await;
 }
@@ -465,7 +465,7 @@ async fn until_closed_ws(mut socket: Socket, name: &str, price: &AtomicU64) -> V
         assert_eq!(payload["id"], id, "{payload}");
         assert!(
             payload["verdict"]["ct"].is_u64(),
-            "a verdict of the shard has its stamp: {payload}"
+            "a shard's verdict must have a timestamp: {payload}"
         );
         verdicts.push(BidVerdict::of(&payload["verdict"]));
     }
@@ -522,7 +522,7 @@ async fn bids_are_accepted_until_the_deadline_and_rejected_after_it() {
             }
         }
     }
-    assert!(newest > 0, "nobody bid in time: {all:?}");
+    assert!(newest > 0, "no bid was accepted: {all:?}");
     // The last accepted bid won, and only clock stalls may come between it and the close.
     let events = api.events("late", newest - 1, 500).await.unwrap().items;
     let after: Vec<&str> = events

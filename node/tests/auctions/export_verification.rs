@@ -67,7 +67,7 @@ async fn exports(cluster: &Cluster) -> Exports {
         if sold.contains("\"ty\":\"close\"") {
             break sold;
         }
-        assert!(Instant::now() < deadline, "it never closes");
+        assert!(Instant::now() < deadline, "the auction did not close");
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     Exports {

@@ -63,7 +63,7 @@ impl Browser {
             };
             url = to;
         }
-        panic!("sent round and round: {url}")
+        panic!("too many redirects: {url}")
     }
 
     /// Signs `who` in through `node` and returns the final redirect URL.

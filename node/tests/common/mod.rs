@@ -484,7 +484,7 @@ pub(crate) fn assert_clock_continuous(what: &str, before: &[ClockSample], after:
     for (b, a) in before.iter().flat_map(|b| after.iter().map(move |a| (b, a))) {
         assert!(
             a.ct >= b.ct,
-            "{what}: the clock fell by {} ms: {b:?}, {a:?}",
+            "{what}: the clock went back by {} ms: {b:?}, {a:?}",
             b.ct - a.ct
         );
         let advanced = (a.ct - b.ct) as f64;
@@ -496,7 +496,7 @@ pub(crate) fn assert_clock_continuous(what: &str, before: &[ClockSample], after:
         "{what}: the clock gained {gained:.1} ms on real time"
     );
     eprintln!(
-        "{what}: the clock fell by 0 ms, gained at most {:.1} ms, stood for at most {stalled:.0} ms",
+        "{what}: the clock never went back, gained at most {:.1} ms, and stalled for at most {stalled:.0} ms",
         gained.max(0.0)
     );
 }

@@ -178,7 +178,7 @@ async fn uploads_resume_on_another_node_and_transcoding_fails_over() {
         assert_eq!(
             seller.send(0, &at, 5, &photo[5..]).await.status().as_u16(),
             409,
-            "not where it broke off"
+            "a wrong offset must be refused"
         );
         assert_eq!(seller.offset(1, &at).await, half);
         let started = Instant::now();
@@ -213,9 +213,9 @@ async fn uploads_resume_on_another_node_and_transcoding_fails_over() {
     let gallery = seller.gallery(1, |items| job_state(items, 1) == Some("ready")).await;
     assert_eq!(gallery[1]["shown"]["film_ms"], 20_000);
     let at = gallery[1]["at"].as_str().unwrap();
-    assert_hls_served(&seller, at.strip_prefix(CDN).expect("pages load it from there")).await;
+    assert_hls_served(&seller, at.strip_prefix(CDN).expect("a CDN URL")).await;
     let video = reorder_and_delete_video(&seller, &gallery).await;
-    assert!(!items.join("items/lot").join(video).exists(), "its files are gone");
+    assert!(!items.join("items/lot").join(video).exists(), "its files must be deleted");
     cluster.assert_no_panic();
 }
 
@@ -263,7 +263,7 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     assert_eq!(
         seller.offset(uploader, &at).await,
         photo.len(),
-        "whoever missed the last answer is told"
+        "a finished upload must still report its offset"
     );
     let file = format!("{}/w320.webp", gallery[0]["at"].as_str().unwrap());
     assert!(file.starts_with(&seller.cluster.nodes[uploader].http), "{file}");
@@ -273,7 +273,7 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     assert_eq!(
         status(&list).await,
         404,
-        "which pictures a draft has is its seller's affair"
+        "a draft's media list must be private"
     );
     let media_id = gallery[0]["id"].as_str().unwrap();
     let (path, left) = if media_only {
@@ -287,7 +287,7 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     assert_eq!(result.text().await.unwrap(), left);
     let deadline = Instant::now() + TIMEOUT;
     while status(&file).await != 404 {
-        assert!(Instant::now() < deadline, "it is still shown");
+        assert!(Instant::now() < deadline, "the file is still served");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -41,7 +41,7 @@ async fn every_node_plays_back_a_sale_from_s3() {
     let cluster = Cluster::start_with(&settings, &s3.environment()).await;
     assert_playback(&cluster).await;
     let objects: Vec<_> = s3.store().list(Some(&place.into())).try_collect().await.unwrap();
-    assert!(objects.len() > 2, "they lie there and nowhere else: {objects:?}");
+    assert!(objects.len() > 2, "the recording must be in the bucket: {objects:?}");
 }
 
 async fn assert_playback(cluster: &Cluster) {
@@ -65,7 +65,7 @@ async fn assert_playback(cluster: &Cluster) {
     let ms = |key: &str| clip[key].as_u64().unwrap();
     assert!(
         (5_000..ms("duration_ms")).contains(&ms("moment_ms")),
-        "the close is in it: {clip:#}"
+        "the clip must include the close: {clip:#}"
     );
     // A single fragmented MP4 file: the init segment, then the media segments.
     let parts = clip["parts"].as_array().unwrap().iter();

@@ -83,7 +83,7 @@ fn every_monitored_metric_is_declared() {
     let unknown: Vec<_> = monitored.iter().filter(|name| !declared.contains(base(name))).collect();
     assert!(
         unknown.is_empty(),
-        "watched, and declared in no metrics.rs: {unknown:?}"
+        "monitored, but declared in no metrics.rs: {unknown:?}"
     );
 }
 
@@ -160,7 +160,7 @@ async fn every_monitored_metric_is_exported() {
         if missing.is_empty() {
             break;
         }
-        assert!(Instant::now() < deadline, "watched, and on no node's page: {missing:?}");
+        assert!(Instant::now() < deadline, "monitored, but exported by no node: {missing:?}");
         // The auction has not closed yet.
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }

@@ -32,12 +32,12 @@ async fn watch(cluster: &Cluster, index: usize, who: &Session, room: &str) -> (S
 async fn until<T>(notices: &mut Notices, wanted: impl Fn(Notice) -> Option<T>) -> T {
     let found = async {
         loop {
-            if let Some(found) = wanted(notices.recv().await.expect("the socket lives")) {
+            if let Some(found) = wanted(notices.recv().await.expect("the socket is open")) {
                 return found;
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, found).await.expect("it is told")
+    tokio::time::timeout(TIMEOUT, found).await.expect("a matching event")
 }
 
 /// The index of the node that leads `shard`.
@@ -51,7 +51,7 @@ async fn leader(api: &Api, shard: u32) -> usize {
         if let Some(node) = led {
             return node as usize - 1;
         }
-        assert!(Instant::now() < until, "nobody leads");
+        assert!(Instant::now() < until, "the shard has no leader");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -86,7 +86,7 @@ async fn count_until_limited(unpaced: usize, take: impl AsyncFn() -> bool) -> us
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
-    panic!("nobody ever said stop");
+    panic!("the rate limit was never reached");
 }
 
 /// Polls a Redis command until it returns at least `least`.
@@ -256,7 +256,7 @@ async fn redis_over_tls_requires_a_trusted_certificate() {
         if String::from_utf8(result.stdout).unwrap().trim().lines().count() > 1 {
             break;
         }
-        assert!(Instant::now() < until, "nobody stays connected");
+        assert!(Instant::now() < until, "no node is connected to Redis");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     wait_for_warning(&cluster.nodes[0], "redis", false).await;

@@ -25,12 +25,12 @@ async fn the_clock_advances_after_a_quiesced_shard_wakes() {
         if quiesced.is_some_and(|line| line.ends_with(&all)) {
             break;
         }
-        assert!(Instant::now() < deadline, "no rest: {quiesced:?}");
+        assert!(Instant::now() < deadline, "the shards did not quiesce: {quiesced:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     selling.start("lamp").await.unwrap();
     while api.auction("lamp").await.unwrap().now < Some(2_000) {
-        assert!(Instant::now() < deadline, "the clock stands, as it is told");
+        assert!(Instant::now() < deadline, "the reported clock does not advance");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

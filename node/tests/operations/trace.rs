@@ -130,7 +130,7 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
                 None => ancestor(&collector, &parent).await,
             };
             steps += 1;
-            assert!(steps < 20, "a ring of spans above {}", text(span, "name"));
+            assert!(steps < 20, "a cycle of spans above {}", text(span, "name"));
         }
     }
     let of = |name: &str| -> BTreeSet<&str> {

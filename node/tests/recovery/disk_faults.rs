@@ -47,7 +47,7 @@ int fdatasync(int fd) {
     return real(fd);
 }
 
-/* A full disk takes what overwrites, not what needs more of it: a file may be longer than what it has there. */
+/* A full disk allows overwrites, but not writes that need new blocks. Files may be sparse. */
 ssize_t pwrite64(int fd, const void *bytes, size_t n, off64_t at) {
     static ssize_t (*real)(int, const void *, size_t, off64_t);
     struct stat file;
@@ -98,7 +98,7 @@ async fn leader(cluster: &Cluster, index: usize, shard: u32) -> Option<u64> {
 async fn until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition().await {
-        assert!(Instant::now() < deadline, "gave up waiting until {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -222,7 +222,7 @@ async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
         if response.status().as_u16() != 504 {
             break response;
         }
-        assert!(Instant::now() < until, "no answer");
+        assert!(Instant::now() < until, "the bid keeps timing out");
     };
     assert_eq!(refused.status().as_u16(), 503);
     assert!(refused.headers().contains_key("retry-after"));
@@ -234,7 +234,7 @@ async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
 async fn assert_archives_recover(cluster: &Cluster, seller: &Api) {
     seller.create(&auction("later", 3_600_000)).await.unwrap();
     seller.start("later").await.unwrap();
-    until("every archive has what began since", || async {
+    until("every archive lists the new auction", || async {
         let mut all = true;
         for node in &cluster.nodes {
             let (_, _, found) = get(&node.http, "/api/v1/search?state=live").await;
@@ -301,7 +301,7 @@ async fn a_full_disk_refuses_bids_until_space_is_freed() {
     let later = api_as(&cluster, 0, &bidders[1]);
     assert!(
         later.bid("lot", 1_100, "while-full").await.unwrap().ok,
-        "the same id, later"
+        "the refused bid must succeed on retry"
     );
     assert_archives_recover(&cluster, &seller).await;
     cluster.assert_no_panic();

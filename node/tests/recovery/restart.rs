@@ -116,10 +116,10 @@ async fn a_full_restart_loses_no_acknowledged_bid_and_no_bidding_time() {
             .unwrap();
         assert!(next.ok && next.seq > bid.verdict.seq, "{next:?}");
         let uptime_ms = (killed - bid.sent + started.elapsed()).as_millis() as u64;
-        let elapsed_ms = next.ct.checked_sub(bid.verdict.ct).expect("stamps never go back");
+        let elapsed_ms = next.ct.checked_sub(bid.verdict.ct).expect("timestamps never decrease");
         assert!(
             elapsed_ms <= uptime_ms + MAX_LEAD_MS,
-            "{id}: {elapsed_ms} ms of bidding time went in {uptime_ms} ms awake"
+            "{id}: {elapsed_ms} ms of bidding time passed in {uptime_ms} ms of uptime"
         );
     }
     for bid in &acked {

@@ -100,7 +100,7 @@ async fn unsafe_recovery_restores_shards_from_one_survivor() {
     // A quorum has the bid, but the future survivor may still lag.
     let deadline = Instant::now() + TIMEOUT;
     while !api.pinned(2).export("kept", true).await.unwrap().contains("\"b2\"") {
-        assert!(Instant::now() < deadline, "node 3 never hears of the last bid");
+        assert!(Instant::now() < deadline, "node 3 did not receive the last bid");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 

@@ -58,7 +58,7 @@ fn check(args: &[&str], dir: &Path, code: i32, expected: &[&str]) -> String {
     for expected in expected {
         assert!(
             printed.contains(expected),
-            "{args:?} doesn't say {expected:?}: {printed}"
+            "{args:?} did not print {expected:?}: {printed}"
         );
     }
     printed
@@ -154,7 +154,7 @@ async fn wal_commands_inspect_open_closed_and_corrupt_logs() {
     let lines = check(&["dump", "--group", "1", "--json"], dir, 0, &[]);
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.iter().all(|line| line["shard"] == 1), "{lines:?}");
-    assert_eq!(std::fs::read(segment(dir)).unwrap(), before, "looking changed the log");
+    assert_eq!(std::fs::read(segment(dir)).unwrap(), before, "inspection modified the WAL");
     check(&["verify", "--group", "2"], dir, 0, &["sound: shard 2, nothing"]);
     for command in ["ls", "dump", "verify"] {
         check(&[command, "--group", "77"], dir, 2, &["wal_no_shard: ", "shard 77"]);

@@ -293,7 +293,7 @@ impl Fixture {
                 socket.send(Message::text(outgoing)).await.unwrap();
             }
             let received = loop {
-                let next = timeout(TIMEOUT, socket.next()).await.expect("an answer in time");
+                let next = timeout(TIMEOUT, socket.next()).await.expect("a reply before the timeout");
                 let received = next.expect("an open socket").unwrap();
                 let received: Value = serde_json::from_str(received.to_text().unwrap()).unwrap_or_default();
                 if received["t"] == reply || received["t"] == "problem" {
@@ -377,7 +377,7 @@ async fn every_role_has_exactly_its_permissions() {
         .iter()
         .map(|(operation, ..)| (*operation).to_owned())
         .collect();
-    assert_eq!(all.collect::<BTreeSet<_>>(), received, "each operation has its row");
+    assert_eq!(all.collect::<BTreeSet<_>>(), received, "every operation needs a row");
 
     let (mut lot, mut mismatches) = (0, Vec::new());
     for (operation, phase, body, expected) in HTTP_MATRIX {

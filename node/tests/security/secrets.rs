@@ -56,9 +56,9 @@ async fn no_secret_appears_in_any_output() {
     let basic = STANDARD.encode(format!("{}:{}", oidc.client_id(), oidc.secret()));
     let mut secrets: Secrets = vec![
         ("the cluster's secret", SECRET.into()),
-        ("the one before", SECRET_OLD.into()),
+        ("the previous cluster secret", SECRET_OLD.into()),
         ("the provider's secret", oidc.secret().into()),
-        ("the same in a header", basic),
+        ("the provider's secret as Basic credentials", basic),
         ("Redis' password", REDIS.into()),
         ("the archive's password", ARCHIVE.into()),
         ("the TURN servers' secret", TURN.into()),
@@ -69,7 +69,7 @@ async fn no_secret_appears_in_any_output() {
     let endpoint = subscribe_to_push(&nodes[2], &ann, &push, &mut secrets).await;
     outbid(&cluster, &ann).await;
     let vapid_token = timeout(TIMEOUT, posted.recv()).await.unwrap().unwrap();
-    secrets.push(("our word to a push service", vapid_token));
+    secrets.push(("a VAPID token", vapid_token));
 
     let mut outputs = vec![
         error_responses(&nodes, &ann, &encoder, &endpoint).await,
@@ -83,7 +83,7 @@ async fn no_secret_appears_in_any_output() {
     for (place, put, text) in &outputs {
         assert!(
             line_containing(text, put).is_some(),
-            "{place}: {put} isn't found either"
+            "{place}: the marker {put} is missing"
         );
         for (name, secret) in &secrets {
             leaks.extend(line_containing(text, suffix(secret)).map(|line| format!("{place}: {name}: {line}")));
@@ -149,8 +149,8 @@ async fn sign_in_and_link(nodes: &[String], secrets: &mut Secrets) -> Value {
     let (status, reply) = call_api(&nodes[2], "POST", path, token, json!({ "proof": proof })).await;
     assert_eq!(status, 200, "{reply:#}");
     secrets.extend([
-        ("a used key", first),
-        ("a key", session["key"].as_str().unwrap().to_owned()),
+        ("a used refresh token", first),
+        ("a refresh token", session["key"].as_str().unwrap().to_owned()),
         ("a token", token.as_str().unwrap().to_owned()),
         ("a ticket", ticket),
         ("a proof", proof),
@@ -194,7 +194,7 @@ async fn upload_presigned(node: &str, seller: &Value, secrets: &mut Secrets) {
     assert_eq!(put.status().as_u16(), 200);
     let head = http.head(format!("{node}{at}")).bearer_auth(token);
     assert_eq!(head.send().await.unwrap().status().as_u16(), 415);
-    secrets.push(("a signed address", query_param(presigned, "X-Amz-Signature").to_owned()));
+    secrets.push(("a presigned URL's signature", query_param(presigned, "X-Amz-Signature").to_owned()));
 }
 
 /// Opens a WHEP session, which yields TURN and ICE credentials.
@@ -217,8 +217,8 @@ async fn open_whep_session(node: &str, secrets: &mut Secrets) {
     let own = sdp.lines().find_map(|line| line.strip_prefix("a=ice-pwd:"));
     secrets.extend([
         ("a viewer's session", session),
-        ("a relay's password", password.split('"').next().unwrap().to_owned()),
-        ("a connection's password", own.unwrap().to_owned()),
+        ("a TURN password", password.split('"').next().unwrap().to_owned()),
+        ("an ICE password", own.unwrap().to_owned()),
     ]);
 }
 
@@ -233,7 +233,7 @@ async fn subscribe_to_push(node: &str, ann: &Value, push: &str, secrets: &mut Se
     let subscription = json!({"key": ann["key"], "to": to});
     let (status, reply) = call_api(node, "PUT", "/api/v1/me/push", &ann["token"], subscription).await;
     assert_eq!(status, 204, "{reply:#}");
-    secrets.extend([("a browser's address", place), ("a browser's secret", auth)]);
+    secrets.extend([("a push endpoint", place), ("a push subscription's secret", auth)]);
     endpoint
 }
 
@@ -267,7 +267,7 @@ async fn error_responses(nodes: &[String], ann: &Value, encoder: &Value, endpoin
         assert!((400..500).contains(&status), "{method} {path}: {status} {reply:#}");
         received += &format!("\n{reply}");
     }
-    ("an answer".into(), CANARY.into(), received)
+    ("an error response".into(), CANARY.into(), received)
 }
 
 /// The output of `rushroom config check` for invalid settings.
@@ -299,7 +299,7 @@ async fn node_outputs(node: &Node) -> [SearchedOutput; 3] {
     wait_for_warning(node, CANARY, true).await;
     wait_for_warning(node, "redis gives no answer", true).await;
     let (ready, metrics, log) = (get("/readyz").await, get("/metrics").await, node.read_log());
-    assert!(log.contains(" DEBUG "), "it doesn't log all it can");
+    assert!(log.contains(" DEBUG "), "debug logging is off");
     let (name, number) = (|what: &str| format!("{what} of node {}", node.id), node.id);
     [
         (name("the log"), CANARY.into(), log),

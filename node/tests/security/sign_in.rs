@@ -98,13 +98,13 @@ async fn a_callback_is_valid_once_and_only_in_the_originating_browser() {
     );
     let cookie = bob.cookies["rushroom-signin"].clone();
     assert!(bob.get(&back).await.1.unwrap().contains("#signed-in="));
-    assert_eq!(bob.cookies["rushroom-signin"], "", "the attempt is over");
+    assert_eq!(bob.cookies["rushroom-signin"], "", "the cookie must be cleared");
     bob.cookies.insert("rushroom-signin".into(), cookie);
     assert_eq!(bob.get(&back).await.1.unwrap(), failed("denied"), "the same code again");
     assert_eq!(
         Browser::new().sign_in(&node, "deny").await,
         failed("denied"),
-        "who says no"
+        "the user denies consent"
     );
 
     for (path, status) in [
@@ -148,10 +148,10 @@ async fn a_user_renames_exports_and_deletes_their_account() {
             .await
             .0,
         403,
-        "not by herself"
+        "a user cannot grant herself a role"
     );
     let guest = post(&node, "/api/v1/auth/guest", &json!({})).await.1;
-    assert_eq!(me(&node, &guest["token"]).await.0, 403, "guests have none");
+    assert_eq!(me(&node, &guest["token"]).await.0, 403, "guests have no account");
     let api = cluster.api(0);
     let selling = api.with_token(&create_users(&api, 0).await.0.token);
     selling.create(&auction("jar", 600_000)).await.unwrap();
@@ -186,12 +186,12 @@ async fn a_user_renames_exports_and_deletes_their_account() {
         (&json!("Caro"), &json!("jar"), &json!(true), &json!(false), &json!([]))
     );
     assert_eq!(ask("DELETE", "/api/v1/me", &carol["token"], json!({})).await.0, 204);
-    assert_eq!(refresh(&node, carol["key"].as_str().unwrap()).await.0, 404, "forgotten");
+    assert_eq!(refresh(&node, carol["key"].as_str().unwrap()).await.0, 404, "the account is deleted");
     let nameless = (String::new(), "how tall is it?".into());
     assert_eq!(
         last_chat_message(&node, "jar").await,
         nameless,
-        "what she said is nobody's"
+        "her messages must be anonymized"
     );
 }
 
@@ -245,7 +245,7 @@ async fn a_linked_identity_signs_in_to_the_same_account() {
         (200, &json!("ann2")),
         "{account:#}"
     );
-    assert_eq!(add(&ann, &second).await.0, 200, "handed in twice");
+    assert_eq!(add(&ann, &second).await.0, 200, "linking is idempotent");
     assert_eq!(id(&sign_in("ann2").await), id(&ann));
 
     // Neither a linked identity nor an account's primary identity can be linked to another account.
@@ -268,7 +268,7 @@ async fn a_linked_identity_signs_in_to_the_same_account() {
     );
     let (status, account) = call_api(&nodes[0], "DELETE", &identity, &ann["token"], json!({})).await;
     assert_eq!((status, &account["identities"]), (200, &json!([])));
-    assert_ne!(id(&sign_in("ann2").await), id(&ann), "a person of their own again");
+    assert_ne!(id(&sign_in("ann2").await), id(&ann), "an unlinked identity gets its own account");
 }
 
 /// An access token stays valid for minutes unless its revocation reaches the other nodes through Redis.
@@ -286,11 +286,11 @@ async fn signing_out_everywhere_revokes_tokens_on_every_node() {
     }
     let out = json!({"key": ann["key"], "everywhere": true});
     assert_eq!(post(&nodes[0], "/api/v1/auth/sign-out", &out).await.0, 204);
-    assert_eq!(me(&nodes[0], &ann["token"]).await.0, 401, "at once where it was said");
+    assert_eq!(me(&nodes[0], &ann["token"]).await.0, 401, "revoked at once on the same node");
     let deadline = Instant::now() + TIMEOUT;
     for node in &nodes[1..] {
         while me(node, &ann["token"]).await.0 != 401 {
-            assert!(Instant::now() < deadline, "{node} still knows her");
+            assert!(Instant::now() < deadline, "{node} still accepts the token");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -358,9 +358,9 @@ async fn a_ban_applies_to_every_auction_immediately() {
     set_ban("shill bids").await;
     assert!(
         whip_offer(&encoder).await.contains("\"blocked\""),
-        "a key outlives tokens"
+        "the ban must cover stream keys"
     );
-    assert_eq!(me(&node, &bob["token"]).await.0, 401, "at once where it was said");
+    assert_eq!(me(&node, &bob["token"]).await.0, 401, "revoked at once on the same node");
     for lot in ["lot-a", "lot-b"] {
         let reply = bob_bids.bid(lot, 9_000, "k2").await.unwrap();
         assert_eq!(reply.code.as_deref(), Some("barred"), "{lot}: {reply:?}");
@@ -412,7 +412,7 @@ async fn secret_rotation_under_load_refuses_no_token() {
             // Before the next change, wait for 4 users to make 3 requests on each of 3 nodes.
             let (made, deadline) = (calls.lock().unwrap().len(), Instant::now() + TIMEOUT);
             while calls.lock().unwrap().len() < made + 36 {
-                assert!(Instant::now() < deadline, "nobody calls any more");
+                assert!(Instant::now() < deadline, "the users stopped making requests");
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         }

@@ -82,7 +82,7 @@ async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
 async fn install_wrong_certificate(cluster: &Cluster, d: &str) {
     std::fs::copy(format!("{d}/node-2.crt"), format!("{d}/node-1.crt")).unwrap();
     std::fs::copy(format!("{d}/node-2.key"), format!("{d}/node-1.key")).unwrap();
-    wait_until("the wrong files are noticed", async || {
+    wait_until("the wrong certificate was not rejected", async || {
         metric(
             cluster,
             0,
@@ -124,7 +124,7 @@ async fn certificates_rotate_without_interrupting_bids() {
         }));
     }
     let more = async |than: u64| {
-        wait_until("bids go on", async || accepted.load(Ordering::Relaxed) >= than).await;
+        wait_until("bidding stopped", async || accepted.load(Ordering::Relaxed) >= than).await;
         accepted.load(Ordering::Relaxed)
     };
     let before = more(30).await;
@@ -133,7 +133,7 @@ async fn certificates_rotate_without_interrupting_bids() {
         issue(&d, &["--node", id]);
     }
     for index in 0..3 {
-        wait_until("the new files are taken", async || {
+        wait_until("the new certificate was not loaded", async || {
             metric(&cluster, index, "rushroom_node_tls_rotated_total").await >= 1.0
         })
         .await;

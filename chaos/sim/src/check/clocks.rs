@@ -95,7 +95,7 @@ impl SkewChecker {
             let excused = self.last_faulty_ms.contains_key(&at) || self.skewed == Some(at);
             if is_flagged == Some(true) && !excused && self.reported.insert(at) {
                 invariants.report(format!(
-                    "S10: node {} strays at {now}, it says; its clocks are right",
+                    "S10: node {} flagged its clocks at {now} ms, but they are correct",
                     at + 1
                 ));
             }
@@ -111,11 +111,11 @@ impl SkewChecker {
         let description = if self.rng.chance(30) {
             let ms = sign * self.rng.between(2_000, 7_200_000) as i64;
             machine.wall_error_ms = ms;
-            format!("a wall clock {ms} ms off")
+            format!("a wall clock offset of {ms} ms")
         } else {
             let ppm = sign * self.rng.between(7_500, 50_000) as i64;
             machine.rate_ppm = ppm;
-            format!("a clock {ppm} ppm fast")
+            format!("a clock drift of {ppm} ppm")
         };
         (at, description)
     }

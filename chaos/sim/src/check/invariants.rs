@@ -78,7 +78,7 @@ impl Invariants {
         let first = *self.epoch_leaders.entry(key).or_insert(node);
         if first != node {
             self.report(format!(
-                "S3: nodes {first} and {node} both hold office {epoch:?} of shard {shard}"
+                "S3: nodes {first} and {node} both lead epoch {epoch:?} of shard {shard}"
             ));
             self.epoch_leaders.insert(key, node);
         }
@@ -100,7 +100,7 @@ impl Invariants {
             if stalled_ms > STALL_MS {
                 if newest - before > OUTAGE_COST_MAX_MS {
                     self.report(format!(
-                        "S7: shard {shard} stood for {stalled_ms} ms at {now}, and then ate {} ms",
+                        "S7: shard {shard} stalled for {stalled_ms} ms at {now}, which consumed {} ms of bidding time",
                         newest - before
                     ));
                 }
@@ -114,7 +114,7 @@ impl Invariants {
             && self.reported_stalls.insert((shard, since))
         {
             self.report(format!(
-                "S6: shard {shard} stands still for {stalled_ms} ms at {now}, and nothing was wrong for {RECOVERY_DEADLINE_MS} ms"
+                "S6: shard {shard} has stalled for {stalled_ms} ms at {now}, with no fault for {RECOVERY_DEADLINE_MS} ms"
             ));
         }
     }
@@ -122,7 +122,7 @@ impl Invariants {
     /// S9: reports that a replica clamped timestamps, once per shard.
     pub(crate) fn report_clamped(&mut self, shard: u32, node: u64, n: u64) {
         if self.clamps.insert(shard) {
-            self.report(format!("S9: node {node} corrected {n} stamps of shard {shard}"));
+            self.report(format!("S9: node {node} clamped {n} timestamps of shard {shard}"));
         }
     }
 
@@ -133,7 +133,7 @@ impl Invariants {
             *event_counts.entry(id.as_str()).or_default() += 1;
         }
         for (id, n) in event_counts.iter().filter(|(_, n)| **n > 1) {
-            self.report(format!("S8: command {id} made {n} events"));
+            self.report(format!("S8: command {id} produced {n} events"));
         }
         let mut command_ids: BTreeMap<u64, &str> = BTreeMap::new();
         for record in records {
@@ -142,7 +142,7 @@ impl Invariants {
                 Record::Completion(ret) if ret.st == "fail" => {
                     if let Some(id) = command_ids.get(&ret.op).filter(|id| event_counts.contains_key(**id)) {
                         self.report(format!(
-                            "S8: command {id} was refused ({:?}), and is in the log",
+                            "S8: command {id} was rejected ({:?}), but is in the log",
                             ret.code
                         ));
                     }
@@ -165,10 +165,10 @@ impl Invariants {
             match close {
                 Some(close) if convert::is_cancel(close) || rejection.now >= close.shard_time.0 => {}
                 Some(close) => self.report(format!(
-                    "S4: node {} told someone at {} that {} is closed; it closed at {}",
+                    "S4: node {} rejected a command at {} because {} was closed, but it closed at {}",
                     rejection.node, rejection.now, rejection.auction, close.shard_time.0
                 )),
-                None => self.report(format!("S4: {} was told closed and never closed", rejection.auction)),
+                None => self.report(format!("S4: {} was reported as closed, but has no close event", rejection.auction)),
             }
         }
     }

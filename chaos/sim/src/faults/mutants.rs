@@ -67,7 +67,7 @@ macro_rules! core {
 const MUTANTS: &[MutantCase] = &[
     MutantCase {
         name: "ack-before-fsync",
-        description: "the log answers before the disk has it",
+        description: "the WAL acknowledges a write before its fsync",
         enable: raft!(AckBeforeFsync),
         max_seeds: 20,
         harmless: false,
@@ -75,7 +75,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "fsync-error-ignored",
-        description: "a failed fsync is taken for a good one",
+        description: "a failed fsync is treated as a success",
         enable: raft!(FsyncErrorIgnored),
         max_seeds: 60,
         harmless: false,
@@ -83,7 +83,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "vote-not-persisted",
-        description: "a vote is spoken without being written",
+        description: "a vote is granted without being persisted",
         enable: raft!(VoteNotPersisted),
         max_seeds: 20,
         harmless: false,
@@ -91,7 +91,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "truncate-not-persisted",
-        description: "a cut of the log isn't written",
+        description: "a log truncation is not persisted",
         enable: raft!(TruncateNotPersisted),
         max_seeds: 0,
         harmless: false,
@@ -107,7 +107,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "snapshot-forgets",
-        description: "a snapshot forgets which commands were judged",
+        description: "a snapshot omits the idempotency table",
         enable: raft!(SnapshotOmitsIds),
         max_seeds: 20,
         harmless: false,
@@ -115,7 +115,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "ack-before-commit",
-        description: "a command is answered at the door, before it is logged",
+        description: "a command is acknowledged on admission, before it commits",
         enable: raft!(AckBeforeCommit),
         max_seeds: 20,
         harmless: false,
@@ -123,7 +123,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "stale-read",
-        description: "a read doesn't ask whether its leader still leads",
+        description: "a linearizable read does not confirm leadership",
         enable: raft!(StaleRead),
         max_seeds: 20,
         harmless: false,
@@ -131,7 +131,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "clock-falls-back",
-        description: "a new office's clock begins behind the newest stamp",
+        description: "a new epoch's clock starts behind the newest timestamp",
         enable: raft!(ClockFallsBack),
         max_seeds: 20,
         harmless: false,
@@ -139,7 +139,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "clock-jumps",
-        description: "a new office's clock begins ahead of the newest stamp",
+        description: "a new epoch's clock starts ahead of the newest timestamp",
         enable: raft!(ClockJumps),
         max_seeds: 20,
         harmless: false,
@@ -147,7 +147,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "clock-runs-free",
-        description: "the clock runs on without a majority",
+        description: "the shard clock keeps running without a quorum",
         enable: raft!(ClockRunsWithoutQuorum),
         max_seeds: 20,
         harmless: false,
@@ -155,7 +155,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "lane-backwards",
-        description: "a lane gives its newest command first",
+        description: "a command queue is served in LIFO order",
         enable: raft!(QueueIsLifo),
         max_seeds: 20,
         harmless: false,
@@ -163,7 +163,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "old-office-accepted",
-        description: "an entry that doesn't follow in its office is applied, where one comes back",
+        description: "an entry of an old epoch reappears and is applied",
         enable: core!("old-office-accepted", without StaleEntryReplayed),
         max_seeds: 20,
         harmless: false,
@@ -171,7 +171,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "entries-return",
-        description: "an office's last entry comes back behind the next one's marker: it must be void",
+        description: "an epoch's last entry reappears after the next epoch's no-op, and must be ignored",
         enable: raft!(StaleEntryReplayed),
         max_seeds: 20,
         harmless: true,
@@ -179,7 +179,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "close-at-now",
-        description: "a close is stamped when it is noticed, not when it was due",
+        description: "a close is timestamped when it is noticed, not at its deadline",
         enable: core!("close-at-now"),
         max_seeds: 20,
         harmless: false,
@@ -187,7 +187,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "now-for-all",
-        description: "a beat ignores the lanes that are behind",
+        description: "a tick entry ignores queues with a backlog",
         enable: core!("now-for-all"),
         max_seeds: 20,
         harmless: false,
@@ -203,7 +203,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "applied-twice",
-        description: "a command that was judged is judged again, where the door lets it in",
+        description: "a duplicate command passes admission and is applied again",
         enable: core!("applied-twice", without AdmissionSkipsDedup),
         max_seeds: 20,
         harmless: false,
@@ -211,7 +211,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "silence-unseen",
-        description: "however long a node is silent, it isn't held for lost",
+        description: "the failure detector never declares a silent node dead",
         enable: raft!(DeadNodeUndetected),
         max_seeds: 5,
         harmless: false,
@@ -219,7 +219,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "stand-together",
-        description: "all that a lost node led is stood for at one look",
+        description: "all elections for a dead node's shards start in one tick",
         enable: raft!(CampaignsUnstaggered),
         max_seeds: 5,
         harmless: false,
@@ -227,7 +227,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "hot-first",
-        description: "the fullest lane has every turn",
+        description: "the longest queue is always served first",
         enable: raft!(LongestQueueFirst),
         max_seeds: 5,
         harmless: false,
@@ -235,7 +235,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "room-for-all",
-        description: "a lane takes in whatever comes, whatever drains",
+        description: "command queues are unbounded",
         enable: raft!(QueueUnbounded),
         max_seeds: 5,
         harmless: false,
@@ -243,7 +243,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "paged-out-unsynced",
-        description: "settled auctions leave memory before they are durable",
+        description: "finished auctions are evicted before they are durable",
         enable: raft!(PagedOutUnsynced),
         // Peers can supply lost records. Only 1 seed in 20 cuts power to enough nodes to lose all copies.
         max_seeds: 60,
@@ -252,7 +252,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "cold-left-behind",
-        description: "a replica that gets a snapshot lets go of the settled auctions that come with it",
+        description: "installing a snapshot drops its cold auctions",
         enable: raft!(ColdRecordsDiscarded),
         max_seeds: 20,
         harmless: false,
@@ -260,7 +260,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "cold-not-found",
-        description: "who looks for an auction that isn't in memory finds nothing",
+        description: "a cold auction is reported as not found",
         enable: raft!(ColdNotFound),
         max_seeds: 20,
         harmless: false,
@@ -268,7 +268,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "cold-forgets-ids",
-        description: "an auction that isn't in memory knows no id any more",
+        description: "a cold auction forgets its command ids",
         enable: raft!(ColdIgnoresIds),
         max_seeds: 20,
         harmless: false,
@@ -276,7 +276,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "forgets-early",
-        description: "a refusal is forgotten when half its time is over",
+        description: "a rejection is forgotten halfway through its retention period",
         enable: core!("forgets-early"),
         // Only 1 seed in 20 resends a rejected id in the second half of its retention period.
         max_seeds: 60,
@@ -285,7 +285,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "never-too-old",
-        description: "nobody asks how long ago a command was first sent",
+        description: "the age of a resent command is not checked",
         enable: core!("never-too-old"),
         max_seeds: 20,
         harmless: false,
@@ -293,7 +293,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "door-forgets",
-        description: "the door lets in again what was judged: it must be judged once",
+        description: "a duplicate command passes admission, and must still be applied only once",
         enable: raft!(AdmissionSkipsDedup),
         max_seeds: 20,
         harmless: true,
@@ -305,7 +305,7 @@ fn mutant(name: &str) -> anyhow::Result<&'static MutantCase> {
     let mutant = MUTANTS.iter().find(|mutant| mutant.name == name);
     mutant.ok_or_else(|| {
         let names: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        anyhow::anyhow!("no plant {name:?}; there are: {}", names.join(" "))
+        anyhow::anyhow!("unknown mutant {name:?}; the mutants are: {}", names.join(" "))
     })
 }
 
@@ -331,7 +331,7 @@ pub(crate) fn run_one(name: &str, options: &SimOptions, out: &mut String) -> any
     for n in 0..within {
         let seed = options.from + n;
         let (line, _) = run_in_child(seed, Some(name), options)?;
-        let failed = line.map_or_else(|| vec!["broke off".to_owned()], |line| line.failed);
+        let failed = line.map_or_else(|| vec!["crashed".to_owned()], |line| line.failed);
         if !failed.is_empty() {
             let (by, how) = (failed.join(" "), replay_command(seed, Some(name), options));
             let found = if mutant.harmless {

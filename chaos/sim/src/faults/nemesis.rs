@@ -451,7 +451,7 @@ impl Nemesis {
     }
 
     fn revert(&mut self, cluster: &mut Cluster, fault: Fault) -> Result<(), String> {
-        let boot_error = |error: std::io::Error| format!("a machine doesn't boot: {error}");
+        let boot_error = |error: std::io::Error| format!("a machine failed to boot: {error}");
         match fault {
             Fault::Kill { at, power } => cluster.restart(at, power).map_err(boot_error)?,
             Fault::DiskLoss { at } => cluster.restart(at, true).map_err(boot_error)?,

@@ -141,7 +141,7 @@ impl HotAuction {
         let deadline = self.cluster.now_ms + ms;
         while !condition(self) {
             if self.cluster.now_ms >= deadline {
-                return Err(format!("{what} not within {ms} ms"));
+                return Err(format!("{what}: timed out after {ms} ms"));
             }
             self.cluster.tick_without_exits()?;
             self.check_clock();
@@ -153,7 +153,7 @@ impl HotAuction {
         for at in 0..NODES as usize {
             self.cluster.boot(at).map_err(|error| error.to_string())?;
         }
-        self.run_until(SETTLE_DEADLINE_MS, "S1: led from home", |scenario| {
+        self.run_until(SETTLE_DEADLINE_MS, "S1: waiting for the preferred leader", |scenario| {
             scenario.leader().is_some()
         })?;
         let leader = self.leader().unwrap_or_default();
@@ -167,7 +167,7 @@ impl HotAuction {
                 bid_on_neighbour(&host, &stats, &lot, rng).await;
             });
         }
-        self.run_until(2 * BASELINE_MS, "T3: a second of the clock", |scenario| {
+        self.run_until(2 * BASELINE_MS, "T3: waiting for the clock to run for a second", |scenario| {
             scenario.baseline_is_over()
         })?;
         self.stats.under_load.store(true, Ordering::Relaxed);
@@ -181,7 +181,7 @@ impl HotAuction {
             }
         });
         // Bids can only shorten the neighbours' auctions, so the configured durations bound this wait.
-        self.run_until(HOT_MS + 3_000, "T2: all closed", |scenario| {
+        self.run_until(HOT_MS + 3_000, "T2: waiting for all auctions to close", |scenario| {
             scenario.stats.close_delays.lock().len() as u64 == NEIGHBOURS + 1
         })?;
         self.check_limits();
@@ -232,7 +232,7 @@ impl HotAuction {
         let pace = 2 * clock::Options::default().tick_ms;
         if old > pace {
             self.stats.report(format!(
-                "T3: at {now} the newest entry is {old} ms old, {pace} are allowed"
+                "T3: at {now} the newest entry is {old} ms old; the limit is {pace}"
             ));
         }
     }
@@ -243,7 +243,7 @@ impl HotAuction {
         let limit = 2 * ROUND_TRIP_MS + clock::Options::default().poll_ms;
         if loaded > limit {
             let what =
-                format!("T1: a neighbour's bid waited {loaded} ms, {limit} are allowed; {baseline} in the quiet");
+                format!("T1: a neighbour's bid waited {loaded} ms; the limit is {limit}, and the baseline {baseline}");
             self.stats.report(what);
         }
         for (auction, late) in self
@@ -257,7 +257,7 @@ impl HotAuction {
         }
         if self.stats.shed.load(Ordering::Relaxed) == 0 {
             self.stats
-                .report("T1: the crowd wasn't told that there is no room: too tame".into());
+                .report("T1: no bid was shed, so the load did not saturate the shard".into());
         }
     }
 
@@ -319,7 +319,7 @@ async fn bid_on_neighbour(host: &Host, stats: &Measurements, lot: &AuctionId, mu
         let (who, amount) = (["ann", "bob"][turn % 2], price + MIN_INC);
         let reply = submit(host, lot, who, &format!("{lot}-{turn}"), Action::Bid { amount }).await;
         let Reply::Verdict(verdict) = reply else {
-            stats.report(format!("T1: a bid on {lot} was told {reply:?}"));
+            stats.report(format!("T1: a bid on {lot} got {reply:?}"));
             return;
         };
         let longest = &mut stats.max_latency_ms.lock()[usize::from(under_load)];
@@ -343,7 +343,7 @@ async fn bid_on_hot(host: Host, stats: Arc<Measurements>, hot: AuctionId, n: u64
                 stats.shed.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(Duration::from_millis(retry_after_ms.into())).await;
             }
-            other => return stats.report(format!("T1: one of the crowd was told {other:?}")),
+            other => return stats.report(format!("T1: a bid on the hot auction got {other:?}")),
         }
     }
 }
@@ -351,14 +351,14 @@ async fn bid_on_hot(host: Host, stats: Arc<Measurements>, hot: AuctionId, n: u64
 /// Records the delay of an auction's close: the shard time at which the event is delivered, minus its timestamp.
 async fn measure_close(host: Host, stats: Arc<Measurements>, lot: AuctionId) {
     let Ok(mut feed) = host.subscribe(SHARD, &lot, None).await else {
-        return stats.report(format!("S1: {lot} can't be followed"));
+        return stats.report(format!("S1: failed to subscribe to {lot}"));
     };
     while let Some(item) = feed.next().await {
         let FeedItem::Event(event) = item else { continue };
         if let EventKind::Close { .. } = event.kind {
             let now = host.clock_readings().into_iter().find(|reading| reading.shard == SHARD);
             let Some(now) = now else {
-                return stats.report(format!("T3: no clock where {lot} closed"));
+                return stats.report(format!("T3: no clock reading when {lot} closed"));
             };
             stats.close_delays.lock().insert(lot, now.now.since(event.shard_time));
             return;

@@ -146,7 +146,7 @@ impl IdlePowerLoss {
         let deadline = self.cluster.now_ms + ms;
         while !condition(&self.cluster) {
             if self.cluster.now_ms >= deadline {
-                return Err(format!("{what} not within {ms} ms"));
+                return Err(format!("{what}: timed out after {ms} ms"));
             }
             self.cluster.tick_without_exits()?;
         }
@@ -157,12 +157,12 @@ impl IdlePowerLoss {
         for at in 0..NODES as usize {
             self.cluster.boot(at).map_err(|error| error.to_string())?;
         }
-        self.run_until(SETTLE_DEADLINE_MS, "S1: all led from home, and at rest", is_settled)?;
+        self.run_until(SETTLE_DEADLINE_MS, "S1: waiting for preferred leaders and quiescence", is_settled)?;
         let idle_ms = MIN_IDLE_MS + self.rng.below(1_000);
         for _ in 0..idle_ms {
             self.cluster.tick_without_exits()?;
             if !all_quiesced(&self.cluster) {
-                return Err("S1: somebody woke in the quiet".into());
+                return Err("S1: an idle shard woke up".into());
             }
         }
         let victim = self.rng.below(NODES) as usize;
@@ -183,7 +183,7 @@ impl IdlePowerLoss {
         nemesis::for_each_link(&self.cluster, victim, &[], |net, a, b| net.hold(a, b));
         self.cluster.kill(victim, true);
         self.run_failover(victim, &led, &deadlines, request)?;
-        self.run_until(deadlines.quiesced, "D4: all rest again", all_quiesced)
+        self.run_until(deadlines.quiesced, "D4: waiting for all shards to quiesce again", all_quiesced)
             .map_err(|reason| format!("{reason}: awake {:?}", awake(&self.cluster)))
     }
 
@@ -221,7 +221,7 @@ impl IdlePowerLoss {
                 self.drive_request(request);
                 if request.started && request.served_ms.is_none() && now > request.at_ms + deadlines.served {
                     return Err(format!(
-                        "D2: wanted at {}, not served within {} ms",
+                        "D2: a command sent at {} ms was not served within {} ms",
                         request.at_ms, deadlines.served
                     ));
                 }
@@ -229,7 +229,7 @@ impl IdlePowerLoss {
             let all_detected = detected_at.len() as u64 == NODES - 1;
             if !all_detected && now > dark + deadlines.detected {
                 return Err(format!(
-                    "D1: {} of 2 hold it for lost after {} ms",
+                    "D1: only {} of 2 survivors declared the machine dead after {} ms",
                     detected_at.len(),
                     deadlines.detected
                 ));
@@ -238,7 +238,7 @@ impl IdlePowerLoss {
             let last_detection = detected_at.values().copied().max().unwrap_or(now);
             if all_detected && !inherited && now > last_detection + deadlines.reelected {
                 return Err(format!(
-                    "D3: not all {} shards are led after {} ms",
+                    "D3: not all {} shards have a new leader after {} ms",
                     led.len(),
                     deadlines.reelected
                 ));
@@ -250,7 +250,7 @@ impl IdlePowerLoss {
         }
         if terms(&self.cluster, led) != others {
             self.violations
-                .push("D3: a shard that it didn't lead changed hands".into());
+                .push("D3: a shard that the machine did not lead changed its term".into());
         }
         Ok(())
     }
@@ -269,7 +269,7 @@ impl IdlePowerLoss {
             for other in others.filter(|other| !alive[*other]) {
                 let (at, other) = (at + 1, other + 1);
                 self.violations
-                    .push(format!("D1: node {at} holds node {other} for lost"));
+                    .push(format!("D1: node {at} declared the live node {other} dead"));
             }
         }
     }
@@ -283,7 +283,7 @@ impl IdlePowerLoss {
         }
         for (node, n) in count.into_iter().filter(|(_, n)| *n > ELECTIONS_PER_TICK) {
             self.violations.push(format!(
-                "D3: node {node} stood in {n} shards at once, of {ELECTIONS_PER_TICK}"
+                "D3: node {node} started {n} elections in one tick; the limit is {ELECTIONS_PER_TICK}"
             ));
         }
     }

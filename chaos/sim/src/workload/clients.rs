@@ -380,7 +380,7 @@ impl SimClient {
             }
             response => {
                 if created && matches!(response, Some(Response::NotFound)) {
-                    let what = format!("{auction} was made, and node {node} says that there is none");
+                    let what = format!("{auction} was created, but node {node} reports it as not found");
                     self.workload.knowledge.report_missing(what);
                 }
                 self.workload

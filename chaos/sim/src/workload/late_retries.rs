@@ -71,7 +71,7 @@ impl ClientKnowledge {
         match verdict.outcome {
             Ok(()) if matches!(command.action, Action::Create(_)) => drop(self.created.lock().insert(auction.clone())),
             Err(Reason::NotFound) if created => {
-                self.report_missing(format!("{auction} was made, and a command was told that there is none"));
+                self.report_missing(format!("{auction} was created, but a command was rejected as not found"));
             }
             _ => {}
         }
@@ -102,7 +102,7 @@ impl ClientKnowledge {
                             .list_finished(shard, None, usize::MAX)
                             .is_ok_and(|finished| finished.binary_search(auction).is_ok());
                     if !listed {
-                        missing.push(format!("node {node} doesn't list {auction} among what is over"));
+                        missing.push(format!("node {node} does not list {auction} as finished"));
                     }
                 }
                 (view, events) => {

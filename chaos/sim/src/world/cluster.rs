@@ -226,7 +226,7 @@ impl Cluster {
     /// Like `tick`, but any process exit or panic is an error.
     pub(crate) fn tick_without_exits(&mut self) -> Result<(), String> {
         if let Some((at, reason)) = self.tick()?.first() {
-            return Err(format!("S5: node {} ended by itself: {reason}", at + 1));
+            return Err(format!("S5: node {} exited unexpectedly: {reason}", at + 1));
         }
         crate::first_panic().map_or(Ok(()), |panic| Err(format!("S5: panic: {panic}")))
     }

@@ -118,7 +118,7 @@ pub(crate) async fn run(spec: NodeSpec) -> String {
     let world = IoEnv::simulated(&spec.disk);
     let host = match Host::open_in(host_options(&spec), world).await {
         Ok(host) => host,
-        Err(error) => return format!("can't open: {error}"),
+        Err(error) => return format!("failed to open the host: {error}"),
     };
     let (accepted, datagrams) = spec.nic.listen();
     *spec.host.lock() = Some(host.clone());
