@@ -411,7 +411,11 @@ fn seed(seed: u64, options: &SimOptions, totals: &Mutex<Totals>) {
                 totals.failed.insert(seed, reason);
             }
         }
-        Ok((None, output)) => drop(totals.failed.insert(seed, format!("the process ended without a result: {output}"))),
+        Ok((None, output)) => drop(
+            totals
+                .failed
+                .insert(seed, format!("the process ended without a result: {output}")),
+        ),
         Err(error) => drop(totals.failed.insert(seed, error.to_string())),
     }
 }

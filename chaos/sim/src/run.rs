@@ -264,7 +264,11 @@ impl Simulation {
         for at in 0..INITIAL_MEMBERS as usize {
             self.cluster.boot(at).map_err(|error| error.to_string())?;
         }
-        self.run_until(BOOT_DEADLINE_MS, "S1: waiting for all nodes to be ready", Simulation::ready)?;
+        self.run_until(
+            BOOT_DEADLINE_MS,
+            "S1: waiting for all nodes to be ready",
+            Simulation::ready,
+        )?;
         let first = self.cluster.now_ms + 500;
         self.nemesis.begin_at(first);
         let end = first + options.seconds * 1_000;
@@ -287,7 +291,11 @@ impl Simulation {
                 simulation.workload.pending.load(Ordering::Relaxed) == 0 && simulation.workload.open().is_empty()
             },
         )?;
-        self.run_until(MOVES_DEADLINE_MS, "S1: waiting for all replica moves to finish", Simulation::moves_finished)?;
+        self.run_until(
+            MOVES_DEADLINE_MS,
+            "S1: waiting for all replica moves to finish",
+            Simulation::moves_finished,
+        )?;
         self.run_until(
             CONVERGENCE_DEADLINE_MS,
             "S1: waiting for the replicas to converge",
@@ -349,7 +357,11 @@ impl Simulation {
             (0..simulation.cluster.booted).all(|at| !clocks::is_flagged(&simulation.cluster, at))
         };
         // Two faulty clocks can leave every node flagged, and then none could take over leadership.
-        self.run_until(clocks::CLEAR_DEADLINE_MS, "S10: waiting until no node is flagged", trusted)?;
+        self.run_until(
+            clocks::CLEAR_DEADLINE_MS,
+            "S10: waiting until no node is flagged",
+            trusted,
+        )?;
         let (at, faults) = self.skew_checker.inject_skew(&mut self.cluster);
         self.run_until(
             clocks::DETECTION_DEADLINE_MS,

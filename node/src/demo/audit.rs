@@ -55,7 +55,12 @@ pub(super) async fn check(
                 .filter(|(a, _)| a == id)
                 .all(|(_, w)| viewer_agrees(&export.events, w));
             if !shown {
-                report_violation(&mut report.winners_ok, id, node_index, "a viewer saw a different close, a gap or a duplicate");
+                report_violation(
+                    &mut report.winners_ok,
+                    id,
+                    node_index,
+                    "a viewer saw a different close, a gap or a duplicate",
+                );
             }
         }
         if hashes.len() > 1 {

@@ -95,7 +95,10 @@ pub(crate) async fn run(demo: DemoArgs) -> Result<ExitCode> {
         .or_else(|| temporary.as_ref().map(|t| t.path().to_path_buf()))
         .unwrap_or_default();
     if demo.script.is_some() && dir.join("node1").exists() {
-        anyhow::bail!("{} already holds a cluster; a script needs an empty directory", dir.display());
+        anyhow::bail!(
+            "{} already holds a cluster; a script needs an empty directory",
+            dir.display()
+        );
     }
     let mut cluster = Cluster::prepare(
         &std::path::absolute(dir)?,
@@ -174,7 +177,10 @@ async fn show(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) ->
             let id = cluster.nodes[index].id;
             print_unless_quiet(
                 demo,
-                &format!("node {id} is down ({status}); restarting it in {} s\n", RESTART_DELAY.as_secs()),
+                &format!(
+                    "node {id} is down ({status}); restarting it in {} s\n",
+                    RESTART_DELAY.as_secs()
+                ),
             )?;
             tokio::time::sleep(RESTART_DELAY).await;
             cluster.restart(index).await?;

@@ -92,10 +92,7 @@ impl Report {
         require(self.unknown == 0, format!("{} bids never got a verdict", self.unknown));
         require(self.panics == 0, format!("{} panics in the nodes' logs", self.panics));
         require(self.winners_ok, "an auction has a wrong winner, or none".into());
-        require(
-            self.hash_chain_ok,
-            "a hash chain is invalid, or replicas differ".into(),
-        );
+        require(self.hash_chain_ok, "a hash chain is invalid, or replicas differ".into());
         require(self.failover_ms.is_some(), "no bid was accepted after the kill".into());
         for (frames, label) in [
             (self.frames_before_kill, "frames before the kill"),

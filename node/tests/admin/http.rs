@@ -184,7 +184,10 @@ async fn download_backup(admin: &AdminClient, cluster: &Cluster, shard: u32) -> 
         (&json!(1), &json!(body.len())),
         "{head}"
     );
-    assert!(admin.audit(cluster).await.contains("copied"), "a backup must be audited");
+    assert!(
+        admin.audit(cluster).await.contains("copied"),
+        "a backup must be audited"
+    );
     body
 }
 
@@ -250,7 +253,11 @@ async fn a_shard_is_backed_up_and_restored_over_http() {
         (200, &json!(false), &json!(1)),
         "{preview}"
     );
-    assert_eq!(admin.get(&cluster, "overview").await["sealed"], json!([]), "a dry run must not fence");
+    assert_eq!(
+        admin.get(&cluster, "overview").await["sealed"],
+        json!([]),
+        "a dry run must not fence"
+    );
     let (names, done) = collect_events(admin.restore(&cluster, shard, "", &backup)).await;
     assert_eq!(
         (names.first().unwrap().as_str(), names.last().unwrap().as_str()),

@@ -291,7 +291,10 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
         // The shard's leader reports the outage, and all nodes stay ready.
         let deadline = Instant::now() + TIMEOUT;
         while !has_archive_warning(&cluster).await {
-            assert!(Instant::now() < deadline, "{stop_signal}: no node warns about the archive");
+            assert!(
+                Instant::now() < deadline,
+                "{stop_signal}: no node warns about the archive"
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         if resume_signal.is_empty() {
@@ -348,7 +351,11 @@ async fn closed_auctions_are_readable_without_a_quorum() {
         let response = reqwest::get(format!("{left}/api/v1/auctions/{path}")).await;
         response.unwrap().status().as_u16()
     };
-    assert_eq!(request("jar?at_least=2").await, 200, "the local replica must be up to date");
+    assert_eq!(
+        request("jar?at_least=2").await,
+        200,
+        "the local replica must be up to date"
+    );
     cluster.kill(&[0, 1]);
     // Without a quorum a live auction is unavailable, but a closed one is immutable and can still be read.
     let statuses = tokio::join!(request("jar"), request("jar/events"), request("lamp"));

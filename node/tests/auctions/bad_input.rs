@@ -361,7 +361,9 @@ async fn a_websocket_is_closed_when_its_token_expires() {
                 assert!(!late, "bid {n} was processed after its token expired");
                 decided += 1;
             }
-            WsResponse::Code(code) if code == "auth" => assert!(wall_ms() >= expires_ms, "refused before the token expired"),
+            WsResponse::Code(code) if code == "auth" => {
+                assert!(wall_ms() >= expires_ms, "refused before the token expired")
+            }
             WsResponse::Closed(4401) => break,
             other => panic!("bid {n}: {other:?}"),
         }

@@ -215,7 +215,10 @@ async fn uploads_resume_on_another_node_and_transcoding_fails_over() {
     let at = gallery[1]["at"].as_str().unwrap();
     assert_hls_served(&seller, at.strip_prefix(CDN).expect("a CDN URL")).await;
     let video = reorder_and_delete_video(&seller, &gallery).await;
-    assert!(!items.join("items/lot").join(video).exists(), "its files must be deleted");
+    assert!(
+        !items.join("items/lot").join(video).exists(),
+        "its files must be deleted"
+    );
     cluster.assert_no_panic();
 }
 
@@ -270,11 +273,7 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     let status = async |url: &str| Client::new().get(url).send().await.unwrap().status().as_u16();
     assert_eq!(status(&file).await, 200);
     let list = seller.url(uploader, "/goods/lot/gallery/list.json");
-    assert_eq!(
-        status(&list).await,
-        404,
-        "a draft's media list must be private"
-    );
+    assert_eq!(status(&list).await, 404, "a draft's media list must be private");
     let media_id = gallery[0]["id"].as_str().unwrap();
     let (path, left) = if media_only {
         (format!("/goods/{media_id}"), r#"{"items":[]}"#)

@@ -160,7 +160,10 @@ async fn every_monitored_metric_is_exported() {
         if missing.is_empty() {
             break;
         }
-        assert!(Instant::now() < deadline, "monitored, but exported by no node: {missing:?}");
+        assert!(
+            Instant::now() < deadline,
+            "monitored, but exported by no node: {missing:?}"
+        );
         // The auction has not closed yet.
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }

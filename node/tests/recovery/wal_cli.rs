@@ -154,7 +154,11 @@ async fn wal_commands_inspect_open_closed_and_corrupt_logs() {
     let lines = check(&["dump", "--group", "1", "--json"], dir, 0, &[]);
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.iter().all(|line| line["shard"] == 1), "{lines:?}");
-    assert_eq!(std::fs::read(segment(dir)).unwrap(), before, "inspection modified the WAL");
+    assert_eq!(
+        std::fs::read(segment(dir)).unwrap(),
+        before,
+        "inspection modified the WAL"
+    );
     check(&["verify", "--group", "2"], dir, 0, &["sound: shard 2, nothing"]);
     for command in ["ls", "dump", "verify"] {
         check(&[command, "--group", "77"], dir, 2, &["wal_no_shard: ", "shard 77"]);

@@ -293,7 +293,9 @@ impl Fixture {
                 socket.send(Message::text(outgoing)).await.unwrap();
             }
             let received = loop {
-                let next = timeout(TIMEOUT, socket.next()).await.expect("a reply before the timeout");
+                let next = timeout(TIMEOUT, socket.next())
+                    .await
+                    .expect("a reply before the timeout");
                 let received = next.expect("an open socket").unwrap();
                 let received: Value = serde_json::from_str(received.to_text().unwrap()).unwrap_or_default();
                 if received["t"] == reply || received["t"] == "problem" {

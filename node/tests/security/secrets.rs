@@ -194,7 +194,10 @@ async fn upload_presigned(node: &str, seller: &Value, secrets: &mut Secrets) {
     assert_eq!(put.status().as_u16(), 200);
     let head = http.head(format!("{node}{at}")).bearer_auth(token);
     assert_eq!(head.send().await.unwrap().status().as_u16(), 415);
-    secrets.push(("a presigned URL's signature", query_param(presigned, "X-Amz-Signature").to_owned()));
+    secrets.push((
+        "a presigned URL's signature",
+        query_param(presigned, "X-Amz-Signature").to_owned(),
+    ));
 }
 
 /// Opens a WHEP session, which yields TURN and ICE credentials.

@@ -186,7 +186,11 @@ async fn a_user_renames_exports_and_deletes_their_account() {
         (&json!("Caro"), &json!("jar"), &json!(true), &json!(false), &json!([]))
     );
     assert_eq!(ask("DELETE", "/api/v1/me", &carol["token"], json!({})).await.0, 204);
-    assert_eq!(refresh(&node, carol["key"].as_str().unwrap()).await.0, 404, "the account is deleted");
+    assert_eq!(
+        refresh(&node, carol["key"].as_str().unwrap()).await.0,
+        404,
+        "the account is deleted"
+    );
     let nameless = (String::new(), "how tall is it?".into());
     assert_eq!(
         last_chat_message(&node, "jar").await,
@@ -268,7 +272,11 @@ async fn a_linked_identity_signs_in_to_the_same_account() {
     );
     let (status, account) = call_api(&nodes[0], "DELETE", &identity, &ann["token"], json!({})).await;
     assert_eq!((status, &account["identities"]), (200, &json!([])));
-    assert_ne!(id(&sign_in("ann2").await), id(&ann), "an unlinked identity gets its own account");
+    assert_ne!(
+        id(&sign_in("ann2").await),
+        id(&ann),
+        "an unlinked identity gets its own account"
+    );
 }
 
 /// An access token stays valid for minutes unless its revocation reaches the other nodes through Redis.
@@ -286,7 +294,11 @@ async fn signing_out_everywhere_revokes_tokens_on_every_node() {
     }
     let out = json!({"key": ann["key"], "everywhere": true});
     assert_eq!(post(&nodes[0], "/api/v1/auth/sign-out", &out).await.0, 204);
-    assert_eq!(me(&nodes[0], &ann["token"]).await.0, 401, "revoked at once on the same node");
+    assert_eq!(
+        me(&nodes[0], &ann["token"]).await.0,
+        401,
+        "revoked at once on the same node"
+    );
     let deadline = Instant::now() + TIMEOUT;
     for node in &nodes[1..] {
         while me(node, &ann["token"]).await.0 != 401 {
@@ -360,7 +372,11 @@ async fn a_ban_applies_to_every_auction_immediately() {
         whip_offer(&encoder).await.contains("\"blocked\""),
         "the ban must cover stream keys"
     );
-    assert_eq!(me(&node, &bob["token"]).await.0, 401, "revoked at once on the same node");
+    assert_eq!(
+        me(&node, &bob["token"]).await.0,
+        401,
+        "revoked at once on the same node"
+    );
     for lot in ["lot-a", "lot-b"] {
         let reply = bob_bids.bid(lot, 9_000, "k2").await.unwrap();
         assert_eq!(reply.code.as_deref(), Some("barred"), "{lot}: {reply:?}");

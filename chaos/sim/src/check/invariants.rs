@@ -168,7 +168,10 @@ impl Invariants {
                     "S4: node {} rejected a command at {} because {} was closed, but it closed at {}",
                     rejection.node, rejection.now, rejection.auction, close.shard_time.0
                 )),
-                None => self.report(format!("S4: {} was reported as closed, but has no close event", rejection.auction)),
+                None => self.report(format!(
+                    "S4: {} was reported as closed, but has no close event",
+                    rejection.auction
+                )),
             }
         }
     }

@@ -167,9 +167,11 @@ impl HotAuction {
                 bid_on_neighbour(&host, &stats, &lot, rng).await;
             });
         }
-        self.run_until(2 * BASELINE_MS, "T3: waiting for the clock to run for a second", |scenario| {
-            scenario.baseline_is_over()
-        })?;
+        self.run_until(
+            2 * BASELINE_MS,
+            "T3: waiting for the clock to run for a second",
+            |scenario| scenario.baseline_is_over(),
+        )?;
         self.stats.under_load.store(true, Ordering::Relaxed);
         let stats = self.stats.clone();
         self.cluster.spawn(leader, move |host| async move {

@@ -157,7 +157,11 @@ impl IdlePowerLoss {
         for at in 0..NODES as usize {
             self.cluster.boot(at).map_err(|error| error.to_string())?;
         }
-        self.run_until(SETTLE_DEADLINE_MS, "S1: waiting for preferred leaders and quiescence", is_settled)?;
+        self.run_until(
+            SETTLE_DEADLINE_MS,
+            "S1: waiting for preferred leaders and quiescence",
+            is_settled,
+        )?;
         let idle_ms = MIN_IDLE_MS + self.rng.below(1_000);
         for _ in 0..idle_ms {
             self.cluster.tick_without_exits()?;
@@ -183,8 +187,12 @@ impl IdlePowerLoss {
         nemesis::for_each_link(&self.cluster, victim, &[], |net, a, b| net.hold(a, b));
         self.cluster.kill(victim, true);
         self.run_failover(victim, &led, &deadlines, request)?;
-        self.run_until(deadlines.quiesced, "D4: waiting for all shards to quiesce again", all_quiesced)
-            .map_err(|reason| format!("{reason}: awake {:?}", awake(&self.cluster)))
+        self.run_until(
+            deadlines.quiesced,
+            "D4: waiting for all shards to quiesce again",
+            all_quiesced,
+        )
+        .map_err(|reason| format!("{reason}: awake {:?}", awake(&self.cluster)))
     }
 
     fn plan_request(&mut self, victim: usize, led: &BTreeMap<ShardId, u64>, within: u64) -> ClientRequest {

@@ -71,7 +71,9 @@ impl ClientKnowledge {
         match verdict.outcome {
             Ok(()) if matches!(command.action, Action::Create(_)) => drop(self.created.lock().insert(auction.clone())),
             Err(Reason::NotFound) if created => {
-                self.report_missing(format!("{auction} was created, but a command was rejected as not found"));
+                self.report_missing(format!(
+                    "{auction} was created, but a command was rejected as not found"
+                ));
             }
             _ => {}
         }
