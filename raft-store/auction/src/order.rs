@@ -458,10 +458,7 @@ mod tests {
             (order.status, order.hold.as_str(), order.amount),
             (OrderStatus::Settled, "h-1", 500)
         );
-        assert!(
-            order.runners_up.is_empty(),
-            "a settled order drops its runners-up"
-        );
+        assert!(order.runners_up.is_empty(), "a settled order drops its runners-up");
     }
 
     #[test]

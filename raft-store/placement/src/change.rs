@@ -298,7 +298,10 @@ impl fmt::Display for ChangeRejection {
             ChangeRejection::MoveInProgress(shard) => write!(f, "a move of shard {} is in progress", shard.0),
             ChangeRejection::NothingToCancel => f.write_str("there is nothing that can still be cancelled"),
             ChangeRejection::NotNewer { current } => {
-                write!(f, "the cluster is at version {current} already, and cannot be downgraded")
+                write!(
+                    f,
+                    "the cluster is at version {current} already, and cannot be downgraded"
+                )
             }
             ChangeRejection::BuildTooOld { node, newest, wanted } => write!(
                 f,
@@ -324,9 +327,7 @@ impl fmt::Display for ChangeRejection {
                 write!(f, "a live auction of shard {} closes in {in_ms} ms", shard.0)
             }
             ChangeRejection::TooLong { field, max } => write!(f, "the {field} is longer than {max} characters"),
-            ChangeRejection::NoReason => {
-                f.write_str("forcing a change requires a reason")
-            }
+            ChangeRejection::NoReason => f.write_str("forcing a change requires a reason"),
             ChangeRejection::WeightTooHigh(weight) => write!(f, "weight {weight} exceeds the maximum of {WEIGHT_MAX}"),
             ChangeRejection::StalePlan { base, current } => write!(
                 f,

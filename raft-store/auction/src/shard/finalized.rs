@@ -167,7 +167,9 @@ impl FinalizedAuction {
     /// # Errors
     /// If `parts` is inconsistent or describes an auction that could still change.
     pub fn from_snapshot(snapshot: AuctionSnapshot) -> Result<FinalizedAuction, InvalidSnapshot> {
-        let number = snapshot.finalized.ok_or(InvalidSnapshot("the auction is not finalized"))?;
+        let number = snapshot
+            .finalized
+            .ok_or(InvalidSnapshot("the auction is not finalized"))?;
         let auction = restore_auction(snapshot)?;
         if !auction.is_final() {
             return Err(InvalidSnapshot("a finalized auction can still change"));

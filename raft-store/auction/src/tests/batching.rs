@@ -420,7 +420,10 @@ fn each_mutant_is_caught() {
     ];
     for (mutant, want) in mutants {
         let caught = (0..60).find(|&seed| violations(seed, Some(mutant)).contains(want));
-        assert!(caught.is_some(), "{mutant:?} was not caught by {want:?} in 60 scenarios");
+        assert!(
+            caught.is_some(),
+            "{mutant:?} was not caught by {want:?} in 60 scenarios"
+        );
     }
 }
 

@@ -131,7 +131,10 @@ fn actor_at_the_rejection_limit_is_rejected_early() {
         assert_eq!(fixture.shard.early_rejection(&good), None);
         fixture.execute(at, bid("bob", key, 1));
     }
-    let early = fixture.shard.early_rejection(&good).expect("the rejection limit is reached");
+    let early = fixture
+        .shard
+        .early_rejection(&good)
+        .expect("the rejection limit is reached");
     assert_eq!((early.outcome, early.seq), (Err(Reason::Rate), 2));
     assert_eq!(
         fixture.shard.early_rejection(&bid("cyd", "good", 1_000)),

@@ -72,7 +72,10 @@ fn snapshot_with_newer_rules_is_rejected() {
     assert!(Shard::from_snapshot(RejectionLimits::default(), good).is_ok());
     for snapshot in [shard, auction] {
         let error = Shard::from_snapshot(RejectionLimits::default(), snapshot).unwrap_err();
-        assert_eq!(error, InvalidSnapshot("the rules version is newer than this build supports"));
+        assert_eq!(
+            error,
+            InvalidSnapshot("the rules version is newer than this build supports")
+        );
     }
 }
 

@@ -193,7 +193,11 @@ fn stall_is_ordered_last_among_events_at_its_time() {
         ..ShardEntry::default()
     });
     assert_eq!(types(&done), ["a bid@500", "a bid@500", "a held@500", "a bid@501"]);
-    assert_eq!(fixture.shard.snapshot().stalls, [], "every auction has passed the stall");
+    assert_eq!(
+        fixture.shard.snapshot().stalls,
+        [],
+        "every auction has passed the stall"
+    );
     assert_eq!(fixture.shard.clamped(), 0);
 }
 

@@ -99,9 +99,7 @@ pub(super) fn check_digest(header: &ExportHeader, line: &ExportedEvent) -> Check
         )
     })?;
     require(line.digest == Some(open_digest(header, line)), "terms", || {
-        String::from(
-            "the header's version, texts or terms, or the start command, do not match the open event's digest",
-        )
+        String::from("the header's version, texts or terms, or the start command, do not match the open event's digest")
     })
 }
 

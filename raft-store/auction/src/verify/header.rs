@@ -38,7 +38,10 @@ pub(super) fn check(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
         other => other == "scheduled",
     };
     require(claimed.start_at_ms.is_some() == has_start_time, "start_at_ms", || {
-        format!("start time {:?} does not fit phase {}", claimed.start_at_ms, claimed.phase)
+        format!(
+            "start time {:?} does not fit phase {}",
+            claimed.start_at_ms, claimed.phase
+        )
     })?;
     check_reserve(header, end)?;
     // The replay already matched each commitment to its maximum, so only the count is left.

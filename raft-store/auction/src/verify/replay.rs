@@ -213,7 +213,10 @@ impl<'a> Replay<'a> {
             let most = terms.one_increment_above(amount);
             let fits = (amount..=most).contains(&line.price);
             require(fits, "price", || {
-                format!("a proxy response of {} to {amount}, expected at most {most}", line.price)
+                format!(
+                    "a proxy response of {} to {amount}, expected at most {most}",
+                    line.price
+                )
             })?;
         }
         if is_buy_now {

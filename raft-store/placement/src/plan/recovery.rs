@@ -134,7 +134,11 @@ mod tests {
         assert_eq!(recovered.replicas_of(SHARD), &[(NodeId(1), of.replica)]);
         assert!(recovered.epoch > fenced.epoch && !recovered.is_fenced(SHARD));
         let target: BTreeSet<NodeId> = recovered.rebalance.target[&SHARD].iter().copied().collect();
-        assert_eq!(target, (1..=3).map(NodeId).collect(), "the target has three replicas again");
+        assert_eq!(
+            target,
+            (1..=3).map(NodeId).collect(),
+            "the target has three replicas again"
+        );
     }
 
     #[test]

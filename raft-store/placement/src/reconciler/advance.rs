@@ -54,7 +54,10 @@ impl ReconcilePass<'_> {
                     self.record_step(shard, MoveStep::CaughtUp);
                 } else {
                     let lag = lag.map_or("all".to_owned(), |lag| lag.to_string());
-                    self.wait(shard, format!("node {} to catch up: it is missing {lag} entries", node.0));
+                    self.wait(
+                        shard,
+                        format!("node {} to catch up: it is missing {lag} entries", node.0),
+                    );
                 }
             }
             (MoveStep::CaughtUp, Some((_, replica))) if group.is_voter(replica) => {
@@ -207,7 +210,10 @@ impl ReconcilePass<'_> {
                 if let Some(stored) = self.map.rebalance.moves.get_mut(&shard) {
                     stored.rolling_back = false;
                 }
-                self.note_change(format!("shard {}: move {} can no longer be rolled back", shard.0, current.id));
+                self.note_change(format!(
+                    "shard {}: move {} can no longer be rolled back",
+                    shard.0, current.id
+                ));
             }
             Some((node, _)) if node == group.leader => {
                 self.transfer_leadership(shard, current, current.from.map(|from| from.0));
