@@ -238,7 +238,7 @@ mod tests {
         assert_eq!(
             (eve.alias_of.as_ref(), eve.sessions.len()),
             (Some(&id("m-ann")), 0),
-            "sent on"
+            "redirected to the account"
         );
         assert_eq!(
             apply(&mut accounts, "m-ann", sign_in_via("m-eve")),

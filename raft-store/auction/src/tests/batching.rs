@@ -420,7 +420,10 @@ fn each_mutant_is_caught() {
     ];
     for (mutant, want) in mutants {
         let caught = (0..60).find(|&seed| violations(seed, Some(mutant)).contains(want));
-        assert!(caught.is_some(), "{mutant:?} was not caught by {want:?} in 60 stories");
+        assert!(
+            caught.is_some(),
+            "{mutant:?} was not caught by {want:?} in 60 scenarios"
+        );
     }
 }
 
@@ -467,10 +470,10 @@ fn inconsistent_snapshots_are_rejected() {
     assert_eq!(change(|_| {}), Ok(()));
     assert_eq!(
         change(|p| p.auctions.push(p.auctions[0].clone())),
-        Err(InvalidSnapshot("an auction twice"))
+        Err(InvalidSnapshot("duplicate auction id"))
     );
     assert_eq!(
         change(|p| drop(p.auctions[0].events.remove(0))),
-        Err(InvalidSnapshot("a log with a gap"))
+        Err(InvalidSnapshot("an event log has a gap"))
     );
 }

@@ -251,7 +251,7 @@ fn reserve() {
         assert_eq!(
             fixture.view().definition.terms.reserve,
             Some(reserve_of(150)),
-            "opened once {when}"
+            "revealed once {when}"
         );
     }
     let hidden = check(terms.clone(), "0 | ann | 150 | ok | 150 | ann |");
