@@ -40,8 +40,8 @@ pub use config::{Options, RaftOptions};
 pub use error::{DIVERGED, OpenError, ReadError};
 pub use health::HealthProblem;
 pub use host::{
-    ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, NodeVersion, PendingChanges,
-    ReadConsistency, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
+    ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, NodeVersion, PendingChanges, ReadConsistency,
+    RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};

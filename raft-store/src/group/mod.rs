@@ -30,14 +30,47 @@ pub(crate) mod pager;
 pub(crate) mod quiescence;
 pub(crate) mod vote_log_hints;
 
-use crate::{config::RaftOptions, group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints}, recovery::force_new_group, server::RaftHandle, state::{ReplicatedState, cluster_version::ClusterVersion, machine::{AppliedReplica, StateMachine, run_blocking}, replicated_log::{Leadership, ProposeError, ReplicatedLog}}, storage::{cold::{ColdDir, ColdStore}, disk::Disk, log_store::{LogStore, RecoveredLog}, snapshot::{SnapshotDir, SnapshotFile}, wal::Wal}, transport::peers::PeerConnections, types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig}, error::ReadError};
+use crate::{
+    config::RaftOptions,
+    error::ReadError,
+    group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
+    recovery::force_new_group,
+    server::RaftHandle,
+    state::{
+        ReplicatedState,
+        cluster_version::ClusterVersion,
+        machine::{AppliedReplica, StateMachine, run_blocking},
+        replicated_log::{Leadership, ProposeError, ReplicatedLog},
+    },
+    storage::{
+        cold::{ColdDir, ColdStore},
+        disk::Disk,
+        log_store::{LogStore, RecoveredLog},
+        snapshot::{SnapshotDir, SnapshotFile},
+        wal::Wal,
+    },
+    transport::peers::PeerConnections,
+    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
+};
 use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
 use forwarder::{LeaseKeeper, forward_proposals};
 use futures_util::future::BoxFuture;
-use openraft::{Config, ServerState, SnapshotPolicy, async_runtime::watch::WatchReceiver, errors::ClientWriteError, metrics::RaftServerMetrics, raft::{ClientWriteResult, ReadPolicy}, type_config::alias::OneshotReceiverOf};
+use openraft::{
+    Config, ServerState, SnapshotPolicy,
+    async_runtime::watch::WatchReceiver,
+    errors::ClientWriteError,
+    metrics::RaftServerMetrics,
+    raft::{ClientWriteResult, ReadPolicy},
+    type_config::alias::OneshotReceiverOf,
+};
 use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId};
-use std::{collections::BTreeMap, io, sync::{Arc, OnceLock}, time::{Duration, Instant}};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
+};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.

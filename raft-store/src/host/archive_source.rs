@@ -1,7 +1,7 @@
 //! The archiver's view of local replicas: change notifications, and the auctions to catch up on.
 
 use super::Host;
-use crate::{state::feed::ChangeTracker, error::ReadError};
+use crate::{error::ReadError, state::feed::ChangeTracker};
 use auction::{AuctionId, order::Order};
 use placement::ShardId;
 use std::{collections::HashSet, sync::Arc};

@@ -1,8 +1,19 @@
 //! Accounts, chat moderation, orders and item media. Their commands use the Raft log but bypass the shard's clock.
 
 use super::{Host, read_barrier};
-use crate::{state::{cluster_version, replicated_log::ProposeError}, storage::cold::AuctionLocation, types::{ApplyResponse, Payload}, error::ReadError};
-use auction::{AuctionId, Id, Reason, account::{Account, AccountCommand, AccountError, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{self, OrderResult}};
+use crate::{
+    error::ReadError,
+    state::{cluster_version, replicated_log::ProposeError},
+    storage::cold::AuctionLocation,
+    types::{ApplyResponse, Payload},
+};
+use auction::{
+    AuctionId, Id, Reason,
+    account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+};
 use placement::ShardId;
 use std::sync::Arc;
 

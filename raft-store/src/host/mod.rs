@@ -25,14 +25,33 @@ pub use archive_source::PendingChanges;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
 pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
-use crate::{clock::ClockStatus, config::Options, group::{Group, GroupContext}, health::{HealthProblem, NodeHealth}, liveness::NodeLiveness, proposer::ProposerHandle, server::{GroupRegistry, MESSAGE_MAX, RaftService}, state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog}, storage::{env::IoEnv, log_store::RecoveredLog, wal}, error::{OpenError, ReadError}};
+use crate::{
+    clock::ClockStatus,
+    config::Options,
+    error::{OpenError, ReadError},
+    group::{Group, GroupContext},
+    health::{HealthProblem, NodeHealth},
+    liveness::NodeLiveness,
+    proposer::ProposerHandle,
+    server::{GroupRegistry, MESSAGE_MAX, RaftService},
+    state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog},
+    storage::{env::IoEnv, log_store::RecoveredLog, wal},
+};
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
-use futures_util::{future::{BoxFuture, join_all}, stream::BoxStream};
+use futures_util::{
+    future::{BoxFuture, join_all},
+    stream::BoxStream,
+};
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::raft::v1::raft_server::RaftServer;
-use std::{collections::{BTreeMap, BTreeSet, HashMap}, fs::File, sync::{Arc, atomic::AtomicU64}, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fs::File,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
 use tokio::{sync::watch, task::JoinSet};
 
 /// How long a read waits for a quorum, or for the requested version.

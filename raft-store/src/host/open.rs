@@ -10,12 +10,56 @@
 //!   DIR/cold/            see `cold`
 //! ```
 
-use super::{Host, HostInner, LocalReplica, admission::{self, AdmissionState}, health_monitor, replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas}};
-use crate::{bootstrap::{self, DiskState, meta_shard}, clock::{cluster_time::ClusterTime, skew}, config::Options, group::{Group, GroupContext, GroupOpenError, compaction, pager}, health::NodeHealth, liveness::{self, NodeLiveness}, proposer::{Proposer, WallClock, leader_state}, rebalance::{reconciler, rpc::MoveClient}, server::GroupRegistry, state::{cluster_version::{self, ClusterVersion}, machine::run_blocking, replicated_log::ReplicatedLog}, storage::{cold::{self, ColdDir}, disk::AnyDisk, env::IoEnv, log_store::RecoveredLog, snapshot::SnapshotDir, wal::{self, RecordVisitor, Wal, WalError}}, transport::peers::PeerConnections, types::ReplicaNode, error::OpenError};
+use super::{
+    Host, HostInner, LocalReplica,
+    admission::{self, AdmissionState},
+    health_monitor,
+    replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
+};
+use crate::{
+    bootstrap::{self, DiskState, meta_shard},
+    clock::{cluster_time::ClusterTime, skew},
+    config::Options,
+    error::OpenError,
+    group::{Group, GroupContext, GroupOpenError, compaction, pager},
+    health::NodeHealth,
+    liveness::{self, NodeLiveness},
+    proposer::{Proposer, WallClock, leader_state},
+    rebalance::{reconciler, rpc::MoveClient},
+    server::GroupRegistry,
+    state::{
+        cluster_version::{self, ClusterVersion},
+        machine::run_blocking,
+        replicated_log::ReplicatedLog,
+    },
+    storage::{
+        cold::{self, ColdDir},
+        disk::AnyDisk,
+        env::IoEnv,
+        log_store::RecoveredLog,
+        snapshot::SnapshotDir,
+        wal::{self, RecordVisitor, Wal, WalError},
+    },
+    transport::peers::PeerConnections,
+    types::ReplicaNode,
+};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
-use std::{collections::{BTreeMap, BTreeSet, HashMap}, fs::{File, TryLockError}, io, path::Path, sync::{Arc, Weak, atomic::{AtomicU64, Ordering}}, time::Duration};
-use tokio::{sync::watch, task::{JoinSet, spawn_blocking}};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fs::{File, TryLockError},
+    io,
+    path::Path,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    task::{JoinSet, spawn_blocking},
+};
 
 /// Delay per rank before a replica other than the preferred leader initializes a new group itself.
 const INITIALIZE_AFTER: Duration = Duration::from_secs(2);

@@ -10,7 +10,12 @@
 //!
 //! `node::backup` stores the backups.
 
-use crate::{host::Host, state::{ReplicatedState, machine::run_blocking}, storage::snapshot::{self, StateSnapshot as Taken}, error::ReadError};
+use crate::{
+    error::ReadError,
+    host::Host,
+    state::{ReplicatedState, machine::run_blocking},
+    storage::snapshot::{self, StateSnapshot as Taken},
+};
 use auction::verify;
 use bytes::Bytes;
 use placement::ShardId;

@@ -27,12 +27,21 @@
 //!
 //! Encoding, coalescing and fan-out to viewers happen on the edge.
 
-use crate::{metrics, state::replicated_log::ReplicatedLog, error::ReadError};
+use crate::{error::ReadError, metrics, state::replicated_log::ReplicatedLog};
 use auction::{ApplyOutput, AuctionId, AuctionView, Event, FeedItem, FeedPosition, FinalizedAuction, Phase, Shard};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
-use std::{collections::{BTreeSet, HashMap, VecDeque}, sync::{Arc, OnceLock, Weak, atomic::{AtomicU64, Ordering}}};
-use tokio::sync::{Notify, broadcast::{self, error::RecvError}};
+use std::{
+    collections::{BTreeSet, HashMap, VecDeque},
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+use tokio::sync::{
+    Notify,
+    broadcast::{self, error::RecvError},
+};
 
 /// Capacity of each auction's broadcast channel.
 pub const CHANNEL_CAPACITY: usize = 256;

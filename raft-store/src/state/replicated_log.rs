@@ -10,7 +10,7 @@
 //!
 //! Reads, feeds and membership go through `group` directly.
 
-use crate::{state::ReplicatedState, types::Payload, error::ReadError};
+use crate::{error::ReadError, state::ReplicatedState, types::Payload};
 use auction::{ApplyResult, AuctionId, FinalizedAuction};
 use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
