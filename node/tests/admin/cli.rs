@@ -82,7 +82,7 @@ async fn a_node_joins_drains_and_is_decommissioned() {
     assert_eq!(code, 0, "{err}");
     assert!(
         replica_count(&cluster, 4) > 0,
-        "the new node holds nothing: {:#}",
+        "the new node has no replicas: {:#}",
         json(&cluster, "status")
     );
     check_weight_changes(&cluster);
@@ -120,7 +120,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "node decommission 3",
         1,
-        "refused [too_few]: only 2 nodes would take shards, and each shard wants 3 replicas (--force",
+        "refused [too_few]: only 2 nodes would accept shards, but each shard needs 3 replicas (--force",
     ),
     (
         "shard move 1 --from 1 --to 2",
@@ -131,7 +131,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "plan apply --version 99",
         1,
-        "refused [stale]: the plan is of version 99",
+        "refused [stale]: the plan is based on map version 99",
     ),
     (
         "cluster upgrade --to 2",
@@ -141,7 +141,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "cluster upgrade --to 9",
         1,
-        "refused [version_newer]: node 1: its build knows up to cluster version 4, not 9",
+        "refused [version_newer]: node 1: its build supports up to cluster version 4, not 9",
     ),
     (
         "shard transfer-leader 1 --to 9",
@@ -272,7 +272,7 @@ async fn transfer_leader_moves_leadership_to_the_given_node() {
         ("shard list", "0 (map)"),
         ("plan show", "0 replicas would move"),
         ("shard explain 1", "HELD/BOUND"),
-        ("shard explain 0", "note: shard 0 is the cluster's map"),
+        ("shard explain 0", "note: shard 0 stores the cluster map"),
         ("shard top", "LIVE"),
         ("plan history", "OUTCOME"),
         ("completion bash", "rushroom"),
@@ -385,13 +385,13 @@ async fn a_waiting_restart_transfers_leadership_of_idle_shards() {
         err.contains(&format!("node {node}: shard {idle} is led by node")),
         "{err}"
     );
-    assert_eq!(leader(&cluster, hot), node, "nobody disturbs what closes soon");
+    assert_eq!(leader(&cluster, hot), node, "the closing shard must keep its leader");
     assert_ne!(leader(&cluster, idle), node);
 
     selling.cancel("soon", "enough").await.unwrap();
     let (code, _, err) = admin(&cluster, 0, &roll(restart_timeout_s()));
     assert_eq!(code, 0, "{err}");
-    assert_ne!(leader(&cluster, idle), node, "it stays where it was handed to");
+    assert_ne!(leader(&cluster, idle), node, "leadership must stay transferred");
     cluster.assert_no_panic();
 }
 
@@ -423,7 +423,7 @@ async fn a_restarted_node_reports_the_latest_cluster_map() {
         let message: Value = serde_json::from_slice(&polling.await.unwrap()).unwrap();
         let newest = message["version"].as_u64().unwrap() >= wanted;
         assert!(newest || message["may_be_old"] == true, "{wanted}: {message}");
-        assert!(newest, "the others answer: it can know: {message}");
+        assert!(newest, "a quorum is reachable, so the map must be current: {message}");
     }
     cluster.assert_no_panic();
 }

@@ -319,7 +319,7 @@ mod tests {
         assert_eq!(
             (settings.slow_mode_s, settings.muted.len(), settings.moderators.len()),
             (5, 0, 1),
-            "a host is silent no more"
+            "becoming a moderator ends a mute"
         );
         assert_eq!(settings.banned_words.iter().collect::<Vec<_>>(), ["scam"]);
     }
@@ -343,7 +343,7 @@ mod tests {
         };
         let next = |auction: &AuctionId| (auction.as_str() == "next").then_some(&seller);
         rooms.apply(&command, next).unwrap();
-        assert_eq!(rooms.0.len(), 2, "an auction's rules outlive it for a while");
+        assert_eq!(rooms.0.len(), 2, "settings outlive their auction until eviction");
         assert_eq!(rooms.apply(&command, |_| None), Err(Reason::NotFound));
         let others = (0..ROOMS_MAX).map(|n| (id(&std::format!("over{n}")), ChatModeration::new(&seller)));
         others.for_each(|(auction, settings)| rooms.0.insert(auction, Arc::new(settings)));

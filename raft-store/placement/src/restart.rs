@@ -24,13 +24,13 @@ pub fn check_safe_to_stop(
         let Some(group) = observed.groups.get(&shard) else {
             return Err(ChangeRejection::WouldLoseQuorum(
                 shard,
-                "it has no leader that answers".into(),
+                "it has no reachable leader".into(),
             ));
         };
         if group.is_changing() {
             return Err(ChangeRejection::WouldLoseQuorum(
                 shard,
-                "a change of its members is under way".into(),
+                "a membership change is in progress".into(),
             ));
         }
         let voters = group.all_voters();
@@ -40,7 +40,7 @@ pub fn check_safe_to_stop(
         let left = voters.iter().filter(stays).count();
         if left * 2 <= voters.len() {
             let reason = format!(
-                "without node {} only {left} of its {} replicas are open and have the whole log",
+                "without node {} only {left} of its {} replicas are running and caught up",
                 node.0,
                 voters.len()
             );
@@ -132,13 +132,13 @@ mod tests {
         let rows: [(&str, Fault, &str, &str); 8] = [
             ("nothing", |_, _| {}, "", ""),
             (
-                "node 3 doesn't answer",
+                "node 3 is unreachable",
                 |observed, _| drop(observed.open_replicas.remove(&NodeId(3))),
                 "not_whole",
                 "not_whole",
             ),
             (
-                "node 3 answers, and its replica isn't open",
+                "node 3 is reachable, but its replica is not open",
                 |observed, _| observed.open_replicas.get_mut(&NodeId(3)).unwrap().clear(),
                 "not_whole",
                 "not_whole",
@@ -152,7 +152,7 @@ mod tests {
                 "not_whole",
             ),
             (
-                "node 3 lacks a little",
+                "node 3 lags within the limit",
                 |observed, third| {
                     group(observed).lag.insert(third, 64);
                 },

@@ -1,7 +1,8 @@
 //! Accounts, chat moderation, orders and item media. Their commands use the Raft log but bypass the shard's clock.
 
-use super::{Host, ReadError, read_barrier};
+use super::{Host, read_barrier};
 use crate::{
+    error::ReadError,
     state::{cluster_version, replicated_log::ProposeError},
     storage::cold::AuctionLocation,
     types::{ApplyResponse, Payload},

@@ -23,11 +23,12 @@ mod types;
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
-pub use types::{ClockReading, DIVERGED, GroupStatus, OpenError, ReadConsistency, ReadError, Role};
+pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
 use crate::{
     clock::ClockStatus,
     config::Options,
+    error::{OpenError, ReadError},
     group::{Group, GroupContext},
     health::{HealthProblem, NodeHealth},
     liveness::NodeLiveness,

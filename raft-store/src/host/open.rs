@@ -11,7 +11,7 @@
 //! ```
 
 use super::{
-    Host, HostInner, LocalReplica, OpenError,
+    Host, HostInner, LocalReplica,
     admission::{self, AdmissionState},
     health_monitor,
     replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
@@ -20,6 +20,7 @@ use crate::{
     bootstrap::{self, DiskState, meta_shard},
     clock::{cluster_time::ClusterTime, skew},
     config::Options,
+    error::OpenError,
     group::{Group, GroupContext, GroupOpenError, compaction, pager},
     health::NodeHealth,
     liveness::{self, NodeLiveness},

@@ -116,7 +116,7 @@ fn failed_job_is_retried_with_backoff_until_attempts_run_out() {
         let end = if attempts + 1 == ATTEMPTS_MAX { Failed } else { Waiting };
         steps.push((at, "node", fail(2, false), Ok((end, 2))));
     }
-    assert_eq!(at, 60_000, "a minute is long enough for what passes by itself");
+    assert_eq!(at, 60_000, "the backoff outlasts a transient failure");
     run_steps(&steps);
     // A file that crashes every worker is given up too.
     let galleries = run_steps(&steps_until_failed());
@@ -191,7 +191,7 @@ fn closed_auction_rejects_uploads_and_is_evicted_at_the_limit() {
     assert_eq!(ask("lot", add("a"), true).0, Err(Reason::NotFound));
     assert_eq!(ask("lot", add("a"), false).0, Ok(1));
     assert_eq!(ask("lot", add("b"), true).0, Err(Reason::Closed));
-    assert_eq!(ask("lot", add("a"), true).0, Ok(1), "said twice it is done once");
+    assert_eq!(ask("lot", add("a"), true).0, Ok(1), "a repeated add is idempotent");
     assert_eq!(ask("lot", MediaAction::Delete { id: id("a") }, true).0, Ok(0));
     assert_eq!(ask("on", add("a"), false).0, Ok(1));
     assert_eq!(ask("shown", add("a"), false).0, Ok(1));

@@ -195,6 +195,6 @@ mod tests {
                 (bidders.effective_statuses(), bidders.staff_bans.clone())
             );
         }
-        assert_eq!(bidders.limit(&id("bob")), 5, "the seller's word holds again");
+        assert_eq!(bidders.limit(&id("bob")), 5, "the seller's approval applies again");
     }
 }

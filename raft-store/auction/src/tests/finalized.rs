@@ -54,12 +54,12 @@ fn auction_is_finalized_once_nothing_can_change_it() {
     );
     assert_eq!(fixture.execute(3, cancel("a")).outcome, Ok(()));
     let finalized = |fixture: &TestShard| fixture.shard.finalized_count();
-    assert_eq!(finalized(&fixture), 0, "a stream is up, a refusal is remembered");
+    assert_eq!(finalized(&fixture), 0, "a stream is up and a rejection is stored");
     assert_eq!(
         fixture.execute(4, command("a", "system", Some("d"), down)).outcome,
         Ok(())
     );
-    assert_eq!(finalized(&fixture), 0, "a refusal is remembered");
+    assert_eq!(finalized(&fixture), 0, "a rejection is stored");
     let again = command("a", "system", Some("up2"), up);
     assert_eq!(
         fixture.execute(5, again).outcome,
@@ -115,12 +115,12 @@ fn finalized_auction_rejects_commands_without_recording_them() {
         assert_eq!(
             fixture.shard.early_rejection(&command).map(|v| v.outcome),
             Some(Err(reason)),
-            "at the door, too"
+            "also as an early rejection"
         );
         assert_eq!(
             fixture.shard.final_verdict(&command).map(|v| v.outcome),
             Some(Err(reason)),
-            "anywhere"
+            "on any replica"
         );
     }
     let known = fixture.execute(2_700, cancel("a"));
@@ -175,11 +175,11 @@ fn page_out_takes_the_lowest_number_and_page_in_is_temporary() {
     assert_eq!(
         fixture.shard.snapshot().auctions.len(),
         2,
-        "a guest is no part: {:?}",
+        "a paged-in auction is not in the snapshot: {:?}",
         fixture.shard.cold()
     );
     assert_eq!(fixture.execute(3, bid("b", "ann", "k", 9)).outcome, Err(Reason::Closed));
-    assert!(fixture.shard.evict_paged_in(1).is_none(), "no guest");
+    assert!(fixture.shard.evict_paged_in(1).is_none(), "not paged in");
     assert!(fixture.shard.evict_paged_in(0).is_some());
     assert!(fixture.shard.evict_paged_in(0).is_none());
     assert!(!fixture.shard.is_in_memory(&id("b")));
@@ -200,25 +200,25 @@ fn inconsistent_finalized_snapshots_are_rejected() {
     assert_eq!(change(|_| {}), Ok(true));
     assert_eq!(
         change(|p| p.auctions.swap(0, 1)),
-        Err(InvalidSnapshot("settled auctions with a gap"))
+        Err(InvalidSnapshot("finalized auctions are not numbered consecutively"))
     );
     assert_eq!(
         change(|p| p.cold.count = 1),
-        Err(InvalidSnapshot("settled auctions with a gap"))
+        Err(InvalidSnapshot("finalized auctions are not numbered consecutively"))
     );
     assert_eq!(
         change(|p| p.auctions[1].id = id("a")),
-        Err(InvalidSnapshot("an auction twice"))
+        Err(InvalidSnapshot("duplicate auction id"))
     );
     assert_eq!(
         change(|p| p.auctions[1].phase = Phase::Live),
-        Err(InvalidSnapshot("settled, and not over"))
+        Err(InvalidSnapshot("a finalized auction can still change"))
     );
-    assert_eq!(change(|p| p.auctions[1].price += 1), Ok(false), "the digest tells");
+    assert_eq!(change(|p| p.auctions[1].price += 1), Ok(false), "the digest differs");
     assert_eq!(
         change(|p| p.cold.sum = p.cold.sum.plus(&[1; 32])),
         Ok(false),
-        "the digest tells"
+        "the digest differs"
     );
 }
 
@@ -299,7 +299,7 @@ fn difference(seed: u64, skips_page_in: bool) -> (Option<String>, u64) {
             paging.shard.raise_rules(RULES_VERSION);
         }
         if reference.apply(entry) != paging.apply(entry, skips_page_in) {
-            return (Some(format!("entry {i} was judged otherwise")), 0);
+            return (Some(format!("entry {i} gave a different result")), 0);
         }
         if reference.digest() != paging.shard.digest() {
             return (Some(format!("after entry {i} the digests differ")), 0);
@@ -319,7 +319,7 @@ fn difference(seed: u64, skips_page_in: bool) -> (Option<String>, u64) {
     let whole = Shard::from_snapshot(LIMITS, snapshot).unwrap();
     let same = whole.digest() == reference.digest() && whole.snapshot() == reference.snapshot();
     (
-        (!same).then(|| "all together isn't the whole".into()),
+        (!same).then(|| "cold and in-memory auctions do not add up to the reference".into()),
         paging.shard.cold().count,
     )
 }
@@ -339,12 +339,12 @@ fn paging_does_not_affect_verdicts_or_digest() {
     }
     assert!(
         cold > 100 || std::env::var_os("AUCTION_SEED").is_some(),
-        "{cold} paged out: too tame"
+        "{cold} paged out: too few to test paging"
     );
 }
 
 #[test]
 fn apply_without_page_in_is_detected() {
     let caught = (0..300).find(|&seed| difference(seed, true).0.is_some());
-    assert!(caught.is_some(), "not in 300 stories");
+    assert!(caught.is_some(), "not in 300 scenarios");
 }

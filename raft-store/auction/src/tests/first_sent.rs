@@ -41,14 +41,14 @@ fn check(before: Option<(u64, Money)>, at: u64, sent: Option<u64>, amount: Money
     assert_eq!(verdict.outcome, want);
     if let (Some(early), None) = (early, known) {
         let low = amount <= 500 && early.outcome == Err(Reason::Low);
-        assert!(early.outcome == want || low, "at the door: {early:?}");
+        assert!(early.outcome == want || low, "early rejection: {early:?}");
     }
     if want == Err(Reason::Expired) {
         let (early, anywhere) = (
             fixture.shard.early_rejection(&again),
             fixture.shard.final_verdict(&again),
         );
-        assert_eq!(early, anywhere, "at the door, and on any replica");
+        assert_eq!(early, anywhere, "the early rejection equals the final verdict");
         let reason = if amount <= 500 { Reason::Low } else { Reason::Expired };
         assert_eq!(early.map(|v| v.outcome), Some(Err(reason)));
         assert_eq!(
@@ -203,12 +203,12 @@ fn rejected_id_is_never_accepted_later() {
         expired += old;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {
-        assert!(expired > 1_000, "{expired} too old: the stories are too tame");
+        assert!(expired > 1_000, "{expired} expired: too few to test expiry");
         for mutant in [Mutant::IgnoresFirstSent, Mutant::ExpiresRejectionsEarly] {
             let found: BTreeSet<u64> = (0..120)
                 .filter(|&seed| conflicting_verdicts(seed, Some(mutant)).0 > 0)
                 .collect();
-            assert!(found.len() > 20, "{mutant:?} is found out by {found:?} only");
+            assert!(found.len() > 20, "{mutant:?} is caught by {found:?} only");
         }
     }
 }

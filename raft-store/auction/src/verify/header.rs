@@ -38,13 +38,16 @@ pub(super) fn check(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
         other => other == "scheduled",
     };
     require(claimed.start_at_ms.is_some() == has_start_time, "start_at_ms", || {
-        format!("a start at {:?} while {}", claimed.start_at_ms, claimed.phase)
+        format!(
+            "start time {:?} does not fit phase {}",
+            claimed.start_at_ms, claimed.phase
+        )
     })?;
     check_reserve(header, end)?;
     // The replay already matched each commitment to its maximum, so only the count is left.
     let due = if end.is_exact() { end.proxy_commitments } else { 0 };
     require(header.proxy_bids.len() == due, "maxima", || {
-        format!("{} maxima are opened where {due} are due", header.proxy_bids.len())
+        format!("{} proxy bids are revealed, expected {due}", header.proxy_bids.len())
     })
 }
 
@@ -57,7 +60,7 @@ fn check_phase(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
         ReplayPhase::Closed => claimed == "closed",
     };
     require(fits, "phase", || {
-        format!("the head says {claimed:?}, but the events leave it {:?}", end.phase)
+        format!("the header claims {claimed:?}, but the events end in {:?}", end.phase)
     })
 }
 
@@ -66,9 +69,9 @@ fn check_reserve(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
     let due = end.reserve_commitment.is_some() && matches!(end.outcome.as_deref(), Some("sold" | "unsold"));
     require(header.terms.reserve.is_some() == due, "reserve", || {
         String::from(if due {
-            "there was a reserve, but it isn't opened"
+            "the reserve was committed to but is not revealed"
         } else {
-            "a reserve is shown that is not to be opened"
+            "the header reveals a reserve that must be absent or hidden"
         })
     })?;
     if let Some(revealed) = header.terms.reserve {
@@ -83,7 +86,7 @@ fn check_reserve(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
         || {
             let seal = if end.reserve_commitment.is_some() { "a" } else { "no" };
             format!(
-                "the head says {:?}, but there is {seal} reserve",
+                "the header claims {:?}, but there is {seal} reserve",
                 header.claimed.reserve_met
             )
         },
@@ -92,7 +95,7 @@ fn check_reserve(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
 
 fn check_equal<T: PartialEq + Debug>(field: &'static str, claimed: &T, replayed: &T) -> CheckResult {
     require(claimed == replayed, field, || {
-        format!("the head says {claimed:?}, the events make it {replayed:?}")
+        format!("the header claims {claimed:?}, but the events give {replayed:?}")
     })
 }
 

@@ -129,12 +129,16 @@ mod tests {
             (of.replica, of.since_ms, of.reason.as_str()),
             (ReplicaId(map.last_replica_id + 1), 1_001, "two disks gone")
         );
-        assert_eq!(fenced.placement, map.placement, "nothing is thrown away yet");
+        assert_eq!(fenced.placement, map.placement, "no replica is discarded yet");
         let recovered = finish(&fenced).unwrap();
         assert_eq!(recovered.replicas_of(SHARD), &[(NodeId(1), of.replica)]);
         assert!(recovered.epoch > fenced.epoch && !recovered.is_fenced(SHARD));
         let target: BTreeSet<NodeId> = recovered.rebalance.target[&SHARD].iter().copied().collect();
-        assert_eq!(target, (1..=3).map(NodeId).collect(), "back to three, by the mover");
+        assert_eq!(
+            target,
+            (1..=3).map(NodeId).collect(),
+            "the target has three replicas again"
+        );
     }
 
     #[test]

@@ -170,7 +170,7 @@ impl GroupOp {
 pub struct ReconcileOutput {
     /// The new map, if it changed. Store it before doing any of the work.
     pub map: Option<ClusterMap>,
-    /// One line per change, for the log and the audit log.
+    /// One log line per change.
     pub changes: Vec<String>,
     /// Operations for group leaders, as (shard, leader, operation).
     pub ops: Vec<(ShardId, NodeId, GroupOp)>,
@@ -254,7 +254,7 @@ impl ReconcilePass<'_> {
             // The plan is rejected if no node can take the shards. The next pass tries again.
             if let Ok(plan) = crate::plan(&self.map, &change, self.limits.rules, self.observed.now_ms, None) {
                 self.map = plan.map;
-                self.note_change(format!("node {} was silent for too long: it is lost", node.0));
+                self.note_change(format!("node {} was unreachable for too long: marked as lost", node.0));
             }
         }
     }
@@ -269,7 +269,7 @@ impl ReconcilePass<'_> {
             let closed = open.is_none_or(|open_replicas| open_replicas.keys().all(|shard| *shard == ShardId::META));
             if self.map.node_state(node) == NodeState::Decommissioned && !holds && closed {
                 self.map.rebalance.meta_learners.remove(&node);
-                self.note_change(format!("node {} has gone: it holds nothing any more", node.0));
+                self.note_change(format!("node {} is fully decommissioned: it holds no replicas", node.0));
             }
         }
     }
@@ -374,7 +374,7 @@ impl ReconcilePass<'_> {
                     self.request(*shard, GroupOp::TransferLeadership(Some(to)));
                     continue;
                 }
-                None => "an active node with a replica to answer",
+                None => "an active node with a replica to be reachable",
             };
             // Keep the wait reason of the shard's move, if it has one.
             if !self.out.waits.contains_key(shard) {
