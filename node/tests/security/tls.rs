@@ -253,7 +253,10 @@ fn a_node_with_invalid_tls_files_does_not_start() {
         ]
         .concat(),
     );
-    assert!(printed.contains("set all of tls.ca, tls.cert and tls.key, or none"), "{printed}");
+    assert!(
+        printed.contains("set all of tls.ca, tls.cert and tls.key, or none"),
+        "{printed}"
+    );
     let printed = start(&[set("grpc.listen", "0.0.0.0:0")]);
     assert!(printed.contains("a non-loopback address requires TLS"), "{printed}");
 }
