@@ -295,7 +295,7 @@ fn admin_port(config: &Config, host: &Host, media: &Media, shards: &ShardAdapter
 /// The normalized words that are banned in all chats.
 fn banned_words(config: &Config) -> Arc<[String]> {
     config
-        .chat_words
+        .chat_banned_words
         .split(',')
         .filter_map(router::chat::word_filter::normalize_word)
         .collect()
@@ -340,7 +340,7 @@ fn spawn_maintenance(
     if let Some(own) = config.own_member() {
         tasks.spawn(crate::tasks::join::update_address(own, tls.clone(), map.clone()));
     }
-    let reload_interval = Duration::from_millis(config.tls_look_ms);
+    let reload_interval = Duration::from_millis(config.tls_reload_interval_ms);
     tls.map(|tls| tasks.spawn(tls.watch_files(reload_interval)));
     let recordings = recordings.upkeep(config, shards, map);
     recordings.map(|upkeep| tasks.spawn(upkeep));
@@ -425,7 +425,7 @@ fn limits(config: &Config) -> GrpcLimits {
         deadline: Duration::from_millis(config.grpc_deadline_ms),
         message_max: config.grpc_message_max as usize,
         in_flight: config.grpc_in_flight as usize,
-        clock_stale_after: Duration::from_millis(config.clock_hold_ms),
+        clock_stale_after: Duration::from_millis(config.clock_max_lead_ms),
     }
 }
 
@@ -452,21 +452,21 @@ fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Con
     options.raft.election_min = Duration::from_millis(config.raft_election_min_ms);
     options.raft.election_max = Duration::from_millis(config.raft_election_max_ms);
     options.raft.snapshot_bytes_per_s = config.raft_snapshot_bytes_per_s;
-    options.raft.snapshot_chunk_bytes = config.raft_snapshot_piece_bytes as usize;
+    options.raft.snapshot_chunk_bytes = config.raft_snapshot_chunk_bytes as usize;
     options.raft.snapshot_bytes = config.raft_snapshot_after_bytes;
     options.raft.snapshot_age = Duration::from_secs(config.raft_snapshot_after_s);
     options.raft.cold_after = Duration::from_millis(config.raft_cold_after_ms);
     options.raft.cold_cache_bytes = config.raft_cold_cache_bytes;
     options.raft.log_memory_bytes = config.raft_log_memory_bytes;
-    options.raft.quiesce_after = Duration::from_millis(config.raft_rest_after_ms);
-    options.clock.max_lead_ms = config.clock_hold_ms;
+    options.raft.quiesce_after = Duration::from_millis(config.raft_quiesce_after_ms);
+    options.clock.max_lead_ms = config.clock_max_lead_ms;
     options.clock.max_step_ms = config.clock_step_ms;
     options.clock.grace_ms = config.clock_grace_ms;
-    options.clock.tick_ms = config.clock_beat_ms;
-    options.queue.queue_ms = config.lanes_lane_ms;
-    options.queue.max_in_flight = config.lanes_window as usize;
-    options.queue.max_batch = config.lanes_entry_max as usize;
-    options.queue.pipeline_depth = config.lanes_pipeline as usize;
+    options.clock.tick_ms = config.clock_tick_ms;
+    options.queue.queue_ms = config.proposer_queue_ms;
+    options.queue.max_in_flight = config.proposer_max_in_flight as usize;
+    options.queue.max_batch = config.proposer_max_batch as usize;
+    options.queue.pipeline_depth = config.proposer_pipeline_depth as usize;
     options
 }
 
@@ -488,13 +488,13 @@ fn media_options(config: &Config, record: Option<sfu::record::RecordingOptions>)
         node: config.node_id,
         region: config.node_region.clone(),
         ip: config.media_ip,
-        secondary_ip: config.media_ip_also,
+        secondary_ip: config.media_secondary_ip,
         announce: config.media_announce,
         udp_port: config.media_udp_port,
         tcp_port: config.media_tcp.then_some(config.media_tcp_port),
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,
-        send_threads: media_send_threads(config.media_lanes, cores()),
+        send_threads: media_send_threads(config.media_send_threads, cores()),
         record,
         ..sfu::Options::default()
     }
@@ -511,7 +511,7 @@ fn edge_options(config: &Config) -> Result<router::Options> {
         proxies: config.http_proxies.clone(),
         origins: split_list(&config.http_origins).map(Into::into).collect(),
         media_cdn_url: config.items_url.clone(),
-        signed_url_hours: config.items_sign_h,
+        signed_url_hours: config.items_signed_url_hours,
         providers: providers(config),
         public_url: config.auth_url.clone(),
         guest_sellers: config.auth_guest_sellers,
@@ -524,7 +524,7 @@ fn edge_options(config: &Config) -> Result<router::Options> {
         frames_per_s: config.limits_frames_per_s,
         reads_per_s: config.limits_reads_per_s,
         address_sockets_max: config.limits_address_sockets as usize,
-        scheduler_lag_ms: config.limits_line_ms,
+        scheduler_lag_ms: config.limits_scheduler_lag_ms,
         cache_bytes: config.http_cache_bytes as usize,
         ice_servers: router::IceServers {
             urls: config.turn_urls.0.clone(),

@@ -46,7 +46,7 @@ pub(crate) async fn watch_for_changes(
     };
     let (mut used, read) = (load(&config).unwrap_or_default(), Arc::new(read));
     let (mut seen, mut applied) = (Vec::<u8>::new(), Vec::<u8>::new());
-    let mut every = interval(Duration::from_millis(config.tls_look_ms));
+    let mut every = interval(Duration::from_millis(config.tls_reload_interval_ms));
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         every.tick().await;

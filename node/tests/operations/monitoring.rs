@@ -83,7 +83,7 @@ fn every_monitored_metric_is_declared() {
     let unknown: Vec<_> = monitored.iter().filter(|name| !declared.contains(base(name))).collect();
     assert!(
         unknown.is_empty(),
-        "watched, and declared in no metrics.rs: {unknown:?}"
+        "monitored, but declared in no metrics.rs: {unknown:?}"
     );
 }
 
@@ -124,7 +124,7 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
 }
 
 /// Metrics that are exported only when TLS is enabled.
-const WITH_TLS: &[&str] = &["rushroom_node_tls_left_days", "rushroom_node_tls_failed_total"];
+const WITH_TLS: &[&str] = &["rushroom_node_tls_expiry_days", "rushroom_node_tls_failed_total"];
 
 /// After one bid and one close, every monitored metric must be exported. An alert on a missing metric would never fire.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -160,7 +160,10 @@ async fn every_monitored_metric_is_exported() {
         if missing.is_empty() {
             break;
         }
-        assert!(Instant::now() < deadline, "watched, and on no node's page: {missing:?}");
+        assert!(
+            Instant::now() < deadline,
+            "monitored, but exported by no node: {missing:?}"
+        );
         // The auction has not closed yet.
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }

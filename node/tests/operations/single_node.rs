@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// running once an auction starts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_clock_advances_after_a_quiesced_shard_wakes() {
-    let cluster = Cluster::single_node("[raft]\nrest_after_ms = 200").await;
+    let cluster = Cluster::single_node("[raft]\nquiesce_after_ms = 200").await;
     let api = cluster.api(0);
     let (seller, _) = create_users(&api, 0).await;
     let selling = api.with_token(&seller.token);
@@ -21,16 +21,16 @@ async fn the_clock_advances_after_a_quiesced_shard_wakes() {
         let metrics = metrics.text().await.unwrap();
         let quiesced = metrics
             .lines()
-            .find(|line| line.starts_with("rushroom_raft_resting_groups"));
+            .find(|line| line.starts_with("rushroom_raft_quiesced_groups"));
         if quiesced.is_some_and(|line| line.ends_with(&all)) {
             break;
         }
-        assert!(Instant::now() < deadline, "no rest: {quiesced:?}");
+        assert!(Instant::now() < deadline, "the shards did not quiesce: {quiesced:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     selling.start("lamp").await.unwrap();
     while api.auction("lamp").await.unwrap().now < Some(2_000) {
-        assert!(Instant::now() < deadline, "the clock stands, as it is told");
+        assert!(Instant::now() < deadline, "the reported clock does not advance");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -2,7 +2,7 @@
 //! outage uses up no bidding time.
 //!
 //! The clock guarantee (G5) covers only the timestamps of verdicts. An acknowledged timestamp is durable on a quorum,
-//! and a new leader epoch starts from the newest one, so no later timestamp may be lower. At most `clock.hold_ms` of
+//! and a new leader epoch starts from the newest one, so no later timestamp may be lower. At most `clock.max_lead_ms` of
 //! the outage may count, because a leader may timestamp a bid that far ahead of what a quorum has.
 //!
 //! An edge extrapolates the time it displays, so a time displayed before the kill is not checked. One displayed after
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 /// Much longer than any tolerance of the clock.
 const OUTAGE: Duration = Duration::from_secs(3);
-/// The most bidding time that an outage may use up (`clock.hold_ms`).
+/// The most bidding time that an outage may use up (`clock.max_lead_ms`).
 const MAX_LEAD_MS: u64 = 200;
 /// Number of auctions. Their ids spread them over the shards.
 const AUCTIONS: usize = 4;
@@ -116,10 +116,10 @@ async fn a_full_restart_loses_no_acknowledged_bid_and_no_bidding_time() {
             .unwrap();
         assert!(next.ok && next.seq > bid.verdict.seq, "{next:?}");
         let uptime_ms = (killed - bid.sent + started.elapsed()).as_millis() as u64;
-        let elapsed_ms = next.ct.checked_sub(bid.verdict.ct).expect("stamps never go back");
+        let elapsed_ms = next.ct.checked_sub(bid.verdict.ct).expect("timestamps never decrease");
         assert!(
             elapsed_ms <= uptime_ms + MAX_LEAD_MS,
-            "{id}: {elapsed_ms} ms of bidding time went in {uptime_ms} ms awake"
+            "{id}: {elapsed_ms} ms of bidding time passed in {uptime_ms} ms of uptime"
         );
     }
     for bid in &acked {

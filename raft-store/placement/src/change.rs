@@ -283,40 +283,43 @@ impl fmt::Display for ChangeRejection {
             ChangeRejection::TooFewNodes { left, wanted } => {
                 write!(
                     f,
-                    "only {left} nodes would take shards, and each shard wants {wanted} replicas"
+                    "only {left} nodes would accept shards, but each shard needs {wanted} replicas"
                 )
             }
-            ChangeRejection::LastActiveNode(node) => write!(f, "node {} is the last that takes shards", node.0),
+            ChangeRejection::LastActiveNode(node) => write!(f, "node {} is the last node that accepts shards", node.0),
             ChangeRejection::NoReplica(shard, node) => write!(f, "node {} has no replica of shard {}", node.0, shard.0),
             ChangeRejection::HasReplica(shard, node) => {
                 write!(f, "node {} has a replica of shard {} already", node.0, shard.0)
             }
-            ChangeRejection::AcceptsNoShards(node) => write!(f, "node {} takes no shards", node.0),
+            ChangeRejection::AcceptsNoShards(node) => write!(f, "node {} accepts no shards", node.0),
             ChangeRejection::SameZone(shard, zone) => {
                 write!(f, "shard {} would have two replicas in zone {zone}", shard.0)
             }
-            ChangeRejection::MoveInProgress(shard) => write!(f, "a move of shard {} is under way", shard.0),
-            ChangeRejection::NothingToCancel => f.write_str("nothing is under way that could still be cancelled"),
+            ChangeRejection::MoveInProgress(shard) => write!(f, "a move of shard {} is in progress", shard.0),
+            ChangeRejection::NothingToCancel => f.write_str("there is nothing that can still be cancelled"),
             ChangeRejection::NotNewer { current } => {
-                write!(f, "the cluster is at version {current} already; there is no way back")
+                write!(
+                    f,
+                    "the cluster is at version {current} already, and cannot be downgraded"
+                )
             }
             ChangeRejection::BuildTooOld { node, newest, wanted } => write!(
                 f,
-                "node {}: its build knows up to cluster version {newest}, not {wanted}: give it a newer build",
+                "node {}: its build supports up to cluster version {newest}, not {wanted}: upgrade the node first",
                 node.0
             ),
             ChangeRejection::Unreachable(node) => write!(
                 f,
-                "node {} doesn't answer: bring it back, or decommission it, so that no old build comes back later",
+                "node {} is unreachable, so its build is unknown: restart or decommission it first",
                 node.0
             ),
             ChangeRejection::DiscardsReplicas(shard) => write!(
                 f,
-                "shard {}: whatever its present replicas have and the new one hasn't is lost for good",
+                "shard {}: recovery permanently discards data that only its current replicas have",
                 shard.0
             ),
-            ChangeRejection::NotRecovering(shard) => write!(f, "shard {} isn't being founded anew", shard.0),
-            ChangeRejection::Recovering(shard) => write!(f, "shard {} is closed while it is founded anew", shard.0),
+            ChangeRejection::NotRecovering(shard) => write!(f, "shard {} is not being recovered", shard.0),
+            ChangeRejection::Recovering(shard) => write!(f, "shard {} is offline while it is being recovered", shard.0),
             ChangeRejection::WouldLoseQuorum(shard, why) | ChangeRejection::TransferFailed(shard, why) => {
                 write!(f, "shard {}: {why}", shard.0)
             }
@@ -324,13 +327,11 @@ impl fmt::Display for ChangeRejection {
                 write!(f, "a live auction of shard {} closes in {in_ms} ms", shard.0)
             }
             ChangeRejection::TooLong { field, max } => write!(f, "the {field} is longer than {max} characters"),
-            ChangeRejection::NoReason => {
-                f.write_str("guard rails are overridden for a reason only, and none was given")
-            }
-            ChangeRejection::WeightTooHigh(weight) => write!(f, "a weight of {weight}: at most {WEIGHT_MAX}"),
+            ChangeRejection::NoReason => f.write_str("forcing a change requires a reason"),
+            ChangeRejection::WeightTooHigh(weight) => write!(f, "weight {weight} exceeds the maximum of {WEIGHT_MAX}"),
             ChangeRejection::StalePlan { base, current } => write!(
                 f,
-                "the plan is of version {base}; the map is at {current}: read it again"
+                "the plan is based on map version {base}, but the map is at version {current}: plan again"
             ),
         }
     }

@@ -85,7 +85,7 @@ pub(crate) fn active_constraints(
         let reason = match o.constraint {
             _ if o.until_ms <= now_ms => Some("it has expired".to_owned()),
             Constraint::Exclude(_) => None,
-            _ if map.effective_weight(node) == 0 => Some(format!("node {} takes no shards", node.0)),
+            _ if map.effective_weight(node) == 0 => Some(format!("node {} accepts no shards", node.0)),
             Constraint::Pin(_) if active.pins.len() >= replicas => Some("more pins than replicas".into()),
             Constraint::Pin(_) if zones.len() >= replicas && active.pins.iter().any(|pin| zone(*pin) == zone(node)) => {
                 Some("two pins in one zone".into())
@@ -94,7 +94,7 @@ pub(crate) fn active_constraints(
         };
         match (reason, o.constraint) {
             (Some(reason), constraint) => ignored.push(format!(
-                "shard {}: {} {} of {} is left out: {reason}",
+                "shard {}: {} {} of {} is ignored: {reason}",
                 shard.0,
                 constraint.as_str(),
                 node.0,
@@ -112,7 +112,7 @@ pub(crate) fn active_constraints(
     if !active.excluded.is_empty() && left < replicas.min(accepting.len()) {
         active.excluded.clear();
         ignored.push(format!(
-            "shard {}: exclusions are left out: too few nodes would remain",
+            "shard {}: exclusions are ignored: too few nodes would remain",
             shard.0
         ));
     }
@@ -157,7 +157,7 @@ mod tests {
 
     fn expired_warning(constraint: Constraint) -> String {
         let (name, node) = (constraint.as_str(), constraint.node().0);
-        format!("shard 1: {name} {node} of ann is left out: it has expired")
+        format!("shard 1: {name} {node} of ann is ignored: it has expired")
     }
 
     /// Checks whether an override that expires at `until_ms` is active at `now_ms`, in both `holding` and `explain`.
@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(explanation.notes, expect.1, "{what}");
         assert_eq!(
             explanation.overrides, map.rebalance.overrides,
-            "{what}: told while it is there"
+            "{what}: listed while it is stored"
         );
     }
 

@@ -27,7 +27,7 @@
 //!
 //! Encoding, coalescing and fan-out to viewers happen on the edge.
 
-use crate::{host::ReadError, metrics, state::replicated_log::ReplicatedLog};
+use crate::{error::ReadError, metrics, state::replicated_log::ReplicatedLog};
 use auction::{ApplyOutput, AuctionId, AuctionView, Event, FeedItem, FeedPosition, FinalizedAuction, Phase, Shard};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;

@@ -4,7 +4,7 @@
 //! stays for the lifetime of the replica, and a settled auction never changes.
 
 use crate::{
-    host::ReadError,
+    error::ReadError,
     metrics,
     state::{
         ReplicatedState,

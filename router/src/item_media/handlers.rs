@@ -1,6 +1,6 @@
 //! Endpoints that list, order and delete an item's images and videos, and serve their files.
 //!
-//! Files are immutable and have unguessable names, so caches may keep them forever. With `items.sign_h` set, URLs carry
+//! Files are immutable and have unguessable names, so caches may keep them forever. With `items.signed_url_hours` set, URLs carry
 //! an expiring signature. It is part of the path, so that relative URLs in a playlist inherit it, and it is the same on
 //! all nodes for hours, so that caches stay effective.
 

@@ -167,10 +167,12 @@ impl FinalizedAuction {
     /// # Errors
     /// If `parts` is inconsistent or describes an auction that could still change.
     pub fn from_snapshot(snapshot: AuctionSnapshot) -> Result<FinalizedAuction, InvalidSnapshot> {
-        let number = snapshot.finalized.ok_or(InvalidSnapshot("it isn't settled"))?;
+        let number = snapshot
+            .finalized
+            .ok_or(InvalidSnapshot("the auction is not finalized"))?;
         let auction = restore_auction(snapshot)?;
         if !auction.is_final() {
-            return Err(InvalidSnapshot("settled, and not over"));
+            return Err(InvalidSnapshot("a finalized auction can still change"));
         }
         Ok(FinalizedAuction::new(number, auction))
     }
@@ -266,7 +268,7 @@ impl FinalizedIndex {
     /// Adds the next finalized auction from a snapshot.
     pub(crate) fn restore(&mut self, finalized: FinalizedAuction) -> Result<(), InvalidSnapshot> {
         if finalized.number != self.next {
-            return Err(InvalidSnapshot("settled auctions with a gap"));
+            return Err(InvalidSnapshot("finalized auctions are not numbered consecutively"));
         }
         self.next += 1;
         self.sum = self.sum.plus(&finalized.digest);

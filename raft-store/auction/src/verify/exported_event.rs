@@ -81,7 +81,7 @@ pub(super) fn check_fields(line: &ExportedEvent) -> CheckResult {
     }
     let largest = line.amount.unwrap_or(0).max(line.price);
     require(largest <= MONEY_MAX, "amount", || {
-        format!("{largest} is beyond every auction")
+        format!("{largest} exceeds the largest supported amount")
     })
 }
 
@@ -89,19 +89,17 @@ pub(super) fn check_fields(line: &ExportedEvent) -> CheckResult {
 pub(super) fn check_digest(header: &ExportHeader, line: &ExportedEvent) -> CheckResult {
     if line.ty != "open" {
         return require(line.digest == details_digest(line), "digest", || {
-            String::from("the digest is not that of the line's particulars")
+            String::from("the digest does not match the event's details")
         });
     }
     require(line.seller.as_ref() == Some(&header.seller), "seller", || {
         format!(
-            "the head names {:?}, the chain was opened for {:?}",
+            "the header names {:?}, but the auction was opened for {:?}",
             header.seller, line.seller
         )
     })?;
     require(line.digest == Some(open_digest(header, line)), "terms", || {
-        String::from(
-            "version, texts or terms in the head, or who started it by which command, are not what the chain was opened with",
-        )
+        String::from("the header's version, texts or terms, or the start command, do not match the open event's digest")
     })
 }
 

@@ -78,10 +78,10 @@ impl<'a> Replay<'a> {
         check_digest(self.header, line)?;
         let hash = chain::hash_line(&self.header.auction, self.hash.as_ref(), &chain_line(line)?);
         require(hash == line.h, "hash", || {
-            String::from("the hash doesn't follow from the line and the one before")
+            String::from("the hash does not match the event and the previous hash")
         })?;
         require(line.ct >= self.ct, "ct", || {
-            format!("its stamp {} lies before {}", line.ct, self.ct)
+            format!("time {} is before the previous event's time {}", line.ct, self.ct)
         })?;
         self.check_timers(line)?;
         match line.ty.as_str() {
@@ -103,18 +103,18 @@ impl<'a> Replay<'a> {
     fn check_timers(&self, line: &ExportedEvent) -> CheckResult {
         let only_open = line.ty == "open" || (line.ty == "close" && line.outcome.as_deref() == Some("cancelled"));
         match self.phase {
-            ReplayPhase::NotStarted => require(only_open, "time", || String::from("it is not open yet")),
-            ReplayPhase::Closed => Err(("time", String::from("it was closed before"))),
+            ReplayPhase::NotStarted => require(only_open, "time", || String::from("the auction is not open yet")),
+            ReplayPhase::Closed => Err(("time", String::from("the auction is already closed"))),
             ReplayPhase::Live => {
                 let last = line.ct == self.deadline && matches!(line.ty.as_str(), "close" | "held");
                 require(line.ct < self.deadline || last, "time", || {
-                    format!("at {} it was over: it ended at {}", line.ct, self.deadline)
+                    format!("event at {}, but the auction ended at {}", line.ct, self.deadline)
                 })
             }
             ReplayPhase::Paused { until: Some(until), .. } => {
                 let fits = line.ct < until || line.ct == until && line.ty == "resume";
                 require(fits, "time", || {
-                    format!("at {} the pause was over: it ended at {until}", line.ct)
+                    format!("event at {}, but the pause ended at {until}", line.ct)
                 })
             }
             ReplayPhase::Paused { .. } => Ok(()),
@@ -123,7 +123,7 @@ impl<'a> Replay<'a> {
 
     fn check_live(&self) -> CheckResult {
         require(self.phase == ReplayPhase::Live, "phase", || {
-            String::from("it is not live")
+            String::from("the auction is not live")
         })
     }
 
@@ -131,7 +131,7 @@ impl<'a> Replay<'a> {
     fn check_unchanged(&self, line: &ExportedEvent) -> CheckResult {
         self.check_price_unchanged(line)?;
         require(line.leader == self.leader, "leader", || {
-            String::from("another leader without a bid")
+            String::from("the leading bidder changed without a bid")
         })?;
         self.check_deadline(line, self.deadline)
     }
@@ -159,7 +159,7 @@ impl<'a> Replay<'a> {
             require(
                 line.seal == Some(reserve.commitment(&self.header.auction)),
                 "reserve",
-                || String::from("the reserve that the head opens is not the one that was sealed"),
+                || String::from("the revealed reserve does not match its commitment"),
             )?;
         }
         self.check_unchanged(line)
@@ -177,12 +177,12 @@ impl<'a> Replay<'a> {
         self.proxy_commitments += 1;
         let found = self.header.proxy_bids.iter().find(|maximum| maximum.seq == line.seq);
         require(found.is_some() || !self.is_exact(), "maximum", || {
-            String::from("a sealed maximum that isn't opened")
+            String::from("a committed proxy bid is not revealed")
         })?;
         let bidder = line.actor.as_deref().unwrap_or("");
         let fits = found.is_none_or(|maximum| maximum.commitment(&self.header.auction, bidder) == *commitment);
         require(fits, "maximum", || {
-            String::from("the maximum that the head opens is not the one that was sealed")
+            String::from("the revealed proxy bid does not match its commitment")
         })?;
         Ok(found.map(|maximum| maximum.amount))
     }
@@ -194,13 +194,13 @@ impl<'a> Replay<'a> {
         let minimum = terms.min_next_bid(self.price, self.leader.is_some());
         let is_buy_now = terms.buy_now.is_some_and(|now| amount >= now);
         require(amount >= minimum, "amount", || {
-            format!("{amount} is below the least next bid, {minimum}")
+            format!("{amount} is below the minimum next bid, {minimum}")
         })?;
         require(line.actor.as_ref() != Some(&self.header.seller), "actor", || {
             String::from("the seller bids")
         })?;
         require(is_buy_now || line.actor != self.leader, "actor", || {
-            String::from("the leader bid on")
+            String::from("the leading bidder bid again")
         })?;
         if line.leader == line.actor {
             require(line.price == amount, "price", || {
@@ -208,12 +208,15 @@ impl<'a> Replay<'a> {
             })?;
         } else {
             require(line.leader.is_some() && line.leader == self.leader, "leader", || {
-                String::from("someone leads who didn't bid")
+                String::from("someone leads without having bid")
             })?;
             let most = terms.one_increment_above(amount);
             let fits = (amount..=most).contains(&line.price);
             require(fits, "price", || {
-                format!("an answer of {} to {amount}, with {most} at most", line.price)
+                format!(
+                    "a proxy response of {} to {amount}, expected at most {most}",
+                    line.price
+                )
             })?;
         }
         if is_buy_now {
@@ -233,7 +236,7 @@ impl<'a> Replay<'a> {
     fn check_buy_now(&mut self, line: &ExportedEvent) -> CheckResult {
         let expected = self.header.terms.buy_now.unwrap_or(0);
         require(line.price == expected && line.leader == line.actor, "price", || {
-            format!("sold at once at {} instead of {expected}", line.price)
+            format!("buy-now price {} instead of {expected}", line.price)
         })?;
         self.check_deadline(line, line.ct)?;
         self.check_cut(line, self.deadline - line.ct, 0)
@@ -262,7 +265,7 @@ impl<'a> Replay<'a> {
         let price = terms.raised_to_reserve(price, self.maximum);
         require(line.price == price && line.leader == *leader, "answer", || {
             format!(
-                "{} leads at {}, where the maxima make it {price}",
+                "{} leads at {}, but the proxy bids give {price}",
                 line.leader.as_deref().unwrap_or("nobody"),
                 line.price
             )
@@ -298,7 +301,7 @@ impl<'a> Replay<'a> {
             String::from("only the leader can raise")
         })?;
         require(line.leader == self.leader, "leader", || {
-            String::from("another leader without a bid")
+            String::from("the leading bidder changed without a bid")
         })?;
         self.check_deadline(line, self.deadline)?;
         match self.revealed_maximum(line)? {
@@ -338,7 +341,7 @@ impl<'a> Replay<'a> {
 
     fn resume(&mut self, line: &ExportedEvent) -> CheckResult {
         let ReplayPhase::Paused { since, until } = self.phase else {
-            return Err(("phase", String::from("it is not paused")));
+            return Err(("phase", String::from("the auction is not paused")));
         };
         // Without an actor, the cause must be the pause's timer or the stream coming back.
         let stream_returned = self.stream_up_at == Some(line.ct) && until.is_none();
@@ -391,7 +394,7 @@ impl<'a> Replay<'a> {
             require(
                 self.phase != ReplayPhase::Live || line.ct < self.deadline,
                 "time",
-                || String::from("cancelled after its end"),
+                || String::from("cancelled after the deadline"),
             )?;
         } else {
             self.check_live()?;
@@ -399,7 +402,7 @@ impl<'a> Replay<'a> {
                 format!("closed at {}, but it ends at {}", line.ct, self.deadline)
             })?;
             require(line.actor.is_none() && line.id.is_none(), "actor", || {
-                String::from("a close that someone sent")
+                String::from("a close by timer has an actor or command id")
             })?;
             self.check_outcome(outcome)?;
         }
