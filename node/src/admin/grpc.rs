@@ -144,8 +144,7 @@ fn authorize_change(caller: Option<&Identity>, request: &pb::ChangeRequest) -> R
         let own = matches!(&request.change, Some(Join(who) | Address(who)) if who.id == *node);
         if !own {
             crate::metrics::unauthorized_call();
-            let why =
-                format!("[not_allowed] node {node} may request only its own join or address change");
+            let why = format!("[not_allowed] node {node} may request only its own join or address change");
             return Err(Status::permission_denied(why));
         }
     }

@@ -207,8 +207,7 @@ impl NodeAdmin {
                 ChangeRejection::UnknownNode(to)
             });
         }
-        let leader =
-            leader.ok_or_else(|| ChangeRejection::TransferFailed(shard, "it has no known leader".into()))?;
+        let leader = leader.ok_or_else(|| ChangeRejection::TransferFailed(shard, "it has no known leader".into()))?;
         if to == Some(leader) {
             return Ok((leader, leader));
         }
@@ -378,7 +377,9 @@ impl Admin for NodeAdmin {
 
     async fn change(&self, ask: AdminChange) -> Result<Value, Value> {
         let Some((wanted, who)) = crate::admin::encode_change(&ask.change, &ask.who) else {
-            return Err(json!({"refused": {"code": "invalid", "why": "not an operator change", "may_be_forced": false}}));
+            return Err(
+                json!({"refused": {"code": "invalid", "why": "not an operator change", "may_be_forced": false}}),
+            );
         };
         let request = proto::cluster::v1::ChangeRequest {
             change: Some(wanted),

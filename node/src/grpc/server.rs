@@ -313,7 +313,9 @@ impl Chats for ChatsService {
 
     async fn say(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
         let request = request.into_inner();
-        let line = request.line.ok_or_else(|| Status::invalid_argument("the request has no chat message"))?;
+        let line = request
+            .line
+            .ok_or_else(|| Status::invalid_argument("the request has no chat message"))?;
         let line = convert::decode_chat_message(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let posted = self
             .0

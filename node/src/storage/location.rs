@@ -29,7 +29,9 @@ fn parse_location(url: &str) -> Result<Location, OpenError> {
     let bad = |what: String| OpenError::Url(format!("{url}: {what}"));
     if let Some(dir) = url.strip_prefix("file://") {
         if !dir.starts_with('/') {
-            return Err(bad("the directory must be an absolute path, as in file:///var/backups".into()));
+            return Err(bad(
+                "the directory must be an absolute path, as in file:///var/backups".into()
+            ));
         }
         std::fs::create_dir_all(dir).map_err(|error| bad(error.to_string()))?;
         // Remove a directory when its last file is deleted.

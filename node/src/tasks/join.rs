@@ -57,7 +57,9 @@ async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
     let me = config.own_member().context("this node has no address")?;
     let id = me.id;
     match change(&config.cluster_join, tls, Change::Join(me.to_proto()), id).await {
-        Ok(map) => map.newest_meta_replica(id).context("the returned cluster map does not contain this node"),
+        Ok(map) => map
+            .newest_meta_replica(id)
+            .context("the returned cluster map does not contain this node"),
         // The id has replicas, but this directory has none. The cluster refuses again if a node with that id is running.
         Err(error)
             if error
@@ -99,7 +101,9 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
     if let Some(refused) = reply.refused {
         bail!(Refused(refused));
     }
-    Ok(ClusterMap::from_proto(reply.map.context("the response has no cluster map")?)?)
+    Ok(ClusterMap::from_proto(
+        reply.map.context("the response has no cluster map")?,
+    )?)
 }
 
 /// Updates this node's addresses in the cluster map if they have changed. Retries until it succeeds.
@@ -118,7 +122,9 @@ pub(crate) async fn update_address(me: Node, tls: Option<Tls>, mut maps: watch::
         let others = map.nodes.values().filter(|node| node.id != me.id);
         for address in others.chain([&me]).map(|node| &node.grpc) {
             match change(address, tls.as_ref(), Change::Address(me.to_proto()), me.id).await {
-                Ok(_) => return tracing::info!(grpc = %me.grpc, http = %me.http, "updated this node's addresses in the cluster map"),
+                Ok(_) => {
+                    return tracing::info!(grpc = %me.grpc, http = %me.http, "updated this node's addresses in the cluster map");
+                }
                 Err(error) => tracing::warn!(via = %address, %error, "cannot update this node's addresses; will retry"),
             }
         }

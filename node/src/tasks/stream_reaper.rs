@@ -67,7 +67,12 @@ pub(crate) async fn run_stream_reaper(host: Host, streams: StreamAdapter) {
                     false => leads && dead.contains(&NodeId(node)),
                 };
                 if is_orphan {
-                    tracing::info!(auction, stream, node, "ending a stream whose origin node is down or has restarted");
+                    tracing::info!(
+                        auction,
+                        stream,
+                        node,
+                        "ending a stream whose origin node is down or has restarted"
+                    );
                     orphans.push(StreamEvent::Down {
                         auction: auction.into(),
                         stream: stream.into(),

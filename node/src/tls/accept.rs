@@ -137,7 +137,8 @@ async fn handshake(stream: TcpStream, tls: &Tls) -> Result<Conn, TlsError> {
         .await
         .map_err(|error| error::from_io(&error).unwrap_or_else(|| TlsError::new("tls_handshake", error.to_string())))?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let certificate = certificate.ok_or_else(|| TlsError::new("tls_no_certificate", "the client presented no certificate"))?;
+    let certificate =
+        certificate.ok_or_else(|| TlsError::new("tls_no_certificate", "the client presented no certificate"))?;
     let (identity, not_after) = Identity::from_certificate(certificate)?;
     let lifetime = ConnectionDeadline::new([ours.not_after, not_after]);
     Ok(Conn {
@@ -217,9 +218,6 @@ mod tests {
         let Io::Plain(stream) = incoming.next().await.unwrap().unwrap().io else {
             panic!("expected a plaintext connection")
         };
-        assert!(
-            stream.nodelay().unwrap(),
-            "Nagle's algorithm is still enabled"
-        );
+        assert!(stream.nodelay().unwrap(), "Nagle's algorithm is still enabled");
     }
 }

@@ -116,7 +116,12 @@ impl Connector {
         let session = connector.connect(name, stream).await;
         let session = session.map_err(|error| {
             // A plaintext server closes the connection when it receives a TLS handshake.
-            let plain = || TlsError::new("tls_plain", format!("the handshake failed, so the peer may not use TLS: {error}"));
+            let plain = || {
+                TlsError::new(
+                    "tls_plain",
+                    format!("the handshake failed, so the peer may not use TLS: {error}"),
+                )
+            };
             io::Error::new(error.kind(), error::from_io(&error).unwrap_or_else(plain))
         })?;
         let theirs = session.get_ref().1.peer_certificates().and_then(|chain| chain.first());

@@ -38,7 +38,10 @@ impl ConnectionDeadline {
         if self.0.as_mut().poll(cx).is_pending() {
             return Ok(());
         }
-        let error = TlsError::new("tls_expired", "closing the connection because one of its certificates expires");
+        let error = TlsError::new(
+            "tls_expired",
+            "closing the connection because one of its certificates expires",
+        );
         Err(io::Error::new(io::ErrorKind::ConnectionAborted, error))
     }
 }

@@ -275,7 +275,11 @@ async fn a_connection_closes_when_either_certificate_expires() {
             (pki.tls(&one), short(&two))
         };
         let mut connected = client(Some(&caller), Some(2), serve(Some(server)).await);
-        assert_eq!(read_call(&mut connected).await, "ok", "{what} certificate is still valid");
+        assert_eq!(
+            read_call(&mut connected).await,
+            "ok",
+            "{what} certificate is still valid"
+        );
         let ended = async {
             let mut every = tokio::time::interval(std::time::Duration::from_millis(20));
             // The client may reconnect successfully just before the expiry.

@@ -52,7 +52,10 @@ async fn a_drain_and_a_rolling_restart_finish_during_back_to_back_auctions() {
     // The drained node leads nothing, yet it must not be chosen as the successor.
     let restart = format!("rolling-restart --quiet-wait 1 --timeout 45 --nodes {restarted} --command true");
     let stderr = admin(&cluster, &restart);
-    assert!(stderr.contains(&format!("waiting to restart node {restarted}")), "{stderr}");
+    assert!(
+        stderr.contains(&format!("waiting to restart node {restarted}")),
+        "{stderr}"
+    );
     assert!(![drained, restarted].contains(&leader(&cluster)), "{stderr}");
     let operations = admin_json(&cluster.nodes[0], &["ops", "list"]);
     let audit = operations["audit"].as_array().unwrap();

@@ -56,7 +56,10 @@ fn replica_count(cluster: &Cluster, node: u64) -> u64 {
 /// Weight 0 moves all replicas off a node. While rebalancing is paused, `--wait` times out and the plan can be
 /// cancelled. A cancelled plan must not run when rebalancing resumes.
 fn check_weight_changes(cluster: &Cluster) {
-    let (original, converged) = (replica_count(cluster, 4), "done: no replica moves or leadership transfers remain");
+    let (original, converged) = (
+        replica_count(cluster, 4),
+        "done: no replica moves or leadership transfers remain",
+    );
     // command | exit code | expected in stderr | replicas on node 4 afterwards
     let table = [
         ("pause", 0, "", original),

@@ -94,7 +94,10 @@ async fn unsafe_recovery_restores_shards_from_one_survivor() {
     assert_refused_with_quorum(&node, &shard);
     let (code, printed) = admin(&node, &["unsafe-recover", "--shard", &shard, "--dry-run"]);
     assert_eq!(code, 0, "{printed}");
-    assert!(printed.contains("the recovery would be refused [quorum_there]"), "{printed}");
+    assert!(
+        printed.contains("the recovery would be refused [quorum_there]"),
+        "{printed}"
+    );
     // The refused attempts did not affect the shard.
     before.push(sample_bid(&bob, "kept", 1_100, "b2").await);
     // A quorum has the bid, but the future survivor may still lag.

@@ -438,7 +438,10 @@ mod tests {
     fn lift_is_an_alias_of_clear_override() {
         for name in ["clear-override", "lift"] {
             let command = parse(&format!("admin shard {name} 3 2")).unwrap();
-            let is_expected = matches!(command, AdminCommand::Shard(ShardCommand::ClearOverride { id: 3, node: 2, .. }));
+            let is_expected = matches!(
+                command,
+                AdminCommand::Shard(ShardCommand::ClearOverride { id: 3, node: 2, .. })
+            );
             assert!(is_expected, "{name}: {command:?}");
         }
     }

@@ -133,7 +133,9 @@ pub(crate) fn target_node(overview: &ClusterOverview, shard: ShardId, named: Opt
         .copied()
         .filter(|node| overview.map.effective_weight(*node) > 0);
     let mut alive = has.chain(takes).filter(|node| overview.alive.contains(node));
-    alive.next().context("no reachable node can host the shard; choose one with --on NODE")
+    alive
+        .next()
+        .context("no reachable node can host the shard; choose one with --on NODE")
 }
 
 /// The state of one replica of the shard to recover.
@@ -392,11 +394,7 @@ mod tests {
                 16 << 20,
                 "[############............] 8 of 16 MiB uploaded after 4 s",
             ),
-            (
-                16 << 20,
-                16 << 20,
-                "verifying and installing the shard: 4 s so far",
-            ),
+            (16 << 20, 16 << 20, "verifying and installing the shard: 4 s so far"),
         ] {
             assert_eq!(progress_line(sent, of, took), expect);
         }

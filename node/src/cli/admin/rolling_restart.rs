@@ -234,7 +234,10 @@ async fn transfer_busy_shards(
         // A shard without a live auction can block the restart too, with another timer. It is only probed here.
         let mut refused = client.transfer(request(None, !live)).await?.refused;
         if overdue && refused.as_ref().is_some_and(|refused| refused.code == "closes_soon") {
-            let reason = format!("rolling restart: a close was still imminent after {} s", options.quiet_wait);
+            let reason = format!(
+                "rolling restart: a close was still imminent after {} s",
+                options.quiet_wait
+            );
             refused = client.transfer(request(Some(reason), false)).await?.refused;
         } else if !live {
             continue;

@@ -168,7 +168,9 @@ impl AdminSession<'_> {
             }
             NodeCommand::Drain { id, flags } => self.change(MapChange::Drain(NodeId(*id)), flags).await,
             NodeCommand::Resume { id, flags } => self.change(MapChange::Resume(NodeId(*id)), flags).await,
-            NodeCommand::Weight { id, weight, flags } => self.change(MapChange::Weight(NodeId(*id), *weight), flags).await,
+            NodeCommand::Weight { id, weight, flags } => {
+                self.change(MapChange::Weight(NodeId(*id), *weight), flags).await
+            }
             NodeCommand::Decommission { id, flags } => self.change(MapChange::Decommission(NodeId(*id)), flags).await,
         }
     }
@@ -438,8 +440,20 @@ mod tests {
         let check = |steps: &[MoveStep], waits, peak, left, line: &str| {
             assert_eq!(progress_line(&overview(steps, waits), peak, left), line);
         };
-        check(&[], None, 0, 0, "[........................] 0 remaining; transferring leadership");
-        check(&[], None, 4, 0, "[########################] 0 remaining; transferring leadership");
+        check(
+            &[],
+            None,
+            0,
+            0,
+            "[........................] 0 remaining; transferring leadership",
+        );
+        check(
+            &[],
+            None,
+            4,
+            0,
+            "[########################] 0 remaining; transferring leadership",
+        );
         let soon = Some("a live auction closes soon");
         check(
             &[],

@@ -73,7 +73,9 @@ pub(crate) fn versions(reply: &pb::VersionsReply) -> String {
     let next = match common {
         Some(0) => "some nodes are unreachable".into(),
         Some(common) if common > reply.cluster_version => {
-            format!("all nodes support {common}: run `cluster upgrade --to {common}` once you no longer need to roll back")
+            format!(
+                "all nodes support {common}: run `cluster upgrade --to {common}` once you no longer need to roll back"
+            )
         }
         _ => "no newer version is supported by all nodes".into(),
     };

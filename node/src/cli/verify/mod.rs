@@ -104,7 +104,9 @@ fn unverifiable(export: &Export, summary: &VerifiedSummary) -> String {
 fn checked(export: &Export, summary: &VerifiedSummary) -> String {
     let (seq, phase) = (summary.events, export.head.claimed.phase.as_str());
     if seq == 0 {
-        return format!("checked: only the format; the auction is {phase}, and no event commits to its terms or seller yet");
+        return format!(
+            "checked: only the format; the auction is {phase}, and no event commits to its terms or seller yet"
+        );
     }
     let terms = if summary.terms_committed {
         "the terms and seller match the opening event"
@@ -112,7 +114,9 @@ fn checked(export: &Export, summary: &VerifiedSummary) -> String {
         "the auction never went live, so no event commits to its terms or seller"
     };
     let reserve = match summary.reserve {
-        ReserveDisclosure::Revealed(amount) => format!("; the outcome is consistent with the revealed reserve of {amount}"),
+        ReserveDisclosure::Revealed(amount) => {
+            format!("; the outcome is consistent with the revealed reserve of {amount}")
+        }
         ReserveDisclosure::Committed | ReserveDisclosure::None => String::new(),
     };
     let maxima = match summary.proxy_bids {
@@ -126,8 +130,6 @@ fn checked(export: &Export, summary: &VerifiedSummary) -> String {
     if summary.outcome.is_some() {
         format!("{bound}; closed at version {seq}, so the history is complete")
     } else {
-        format!(
-            "{bound}; {phase} at version {seq}: later events are not covered and may have been omitted"
-        )
+        format!("{bound}; {phase} at version {seq}: later events are not covered and may have been omitted")
     }
 }

@@ -198,7 +198,10 @@ pub(crate) fn read(text: &str) -> Result<Export, VerifyError> {
             } else {
                 ("unknown", "must not have")
             };
-            return Err(file_error(code, format!("a {format} header {what} the field `{field}`")));
+            return Err(file_error(
+                code,
+                format!("a {format} header {what} the field `{field}`"),
+            ));
         }
     }
     let head = head(auction, maxima)?;

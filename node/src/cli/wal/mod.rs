@@ -220,7 +220,15 @@ fn segments(report: &WalReport) -> String {
         ]
     };
     let head = [
-        "SEGMENT", "FORMAT", "STATE", "USED", "SIZE", "RECORDS", "BATCHES", "SHARDS", "NEEDED BY",
+        "SEGMENT",
+        "FORMAT",
+        "STATE",
+        "USED",
+        "SIZE",
+        "RECORDS",
+        "BATCHES",
+        "SHARDS",
+        "NEEDED BY",
     ];
     table(&head, report.segments.iter().map(row).collect())
 }
@@ -287,7 +295,9 @@ fn verdict_text(report: &WalReport, shard: Option<u32>, verdict: Option<WalVerdi
             format!("intact: {whose}, no durable record is missing\n")
         }
         Some(WalVerdict::Sound) => {
-            format!("intact: {whose} lost no records, according to a later record count; the WAL is damaged elsewhere\n")
+            format!(
+                "intact: {whose} lost no records, according to a later record count; the WAL is damaged elsewhere\n"
+            )
         }
         Some(WalVerdict::Torn) => format!(
             "torn: the last batch is incomplete and may belong to any shard; before it, {whose} lost no records. After a crash \

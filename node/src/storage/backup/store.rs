@@ -256,7 +256,9 @@ impl BackupStore {
             hex::encode(summary.digest),
         );
         if declared != actual {
-            return Err(corrupt(format!("the manifest declares {declared:?}, but the data has {actual:?}")));
+            return Err(corrupt(format!(
+                "the manifest declares {declared:?}, but the data has {actual:?}"
+            )));
         }
         Ok((manifest, summary, body))
     }

@@ -207,7 +207,10 @@ async fn tampering_is_detected_despite_valid_checksums() {
     body[at + 4] = b'8';
     let (name, _) = whole.put(1, 1, &image.0, &body.into(), 1).await.unwrap();
     let error = whole.read(&name).await.unwrap_err().to_string();
-    assert!(error.contains("failed verification") || error.contains("but the data has"), "{error}");
+    assert!(
+        error.contains("failed verification") || error.contains("but the data has"),
+        "{error}"
+    );
     // A backup that was moved to another shard's directory is rejected.
     let stored = StoredBackup::new(&image).await;
     let other = stored.name.replace("shard-0001", "shard-0002");

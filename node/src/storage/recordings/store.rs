@@ -60,7 +60,8 @@ impl RecordingStorage {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             got => got?,
         };
-        let log_unreadable = |why: &str| tracing::warn!(%dir, why, "cannot read a recording's manifest; skipping the recording");
+        let log_unreadable =
+            |why: &str| tracing::warn!(%dir, why, "cannot read a recording's manifest; skipping the recording");
         if got.meta.size > MANIFEST_MAX {
             log_unreadable("it is too large");
             return Ok(None);
