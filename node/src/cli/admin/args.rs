@@ -140,6 +140,12 @@ pub(crate) enum AdminCommand {
 }
 
 #[derive(Subcommand, Debug)]
+pub(crate) enum RebalanceCommand {
+    /// Resume replica moves after `pause`.
+    Resume(ChangeArgs),
+}
+
+#[derive(Subcommand, Debug)]
 pub(crate) enum ClusterCommand {
     /// Show the cluster version and each node's build.
     Version,
