@@ -10,11 +10,11 @@
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
 //! - No token can carry the `SYSTEM` right.
 
-mod id_token_crypto;
+mod jwt_crypto;
 pub(crate) mod login;
 mod revocation;
 pub(crate) mod signer;
-pub(crate) use id_token_crypto::install;
+pub(crate) use jwt_crypto::install;
 pub(crate) mod refresh_token;
 mod signing_key;
 mod stream_key;
@@ -233,11 +233,7 @@ impl Tokens {
             auction: auction.map(|id| id.as_str().into()),
         };
         let claims = serde_json::to_vec(&claims).ok()?;
-        let token = self.ring.load().keys.first()?.sign(&claims);
-        if token.is_none() {
-            tracing::error!("failed to sign a token");
-        }
-        token
+        Some(self.ring.load().keys.first()?.sign(&claims))
     }
 
     /// The public keys as a JWK set (RFC 7517), newest first.

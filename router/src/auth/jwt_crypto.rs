@@ -1,7 +1,7 @@
-//! A `jsonwebtoken` crypto provider backed by `ring`, for verifying OIDC ID tokens. Its built-in providers would each
-//! link another crypto library.
+//! A `jsonwebtoken` crypto provider backed by `ring`, for verifying our own tokens and OIDC ID tokens. Its built-in
+//! providers would each link another crypto library.
 //!
-//! Supports RS256, ES256 and EdDSA. The cluster's own tokens are verified in `signing_key`.
+//! Supports RS256, ES256 and EdDSA.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
