@@ -79,7 +79,7 @@ fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -
     // Stdin is the only descriptor that can be reliably passed to the child. The shell moves it to fd 3, where `bwrap`
     // reads the seccomp filter, and gives the program /dev/null instead.
     let (filter, mut writer) = io::pipe()?;
-    writer.write_all(&seccomp::program())?;
+    writer.write_all(&seccomp::program().map_err(io::Error::other)?)?;
     let mut command = Command::new("sh");
     command
         .args(["-c", "exec \"$@\" 3<&0 </dev/null", "sh", "prlimit"])

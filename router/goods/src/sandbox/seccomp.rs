@@ -1,153 +1,125 @@
-//! The sandbox's seccomp filter: a denylist of system calls that could evade its resource limits or escape it.
+//! The sandbox's seccomp filter: an allowlist of the system calls that transcoding needs.
 //!
-//! Limits are per process, so threads are allowed and child processes are not. Also denied are memory that belongs to
-//! no process, sockets, and kernel interfaces with a record of vulnerabilities. Files can only be created and written,
-//! so the code that measures and deletes them finds them all in place.
+//! Every other call fails with ENOSYS. That makes libraries fall back from `clone3` and `openat2`, whose flags a filter
+//! cannot read, to `clone` and `openat`. Do not add calls of these kinds, which would evade the sandbox's limits:
 //!
-//! The filter is classic BPF (`struct sock_filter`). It inspects the system call number and the low 32 bits of one
-//! argument.
+//! - New processes. The resource limits are per process, so only threads are allowed.
+//! - Memory that is not charged to the process: `memfd_create` and System V IPC.
+//! - Sockets and namespaces.
+//! - Deleting, renaming, linking, `mkdir` and `chmod`. Disk usage would miss a file that is unlinked but still open, or
+//!   inside an unreadable directory.
+//! - `fallocate` and `ioctl`, which can fill a disk between two usage polls.
 
-use libc::{
-    BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, BPF_W, CLONE_THREAD, ENOSYS, EOPNOTSUPP, EPERM,
-    O_DIRECTORY, O_TMPFILE, SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO, SECCOMP_RET_KILL_PROCESS, c_long,
+use libc::{CLONE_THREAD, ENOSYS, O_DIRECTORY, O_TMPFILE, c_int, c_long};
+use seccompiler::{
+    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule,
 };
+use std::collections::BTreeMap;
 
-/// The `AUDIT_ARCH_*` value that the system call numbers belong to. On other architectures the filter kills the
-/// process, so videos cannot be processed.
-const AUDIT_ARCH: u32 = if cfg!(target_arch = "x86_64") {
-    0xc000_003e
-} else if cfg!(target_arch = "aarch64") {
-    0xc000_00b7
-} else {
-    0
-};
-/// System calls from this number up were added in Linux 6.6 or later, or belong to the x32 ABI. They fail with ENOSYS,
-/// and libraries fall back to older calls.
-const FIRST_UNKNOWN_SYSCALL: u32 = 452;
-
-/// System calls that fail with EPERM.
-const DENIED: [c_long; 28] = [
-    // Memory that is not charged to the process.
-    libc::SYS_memfd_create,
-    libc::SYS_memfd_secret,
-    libc::SYS_shmget,
-    libc::SYS_msgget,
-    libc::SYS_semget,
-    // Sockets and namespaces.
-    libc::SYS_socket,
-    libc::SYS_socketpair,
-    libc::SYS_setns,
-    libc::SYS_unshare,
-    // Disk usage would miss a file that is unlinked but still open, or inside an unreadable directory. Directories
-    // nested thousands deep cannot be deleted.
-    libc::SYS_unlinkat,
-    libc::SYS_renameat2,
-    libc::SYS_linkat,
-    libc::SYS_symlinkat,
-    libc::SYS_mkdirat,
-    libc::SYS_fchmod,
-    libc::SYS_fchmodat,
-    libc::SYS_setxattr,
-    libc::SYS_lsetxattr,
-    libc::SYS_fsetxattr,
-    // These can fill a disk between two usage polls. Some `ioctl` requests do the same as `fallocate`.
-    libc::SYS_fallocate,
-    libc::SYS_ioctl,
-    // Kernel attack surface that transcoding does not need.
-    libc::SYS_add_key,
-    libc::SYS_bpf,
-    libc::SYS_io_uring_setup,
-    libc::SYS_keyctl,
-    libc::SYS_perf_event_open,
-    libc::SYS_ptrace,
-    libc::SYS_userfaultfd,
+/// The calls that are allowed with any arguments.
+const ALLOWED: &[c_long] = &[
+    // Files.
+    libc::SYS_close,
+    libc::SYS_dup,
+    libc::SYS_dup3,
+    libc::SYS_faccessat,
+    libc::SYS_fcntl,
+    libc::SYS_fstat,
+    libc::SYS_getcwd,
+    libc::SYS_getdents64,
+    libc::SYS_lseek,
+    libc::SYS_newfstatat,
+    libc::SYS_ppoll,
+    libc::SYS_pread64,
+    libc::SYS_pselect6,
+    libc::SYS_pwrite64,
+    libc::SYS_read,
+    libc::SYS_readlinkat,
+    libc::SYS_readv,
+    libc::SYS_statx,
+    libc::SYS_write,
+    libc::SYS_writev,
+    // Memory.
+    libc::SYS_brk,
+    libc::SYS_madvise,
+    libc::SYS_mmap,
+    libc::SYS_mprotect,
+    libc::SYS_mremap,
+    libc::SYS_munmap,
+    // Threads, signals and time.
+    libc::SYS_clock_getres,
+    libc::SYS_clock_gettime,
+    libc::SYS_clock_nanosleep,
+    libc::SYS_futex,
+    libc::SYS_gettimeofday,
+    libc::SYS_nanosleep,
+    libc::SYS_restart_syscall,
+    libc::SYS_rseq,
+    libc::SYS_rt_sigaction,
+    libc::SYS_rt_sigprocmask,
+    libc::SYS_rt_sigreturn,
+    libc::SYS_sched_getaffinity,
+    libc::SYS_sched_yield,
+    libc::SYS_set_robust_list,
+    libc::SYS_set_tid_address,
+    libc::SYS_sigaltstack,
+    libc::SYS_tgkill,
+    // The process. `bwrap` installs the filter before it executes the program, and also in its init process.
+    libc::SYS_execve,
+    libc::SYS_exit,
+    libc::SYS_exit_group,
+    libc::SYS_getegid,
+    libc::SYS_geteuid,
+    libc::SYS_getgid,
+    libc::SYS_getpid,
+    libc::SYS_getrandom,
+    libc::SYS_getrusage,
+    libc::SYS_gettid,
+    libc::SYS_getuid,
+    libc::SYS_prlimit64,
+    libc::SYS_sysinfo,
+    libc::SYS_uname,
+    libc::SYS_wait4,
 ];
-/// Legacy equivalents of the denied calls.
+
+/// Further calls that the C library uses on x86-64.
 #[cfg(target_arch = "x86_64")]
-const DENIED_LEGACY: [c_long; 9] = [
-    libc::SYS_fork,
-    libc::SYS_vfork,
-    libc::SYS_unlink,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_link,
-    libc::SYS_symlink,
-    libc::SYS_mkdir,
-    libc::SYS_chmod,
+const ALLOWED_ON_ARCH: &[c_long] = &[
+    libc::SYS_access,
+    libc::SYS_arch_prctl,
+    libc::SYS_dup2,
+    libc::SYS_lstat,
+    libc::SYS_poll,
+    libc::SYS_readlink,
+    libc::SYS_stat,
 ];
-/// `renameat`, for which `libc` has no constant on aarch64.
 #[cfg(not(target_arch = "x86_64"))]
-const DENIED_LEGACY: [c_long; 1] = [38];
+const ALLOWED_ON_ARCH: &[c_long] = &[];
 
-/// Field offsets in `struct seccomp_data`.
-const NR_OFFSET: u32 = 0;
-const ARCH_OFFSET: u32 = 4;
-const ARGS_OFFSET: u32 = 16;
-
-/// The calls that open files, with the offset of their flags argument. Each argument takes 8 bytes.
-#[cfg(target_arch = "x86_64")]
-const OPEN_CALLS: [(c_long, u32); 2] = [(libc::SYS_openat, ARGS_OFFSET + 16), (libc::SYS_open, ARGS_OFFSET + 8)];
-#[cfg(not(target_arch = "x86_64"))]
-const OPEN_CALLS: [(c_long, u32); 1] = [(libc::SYS_openat, ARGS_OFFSET + 16)];
-/// The bit that distinguishes `O_TMPFILE`. Disk usage would miss an unnamed file too.
-const TMPFILE_BIT: u32 = (O_TMPFILE & !O_DIRECTORY).unsigned_abs();
-
-/// Encodes one BPF instruction. A conditional jump skips `jump_true` or `jump_false` instructions.
-fn instruction(code: u32, value: u32, jump_true: u8, jump_false: u8) -> [u8; 8] {
-    let ([a, b], [c, d, e, f]) = ((code as u16).to_ne_bytes(), value.to_ne_bytes());
-    [a, b, jump_true, jump_false, c, d, e, f]
+/// A rule that matches if the bits `mask` of the argument at `index` equal `value`.
+fn flags_rule(index: u8, mask: c_int, value: c_int) -> Result<Vec<SeccompRule>, BackendError> {
+    let operation = SeccompCmpOp::MaskedEq(mask.unsigned_abs().into());
+    let condition = SeccompCondition::new(index, SeccompCmpArgLen::Dword, operation, value.unsigned_abs().into())?;
+    Ok(vec![SeccompRule::new(vec![condition])?])
 }
 
-fn load(offset: u32) -> [u8; 8] {
-    instruction(BPF_LD | BPF_W | BPF_ABS, offset, 0, 0)
-}
+/// The compiled filter, in the format that `bwrap --seccomp` reads. Fails on an unsupported architecture.
+pub(super) fn program() -> Result<Vec<u8>, BackendError> {
+    let allowed = ALLOWED.iter().chain(ALLOWED_ON_ARCH);
+    let mut rules: BTreeMap<_, _> = allowed.map(|call| (*call, Vec::new())).collect();
+    rules.insert(libc::SYS_clone, flags_rule(0, CLONE_THREAD, CLONE_THREAD)?);
+    // Disk usage would miss an unnamed file.
+    let unnamed = O_TMPFILE & !O_DIRECTORY;
+    rules.insert(libc::SYS_openat, flags_rule(2, unnamed, 0)?);
+    #[cfg(target_arch = "x86_64")]
+    rules.insert(libc::SYS_open, flags_rule(1, unnamed, 0)?);
 
-fn ret(action: u32) -> [u8; 8] {
-    instruction(BPF_RET, action, 0, 0)
-}
-
-fn deny(error: i32) -> [u8; 8] {
-    ret(SECCOMP_RET_ERRNO | error.unsigned_abs())
-}
-
-/// The compiled filter, in the format that `bwrap --seccomp` reads.
-pub(super) fn program() -> Vec<u8> {
-    let if_syscall = |call: c_long| instruction(BPF_JMP | BPF_JEQ, call as u32, 0, 1);
-    let mut instructions = vec![
-        load(ARCH_OFFSET),
-        instruction(BPF_JMP | BPF_JEQ, AUDIT_ARCH, 1, 0),
-        ret(SECCOMP_RET_KILL_PROCESS),
-        load(NR_OFFSET),
-        instruction(BPF_JMP | BPF_JGE, FIRST_UNKNOWN_SYSCALL, 0, 1),
-        deny(ENOSYS),
-        // These take their flags in a struct, which BPF cannot read. On ENOSYS, libraries fall back to `clone` and
-        // `openat`.
-        if_syscall(libc::SYS_clone3),
-        deny(ENOSYS),
-        if_syscall(libc::SYS_openat2),
-        deny(ENOSYS),
-    ];
-    instructions.extend(
-        DENIED
-            .iter()
-            .chain(&DENIED_LEGACY)
-            .flat_map(|call| [if_syscall(*call), deny(EPERM)]),
-    );
-    for (call, flags_offset) in OPEN_CALLS {
-        instructions.extend([
-            instruction(BPF_JMP | BPF_JEQ, call as u32, 0, 4),
-            load(flags_offset),
-            instruction(BPF_JMP | BPF_JSET, TMPFILE_BIT, 0, 1),
-            deny(EOPNOTSUPP),
-            load(NR_OFFSET),
-        ]);
-    }
-    instructions.extend([
-        instruction(BPF_JMP | BPF_JEQ, libc::SYS_clone as u32, 0, 3),
-        load(ARGS_OFFSET),
-        instruction(BPF_JMP | BPF_JSET, CLONE_THREAD.unsigned_abs(), 1, 0),
-        deny(EPERM),
-        ret(SECCOMP_RET_ALLOW),
-    ]);
-    instructions.concat()
+    let otherwise = SeccompAction::Errno(ENOSYS.unsigned_abs());
+    let arch = std::env::consts::ARCH.try_into()?;
+    let program = BpfProgram::try_from(SeccompFilter::new(rules, otherwise, SeccompAction::Allow, arch)?)?;
+    let bytes = program
+        .iter()
+        .flat_map(|op| [&op.code.to_ne_bytes()[..], &[op.jt, op.jf], &op.k.to_ne_bytes()].concat());
+    Ok(bytes.collect())
 }

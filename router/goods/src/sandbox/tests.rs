@@ -285,8 +285,8 @@ async fn long_output_lines_are_split() {
         &["-c", "print('x' * 1_000_000)"],
     )
     .await;
-    let timeout = lines.iter().map(String::len).max();
-    assert_eq!((result, timeout), (Ok(()), Some(4_096)));
+    let longest = lines.iter().map(String::len).max();
+    assert_eq!((result, longest), (Ok(()), Some(4_096)));
 }
 
 #[tokio::test]
