@@ -9,6 +9,7 @@
 //! the client's. Entries to the left of it can be forged.
 
 use axum::http::HeaderMap;
+use ipnet::IpNet;
 use std::{fmt, net::IpAddr, str::FromStr};
 
 /// Maximum entries examined.
@@ -16,13 +17,7 @@ const HOPS_MAX: usize = 16;
 
 /// The networks of trusted proxies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Proxies(Vec<Network>);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Network {
-    address: IpAddr,
-    bits: u8,
-}
+pub struct Proxies(Vec<IpNet>);
 
 /// A list entry that is neither an address nor a CIDR block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,34 +35,17 @@ impl FromStr for Proxies {
     /// Parses comma-separated addresses and CIDR blocks.
     fn from_str(text: &str) -> Result<Proxies, InvalidNetwork> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-        let network = |part: &str| Network::parse(part).ok_or_else(|| InvalidNetwork(part.into()));
-        parts.map(network).collect::<Result<_, _>>().map(Proxies)
-    }
-}
-
-impl Network {
-    fn parse(text: &str) -> Option<Network> {
-        let (address, bits) = text.split_once('/').map_or((text, None), |(a, bits)| (a, Some(bits)));
-        let address: IpAddr = address.parse().ok()?;
-        let max_bits = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.map_or(Some(max_bits), |bits| bits.parse().ok())?;
-        (bits <= max_bits).then_some(Network { address, bits })
-    }
-
-    fn contains(&self, address: IpAddr) -> bool {
-        // Left-align both families in 128 bits.
-        let wide = |address: IpAddr| match address {
-            IpAddr::V4(v4) => u128::from(u32::from(v4)) << 96,
-            IpAddr::V6(v6) => u128::from(v6),
+        let network = |part: &str| {
+            let parsed = part.parse().or_else(|_| part.parse::<IpAddr>().map(IpNet::from));
+            parsed.map_err(|_| InvalidNetwork(part.into()))
         };
-        let mask = u128::MAX.checked_shl(128 - u32::from(self.bits)).unwrap_or_default();
-        self.address.is_ipv4() == address.is_ipv4() && (wide(self.address) ^ wide(address)) & mask == 0
+        parts.map(network).collect::<Result<_, _>>().map(Proxies)
     }
 }
 
 impl Proxies {
     fn trusted(&self, address: IpAddr) -> bool {
-        self.0.iter().any(|network| network.contains(address))
+        self.0.iter().any(|network| network.contains(&address))
     }
 
     /// The client's address for a request received from `peer`.
