@@ -1,6 +1,9 @@
 //! The test harness: an edge on a free port, users with tokens, and a WebSocket client.
 
-use crate::{accounts::sign_in, fake::Fake, recordings::FakeRecordings};
+use crate::{
+    fake::{Fake, accounts::sign_in},
+    media::recordings::FakeRecordings,
+};
 use auction::{Id, Rights};
 use futures_util::{SinkExt, StreamExt};
 use reqwest::{Method, StatusCode};
@@ -54,10 +57,10 @@ impl TestEdge {
         let recordings = FakeRecordings::default();
         let ports = Ports {
             payments: Arc::new(router::payments::Fake),
-            commons: router::RedisState::default(),
+            redis: router::RedisState::default(),
             archive: None,
-            journal: archive::Journal::default(),
-            goods: None,
+            journal: archive::Outbox::default(),
+            media_store: None,
             shards: port.clone(),
             map: port.clone(),
             chats: port.clone(),

@@ -1,0 +1,181 @@
+//! Protobuf encoding of a shard's auction state in a snapshot body.
+
+use super::{
+    DecodeError, ProtoCodec, check_rules, epoch_from_proto, epoch_to_proto,
+    event::{reason_from_proto, reason_to_proto},
+    optional_id, parse_id, required, stall_from_proto, stall_to_proto,
+    view::{stream_from_proto, stream_to_proto},
+};
+use auction::{
+    AuctionSnapshot, ColdSummary, Definition, DigestSum, Event, IdempotencyRecord, Phase, ShardSnapshot, ShardTime,
+};
+use bytes::Bytes;
+use proto::log::v1 as pb;
+use std::sync::Arc;
+
+impl ProtoCodec for ShardSnapshot {
+    type Proto = pb::ShardParts;
+
+    fn to_proto(&self) -> pb::ShardParts {
+        pb::ShardParts {
+            office: Some(epoch_to_proto(self.epoch)),
+            n: self.entry_seq,
+            top: self.time.0,
+            clamped: self.clamped,
+            holds: self.stalls.iter().map(stall_to_proto).collect(),
+            hold_first: self.first_stall,
+            auctions: self.auctions.iter().map(ProtoCodec::to_proto).collect(),
+            rules: rules_to_proto(self.rules),
+            cold: self.cold.count,
+            // Omitted if no auction is cold, so that the encoding matches that of builds without a cold store.
+            cold_sum: if self.cold.count == 0 {
+                Bytes::new()
+            } else {
+                Bytes::copy_from_slice(&self.cold.sum.0)
+            },
+        }
+    }
+
+    fn from_proto(proto: pb::ShardParts) -> Result<ShardSnapshot, DecodeError> {
+        Ok(ShardSnapshot {
+            epoch: epoch_from_proto(required(proto.office, "parts.office")?),
+            entry_seq: proto.n,
+            time: ShardTime(proto.top),
+            clamped: proto.clamped,
+            stalls: proto.holds.iter().map(stall_from_proto).collect(),
+            first_stall: proto.hold_first,
+            auctions: proto
+                .auctions
+                .into_iter()
+                .map(ProtoCodec::from_proto)
+                .collect::<Result<_, _>>()?,
+            rules: check_rules(proto.rules)?,
+            cold: decode_cold_summary(proto.cold, &proto.cold_sum)?,
+        })
+    }
+}
+
+/// Decodes the count and digest sum of the cold auctions.
+pub(crate) fn decode_cold_summary(count: u64, sum: &[u8]) -> Result<ColdSummary, DecodeError> {
+    if count == 0 {
+        return Ok(ColdSummary::default());
+    }
+    let sum = sum.try_into().map_err(|_| DecodeError::Invalid("parts.cold_sum"))?;
+    Ok(ColdSummary {
+        count,
+        sum: DigestSum(sum),
+    })
+}
+
+/// Omits rules version 1, so that the encoding matches that of builds without rules versions.
+pub(super) fn rules_to_proto(rules: u32) -> u32 {
+    if rules > 1 { rules } else { 0 }
+}
+
+impl ProtoCodec for AuctionSnapshot {
+    type Proto = pb::AuctionParts;
+
+    fn to_proto(&self) -> pb::AuctionParts {
+        pb::AuctionParts {
+            id: (&self.id).into(),
+            version: self.version,
+            definition: Some(self.definition.to_proto()),
+            phase: Some(self.phase.to_proto()),
+            start_wall_ms: self.start_wall_ms,
+            price: self.price,
+            leader: self.leader.as_ref().map(Into::into),
+            maximum: self.leader_maximum,
+            bids: self.bids,
+            extensions: self.extensions,
+            live_at: self.live_at.0,
+            ends_at: self.ends_at.map(|stamp| stamp.0),
+            paused_at: self.paused_at.map(|stamp| stamp.0),
+            until: self.pause_ends_at.map(|stamp| stamp.0),
+            paused_by_stream: self.paused_by_stream,
+            stream: stream_to_proto(self.stream.as_ref()),
+            stream_gone: self.stream_lost,
+            behind: self.watermark.map(|stamp| stamp.0),
+            hold_next: self.next_stall,
+            events: self.events.iter().map(|event| event.to_proto()).collect(),
+            once: self.idempotency.iter().map(ProtoCodec::to_proto).collect(),
+            rules: rules_to_proto(self.rules),
+            settled: self.finalized,
+            frozen: self.frozen,
+            cancel_reason: self.cancel_reason.as_deref().map(String::from),
+            bidders: self.bidders.iter().map(ProtoCodec::to_proto).collect(),
+            maxima: self.proxy_bids.iter().map(ProtoCodec::to_proto).collect(),
+        }
+    }
+
+    fn from_proto(proto: pb::AuctionParts) -> Result<AuctionSnapshot, DecodeError> {
+        let events = proto
+            .events
+            .into_iter()
+            .map(|event| Event::from_proto(event).map(Arc::new));
+        Ok(AuctionSnapshot {
+            id: parse_id(&proto.id, "auction.id")?,
+            version: proto.version,
+            definition: Definition::from_proto(required(proto.definition, "auction.definition")?)?,
+            phase: Phase::from_proto(required(proto.phase, "auction.phase")?)?,
+            start_wall_ms: proto.start_wall_ms,
+            price: proto.price,
+            leader: optional_id(proto.leader, "auction.leader")?,
+            leader_maximum: proto.maximum,
+            bids: proto.bids,
+            extensions: proto.extensions,
+            live_at: ShardTime(proto.live_at),
+            ends_at: proto.ends_at.map(ShardTime),
+            paused_at: proto.paused_at.map(ShardTime),
+            pause_ends_at: proto.until.map(ShardTime),
+            paused_by_stream: proto.paused_by_stream,
+            stream: stream_from_proto(proto.stream)?,
+            stream_lost: proto.stream_gone,
+            watermark: proto.behind.map(ShardTime),
+            next_stall: proto.hold_next,
+            events: events.collect::<Result<_, _>>()?,
+            idempotency: proto
+                .once
+                .into_iter()
+                .map(ProtoCodec::from_proto)
+                .collect::<Result<_, _>>()?,
+            rules: check_rules(proto.rules)?,
+            finalized: proto.settled,
+            frozen: proto.frozen,
+            cancel_reason: proto.cancel_reason.map(Into::into),
+            bidders: super::decode_all(proto.bidders)?,
+            proxy_bids: super::decode_all(proto.maxima)?,
+        })
+    }
+}
+
+impl ProtoCodec for IdempotencyRecord {
+    type Proto = pb::Once;
+
+    fn to_proto(&self) -> pb::Once {
+        pb::Once {
+            actor: (&self.actor).into(),
+            id: (&self.id).into(),
+            body: self.body,
+            refused: reason_to_proto(self.rejection),
+            seq: self.seq,
+            ct: self.shard_time.0,
+            price: self.price,
+            least: self.min_next_bid,
+            phase: Some(self.phase.to_proto()),
+        }
+    }
+
+    fn from_proto(proto: pb::Once) -> Result<IdempotencyRecord, DecodeError> {
+        Ok(IdempotencyRecord {
+            actor: parse_id(&proto.actor, "once.actor")?,
+            id: parse_id(&proto.id, "once.id")?,
+            body: proto.body,
+            rejection: reason_from_proto(proto.refused)?,
+            seq: proto.seq,
+            shard_time: ShardTime(proto.ct),
+            price: proto.price,
+            min_next_bid: proto.least,
+            phase: Phase::from_proto(required(proto.phase, "once.phase")?)?,
+        })
+    }
+}
