@@ -18,7 +18,7 @@ mod scenarios;
 
 use crate::harness::cluster::{self, Cluster};
 use anyhow::{Context as _, Result};
-use client::{Api, Dice};
+use client::{Api, SeededRng};
 use judge::check::Status;
 use prometheus::Prometheus;
 use std::{
@@ -68,7 +68,7 @@ struct AlertTest {
     prometheus: Prometheus,
     api: Api,
     dir: PathBuf,
-    rng: Dice,
+    rng: SeededRng,
     seen: BTreeMap<String, AlertResult>,
     /// When the current fault was injected or repaired.
     since: Instant,
@@ -149,7 +149,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
             std::fs::remove_dir_all(&home)?;
         }
     }
-    let mut rng = Dice::new(u64::from(std::process::id()));
+    let mut rng = SeededRng::new(u64::from(std::process::id()));
     let disk = faults::SmallDisk::mount(&dir.join("node3").join("data"))?;
     let binary = cluster::binary()?;
     let front = cluster::free_tcp_port(&mut rng)?;

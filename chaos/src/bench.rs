@@ -31,7 +31,7 @@ pub(crate) use video::join::{JoinOptions, join};
 use crate::harness::cluster::{self, Cluster};
 use anyhow::Result;
 use client::{
-    Api, BidError, Dice, Role, Socket, SocketOptions,
+    Api, BidError, Role, SeededRng, Socket, SocketOptions,
     wire::{NewAuction, Verdict},
 };
 use std::{path::Path, time::Duration};
@@ -115,7 +115,7 @@ struct BidderPair {
     auction: String,
     amount: u64,
     turn: usize,
-    rng: Dice,
+    rng: SeededRng,
 }
 
 impl BidderPair {
@@ -139,7 +139,7 @@ impl BidderPair {
             auction,
             amount: 99,
             turn: 0,
-            rng: Dice::new(n as u64),
+            rng: SeededRng::new(n as u64),
         })
     }
 

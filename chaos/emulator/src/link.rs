@@ -7,6 +7,10 @@
 //! Every datagram draws the same random numbers in the same order, even if it is dropped. Changing one parameter
 //! therefore does not change the other random decisions.
 
+use rand_xoshiro::{
+    SplitMix64,
+    rand_core::{RngCore, SeedableRng},
+};
 use std::time::Duration;
 
 const MILLION: u64 = 1_000_000;
@@ -91,22 +95,14 @@ pub struct LinkStats {
     pub reordered: u64,
 }
 
-/// `SplitMix64`, implemented here so that a seed gives the same sequence on every machine and in every release.
+/// The random decisions of one link. A seed gives the same sequence on every machine.
 #[derive(Clone, Debug)]
-struct SplitMix64(u64);
+struct LinkRng(SplitMix64);
 
-impl SplitMix64 {
-    fn next_u64(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
+impl LinkRng {
     /// A number in `0..n`, or 0 if `n` is 0.
     fn below(&mut self, n: u64) -> u64 {
-        ((u128::from(self.next_u64()) * u128::from(n)) >> 64) as u64
+        ((u128::from(self.0.next_u64()) * u128::from(n)) >> 64) as u64
     }
 
     fn happens(&mut self, ppm: u32) -> bool {
@@ -118,7 +114,7 @@ impl SplitMix64 {
 #[derive(Clone, Debug)]
 pub struct Link {
     profile: LinkProfile,
-    rng: SplitMix64,
+    rng: LinkRng,
     in_bad_state: bool,
     /// When the bottleneck will have drained its queue.
     idle_at: Duration,
@@ -133,7 +129,7 @@ impl Link {
     pub fn new(profile: LinkProfile, seed: u64) -> Link {
         Link {
             profile,
-            rng: SplitMix64(seed),
+            rng: LinkRng(SplitMix64::seed_from_u64(seed)),
             in_bad_state: false,
             idle_at: Duration::ZERO,
             last_delivery: Duration::ZERO,

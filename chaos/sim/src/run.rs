@@ -24,7 +24,7 @@ use crate::{
     },
 };
 use auction::{AuctionId, Event};
-use client::Dice;
+use client::SeededRng;
 use futures_util::FutureExt;
 use judge::history::{End, History, Meta, Record};
 use placement::{NodeId, ShardId};
@@ -137,7 +137,7 @@ pub(super) fn run(options: &RunOptions) -> RunOutcome {
 
 impl Simulation {
     fn new(options: &RunOptions) -> Simulation {
-        let rng = Dice::new(options.seed);
+        let rng = SeededRng::new(options.seed);
         let (messages, recorder, observations) = (
             MessageStore::default(),
             Recorder::default(),
@@ -481,7 +481,7 @@ fn backlogs(host: &raft_store::Host) -> Vec<(ShardId, raft_store::EpochBacklog)>
 
 /// Picks batching options per seed, since they must not affect correctness. `narrow` produces backlogs, which so few
 /// clients could not otherwise cause.
-fn batching_options(rng: &mut Dice, narrow: bool) -> fair_queue::Options {
+fn batching_options(rng: &mut SeededRng, narrow: bool) -> fair_queue::Options {
     let defaults = fair_queue::Options::default();
     if narrow {
         return fair_queue::Options {
@@ -505,7 +505,7 @@ fn batching_options(rng: &mut Dice, narrow: bool) -> fair_queue::Options {
 }
 
 /// Picks retention periods per seed. Most are shorter than a run, so that eviction and expiry are exercised.
-fn retention(rng: &mut Dice) -> Retention {
+fn retention(rng: &mut SeededRng) -> Retention {
     let defaults = Retention::default();
     Retention {
         cold_after_ms: rng
@@ -541,7 +541,7 @@ fn meta(seed: u64, retention: Retention) -> Meta {
 }
 
 /// Runs all clients of one edge. Never returns, which keeps the edge's host alive.
-async fn run_clients(workload: Arc<Workload>, messages: MessageStore, edge: u64, rng: Dice) -> turmoil::Result {
+async fn run_clients(workload: Arc<Workload>, messages: MessageStore, edge: u64, rng: SeededRng) -> turmoil::Result {
     let handle = Edge::bind(messages, workload.clone(), (edge + 1) << 40).await?;
     let client = |n: u64, id: String| SimClient::new(workload.clone(), handle.clone(), rng.fork(n), &id);
     for n in 0..2 {

@@ -5,7 +5,7 @@
 //! its own log file, and a panic there fails the run.
 
 use anyhow::{Context as _, Result, bail, ensure};
-use client::{Api, ApiOptions, Dice};
+use client::{Api, ApiOptions, SeededRng};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     fmt::Write as _,
@@ -61,10 +61,10 @@ impl Cluster {
     /// Writes the configuration and starts all nodes, without waiting for readiness.
     pub(crate) fn start(binary: &Path, options: &Options) -> Result<Cluster> {
         // Mix in the process id, so that two harnesses with the same seed pick different ports.
-        let mut rng = Dice::new(options.seed ^ (u64::from(std::process::id()) << 32));
+        let mut rng = SeededRng::new(options.seed ^ (u64::from(std::process::id()) << 32));
         let ports: Vec<[u16; 4]> = NODES.iter().map(|_| node_ports(&mut rng)).collect::<Result<_>>()?;
         let secret: String = (0..4).fold(String::new(), |mut text, _| {
-            let _ = write!(text, "{:016x}", rng.roll());
+            let _ = write!(text, "{:016x}", rng.next_u64());
             text
         });
         let mut members = String::new();
@@ -129,7 +129,7 @@ impl Cluster {
 
     /// Starts an additional node in a new zone. It joins through the first node.
     pub(crate) fn join(&mut self, id: u64) -> Result<()> {
-        let mut rng = Dice::new(id ^ (u64::from(std::process::id()) << 32));
+        let mut rng = SeededRng::new(id ^ (u64::from(std::process::id()) << 32));
         let ports = node_ports(&mut rng)?;
         let first = self.nodes.first().context("there is no node to join through")?;
         let node_dir = first
@@ -359,21 +359,21 @@ fn joiner_config(
 }
 
 /// Free ports for one node: HTTP, gRPC, media and trunk.
-fn node_ports(rng: &mut Dice) -> Result<[u16; 4]> {
+fn node_ports(rng: &mut SeededRng) -> Result<[u16; 4]> {
     let (http, grpc) = (free_tcp_port(rng)?, free_tcp_port(rng)?);
     Ok([http, grpc, free_udp_port(rng)?, free_udp_port(rng)?])
 }
 
 /// A free TCP port below the ephemeral range.
-pub(crate) fn free_tcp_port(rng: &mut Dice) -> Result<u16> {
+pub(crate) fn free_tcp_port(rng: &mut SeededRng) -> Result<u16> {
     pick_port(rng, |port| TcpListener::bind(("127.0.0.1", port)).is_ok())
 }
 
-fn free_udp_port(rng: &mut Dice) -> Result<u16> {
+fn free_udp_port(rng: &mut SeededRng) -> Result<u16> {
     pick_port(rng, |port| UdpSocket::bind(("127.0.0.1", port)).is_ok())
 }
 
-fn pick_port(rng: &mut Dice, free: impl Fn(u16) -> bool) -> Result<u16> {
+fn pick_port(rng: &mut SeededRng, free: impl Fn(u16) -> bool) -> Result<u16> {
     for _ in 0..200 {
         let port = u16::try_from(rng.between(PORTS.0, PORTS.1))?;
         if free(port) {

@@ -12,7 +12,7 @@ mod clients;
 mod service;
 
 use super::Mutant;
-use client::Dice;
+use client::SeededRng;
 use clients::{Client, Viewer};
 use judge::history::{ClockStall, Completion, End, FaultEvent, Invocation, Meta, Nanos, Record, VideoFrame};
 use service::AuctionService;
@@ -74,7 +74,7 @@ pub(super) struct Model {
     mutant: Mutant,
     /// Whether the mutant has been triggered. Most trigger only once.
     triggered: bool,
-    rng: Dice,
+    rng: SeededRng,
     now: Nanos,
     queue: BTreeMap<(Nanos, u64), Step>,
     queued: u64,
@@ -97,7 +97,7 @@ pub(super) fn simulate(seed: u64, mutant: Mutant) -> Vec<Record> {
     let mut model = Model {
         mutant,
         triggered: false,
-        rng: Dice::new(seed),
+        rng: SeededRng::new(seed),
         now: 0,
         queue: BTreeMap::new(),
         queued: 0,

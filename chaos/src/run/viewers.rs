@@ -2,7 +2,7 @@
 
 use super::{Plan, Recorder, workload::SharedAuctions};
 use crate::harness::clock;
-use client::{Dice, Notice, Notices, Socket, SocketOptions, wire::Event};
+use client::{Notice, Notices, SeededRng, Socket, SocketOptions, wire::Event};
 use judge::history::{Nanos, Record, Subscription, ViewerEvent};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
@@ -35,14 +35,14 @@ pub(crate) fn start(
     stop: &CancellationToken,
 ) -> EventViewers {
     let (mut tasks, done) = (JoinSet::new(), CancellationToken::new());
-    let rng = Dice::new(seed);
+    let rng = SeededRng::new(seed);
     for (n, a) in auctions.ids().into_iter().enumerate() {
         for v in 0..plan.people.viewers {
             let mut rng = rng.fork(1_000 + n as u64 * 100 + v);
             let options = SocketOptions {
                 nodes: nodes.clone(),
                 first: (n as u64 + v) as usize,
-                seed: rng.roll(),
+                seed: rng.next_u64(),
                 ..SocketOptions::default()
             };
             let (socket, notices) = Socket::open(options);
@@ -74,7 +74,7 @@ async fn follow(
     mut notices: Notices,
     mut viewer: ViewerRecorder,
     reconnect_ms: [u64; 2],
-    mut rng: Dice,
+    mut rng: SeededRng,
     stop: CancellationToken,
     done: CancellationToken,
 ) {

@@ -10,7 +10,7 @@ pub(crate) use shared_state::SharedAuctions;
 use super::{Plan, Recorder};
 use anyhow::Result;
 use client::{
-    Api, ApiError, BidError, Dice, Notice, Role, Session, Socket, SocketOptions,
+    Api, ApiError, BidError, Notice, Role, SeededRng, Session, Socket, SocketOptions,
     wire::{Auction, NewAuction, Rush, Verdict},
 };
 use judge::history::{Completion, Invocation};
@@ -114,7 +114,7 @@ pub(crate) async fn start(
             p: recorder.new_process(),
             n: n as usize,
             api: api.with_token(&session.token),
-            rng: Dice::new(seed).fork(n),
+            rng: SeededRng::new(seed).fork(n),
             session,
             auctions: auctions.clone(),
             recorder: recorder.clone(),
@@ -136,7 +136,7 @@ struct Client {
     p: u64,
     n: usize,
     api: Api,
-    rng: Dice,
+    rng: SeededRng,
     session: Session,
     auctions: Arc<SharedAuctions>,
     recorder: Arc<Recorder>,
@@ -162,7 +162,7 @@ impl Client {
             token: Some(self.session.token.clone()),
             // Short enough that some outcomes are unknown, which exercises retries.
             bid_patience: Duration::from_secs(4),
-            seed: self.rng.roll(),
+            seed: self.rng.next_u64(),
             ..SocketOptions::default()
         })
     }

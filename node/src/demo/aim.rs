@@ -15,7 +15,7 @@ use super::crowd::ClientFactory;
 use super::smoke::{FRAMES_REQUIRED, FRAMES_TIMEOUT, VIEWER, Workload};
 use super::video::FrameCounter;
 use anyhow::{Context as _, Result, bail};
-use client::Dice;
+use client::SeededRng;
 use client::wire::Cluster;
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ pub(super) async fn choose(
     stream: &str,
     token: &str,
     running: &mut Workload,
-    rng: &mut Dice,
+    rng: &mut SeededRng,
 ) -> Result<KillTarget> {
     for _ in 0..ATTEMPTS_MAX {
         let Some((auction, node_index)) = busiest_led_elsewhere(clients, ids).await? else {

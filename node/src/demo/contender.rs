@@ -4,7 +4,7 @@
 use super::crowd::{ClientFactory, Guest};
 use client::bots::Seen;
 use client::wire::Verdict;
-use client::{BidError, Dice};
+use client::{BidError, SeededRng};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -97,7 +97,7 @@ pub(super) struct RecordingBidder {
 impl RecordingBidder {
     /// Bids until the auction closes or `stop` is cancelled.
     pub(super) async fn run(mut self, stop: CancellationToken) -> BidLog {
-        let mut rng = Dice::new(self.seed);
+        let mut rng = SeededRng::new(self.seed);
         let mut room = Seen::default();
         let user = self.guest.session.user.id.clone();
         let mut log = BidLog {

@@ -9,7 +9,7 @@ use crate::admin::wall_ms;
 use anyhow::{Context as _, Result};
 use client::bots::{Bidder, BidderOptions, Chatter, ChatterOptions, Watcher};
 use client::wire::{NewAuction, Rush, SoftClose};
-use client::{Dice, Role};
+use client::{Role, SeededRng};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -94,7 +94,7 @@ pub(super) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: Can
     let tasks = SERIES.iter().enumerate().map(|(i, series)| {
         let (clients, stop) = (clients.clone(), stop.clone());
         async move {
-            let rng = Dice::new(seed).fork(i as u64);
+            let rng = SeededRng::new(seed).fork(i as u64);
             for n in 0_u64.. {
                 let round = round(&clients, series, n, rng.fork(n), bots, &stop);
                 let pause = match round.await {
@@ -146,7 +146,7 @@ async fn round(
     clients: &ClientFactory,
     series: &AuctionSeries,
     n: u64,
-    mut rng: Dice,
+    mut rng: SeededRng,
     bots: bool,
     stop: &CancellationToken,
 ) -> Result<()> {
@@ -175,7 +175,7 @@ async fn round(
     if bots {
         spawn_bots(clients, series, &id, &mut rng, &round_ended).await?;
     }
-    let (socket, notices) = clients.connect(None, 0, rng.roll());
+    let (socket, notices) = clients.connect(None, 0, rng.next_u64());
     let watched = Watcher::new(socket, notices, id.clone()).run(round_ended.clone()).await;
     tracing::info!(auction = id, events = watched.events, "a round of the show is over");
     drop(guard);
@@ -189,16 +189,16 @@ async fn spawn_bots(
     clients: &ClientFactory,
     series: &AuctionSeries,
     id: &str,
-    rng: &mut Dice,
+    rng: &mut SeededRng,
     round_ended: &CancellationToken,
 ) -> Result<()> {
     for i in 0..series.bidders {
         let name = rng.pick(NAMES).copied().unwrap_or("Mina");
-        let guest = clients.guest(name, i as usize, rng.roll()).await?;
+        let guest = clients.guest(name, i as usize, rng.next_u64()).await?;
         let options = BidderOptions {
             auction: id.to_string(),
             user: guest.session.user.id.clone(),
-            seed: rng.roll(),
+            seed: rng.next_u64(),
             think_min: Duration::from_millis(1_500),
             think_max: Duration::from_millis(9_000),
             eager: 2,
@@ -209,10 +209,10 @@ async fn spawn_bots(
     }
     for i in 0..2_usize {
         let name = rng.pick(NAMES).copied().unwrap_or("Haru");
-        let guest = clients.guest(name, i + 1, rng.roll()).await?;
+        let guest = clients.guest(name, i + 1, rng.next_u64()).await?;
         let options = ChatterOptions {
             auction: id.to_string(),
-            seed: rng.roll(),
+            seed: rng.next_u64(),
             pause_min: Duration::from_secs(3),
             pause_max: Duration::from_secs(14),
             phrases: Vec::new(),

@@ -29,7 +29,7 @@ use crate::admin::wall_ms;
 use anyhow::{Context as _, Result, bail};
 use client::bots::{Watcher, WatcherReport};
 use client::wire::{NewAuction, Rush};
-use client::{Dice, Role};
+use client::{Role, SeededRng};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -63,7 +63,7 @@ pub(super) struct Workload {
 
 /// Runs the smoke test and returns its report.
 pub(super) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u64, seconds: u64) -> Result<Report> {
-    let mut rng = Dice::new(seed);
+    let mut rng = SeededRng::new(seed);
     let seller = clients.sign_in("Smoke", Role::Seller).await?;
     let api = clients.api().with_token(&seller.token);
     let (stream, publish_at) = choose_hot_auction(clients, &mut rng).await?;
@@ -108,7 +108,7 @@ pub(super) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u6
 }
 
 /// Creates all auctions; the first is the one with video.
-async fn create_auctions(api: &client::Api, stream: &str, seconds: u64, rng: &mut Dice) -> Result<Vec<String>> {
+async fn create_auctions(api: &client::Api, stream: &str, seconds: u64, rng: &mut SeededRng) -> Result<Vec<String>> {
     let mut ids = vec![stream.to_string()];
     ids.extend((0..OTHER_AUCTIONS).map(|_| rng.id("smoke-")));
     let live_ms = seconds.clamp(40, 600) * 1000 * 6 / 10;
@@ -189,7 +189,7 @@ fn definition(id: &str, duration_ms: u64) -> NewAuction {
 }
 
 /// Picks an auction id whose shard is led in Seoul. Also returns the index of the other Seoul node.
-async fn choose_hot_auction(clients: &ClientFactory, rng: &mut Dice) -> Result<(String, usize)> {
+async fn choose_hot_auction(clients: &ClientFactory, rng: &mut SeededRng) -> Result<(String, usize)> {
     for _ in 0..200 {
         let id = rng.id("hot-");
         match leader_of(clients, &id).await? {
@@ -201,7 +201,7 @@ async fn choose_hot_auction(clients: &ClientFactory, rng: &mut Dice) -> Result<(
 }
 
 /// Starts bidders and watchers for all auctions.
-async fn start_workload(clients: &ClientFactory, ids: &[String], rng: &mut Dice) -> Result<Workload> {
+async fn start_workload(clients: &ClientFactory, ids: &[String], rng: &mut SeededRng) -> Result<Workload> {
     let mut workload = Workload {
         stop: CancellationToken::new(),
         bid_logs: Vec::new(),
@@ -215,7 +215,7 @@ async fn start_workload(clients: &ClientFactory, ids: &[String], rng: &mut Dice)
             workload.add_bidders(clients, id, (BIDDERS, a), (300, 900), rng).await?;
         }
         for node_index in [a % NODES.len(), VIEWER] {
-            let (socket, notices) = clients.connect(None, node_index, rng.roll());
+            let (socket, notices) = clients.connect(None, node_index, rng.next_u64());
             let watcher = Watcher::new(socket, notices, id.clone());
             let watcher = tokio::spawn(watcher.run(workload.stop.clone()));
             workload.watchers.push((id.clone(), watcher));
@@ -226,7 +226,7 @@ async fn start_workload(clients: &ClientFactory, ids: &[String], rng: &mut Dice)
 
 impl Workload {
     /// Adds enough bidders to make `auction` the busiest. Idempotent.
-    pub(super) async fn make_hot(&mut self, clients: &ClientFactory, auction: &str, rng: &mut Dice) -> Result<()> {
+    pub(super) async fn make_hot(&mut self, clients: &ClientFactory, auction: &str, rng: &mut SeededRng) -> Result<()> {
         if self.hot_auctions.insert(auction.to_string()) {
             self.add_bidders(clients, auction, (HOT_BIDDERS, 0), (40, 250), rng)
                 .await?;
@@ -241,14 +241,14 @@ impl Workload {
         auction: &str,
         (count, first): (usize, usize),
         think_ms: (u64, u64),
-        rng: &mut Dice,
+        rng: &mut SeededRng,
     ) -> Result<()> {
         for i in 0..count {
-            let guest = clients.guest("Bot", first + i, rng.roll()).await?;
+            let guest = clients.guest("Bot", first + i, rng.next_u64()).await?;
             let bidder = RecordingBidder {
                 guest,
                 auction: auction.to_string(),
-                seed: rng.roll(),
+                seed: rng.next_u64(),
                 think_ms,
             };
             self.bid_logs.push(tokio::spawn(bidder.run(self.stop.clone())));

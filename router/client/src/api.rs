@@ -14,7 +14,7 @@ mod session;
 
 use crate::{
     bidders::{Bidders, Standing},
-    dice::Dice,
+    rng::SeededRng,
     wire::{Auction, ChatLine, Cluster, Event, NewAuction, Page, Problem, User, Verdict},
 };
 pub use house::{ChatOrder, House, Silenced};
@@ -118,7 +118,7 @@ struct Shared {
     http: reqwest::Client,
     options: ApiOptions,
     next: AtomicUsize,
-    rng: Mutex<Dice>,
+    rng: Mutex<SeededRng>,
 }
 
 /// An HTTP API client. Cheap to clone: clones share the connection pool and the current node.
@@ -156,7 +156,10 @@ impl Api {
             .tcp_nodelay(true)
             .build()
             .map_err(|e| ApiError::Malformed(e.to_string()))?;
-        let (next, rng) = (AtomicUsize::new(options.first), Mutex::new(Dice::new(options.seed)));
+        let (next, rng) = (
+            AtomicUsize::new(options.first),
+            Mutex::new(SeededRng::new(options.seed)),
+        );
         Ok(Api {
             shared: Arc::new(Shared {
                 http,

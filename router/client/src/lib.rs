@@ -19,14 +19,23 @@ pub mod api;
 pub mod bidders;
 pub mod bots;
 pub mod clock;
-pub mod dice;
 #[cfg(feature = "media")]
 pub mod media;
+pub mod rng;
 pub mod socket;
 pub mod tls;
 pub mod wire;
 
 pub use api::{Api, ApiError, ApiOptions, ChatOrder, Found, House, Mine, Order, OrderStep, Role, Search, Session};
 pub use clock::{Countdown, EdgeClock};
+#[allow(deprecated)]
 pub use dice::Dice;
+pub use rng::SeededRng;
+
+/// The name of [`rng`] in release 0.1.0.
+pub mod dice {
+    /// The name of [`SeededRng`](crate::SeededRng) in release 0.1.0.
+    #[deprecated(note = "use `SeededRng`")]
+    pub type Dice = crate::SeededRng;
+}
 pub use socket::{BidError, Notice, Notices, Position, Socket, SocketOptions};

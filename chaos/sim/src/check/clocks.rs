@@ -12,7 +12,7 @@
 
 use super::invariants::Invariants;
 use crate::world::cluster::Cluster;
-use client::Dice;
+use client::SeededRng;
 use raft_store::{HealthProblem, Host};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ const TOLERATED_DRIFT_PPM: i64 = 1_000;
 
 /// Tracks which machines have had faulty clocks.
 pub(crate) struct SkewChecker {
-    rng: Dice,
+    rng: SeededRng,
     /// When each machine's clock was last faulty, in ms.
     last_faulty_ms: BTreeMap<usize, u64>,
     /// The machine whose clock is skewed in the final phase.
@@ -66,7 +66,7 @@ pub(crate) fn leads_nothing(cluster: &Cluster, at: usize) -> bool {
 }
 
 impl SkewChecker {
-    pub(crate) fn new(rng: Dice) -> SkewChecker {
+    pub(crate) fn new(rng: SeededRng) -> SkewChecker {
         SkewChecker {
             rng,
             last_faulty_ms: BTreeMap::new(),

@@ -12,7 +12,7 @@ use crate::{
     check::recorder::Recorder,
     world::{cluster::Cluster, node::host_name},
 };
-use client::Dice;
+use client::SeededRng;
 use futures_util::FutureExt;
 use judge::history::{FaultEvent, Record};
 use std::time::Duration;
@@ -162,7 +162,7 @@ enum DiskLossPlan {
 
 /// Generates the fault schedule as the run proceeds.
 pub(crate) struct Nemesis {
-    rng: Dice,
+    rng: SeededRng,
     recorder: Recorder,
     edges: Vec<String>,
     next_ms: u64,
@@ -192,7 +192,7 @@ const ROT_RETRY_MS: u64 = 300;
 const DISK_LOSS_PERCENT: u64 = 50;
 
 impl Nemesis {
-    pub(crate) fn new(mut rng: Dice, recorder: Recorder, edges: Vec<String>, first_ms: u64) -> Nemesis {
+    pub(crate) fn new(mut rng: SeededRng, recorder: Recorder, edges: Vec<String>, first_ms: u64) -> Nemesis {
         let has_rot = rng.chance(ROT_PERCENT);
         let loses_disk = !has_rot && rng.fork(1).chance(DISK_LOSS_PERCENT);
         Nemesis {
@@ -443,7 +443,7 @@ impl Nemesis {
             Fault::BadDisk { at } => cluster.machines[at].spec.disk.fail_next_sync(),
             Fault::DiskLoss { at } => {
                 cluster.kill(at, true);
-                cluster.machines[at].spec.disk = raft_store::testing::SimulatedDisk::new(self.rng.roll());
+                cluster.machines[at].spec.disk = raft_store::testing::SimulatedDisk::new(self.rng.next_u64());
             }
             // `rot` has already corrupted the disk.
             Fault::Rot { .. } => {}

@@ -32,7 +32,7 @@ use crate::{
     },
 };
 use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Reply, Rights};
-use client::Dice;
+use client::SeededRng;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use placement::ShardId;
@@ -94,7 +94,7 @@ impl Measurements {
 
 struct HotAuction {
     cluster: Cluster,
-    rng: Dice,
+    rng: SeededRng,
     stats: Arc<Measurements>,
     /// Baseline for T3: a simulation time and the shard time at that moment, in ms.
     since: Option<(u64, u64)>,
@@ -119,7 +119,7 @@ pub(crate) fn run(seed: u64) -> run::RunOutcome {
 
 impl HotAuction {
     fn new(seed: u64) -> HotAuction {
-        let rng = Dice::new(seed);
+        let rng = SeededRng::new(seed);
         let (messages, observations) = (MessageStore::default(), Arc::new(Observations::default()));
         let specs = (1..=NODES).map(|node| NodeSpec {
             proposer: fair_queue::Options {
@@ -311,7 +311,7 @@ async fn create_and_start(host: &Host, stats: &Measurements, lot: &AuctionId, du
 }
 
 /// Bids on a neighbouring auction until it closes, and records the latency.
-async fn bid_on_neighbour(host: &Host, stats: &Measurements, lot: &AuctionId, mut rng: Dice) {
+async fn bid_on_neighbour(host: &Host, stats: &Measurements, lot: &AuctionId, mut rng: SeededRng) {
     let mut price = START_PRICE;
     for turn in 0.. {
         tokio::time::sleep(Duration::from_millis(rng.between(10, 90))).await;

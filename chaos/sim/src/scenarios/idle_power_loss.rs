@@ -28,7 +28,7 @@ use crate::{
     },
 };
 use auction::{Action, Actor, Command, Id, Reply, Rights};
-use client::Dice;
+use client::SeededRng;
 use placement::{NodeId, ShardId};
 use raft_store::{Host, RaftOptions};
 use sha2::{Digest, Sha256};
@@ -99,7 +99,7 @@ struct ClientRequest {
 
 struct IdlePowerLoss {
     cluster: Cluster,
-    rng: Dice,
+    rng: SeededRng,
     trace: Sha256,
     violations: Vec<String>,
     report: String,
@@ -120,7 +120,7 @@ pub(crate) fn run(seed: u64) -> run::RunOutcome {
 
 impl IdlePowerLoss {
     fn new(seed: u64) -> IdlePowerLoss {
-        let rng = Dice::new(seed);
+        let rng = SeededRng::new(seed);
         let (messages, observations) = (MessageStore::default(), Arc::new(Observations::default()));
         let specs = (1..=NODES).map(|node| NodeSpec {
             elections_per_tick: ELECTIONS_PER_TICK,

@@ -16,7 +16,7 @@ use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Currency, Definition, FeedItem, FeedPosition, Id, Phase, Reason,
     Rights, Terms, TimeRule, Verdict, rules::terms::Rush,
 };
-use client::Dice;
+use client::SeededRng;
 use judge::history::{Invocation, Record, Subscription, ViewerEvent};
 use parking_lot::Mutex;
 use placement::ShardId;
@@ -84,7 +84,7 @@ impl Workload {
     }
 
     /// A random node of the cluster.
-    pub(crate) fn any_node(&self, rng: &mut Dice) -> u64 {
+    pub(crate) fn any_node(&self, rng: &mut SeededRng) -> u64 {
         rng.between(1, self.nodes.load(Ordering::Relaxed))
     }
 
@@ -142,7 +142,7 @@ impl Workload {
         }
     }
 
-    fn pick_auction(&self, rng: &mut Dice) -> Option<(AuctionId, u64, Option<String>)> {
+    fn pick_auction(&self, rng: &mut SeededRng) -> Option<(AuctionId, u64, Option<String>)> {
         let known = self.known.lock();
         let all: Vec<_> = known.iter().filter(|(_, k)| k.seq > 0).collect();
         let live: Vec<_> = all.iter().filter(|(_, k)| k.live && !k.closed).collect();
@@ -160,7 +160,7 @@ impl Workload {
 pub(crate) struct SimClient {
     pub(crate) workload: Arc<Workload>,
     pub(crate) edge: Edge,
-    pub(crate) rng: Dice,
+    pub(crate) rng: SeededRng,
     pub(crate) id: Id,
     process_id: u64,
     /// Earlier commands, kept for resending.
@@ -168,7 +168,7 @@ pub(crate) struct SimClient {
 }
 
 impl SimClient {
-    pub(crate) fn new(workload: Arc<Workload>, edge: Edge, rng: Dice, id: &str) -> Option<SimClient> {
+    pub(crate) fn new(workload: Arc<Workload>, edge: Edge, rng: SeededRng, id: &str) -> Option<SimClient> {
         let p = workload.recorder.next_id();
         let id = Id::parse(id)?;
         Some(SimClient {

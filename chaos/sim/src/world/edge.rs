@@ -12,7 +12,7 @@ use super::{
 };
 use crate::workload::clients::Workload;
 use auction::{AuctionId, Command, FeedItem, FeedPosition, Reply, Verdict};
-use client::Dice;
+use client::SeededRng;
 use placement::ShardId;
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 use tokio::{
@@ -105,7 +105,7 @@ impl Edge {
     }
 
     /// The last known leader of a shard, or else a random node.
-    pub(crate) fn leader(&self, shard: ShardId, rng: &mut Dice) -> u64 {
+    pub(crate) fn leader(&self, shard: ShardId, rng: &mut SeededRng) -> u64 {
         let known = self.0.leaders.borrow().get(&shard).copied();
         known.unwrap_or_else(|| self.0.workload.any_node(rng))
     }
@@ -116,7 +116,7 @@ impl Edge {
         shard: ShardId,
         command: &Command,
         timeout: Duration,
-        rng: &mut Dice,
+        rng: &mut SeededRng,
     ) -> Option<Verdict> {
         let deadline = Instant::now() + timeout;
         while Instant::now() < deadline {

@@ -13,7 +13,7 @@ use super::{
     nic::Nic,
 };
 use auction::{AuctionId, Command, Reason, RejectionLimits, Reply};
-use client::Dice;
+use client::SeededRng;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use placement::{Node, NodeId, ReplicaId, ShardId, reconciler};
@@ -87,7 +87,7 @@ impl NodeSpec {
         node: u64,
         initial_members: u64,
         shards: u32,
-        rng: &Dice,
+        rng: &SeededRng,
         messages: &MessageStore,
         observations: &Arc<Observations>,
     ) -> NodeSpec {
@@ -100,7 +100,7 @@ impl NodeSpec {
             shards,
             elections_per_tick: 64,
             nic: Nic::new(),
-            disk: raft_store::testing::SimulatedDisk::new(rng.fork(node).roll()),
+            disk: raft_store::testing::SimulatedDisk::new(rng.fork(node).next_u64()),
             messages: messages.clone(),
             observations: observations.clone(),
             host: Arc::default(),

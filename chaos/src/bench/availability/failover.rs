@@ -25,7 +25,7 @@ use crate::{
 use anyhow::{Context as _, Result, ensure};
 use bid_trace::{BidTrace, TracedBid};
 use breakdown::{Breakdown, LogMark};
-use client::{Api, Dice, Role, wire::Event};
+use client::{Api, Role, SeededRng, wire::Event};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all};
 use parking_lot::Mutex;
 use std::{
@@ -269,7 +269,7 @@ struct BidReporter {
 }
 
 async fn bid(mut pair: BidderPair, n: usize, think: Duration, reporter: BidReporter, stop: CancellationToken) {
-    let mut rng = Dice::new(n as u64);
+    let mut rng = SeededRng::new(n as u64);
     let think_us = think.as_micros() as u64;
     while !stop.is_cancelled() {
         let (called, side) = (Instant::now(), pair.turn);

@@ -16,7 +16,7 @@ use crate::{
     harness::resource_usage::{self, round1},
 };
 use anyhow::{Result, ensure};
-use client::{Api, Dice, Role, Socket, SocketOptions};
+use client::{Api, Role, SeededRng, Socket, SocketOptions};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -51,7 +51,7 @@ struct CyclingPair {
     sockets: [Socket; 2],
     lots: Vec<Lot>,
     at: usize,
-    rng: Dice,
+    rng: SeededRng,
 }
 
 /// The result of one step in one cluster.
@@ -171,7 +171,7 @@ async fn connect_pairs(api: &Api, clients: usize) -> Result<Vec<CyclingPair>> {
             sockets,
             lots: Vec::new(),
             at: 0,
-            rng: Dice::new(n as u64),
+            rng: SeededRng::new(n as u64),
         })
     };
     let all = futures_util::stream::iter(0..clients).map(one);

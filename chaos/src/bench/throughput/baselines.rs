@@ -262,7 +262,7 @@ fn bid_bytes() -> usize {
             id: "guest-b256-1-01234567".into(),
             rights: 1,
         }),
-        id: Some(client::Dice::new(1).id("b-")),
+        id: Some(client::SeededRng::new(1).id("b-")),
         first_sent: None,
         action: Some(v1::command::Action::Bid(v1::Amount {
             amount: 1_000,

@@ -9,7 +9,7 @@ use auction::{
     Action, Actor, ApplyResult, Command, Currency, Definition, Id, LeaderEpoch, RejectionLimits, Rights, Shard,
     ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, rules::terms::Rush,
 };
-use client::Dice;
+use client::SeededRng;
 use std::time::Instant;
 
 const AUCTIONS: u64 = 300;
@@ -84,7 +84,7 @@ impl EntryBuilder {
 }
 
 fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut EntryBuilder) -> Result<Vec<ShardEntry>> {
-    let mut rng = Dice::new(seed);
+    let mut rng = SeededRng::new(seed);
     let bidders: Vec<Id> = (0..BIDDERS)
         .map(|n| id(&format!("bidder-{n}")))
         .collect::<Result<_>>()?;

@@ -1,7 +1,7 @@
 //! The latest known state of each auction, shared by all clients so that they can choose plausible bids.
 
 use client::{
-    Api, Dice,
+    Api, SeededRng,
     wire::{Auction, Event},
 };
 use judge::history::Completion;
@@ -70,7 +70,7 @@ impl SharedAuctions {
     }
 
     /// Picks the hot auction with probability `hot_percent`, and occasionally a closed one to exercise rejections.
-    pub(crate) fn pick(&self, rng: &mut Dice, hot_percent: u64) -> Option<String> {
+    pub(crate) fn pick(&self, rng: &mut SeededRng, hot_percent: u64) -> Option<String> {
         let known = self.known.lock();
         let open: Vec<&String> = self
             .ids

@@ -58,7 +58,7 @@ fn scenario_terms(seed: u64, rng: &mut Rng) -> Terms {
 }
 
 pub(super) fn scenario(seed: u64) -> Scenario {
-    let rng = &mut Rng(seed);
+    let rng = &mut Rng::new(seed);
     let mut queues = BTreeMap::new();
     for number in 0..1 + rng.below(5) {
         let auction = format!("a{number}");
@@ -116,7 +116,7 @@ pub(super) fn scenario(seed: u64) -> Scenario {
 
 /// A random command. There are few actors and ids, so many are duplicates, some with a different body.
 fn random_command(rng: &mut Rng, auction: &str) -> Command {
-    let who = *rng.pick(&["ann", "bob", "cyd"]);
+    let who = rng.pick(&["ann", "bob", "cyd"]);
     let key = format!("k{}", rng.below(12));
     let amount = 100 + rng.below(60);
     let stream = id(if rng.one_in(2) { "s1" } else { "s2" });
@@ -141,7 +141,7 @@ fn random_command(rng: &mut Rng, auction: &str) -> Command {
         9 if rng.one_in(3) => (who, Action::RequestApproval),
         10 if rng.one_in(2) => {
             let (who, up_to) = (id(who), 100 + rng.below(60));
-            let status = *rng.pick(&[
+            let status = rng.pick(&[
                 None,
                 Some(ApprovalStatus::Approved { up_to }),
                 Some(ApprovalStatus::Approved { up_to }),
@@ -163,17 +163,17 @@ fn random_command(rng: &mut Rng, auction: &str) -> Command {
 
 /// Batches the scenario into one of its many possible logs.
 pub(super) fn batch(scenario: &Scenario, seed: u64) -> Vec<ShardEntry> {
-    let rng = &mut Rng(seed.wrapping_mul(31) ^ 0xabcd);
+    let rng = &mut Rng::new(seed.wrapping_mul(31) ^ 0xabcd);
     let mut queues = scenario.queues.clone();
     let (mut log, mut at, mut n, mut epoch) = (Vec::new(), 0, 0, LeaderEpoch { term: 1, sub_epoch: 0 });
     log.push(ShardEntry {
         epoch,
         ..ShardEntry::default()
     });
-    let longest = *rng.pick(&[20, 900, 5_000]);
+    let longest = rng.pick(&[20, 900, 5_000]);
     while at < HORIZON || queues.values().any(|queue| !queue.is_empty()) {
         let last = at;
-        at = HORIZON.min(at + *rng.pick(&[0, 1, 3, 20, 50, 150, longest]));
+        at = HORIZON.min(at + rng.pick(&[0, 1, 3, 20, 50, 150, longest]));
         let mut commands = Vec::new();
         let due = |queue: &VecDeque<TimedCommand>| queue.front().is_some_and(|first| first.arrived.0 <= at);
         let mut ready: Vec<Id> = queues
@@ -229,12 +229,12 @@ pub(super) fn batch(scenario: &Scenario, seed: u64) -> Vec<ShardEntry> {
 
 /// Inserts entries that must be void: duplicates, entries out of sequence and entries from an old epoch.
 fn with_void(log: &[ShardEntry], seed: u64) -> Vec<ShardEntry> {
-    let rng = &mut Rng(seed ^ 0x0f0f);
+    let rng = &mut Rng::new(seed ^ 0x0f0f);
     let mut out = Vec::new();
     for entry in log {
         out.push(entry.clone());
         if entry.seq > 0 && rng.one_in(3) {
-            let n = entry.seq + *rng.pick(&[0, 2, 7]);
+            let n = entry.seq + rng.pick(&[0, 2, 7]);
             let late = entry.at.plus(rng.below(3_000));
             let commands = entry
                 .commands
@@ -429,7 +429,7 @@ fn each_mutant_is_caught() {
 fn a_snapshot_at_any_entry_keeps_the_history() {
     for seed in seeds(60) {
         let log = batch(&scenario(seed), seed);
-        let cut = Rng(seed).below(log.len() as u64) as usize;
+        let cut = Rng::new(seed).below(log.len() as u64) as usize;
         let (mut straight, _) = run(&log[..cut], rules_of(seed), None);
         let mut restored = Shard::from_snapshot(LIMITS, straight.snapshot()).unwrap();
         assert_eq!(

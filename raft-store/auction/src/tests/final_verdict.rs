@@ -9,7 +9,7 @@ const LIMITS: RejectionLimits = RejectionLimits {
 
 /// A bid from a few users and ids, so that ids repeat and rejections accumulate.
 fn any_bid(rng: &mut Rng, price: Money) -> Command {
-    let who = *rng.pick(&["ann", "bob", "cho"]);
+    let who = rng.pick(&["ann", "bob", "cho"]);
     let key = format!("k{}", rng.below(40));
     let amount = (price + rng.below(8)).saturating_sub(3).max(1);
     let action = if rng.one_in(4) {
@@ -26,7 +26,7 @@ fn any_bid(rng: &mut Rng, price: Money) -> Command {
 /// Runs a random scenario, querying lagging replicas before each command is applied. Returns the number of `settled`
 /// verdicts, how many of them the log contradicts, and how many `early` verdicts it contradicts.
 fn contradictions(seed: u64) -> (usize, usize, usize) {
-    let mut rng = Rng(seed);
+    let mut rng = Rng::new(seed);
     let mut terms = rush_terms();
     terms.time.rush = None;
     let mut fixture = TestShard::with_limits(LIMITS);

@@ -285,7 +285,7 @@ impl PagingReplica {
 
 /// The first difference between a replica that never pages and one that does, and the number paged out.
 fn difference(seed: u64, skips_page_in: bool) -> (Option<String>, u64) {
-    let rng = &mut Rng(seed ^ 0xc01d);
+    let rng = &mut Rng::new(seed ^ 0xc01d);
     let log = batch(&scenario(seed), seed);
     let raised = rng.below(1 + log.len() as u64 / 2) as usize;
     let mut reference = Shard::new(LIMITS);

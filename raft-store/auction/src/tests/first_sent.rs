@@ -140,7 +140,7 @@ struct RetriedCommand {
 /// Simulates bidders who retry on any replica after any delay, with a `first_sent` that is up to a second late. Returns
 /// the number of ids that were both accepted and rejected, and the number of attempts rejected as expired.
 fn conflicting_verdicts(seed: u64, mutant: Option<Mutant>) -> (usize, usize) {
-    let mut rng = Rng(seed);
+    let mut rng = Rng::new(seed);
     let mut terms = rush_terms();
     (terms.duration_ms, terms.time.rush) = (86_400_000, None);
     let mut fixture = TestShard::with_limits(LIMITS);
@@ -152,7 +152,7 @@ fn conflicting_verdicts(seed: u64, mutant: Option<Mutant>) -> (usize, usize) {
     }
     let (mut lagging, mut sent, mut at, mut expired) = (fixture.shard.clone(), Vec::<RetriedCommand>::new(), 0, 0);
     for n in 0..400 {
-        at += *rng.pick(&[1, 50, 700, 2_500]);
+        at += rng.pick(&[1, 50, 700, 2_500]);
         match rng.below(10) {
             // A pause rejects bids that a later retry could win with.
             0 => {
@@ -172,7 +172,7 @@ fn conflicting_verdicts(seed: u64, mutant: Option<Mutant>) -> (usize, usize) {
             _ => {}
         }
         if sent.is_empty() || rng.one_in(3) {
-            let (who, amount) = (*rng.pick(&["ann", "bob"]), fixture.view().price + 1 + rng.below(40));
+            let (who, amount) = (rng.pick(&["ann", "bob"]), fixture.view().price + 1 + rng.below(40));
             let mut command = command("a", who, Some(&format!("k{n}")), Action::Bid { amount });
             command.first_sent = Some(ShardTime(at + rng.below(999)));
             sent.push(RetriedCommand {

@@ -27,6 +27,7 @@ pub(crate) use std::{
     vec,
     vec::Vec,
 };
+pub(crate) use testkit::Rng;
 
 pub(crate) fn id(text: &str) -> Id {
     Id::parse(text).unwrap_or_else(|| panic!("{text:?} is no id"))
@@ -189,32 +190,6 @@ impl TestShard {
             .iter()
             .map(|event| format!("{}@{}", event.kind.type_name(), event.shard_time.0))
             .collect()
-    }
-}
-
-/// A deterministic random number generator (splitmix64).
-pub(crate) struct Rng(pub(crate) u64);
-
-impl Rng {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    /// A number in `0..n`.
-    pub(crate) fn below(&mut self, n: u64) -> u64 {
-        self.next() % n
-    }
-
-    pub(crate) fn one_in(&mut self, n: u64) -> bool {
-        self.below(n) == 0
-    }
-
-    pub(crate) fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
-        &from[self.below(from.len() as u64) as usize]
     }
 }
 

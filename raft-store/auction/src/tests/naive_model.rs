@@ -166,8 +166,8 @@ impl NaiveAuction {
 fn terms(rng: &mut Rng) -> Terms {
     let rush = Rush {
         cut_ppm_max: rng.below(900_001),
-        cut_per_raise_ppm: *rng.pick(&[0, 300_000, 2_000_000, 8_000_000, 1_000_000_000]),
-        floor_ms: *rng.pick(&[3_000, 5_000, 20_000]),
+        cut_per_raise_ppm: rng.pick(&[0, 300_000, 2_000_000, 8_000_000, 1_000_000_000]),
+        floor_ms: rng.pick(&[3_000, 5_000, 20_000]),
     };
     let window = 1_000 + rng.below(4_000);
     let soft = SoftClose {
@@ -176,7 +176,7 @@ fn terms(rng: &mut Rng) -> Terms {
         extensions_max: 1 + rng.below(4) as u32,
     };
     Terms {
-        start_price: *rng.pick(&[0, 1, 40, 999, money::MONEY_MAX - 500]),
+        start_price: rng.pick(&[0, 1, 40, 999, money::MONEY_MAX - 500]),
         increments: rng
             .pick(&[vec![(0, 1)], vec![(0, 1), (50, 5), (500, 25)], vec![(0, 100)]])
             .clone(),
@@ -192,7 +192,7 @@ fn terms(rng: &mut Rng) -> Terms {
 
 fn action(rng: &mut Rng, price: u64) -> (&'static str, Action) {
     let near = (price + rng.below(60)).saturating_sub(5);
-    let amount = *rng.pick(&[
+    let amount = rng.pick(&[
         near,
         near,
         near,
@@ -202,7 +202,7 @@ fn action(rng: &mut Rng, price: u64) -> (&'static str, Action) {
         money::MONEY_MAX + 1,
         u64::MAX,
     ]);
-    let who = *rng.pick(&["ann", "bob", "cyd"]);
+    let who = rng.pick(&["ann", "bob", "cyd"]);
     match rng.below(30) {
         0 => ("seller", Action::Pause { for_ms: None }),
         1 => (
@@ -233,7 +233,7 @@ fn action(rng: &mut Rng, price: u64) -> (&'static str, Action) {
 #[test]
 fn shard_matches_the_naive_model() {
     for seed in seeds(10_000) {
-        let rng = &mut Rng(seed);
+        let rng = &mut Rng::new(seed);
         let rules = 1 + (seed % 3) as u32;
         let mut terms = terms(rng);
         if rules >= crate::rules::terms::RULES_V3 && terms.reserve.is_none() {
@@ -250,7 +250,7 @@ fn shard_matches_the_naive_model() {
         naive.emit(0, "open");
         let mut now = 0;
         for _ in 0..60 {
-            now += *rng.pick(&[0, 0, 1, 50, 400, 1_000, 3_000]);
+            now += rng.pick(&[0, 0, 1, 50, 400, 1_000, 3_000]);
             if rng.one_in(10)
                 && let Some(due) = fixture.shard.next_deadline()
             {

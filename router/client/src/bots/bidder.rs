@@ -1,7 +1,7 @@
 //! A bidding bot: after a random think time it outbids the leader, until it reaches its budget.
 
 use super::Seen;
-use crate::{BidError, Dice, Notices, Socket, wire::Verdict};
+use crate::{BidError, Notices, SeededRng, Socket, wire::Verdict};
 use std::{collections::BTreeMap, time::Duration};
 use tokio_util::sync::CancellationToken;
 
@@ -57,7 +57,7 @@ impl Bidder {
 
     /// Bids until the auction closes, the budget or the bid limit is reached, or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> BidderReport {
-        let mut rng = Dice::new(self.options.seed);
+        let mut rng = SeededRng::new(self.options.seed);
         let (mut view, mut report) = (Seen::default(), BidderReport::default());
         let mut bids = 0;
         self.socket.join(&self.options.auction).await;
@@ -125,7 +125,7 @@ impl Bidder {
     }
 
     /// The amount to bid now. `None` if the bot leads or the auction is not live.
-    fn next_amount(&self, view: &Seen, rng: &mut Dice) -> Option<u64> {
+    fn next_amount(&self, view: &Seen, rng: &mut SeededRng) -> Option<u64> {
         let auction = view.auction.as_ref().filter(|auction| auction.phase == "live")?;
         if auction.leader.as_ref() == Some(&self.options.user) {
             return None;

@@ -1,7 +1,7 @@
 //! A chat bot: sends a message at random intervals.
 
 use super::Seen;
-use crate::{Dice, Notice, Notices, Socket};
+use crate::{Notice, Notices, SeededRng, Socket};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -67,7 +67,7 @@ impl Chatter {
 
     /// Chats until the auction closes, the message limit is reached, or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> ChatterReport {
-        let mut rng = Dice::new(self.options.seed);
+        let mut rng = SeededRng::new(self.options.seed);
         let (mut view, mut report) = (Seen::default(), ChatterReport::default());
         let mut unacked: Vec<String> = Vec::new();
         self.socket.join(&self.options.auction).await;

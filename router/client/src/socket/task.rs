@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     clock::Countdown,
-    dice::Dice,
+    rng::SeededRng,
     wire::{ClientFrame, Event, Problem, ServerFrame, Verdict},
 };
 use parking_lot::Mutex;
@@ -66,7 +66,7 @@ pub(super) struct Task {
     notices: mpsc::Sender<Notice>,
     shared: Arc<Mutex<Shared>>,
     t0: Instant,
-    rng: Dice,
+    rng: SeededRng,
     rooms: BTreeMap<String, Room>,
     bids: BTreeMap<(String, String), PendingBid>,
     /// Bids that ended without a verdict, with their `sent` field.
@@ -88,7 +88,7 @@ impl Task {
         shared: Arc<Mutex<Shared>>,
         t0: Instant,
     ) -> Task {
-        let rng = Dice::new(options.seed);
+        let rng = SeededRng::new(options.seed);
         let (rooms, bids) = (BTreeMap::new(), BTreeMap::new());
         Task {
             options,

@@ -13,7 +13,7 @@
 //! subscribe to events. Prices come from verdicts.
 
 use anyhow::{Context as _, Result, ensure};
-use client::{Api, ApiOptions, BidError, Dice, Notice, Role, Socket, SocketOptions, wire::Verdict};
+use client::{Api, ApiOptions, BidError, Notice, Role, SeededRng, Socket, SocketOptions, wire::Verdict};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
@@ -106,7 +106,7 @@ pub(crate) async fn load(print: fn(&str)) -> Result<serde_json::Value> {
     let mut tasks = JoinSet::new();
     for (n, socket) in sockets.iter().enumerate() {
         for slot in 0..state.config.in_flight {
-            let rng = Dice::new((state.config.first + n) as u64).fork(slot as u64);
+            let rng = SeededRng::new((state.config.first + n) as u64).fork(slot as u64);
             tasks.spawn(bid(state.clone(), socket.clone(), rng, from, until));
         }
     }
@@ -164,7 +164,7 @@ async fn count_events(state: Arc<LoadState>, mut notices: client::Notices) {
 }
 
 /// Keeps one bid in flight, with think time in between, until `until`.
-async fn bid(state: Arc<LoadState>, socket: Socket, mut rng: Dice, from: Instant, until: Instant) {
+async fn bid(state: Arc<LoadState>, socket: Socket, mut rng: SeededRng, from: Instant, until: Instant) {
     let config = &state.config;
     // Stagger the start.
     let spread = config.think_ms.max(100);

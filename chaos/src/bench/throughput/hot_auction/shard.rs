@@ -9,7 +9,7 @@ use super::clock_offset::ClockOffset;
 use crate::bench::{BidderPair, ids_in_shard, open_auction};
 use anyhow::{Context as _, Result, ensure};
 use client::{
-    Api, Dice, Notice, Notices, Role, Socket, SocketOptions,
+    Api, Notice, Notices, Role, SeededRng, Socket, SocketOptions,
     wire::{Event, NewAuction},
 };
 use hdrhistogram::Histogram;
@@ -224,7 +224,7 @@ async fn neighbour(
     from: Instant,
     until: Instant,
 ) -> Result<(BidderPair, Histogram<u64>, u64)> {
-    let (mut bids, mut failed, mut rng) = (Histogram::new(3)?, 0, Dice::new(n as u64));
+    let (mut bids, mut failed, mut rng) = (Histogram::new(3)?, 0, SeededRng::new(n as u64));
     loop {
         let called = Instant::now();
         if called >= until {

@@ -13,24 +13,11 @@ mod tables;
 
 use super::*;
 use crate::{Constraint, MapChange, MoveStep, Node, Override, Placement, place, place::target_placement, plan};
+use testkit::Rng;
 
 const SEEDS: u64 = 250;
 
 /// A splitmix64 random number generator.
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, sides: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % sides
-    }
-
-    fn pick<T: Copy>(&mut self, of: &[T]) -> Option<T> {
-        (!of.is_empty()).then(|| of[self.below(of.len() as u64) as usize])
-    }
-}
 
 #[derive(Clone)]
 struct SimGroup {
@@ -105,7 +92,7 @@ impl SimCluster {
         };
         let map = place(&bare, PlacementRules::default());
         let mut cluster = SimCluster {
-            rng: Rng(seed),
+            rng: Rng::new(seed),
             hosts: map.nodes.keys().map(|id| (*id, SimNode::new())).collect(),
             groups: map
                 .placement
@@ -223,7 +210,7 @@ impl SimCluster {
                             .any(|(r, n)| n == node && group.observed.is_voter(*r))
                     };
                     let can: Vec<NodeId> = can.into_iter().filter(votes).collect();
-                    group.observed.leader = self.rng.pick(&can).unwrap_or(NodeId(0));
+                    group.observed.leader = self.rng.try_pick(&can).unwrap_or(NodeId(0));
                 }
                 false => group.observed.leader = NodeId(0),
             }
@@ -294,7 +281,7 @@ impl SimCluster {
                 .iter()
                 .filter(|(r, n)| group.observed.is_voter(**r) && self.hosts[n].up && **n != group.observed.leader);
             let can: Vec<NodeId> = homes.map(|(_, n)| *n).collect();
-            if let Some(to) = to.filter(|to| can.contains(to)).or_else(|| self.rng.pick(&can)) {
+            if let Some(to) = to.filter(|to| can.contains(to)).or_else(|| self.rng.try_pick(&can)) {
                 group.observed.leader = to;
             }
             return;
@@ -355,8 +342,8 @@ impl SimCluster {
     fn random_change(&mut self) {
         let nodes: Vec<NodeId> = self.map.nodes.keys().copied().collect();
         let shards: Vec<ShardId> = (1..=self.map.shards).map(ShardId).collect();
-        let (one, shard) = (self.rng.pick(&nodes).unwrap(), self.rng.pick(&shards).unwrap());
-        let other = self.rng.pick(&nodes).unwrap();
+        let (one, shard) = (self.rng.try_pick(&nodes).unwrap(), self.rng.try_pick(&shards).unwrap());
+        let other = self.rng.try_pick(&nodes).unwrap();
         let owner = String::from("test");
         let until_ms = self.now_ms + self.rng.below(100_000);
         let constraint = [
@@ -469,7 +456,7 @@ impl SimCluster {
     fn event(&mut self) {
         self.now_ms += 100;
         let hosts: Vec<NodeId> = self.hosts.keys().copied().collect();
-        let one = self.rng.pick(&hosts).unwrap();
+        let one = self.rng.try_pick(&hosts).unwrap();
         match self.rng.below(40) {
             // One corruption at a time, because two in one group would lose the quorum.
             38 | 39 => {

@@ -1,7 +1,7 @@
 //! The simulation's invariant checks, which run during and after a schedule. They are named as in the reference model.
 
 use super::{
-    ApplyResult, AuctionId, Command, DedupResult, Dice, EventKind, LATENCY, ScheduleKind, Shard, ShardEntry, ShardTime,
+    ApplyResult, AuctionId, Command, DedupResult, EventKind, LATENCY, Rng, ScheduleKind, Shard, ShardEntry, ShardTime,
     Simulation, body_hash, closes_together, initial_shard,
 };
 use crate::proposer::pending::key_of;
@@ -218,7 +218,7 @@ impl Simulation {
     /// Checks that the committed commands give the same history with other batching, interleaving and tick entries.
     fn check_repack(&mut self, shard: &Shard) {
         for round in 0..2 {
-            let other = self.repacked(shard.time(), &mut Dice(self.seed * 7 + round));
+            let other = self.repacked(shard.time(), &mut Rng::new(self.seed * 7 + round));
             for auction in &self.auctions.clone() {
                 let pair = [shard, &other].map(|s| (s.view(auction), untimed(s, auction)));
                 if pair[0] != pair[1] {
@@ -228,7 +228,7 @@ impl Simulation {
         }
     }
 
-    fn repacked(&self, top: ShardTime, rng: &mut Dice) -> Shard {
+    fn repacked(&self, top: ShardTime, rng: &mut Rng) -> Shard {
         let (mut probe, _) = initial_shard(self.auctions.len(), self.seed, closes_together(self.kind, self.seed));
         let mut queues: BTreeMap<AuctionId, VecDeque<TimedCommand>> = BTreeMap::new();
         let mut stalls: Vec<ClockStall> = Vec::new();
@@ -289,7 +289,7 @@ fn untimed(shard: &Shard, auction: &AuctionId) -> Vec<Event> {
 }
 
 /// Takes a random subset of the commands that arrived by `at`, interleaving auctions but keeping each one's order.
-fn draw(queues: &mut BTreeMap<AuctionId, VecDeque<TimedCommand>>, at: ShardTime, rng: &mut Dice) -> Vec<TimedCommand> {
+fn draw(queues: &mut BTreeMap<AuctionId, VecDeque<TimedCommand>>, at: ShardTime, rng: &mut Rng) -> Vec<TimedCommand> {
     let due = |queue: &VecDeque<TimedCommand>| queue.front().is_some_and(|stamped| stamped.arrived <= at);
     let mut ready: Vec<AuctionId> = queues
         .iter()

@@ -35,12 +35,13 @@ use auction::{
     body_hash,
     rules::terms::{Rush, SoftClose},
 };
-use setup::{Dice, initial_shard};
+use setup::initial_shard;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BinaryHeap, HashMap, VecDeque},
     sync::Arc,
 };
+use testkit::Rng;
 
 /// Injected bugs that the checks must catch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -280,7 +281,7 @@ struct Simulation {
     seed: u64,
     mutant: Option<LeaderMutant>,
     kind: ScheduleKind,
-    rng: Dice,
+    rng: Rng,
     t: u64,
     k: u64,
     tasks: BinaryHeap<Reverse<Task>>,
@@ -328,7 +329,7 @@ fn id(text: &str) -> Id {
 
 impl Simulation {
     fn new(seed: u64, mutant: Option<LeaderMutant>, kind: Option<ScheduleKind>) -> Self {
-        let mut rng = Dice(seed);
+        let mut rng = Rng::new(seed);
         let kinds = [
             ScheduleKind::Faults,
             ScheduleKind::Faults,

@@ -1,35 +1,10 @@
-//! Setup for a simulation run: the seeded RNG, and a shard with scheduled auctions.
+//! Setup for a simulation run: a shard with scheduled auctions.
 
 use super::{
     Action, Actor, ApplyResult, AuctionId, Command, Currency, Definition, RejectionLimits, Reserve, Rights, Rush,
     Shard, ShardEntry, ShardTime, SoftClose, Terms, TimeRule, TimedCommand, id,
 };
-
-/// `SplitMix64`, defined here so that a seed's schedule never changes with a library version.
-pub(super) struct Dice(pub(super) u64);
-
-impl Dice {
-    pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
-    }
-
-    /// From `low` up to, not including, `high`.
-    pub(super) fn range(&mut self, low: u64, high: u64) -> u64 {
-        low + self.next() % (high - low)
-    }
-
-    pub(super) fn pick<T: Copy>(&mut self, from: &[T]) -> T {
-        from[self.range(0, from.len() as u64) as usize]
-    }
-
-    pub(super) fn chance(&mut self, percent: u64) -> bool {
-        self.range(0, 100) < percent
-    }
-}
+use testkit::Rng;
 
 /// A shard whose auctions were scheduled in an initial epoch. With `together`, they all end at the same time.
 pub(in crate::proposer::leader_state) fn initial_shard(
@@ -37,7 +12,7 @@ pub(in crate::proposer::leader_state) fn initial_shard(
     seed: u64,
     together: bool,
 ) -> (Shard, Vec<AuctionId>) {
-    let mut rng = Dice(seed ^ 0xA0C7);
+    let mut rng = Rng::new(seed ^ 0xA0C7);
     let limits = RejectionLimits {
         per_actor_max: 3,
         ..RejectionLimits::default()
@@ -96,7 +71,7 @@ pub(in crate::proposer::leader_state) fn initial_shard(
 }
 
 /// Random short auction terms. With `together`, all auctions get the same fixed duration.
-fn terms(rng: &mut Dice, together: bool) -> Terms {
+fn terms(rng: &mut Rng, together: bool) -> Terms {
     let rush = Rush {
         cut_ppm_max: 900_000,
         cut_per_raise_ppm: rng.pick(&[300_000, 8_000_000]),

@@ -1,39 +1,50 @@
 //! A seeded random number generator (SplitMix64) for bots, jitter and test plans.
-//!
-//! It is implemented here so that a seed gives the same sequence regardless of library versions.
+
+use rand_xoshiro::{
+    SplitMix64,
+    rand_core::{RngCore, SeedableRng},
+};
+
+/// The amount by which `SplitMix64` advances its state.
+const GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A seeded pseudo-random number generator. Not cryptographically secure.
 #[derive(Clone, Debug)]
-pub struct Dice(u64);
+pub struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     /// Creates a generator from a seed.
     #[must_use]
-    pub fn new(seed: u64) -> Dice {
-        Dice(seed)
+    pub fn new(seed: u64) -> SeededRng {
+        SeededRng(seed)
     }
 
     /// Derives an independent generator from this one and `salt`, so that one bot's draws do not affect another's.
     #[must_use]
-    pub fn fork(&self, salt: u64) -> Dice {
-        let mut forked = Dice(self.0 ^ salt.wrapping_mul(0xd6e8_feb8_6659_fd93));
-        forked.roll();
+    pub fn fork(&self, salt: u64) -> SeededRng {
+        let mut forked = SeededRng(self.0 ^ salt.wrapping_mul(0xd6e8_feb8_6659_fd93));
+        forked.next_u64();
         forked
     }
 
     /// Returns 64 uniformly distributed bits.
+    pub fn next_u64(&mut self) -> u64 {
+        // The state is kept here because `fork` needs it and the library hides it.
+        let bits = SplitMix64::seed_from_u64(self.0).next_u64();
+        self.0 = self.0.wrapping_add(GAMMA);
+        bits
+    }
+
+    /// The name of [`SeededRng::next_u64`] in release 0.1.0.
+    #[deprecated(note = "use `next_u64`")]
     pub fn roll(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.next_u64()
     }
 
     /// A number in `0..n`; 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
         // The bias of multiply-shift reduction is below 2^-32 for every n used here.
-        ((u128::from(self.roll()) * u128::from(n)) >> 64) as u64
+        ((u128::from(self.next_u64()) * u128::from(n)) >> 64) as u64
     }
 
     /// A number in `from..=to`.
@@ -54,7 +65,7 @@ impl Dice {
     /// An id of 16 letters and digits after `prefix`.
     pub fn id(&mut self, prefix: &str) -> String {
         const LETTERS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
-        let mut bits = u128::from(self.roll()) << 64 | u128::from(self.roll());
+        let mut bits = u128::from(self.next_u64()) << 64 | u128::from(self.next_u64());
         let mut text = String::with_capacity(prefix.len() + 17);
         text.push_str(prefix);
         for _ in 0..16 {
@@ -72,14 +83,17 @@ mod tests {
     #[test]
     fn a_seed_gives_a_fixed_sequence() {
         // Golden values: a recorded seed must replay the same run in every release.
-        let mut rng = Dice::new(1);
-        assert_eq!([rng.roll(), rng.roll()], [0x910a_2dec_8902_5cc1, 0xbeeb_8da1_658e_ec67]);
-        assert_eq!(Dice::new(7).id("k-"), Dice::new(7).id("k-"));
+        let mut rng = SeededRng::new(1);
+        assert_eq!(
+            [rng.next_u64(), rng.next_u64()],
+            [0x910a_2dec_8902_5cc1, 0xbeeb_8da1_658e_ec67]
+        );
+        assert_eq!(SeededRng::new(7).id("k-"), SeededRng::new(7).id("k-"));
     }
 
     #[test]
     fn numbers_stay_in_their_range() {
-        let mut rng = Dice::new(3);
+        let mut rng = SeededRng::new(3);
         assert_eq!(rng.below(0), 0);
         for _ in 0..1000 {
             assert!(rng.below(7) < 7);
@@ -91,10 +105,10 @@ mod tests {
 
     #[test]
     fn forks_differ_and_leave_their_parent_alone() {
-        let rng = Dice::new(11);
-        assert_ne!(rng.fork(1).roll(), rng.fork(2).roll());
+        let rng = SeededRng::new(11);
+        assert_ne!(rng.fork(1).next_u64(), rng.fork(2).next_u64());
         let mut again = rng.clone();
-        assert_eq!(rng.fork(9).roll(), again.fork(9).roll());
-        assert_ne!(again.roll(), 0);
+        assert_eq!(rng.fork(9).next_u64(), again.fork(9).next_u64());
+        assert_ne!(again.next_u64(), 0);
     }
 }
