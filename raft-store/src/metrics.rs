@@ -6,7 +6,8 @@
 //! The node installs the recorder and serves `/metrics`.
 
 use crate::health::HealthProblem;
-use auction::{Reply, item_media::JobStatus};
+use auction::Reply;
+use marketplace::item_media::JobStatus;
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };

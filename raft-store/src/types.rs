@@ -8,7 +8,8 @@
 //!
 //! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
 
-use auction::{ApplyResult, ShardEntry, account, item_media, moderation, order};
+use auction::{ApplyResult, ShardEntry};
+use marketplace::{account, item_media, moderation, order};
 use bytes::Bytes;
 use openraft::{impls, type_config::alias};
 use placement::{ClusterMap, NodeId};

@@ -29,9 +29,8 @@ use crate::{
         single_flight::SingleFlight,
     },
 };
-use auction::{
-    Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, ShardTime, Verdict, account, rules::terms,
-};
+use auction::{Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, ShardTime, Verdict, rules::terms};
+use marketplace::account;
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,

@@ -8,13 +8,8 @@ use crate::{
 };
 use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
-use auction::{
-    Actor, AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reason, Reply, ShardTime, Verdict,
-    account::{Account, AccountOp, AccountResult},
-    item_media::{self, JobFilter, MediaJob},
-    moderation::{self, ChatModeration, ModerationResult},
-    order::{self, OrderResult},
-};
+use auction::{Actor, AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reason, Reply, ShardTime, Verdict};
+use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{self, OrderResult}};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, ShardId};

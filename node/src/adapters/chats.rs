@@ -9,10 +9,8 @@ use super::LeaderCache;
 use crate::grpc::{ChatBackend, PeerPool, ShardBackend};
 use archive::{Archive, Cursor, ListEntry, Outbox, Record};
 use async_trait::async_trait;
-use auction::{
-    Actor, AuctionId, Reason,
-    moderation::{ChatModeration, ModerationResult},
-};
+use auction::{Actor, AuctionId, Reason};
+use marketplace::moderation::{ChatModeration, ModerationResult};
 use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::chat::{ChatError, ChatRegistry, SenderRules};

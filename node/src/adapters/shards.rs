@@ -3,12 +3,8 @@
 use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend};
 use async_trait::async_trait;
-use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict,
-    account::{Account, AccountOp, AccountResult},
-    item_media::{self, JobFilter, MediaJob},
-    order::{self, OrderResult},
-};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
+use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, order::{self, OrderResult}};
 use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::ports::{ClockEstimate, Freshness, PortError, Shards};

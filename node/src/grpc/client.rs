@@ -4,13 +4,8 @@ use super::command_stream::CommandStream;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED_PONG_DELAY, convert};
 use crate::metrics;
 use archive::{Cursor, ListEntry, Record};
-use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply,
-    account::{AccountCommand, AccountOp, AccountResult},
-    item_media,
-    moderation::ModerationResult,
-    order::{self, OrderResult},
-};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply};
+use marketplace::{account::{AccountCommand, AccountOp, AccountResult}, item_media, moderation::ModerationResult, order::{self, OrderResult}};
 use futures_util::stream::{BoxStream, StreamExt as _};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, Node, NodeId, ShardId};

@@ -6,7 +6,8 @@
 use super::backend::{AdminBackend, ChatBackend, ShardBackend};
 use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, convert, trace};
 use async_trait::async_trait;
-use auction::{AuctionId, Command, FeedPosition, Id, Reply, account, item_media, order};
+use auction::{AuctionId, Command, FeedPosition, Id, Reply};
+use marketplace::{account, item_media, order};
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;

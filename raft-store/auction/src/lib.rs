@@ -20,16 +20,11 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-pub mod account;
-mod digest_map;
 pub mod event_log;
 mod hash;
 pub mod id;
-pub mod item_media;
-pub mod moderation;
 pub mod money;
 mod mutant;
-pub mod order;
 pub mod protocol;
 pub mod reason;
 pub mod rules;
@@ -57,5 +52,5 @@ pub use rules::bidders::ApprovalStatus;
 pub use rules::terms::{Definition, Terms, TimeRule};
 pub use shard::finalized::{ColdSummary, DigestSum, FinalizedAuction};
 pub use shard::snapshot::{AuctionSnapshot, IdempotencyRecord, InvalidSnapshot, ShardSnapshot};
-pub use shard::{ApplyOutput, ApplyResult, BodyHash, DedupResult, RULES_VERSION, RejectionLimits, Shard};
+pub use shard::{ApplyOutput, ApplyResult, BodyHash, DedupResult, RULES_VERSION, RejectionLimits, Sale, Shard};
 pub use time::{LeaderEpoch, ShardTime};

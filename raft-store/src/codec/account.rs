@@ -1,12 +1,10 @@
-//! Protobuf encoding of accounts and their commands (`auction::account`).
+//! Protobuf encoding of accounts and their commands (`marketplace::account`).
 
 use super::{DecodeError, ProtoCodec, parse_id, required};
-use auction::{
-    Rights,
-    account::{
+use auction::Rights;
+use marketplace::account::{
         Account, AccountCommand, AccountOp, AuctionRef, LinkOp, LinkedIdentity, PushSubscription, Relations, Session,
-    },
-};
+    };
 use proto::log::v1 as pb;
 
 pub(super) fn rights(bits: u32) -> Result<Rights, DecodeError> {
@@ -313,7 +311,8 @@ impl ProtoCodec for Account {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use auction::{Id, account::Accounts};
+    use auction::Id;
+    use marketplace::account::Accounts;
 
     /// One of each account command, ordered so that most succeed.
     fn operations() -> Vec<AccountOp> {

@@ -1,10 +1,8 @@
-//! Protobuf encoding of item media and their commands (`auction::item_media`).
+//! Protobuf encoding of item media and their commands (`marketplace::item_media`).
 
 use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
-use auction::{
-    AuctionId, Id,
-    item_media::{Gallery, ItemMedia, JobStatus, MediaAction, MediaCommand, MediaKind},
-};
+use auction::{AuctionId, Id};
+use marketplace::item_media::{Gallery, ItemMedia, JobStatus, MediaAction, MediaCommand, MediaKind};
 use proto::log::v1 as pb;
 use std::sync::Arc;
 
@@ -192,7 +190,8 @@ impl ProtoCodec for (AuctionId, Gallery) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use auction::{Actor, Rights, item_media::Galleries};
+    use auction::{Actor, Rights};
+    use marketplace::item_media::Galleries;
 
     #[test]
     fn commands_and_resulting_state_round_trip() {

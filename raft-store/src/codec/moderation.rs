@@ -1,10 +1,8 @@
-//! Protobuf encoding of chat moderation settings and commands (`auction::moderation`).
+//! Protobuf encoding of chat moderation settings and commands (`marketplace::moderation`).
 
 use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
-use auction::{
-    AuctionId, Id,
-    moderation::{ChatModeration, ModerationAction, ModerationCommand},
-};
+use auction::{AuctionId, Id};
+use marketplace::moderation::{ChatModeration, ModerationAction, ModerationCommand};
 use proto::log::v1 as pb;
 
 impl ProtoCodec for ModerationCommand {
@@ -103,7 +101,8 @@ impl ProtoCodec for (AuctionId, ChatModeration) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use auction::{Actor, Rights, moderation::ChatModerations};
+    use auction::{Actor, Rights};
+    use marketplace::moderation::ChatModerations;
 
     #[test]
     fn commands_and_resulting_state_round_trip() {

@@ -1,10 +1,8 @@
-//! Protobuf encoding of orders and their commands (`auction::order`).
+//! Protobuf encoding of orders and their commands (`marketplace::order`).
 
 use super::{DecodeError, ProtoCodec, decode_actor, parse_id, required};
-use auction::{
-    AuctionId, Currency, Id, Money,
-    order::{Order, OrderAction, OrderCommand, OrderStatus},
-};
+use auction::{AuctionId, Currency, Id, Money};
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus};
 use proto::log::v1 as pb;
 
 impl ProtoCodec for OrderCommand {
@@ -104,10 +102,8 @@ impl ProtoCodec for (AuctionId, Order) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use auction::{
-        Actor, Rights,
-        order::{Orders, Sale},
-    };
+    use auction::{Actor, Rights, Sale};
+    use marketplace::order::Orders;
 
     #[test]
     fn commands_and_resulting_state_round_trip() {

@@ -2,7 +2,8 @@
 
 use super::{Host, ReadError};
 use crate::state::feed::ChangeTracker;
-use auction::{AuctionId, order::Order};
+use auction::AuctionId;
+use marketplace::order::Order;
 use placement::ShardId;
 use std::{collections::HashSet, sync::Arc};
 

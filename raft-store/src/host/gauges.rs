@@ -18,7 +18,7 @@ use crate::{
     metrics,
     state::{cluster_version, replicated_log::ReplicatedLog},
 };
-use auction::item_media::JobStatus;
+use marketplace::item_media::JobStatus;
 use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use std::{
     collections::{BTreeMap, BTreeSet},

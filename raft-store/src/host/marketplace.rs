@@ -6,13 +6,8 @@ use crate::{
     storage::cold::AuctionLocation,
     types::{ApplyResponse, Payload},
 };
-use auction::{
-    AuctionId, Id, Reason,
-    account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
-    item_media::{self, JobFilter, MediaJob},
-    moderation::{self, ChatModeration, ModerationResult},
-    order::{self, OrderResult},
-};
+use auction::{AuctionId, Id, Reason};
+use marketplace::{account::{Account, AccountCommand, AccountError, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{self, OrderResult}};
 use placement::ShardId;
 use std::sync::Arc;
 

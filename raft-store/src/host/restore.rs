@@ -313,7 +313,7 @@ impl Host {
                 let auction = foreign.id.to_string();
                 return Err(RecoveryError::OtherShard { auction, belongs });
             }
-            let is_foreign = |account: &&Arc<auction::account::Account>| map.shard_of(account.id.as_str()) != shard;
+            let is_foreign = |account: &&Arc<marketplace::account::Account>| map.shard_of(account.id.as_str()) != shard;
             if let Some(foreign) = state.accounts.iter().find(is_foreign) {
                 let (auction, belongs) = (foreign.id.to_string(), map.shard_of(foreign.id.as_str()));
                 return Err(RecoveryError::OtherShard { auction, belongs });

@@ -12,9 +12,8 @@ use crate::{
     },
     types::Payload,
 };
-use auction::{
-    AuctionId, AuctionView, Command, Event, FinalizedAuction, Phase, Reason, Shard, ShardTime, Verdict, order::Order,
-};
+use auction::{AuctionId, AuctionView, Command, Event, FinalizedAuction, Phase, Reason, Shard, ShardTime, Verdict};
+use marketplace::order::Order;
 use std::{io, sync::Arc};
 
 /// An auction's location.

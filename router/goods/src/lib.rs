@@ -12,7 +12,7 @@
 //!
 //! An upload's only state is its stored chunks, so it can resume after any failure on any node that shares the store.
 //!
-//! Authorization and the assignment of jobs to nodes are in `auction::item_media`.
+//! Authorization and the assignment of jobs to nodes are in `marketplace::item_media`.
 
 mod avif;
 mod decode_cost;

@@ -14,10 +14,8 @@ use crate::{
     metrics,
     util::bounded::{CacheCapacity, make_room},
 };
-use auction::{
-    AuctionId, Id,
-    account::{AccountOp, Relations},
-};
+use auction::{AuctionId, Id};
+use marketplace::account::{AccountOp, Relations};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,

@@ -15,10 +15,8 @@ use crate::{
     routing::RouteError,
     search::{handlers::archive_unavailable, scatter_gather::ListReader},
 };
-use auction::{
-    EventKind, Id,
-    account::{Account, AccountOp, AuctionRef, Relations},
-};
+use auction::{EventKind, Id};
+use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use axum::{
     body::{Body, Bytes},
     extract::State,

@@ -17,10 +17,8 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Id, Reason,
-    account::{Account, AccountOp, LinkOp},
-};
+use auction::{Id, Reason};
+use marketplace::account::{Account, AccountOp, LinkOp};
 use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

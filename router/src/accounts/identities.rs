@@ -10,10 +10,8 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Id,
-    account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp},
-};
+use auction::Id;
+use marketplace::account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp};
 use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -33,7 +31,7 @@ pub(crate) struct IdentityBody {
 
 impl IdentityBody {
     pub(crate) fn all(person: &Account) -> Vec<IdentityBody> {
-        let one = |(id, linked): (&Id, &auction::account::LinkedIdentity)| IdentityBody {
+        let one = |(id, linked): (&Id, &marketplace::account::LinkedIdentity)| IdentityBody {
             id: id.into(),
             issuer: linked.issuer.clone(),
             subject: linked.subject.clone(),

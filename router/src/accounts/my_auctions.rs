@@ -14,10 +14,8 @@ use crate::{
     routing::RouteError,
     search,
 };
-use auction::{
-    Id, Outcome, Phase,
-    account::{AccountOp, AuctionRef, Relations},
-};
+use auction::{Id, Outcome, Phase};
+use marketplace::account::{AccountOp, AuctionRef, Relations};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,

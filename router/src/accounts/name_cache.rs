@@ -5,7 +5,8 @@ use crate::{
     http::problem::Problem,
     util::bounded::{CacheCapacity, make_room},
 };
-use auction::{Id, account::AccountOp};
+use auction::Id;
+use marketplace::account::AccountOp;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::{

@@ -13,10 +13,8 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Id, Reason, Rights,
-    account::{Account, AccountOp},
-};
+use auction::{Id, Reason, Rights};
+use marketplace::account::{Account, AccountOp};
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
@@ -65,7 +63,7 @@ pub(crate) struct SessionRow {
 
 impl From<&Account> for AccountBody {
     fn from(person: &Account) -> AccountBody {
-        let session = |(id, session): (&Id, &auction::account::Session)| SessionRow {
+        let session = |(id, session): (&Id, &marketplace::account::Session)| SessionRow {
             id: id.into(),
             device: session.device.clone(),
             since_ms: session.created_ms,

@@ -11,12 +11,8 @@ use crate::{
     },
     ports::Freshness,
 };
-use auction::{
-    Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
-    account::Relations,
-    money::{MONEY_MAX, Money},
-    rules::terms::{Rush, SoftClose},
-};
+use auction::{Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict, money::{MONEY_MAX, Money}, rules::terms::{Rush, SoftClose}};
+use marketplace::account::Relations;
 use axum::{
     extract::State,
     http::{HeaderMap, StatusCode, header},

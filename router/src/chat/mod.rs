@@ -21,7 +21,8 @@ use crate::{
     redis_state::RedisState,
     room::presence::{PresenceReport, PresenceTally, RemotePresence},
 };
-use auction::{AuctionId, Id, moderation::ChatModeration};
+use auction::{AuctionId, Id};
+use marketplace::moderation::ChatModeration;
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use std::{

@@ -13,10 +13,8 @@ use crate::{
     },
     ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
 };
-use auction::{
-    AuctionId, Id, Reason,
-    moderation::{ModerationAction, ModerationCommand},
-};
+use auction::{AuctionId, Id, Reason};
+use marketplace::moderation::{ModerationAction, ModerationCommand};
 use axum::extract::State;
 use futures_util::StreamExt;
 use serde::{Deserialize, Serialize};

@@ -10,7 +10,8 @@ use crate::{
     ports::{ChatCommand, ChatMessage},
 };
 use archive::Record;
-use auction::{AuctionId, AuctionView, Event, Id, moderation::ChatModeration, order};
+use auction::{AuctionId, AuctionView, Event, Id};
+use marketplace::{moderation::ChatModeration, order};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;

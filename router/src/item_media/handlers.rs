@@ -19,10 +19,8 @@ use crate::{
         handlers::{etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers},
     },
 };
-use auction::{
-    Id, Reason, Rights,
-    item_media::{ItemMedia, JobStatus, MediaAction},
-};
+use auction::{Id, Reason, Rights};
+use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use axum::{
     body::Body,
     extract::{Path, State},
@@ -178,7 +176,7 @@ pub(crate) async fn arrange(
     Json(order): Json<ReorderRequest>,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limit_command(&user)?;
-    if order.ids.len() > auction::item_media::MEDIA_PER_ITEM_MAX {
+    if order.ids.len() > marketplace::item_media::MEDIA_PER_ITEM_MAX {
         return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
     }
     // Malformed ids are ignored like unknown ones.

@@ -13,10 +13,8 @@ use crate::{
     },
     search::{self, handlers::PageQuery},
 };
-use auction::{
-    Id, Reason, Rights,
-    item_media::{self, JobFilter, MediaAction, MediaJob},
-};
+use auction::{Id, Reason, Rights};
+use marketplace::item_media::{self, JobFilter, MediaAction, MediaJob};
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,

@@ -22,11 +22,8 @@ use crate::{
     },
     ports::Freshness,
 };
-use auction::{
-    Id, Reason,
-    item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted},
-    rules::phase::{self, check_access},
-};
+use auction::{Id, Reason, rules::phase::{self, check_access}};
+use marketplace::item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted};
 use axum::{
     body::Body,
     extract::{Path, Request, State},
@@ -313,8 +310,8 @@ async fn complete(
         Id::parse(upload).ok_or_else(not_found)?,
     );
     let kind = match sniff_kind(store, upload, head).await? {
-        MediaKind::Image => auction::item_media::MediaKind::Image,
-        MediaKind::Video => auction::item_media::MediaKind::Video,
+        MediaKind::Image => marketplace::item_media::MediaKind::Image,
+        MediaKind::Video => marketplace::item_media::MediaKind::Video,
     };
     if is_registered(state, upload, head).await? {
         return Ok(());

@@ -13,10 +13,8 @@
 //! nothing.
 
 use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
-use auction::{
-    Actor, AuctionId, Id, Reason, Rights,
-    item_media::{ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult},
-};
+use auction::{Actor, AuctionId, Id, Reason, Rights};
+use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use goods::{MediaStore, ProcessError};

@@ -16,10 +16,8 @@ use crate::{
     },
     push,
 };
-use auction::{
-    AuctionId, Id, Reason,
-    order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS},
-};
+use auction::{AuctionId, Id, Reason};
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS};
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

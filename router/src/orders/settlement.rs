@@ -7,10 +7,8 @@
 
 use super::payments::PaymentError;
 use crate::{edge::AppState, item_media::worker::system_actor, routing::RouteError};
-use auction::{
-    AuctionId,
-    order::{Order, OrderAction, OrderCommand, OrderResult, OrderStatus},
-};
+use auction::AuctionId;
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderResult, OrderStatus};
 use futures_util::future::join_all;
 use std::{
     sync::{Weak, atomic::Ordering},

@@ -9,10 +9,8 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Reason,
-    account::{AccountOp, PushSubscription},
-};
+use auction::Reason;
+use marketplace::account::{AccountOp, PushSubscription};
 use axum::{extract::State, http::StatusCode};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

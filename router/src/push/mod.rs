@@ -19,11 +19,8 @@ mod triggers;
 pub(crate) use sender::PushSender;
 
 use crate::{auth::wall_ms, edge::AppState, metrics, ports::Freshness};
-use auction::{
-    AuctionId, AuctionView, Id, Money, Phase,
-    account::{Account, AccountOp, AuctionRef, PushSubscription},
-    order::Order,
-};
+use auction::{AuctionId, AuctionView, Id, Money, Phase};
+use marketplace::{account::{Account, AccountOp, AuctionRef, PushSubscription}, order::Order};
 use futures_util::{StreamExt, future::join_all, stream};
 use sender::SendOutcome;
 use std::{

@@ -10,7 +10,7 @@ use crate::{
     options::{Options, Secret},
 };
 use arc_swap::ArcSwap;
-use auction::account::PushSubscription;
+use marketplace::account::PushSubscription;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use reqwest::{StatusCode, Url};
 use std::{

@@ -1,6 +1,7 @@
 //! Decides which notification a change between two polls triggers. Mirrors the per-event rules in `notices.ts`.
 
-use auction::{AuctionView, Id, Outcome, Phase, account::Relations};
+use auction::{AuctionView, Id, Outcome, Phase};
+use marketplace::account::Relations;
 
 /// How long before its start an auction is announced.
 const SOON_MS: u64 = 5 * 60_000;

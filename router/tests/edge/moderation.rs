@@ -2,10 +2,8 @@
 
 use crate::harness::{TestEdge, options};
 use async_trait::async_trait;
-use auction::{
-    AuctionId, Id,
-    moderation::{ChatModerations, ModerationCommand, ModerationResult},
-};
+use auction::{AuctionId, Id};
+use marketplace::moderation::{ChatModerations, ModerationCommand, ModerationResult};
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},

@@ -1,10 +1,8 @@
 //! The edge under load: local verdicts, load shedding and viewer counts.
 
 use crate::harness::{TestEdge, options};
-use auction::{
-    Id,
-    account::{AccountOp, Relations},
-};
+use auction::Id;
+use marketplace::account::{AccountOp, Relations};
 use router::{Ports, RedisState};
 use serde_json::json;
 use service::Service;

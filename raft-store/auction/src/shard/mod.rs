@@ -19,8 +19,11 @@
 pub(crate) mod digest;
 pub mod finalized;
 pub(crate) mod queries;
+mod sale;
 pub mod snapshot;
 pub(crate) mod stalls;
+
+pub use sale::Sale;
 
 use crate::{
     Action, Actor, AuctionId, Command, Event, Id, LeaderEpoch, Reason, Rights, ShardEntry, ShardTime, TimedCommand,

@@ -37,13 +37,8 @@ use crate::{
     },
     types::{LogId, SnapshotMeta},
 };
-use auction::{
-    AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot,
-    account::{Account, Accounts},
-    item_media::Galleries,
-    moderation::ChatModerations,
-    order::Orders,
-};
+use auction::{AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot};
+use marketplace::{account::{Account, Accounts}, item_media::Galleries, moderation::ChatModerations, order::Orders};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::ClusterMap;

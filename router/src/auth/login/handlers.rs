@@ -20,10 +20,8 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Id,
-    account::{Account, AccountOp, LinkOp},
-};
+use auction::Id;
+use marketplace::account::{Account, AccountOp, LinkOp};
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::{HeaderMap, HeaderValue, StatusCode, header},

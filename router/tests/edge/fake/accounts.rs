@@ -1,9 +1,7 @@
 //! In-memory accounts: the real state machine in one shard, with a frozen clock.
 
-use auction::{
-    Id,
-    account::{Account, AccountCommand, AccountOp, AccountResult, Accounts},
-};
+use auction::Id;
+use marketplace::account::{Account, AccountCommand, AccountOp, AccountResult, Accounts};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -1,11 +1,9 @@
 //! In-memory item media: the real state machine on tokio's clock.
 
-use auction::{
-    Actor, AuctionId, Id, Reason, Rights,
-    item_media::{
+use auction::{Actor, AuctionId, Id, Reason, Rights};
+use marketplace::item_media::{
         Galleries, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page,
-    },
-};
+    };
 use parking_lot::Mutex;
 use std::sync::OnceLock;
 use tokio::{sync::watch, time::Instant};

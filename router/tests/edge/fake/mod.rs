@@ -8,15 +8,8 @@ mod streams;
 
 use crate::fake::{accounts::FakeAccounts, map::NODES};
 use async_trait::async_trait;
-use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply,
-    Rights, Shard, ShardEntry, ShardTime, TimedCommand, Verdict,
-    account::{Account, AccountOp, AccountResult},
-    item_media::{self, JobFilter, MediaJob},
-    order::{self, Order, OrderResult, Orders},
-    rules::phase::Access,
-    shard::{ApplyResult, RejectionLimits},
-};
+use auction::{Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, Rights, Shard, ShardEntry, ShardTime, TimedCommand, Verdict, rules::phase::Access, shard::{ApplyResult, RejectionLimits}};
+use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, order::{self, Order, OrderResult, Orders}};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};

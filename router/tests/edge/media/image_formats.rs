@@ -4,10 +4,8 @@ use crate::{
     fake::media::NOW_MS,
     harness::{TestEdge, options},
 };
-use auction::{
-    Actor, Id, Rights,
-    item_media::{MediaAction, MediaCommand},
-};
+use auction::{Actor, Id, Rights};
+use marketplace::item_media::{MediaAction, MediaCommand};
 use bytes::Bytes;
 use goods::MediaStore;
 use object_store::{memory::InMemory, path::Path};

@@ -6,10 +6,8 @@ use crate::{
 };
 use archive::{Archive, Outbox};
 use async_trait::async_trait;
-use auction::{
-    Id, Rights,
-    item_media::{ATTEMPTS_MAX, JobFilter, JobStatus},
-};
+use auction::{Id, Rights};
+use marketplace::item_media::{ATTEMPTS_MAX, JobFilter, JobStatus};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};

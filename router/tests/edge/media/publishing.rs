@@ -1,10 +1,8 @@
 //! Publishing from an encoder: stream keys and ICE restarts.
 
 use crate::harness::{TestEdge, TestUser, send_json};
-use auction::{
-    Id, Rights,
-    account::{AccountOp, DEFAULT_RIGHTS},
-};
+use auction::{Id, Rights};
+use marketplace::account::{AccountOp, DEFAULT_RIGHTS};
 use reqwest::Method;
 use serde_json::json;
 

@@ -6,10 +6,8 @@ use crate::{
 };
 use archive::{Archive, AuctionState, Cursor, Phase, Record, project};
 use async_trait::async_trait;
-use auction::{
-    Action, AuctionId, Id,
-    account::{AccountOp, Relations},
-};
+use auction::{Action, AuctionId, Id};
+use marketplace::account::{AccountOp, Relations};
 use futures_util::stream::BoxStream;
 use placement::NodeId;
 use reqwest::Method;

@@ -1,10 +1,8 @@
 //! A handle has one owner, even after an interrupted claim.
 
 use crate::harness::{TestEdge, TestUser};
-use auction::{
-    Id,
-    account::{AccountOp, LinkOp},
-};
+use auction::Id;
+use marketplace::account::{AccountOp, LinkOp};
 use reqwest::Method;
 use serde_json::{Value, json};
 

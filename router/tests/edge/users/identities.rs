@@ -1,10 +1,8 @@
 //! Unlinking an identity cannot be used to evade a ban or a restriction.
 
 use crate::harness::TestEdge;
-use auction::{
-    Id, Rights,
-    account::{AccountOp, LinkOp},
-};
+use auction::{Id, Rights};
+use marketplace::account::{AccountOp, LinkOp};
 use reqwest::Method;
 use serde_json::json;
 

@@ -4,10 +4,8 @@ use crate::{
     fake::accounts::sign_in,
     harness::{TestEdge, TestUser, options},
 };
-use auction::{
-    Action, Id,
-    account::{AccountOp, PushSubscription, Relations},
-};
+use auction::{Action, Id};
+use marketplace::account::{AccountOp, PushSubscription, Relations};
 use axum::{
     body::Bytes,
     extract::State,

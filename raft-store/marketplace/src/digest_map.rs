@@ -3,7 +3,7 @@
 //! Replicas compare state between two heartbeats, and a shard can have tens of thousands of accounts, so each value is
 //! hashed when it changes. The checksum is the sum of those hashes and does not depend on insertion order.
 
-use crate::{DigestSum, Id};
+use auction::{DigestSum, Id};
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 use sha2::{Digest, Sha256};
 

@@ -1,7 +1,7 @@
 //! Sessions and refresh token rotation. Each token generation (`turn`) can be used once (see `people`).
 
 use super::{Account, AccountError, PushSubscription};
-use crate::Id;
+use auction::Id;
 use alloc::string::String;
 
 /// Maximum number of sessions per account. The least recently used one is evicted.

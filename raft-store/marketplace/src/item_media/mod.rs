@@ -11,10 +11,8 @@
 //! This module records which files exist, their display order and who holds each job, so that another node can take
 //! over from a dead one. Workers' file descriptions are stored verbatim. The `goods` crate handles the files.
 
-use crate::{
-    Actor, AuctionId, Id, Reason, Rights,
-    digest_map::{DigestMap, Digestible, FieldHasher},
-};
+use crate::digest_map::{DigestMap, Digestible, FieldHasher};
+use auction::{Actor, AuctionId, Id, Reason, Rights};
 use alloc::{borrow::ToOwned, string::String, sync::Arc, vec::Vec};
 use core::cmp::Ordering;
 

@@ -14,39 +14,19 @@
 //! change. This module moves no money. `hold` is the payment provider's reference (`router::payments`) for one offer.
 //! An offer that has ended stays `uncleared` until a node confirms the payout or refund, so a crash cannot lose either.
 
-use crate::{
-    Actor, AuctionId, Currency, EventKind, FinalizedAuction, Id, Money, Outcome, Phase, Reason, Rights, Shard,
-    digest_map::{DigestMap, Digestible, FieldHasher},
-    state::auction::Auction,
-};
+use crate::digest_map::{DigestMap, Digestible, FieldHasher};
+use auction::{Actor, AuctionId, Currency, Id, Money, Reason, Rights, Sale};
 use alloc::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, VecDeque},
     string::String,
     sync::Arc,
     vec::Vec,
 };
 
-/// Maximum number of runners-up who can get a second-chance offer.
-pub const RUNNERS_UP_MAX: usize = 10;
 /// Allowed payment period: one hour to thirty days.
 pub const PAYMENT_PERIOD_MS: core::ops::RangeInclusive<u64> = 3_600_000..=2_592_000_000;
 /// Maximum length of a payment hold reference, in bytes.
 pub const HOLD_BYTES_MAX: usize = 200;
-
-/// The result of a sold auction.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Sale {
-    /// The seller.
-    pub seller: Id,
-    /// The winner.
-    pub buyer: Id,
-    /// The final price.
-    pub price: Money,
-    /// The currency.
-    pub currency: Currency,
-    /// The runners-up with their highest bids, in descending order.
-    pub runners_up: Vec<(Id, Money)>,
-}
 
 /// An order's status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -260,62 +240,6 @@ impl Digestible for Order {
             .iter()
             .for_each(|(user, amount)| part(user.as_str(), *amount));
         hash.finish()
-    }
-}
-
-impl Auction {
-    /// The sale, if the auction was sold.
-    fn sale(&self) -> Option<Sale> {
-        let buyer = self
-            .leader
-            .as_ref()
-            .filter(|_| self.phase == Phase::Closed(Outcome::Sold))?;
-        let mut highest_bids: BTreeMap<&Id, Money> = BTreeMap::new();
-        for event in &self.events {
-            let visible = match event.kind {
-                EventKind::Bid { amount, .. } => amount,
-                EventKind::Raise { .. } => 0,
-                _ => continue,
-            };
-            // For a proxy bid the event has only the resulting price, so look up the maximum.
-            let maximum = self.proxy_bids.binary_search_by_key(&event.seq, |maximum| maximum.seq);
-            let bid = maximum.map_or(visible, |at| self.proxy_bids[at].amount);
-            if let Some(user) = event.actor.as_ref().filter(|user| *user != buyer) {
-                let best = highest_bids.entry(user).or_default();
-                *best = (*best).max(bid);
-            }
-        }
-        let mut runners_up: Vec<(Id, Money)> = highest_bids
-            .into_iter()
-            .map(|(user, amount)| (user.clone(), amount))
-            .collect();
-        runners_up.sort_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
-        runners_up.truncate(RUNNERS_UP_MAX);
-        // An order keeps this allocation permanently.
-        runners_up.shrink_to_fit();
-        Some(Sale {
-            seller: self.definition.seller.clone(),
-            buyer: buyer.clone(),
-            price: self.price,
-            currency: self.definition.terms.currency,
-            runners_up,
-        })
-    }
-}
-
-impl Shard {
-    /// An auction's sale. `None` if it was not sold or is not in memory.
-    #[must_use]
-    pub fn sale(&self, auction: &AuctionId) -> Option<Sale> {
-        self.get(auction)?.sale()
-    }
-}
-
-impl FinalizedAuction {
-    /// The sale, if the auction was sold.
-    #[must_use]
-    pub fn sale(&self) -> Option<Sale> {
-        self.auction.sale()
     }
 }
 

@@ -24,10 +24,8 @@ pub use link::{LINKS_MAX, LinkOp, LinkedIdentity};
 pub use push::{ENDPOINT_MAX, PushSubscription};
 pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};
 
-use crate::{
-    Id, Rights,
-    digest_map::{DigestMap, Digestible},
-};
+use crate::digest_map::{DigestMap, Digestible};
+use auction::{Id, Rights};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,

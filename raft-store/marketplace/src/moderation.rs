@@ -6,10 +6,8 @@
 //!
 //! The seller, hosts, moderators and operators can change the settings. Hosts cannot appoint or remove other hosts.
 
-use crate::{
-    Actor, AuctionId, Id, Reason, Rights,
-    digest_map::{DigestMap, Digestible, FieldHasher},
-};
+use crate::digest_map::{DigestMap, Digestible, FieldHasher};
+use auction::{Actor, AuctionId, Id, Reason, Rights};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,

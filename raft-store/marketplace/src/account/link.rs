@@ -12,7 +12,7 @@
 //! Only an identity without history can become an alias. Otherwise its auctions, bids and rights would be orphaned.
 
 use super::{Account, AccountError, DEFAULT_RIGHTS};
-use crate::Id;
+use auction::Id;
 use alloc::string::String;
 
 /// Maximum number of identities linked to an account, in addition to its own.
@@ -176,10 +176,8 @@ impl Account {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::{
-        Rights,
-        account::{AccountCommand, AccountOp, AccountResult, Accounts, Relations},
-    };
+    use crate::account::{AccountCommand, AccountOp, AccountResult, Accounts, Relations};
+    use auction::Rights;
     use alloc::{format, string::ToString as _};
 
     fn id(text: &str) -> Id {

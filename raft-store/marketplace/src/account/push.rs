@@ -4,7 +4,7 @@
 //! push service no longer knows.
 
 use super::{Account, AccountError, TEXT_MAX};
-use crate::Id;
+use auction::Id;
 use alloc::string::String;
 
 /// Maximum length of an endpoint URL, in bytes.
