@@ -71,7 +71,7 @@ pub trait Shards: Send + Sync + 'static {
         None
     }
 
-    /// The leader's latest admission credit: the number of commands it can process within `lanes.lane_ms`. All edges
+    /// The leader's latest admission credit: the number of commands it can process within `proposer.queue_ms`. All edges
     /// together keep at most this many in flight. `None` if the leader has reported nothing.
     fn admission_credit(&self, _shard: ShardId) -> Option<u32> {
         None

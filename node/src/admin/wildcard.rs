@@ -32,7 +32,7 @@ pub(super) async fn refusal(change: &MapChange, map: &ClusterMap, me: NodeId) ->
         return None;
     }
     Some(format!(
-        "node {} cannot reach node {} at {}; set grpc.advertise (for an initial member, `grpc=` in cluster.founders) to a \
+        "node {} cannot reach node {} at {}; set grpc.advertise (for an initial member, `grpc=` in cluster.initial_members) to a \
          routable HOST:PORT",
         me.0, node.id.0, node.grpc
     ))

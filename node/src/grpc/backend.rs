@@ -28,7 +28,7 @@ pub(crate) struct ClockReading {
     pub(crate) last_applied: ShardTime,
     /// Whether a timer is pending.
     pub(crate) has_timers: bool,
-    /// The admission credit: how many commands the shard can drain in `lanes.lane_ms`.
+    /// The admission credit: how many commands the shard can drain in `proposer.queue_ms`.
     pub(crate) admission_credit: u32,
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct GrpcLimits {
     pub(crate) clock_stale_after: Duration,
 }
 
-/// Interval of clock pings. It must be well below `clock.hold_ms`, or a local pause would look like a clock stall.
+/// Interval of clock pings. It must be well below `clock.max_lead_ms`, or a local pause would look like a clock stall.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a quiesced node delays its pong (a long poll). The delay is also capped at half of `GrpcLimits::deadline`.

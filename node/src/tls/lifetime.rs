@@ -5,7 +5,7 @@
 //! at once. Both ends enforce it. In-flight calls fail as on any disconnect, and the client reconnects with its current
 //! certificates.
 //!
-//! This module logs no expiry warning. The alert on `rushroom_node_tls_left_days` covers that.
+//! This module logs no expiry warning. The alert on `rushroom_node_tls_expiry_days` covers that.
 
 use super::TlsError;
 use super::load::unix_time;
@@ -38,7 +38,10 @@ impl ConnectionDeadline {
         if self.0.as_mut().poll(cx).is_pending() {
             return Ok(());
         }
-        let error = TlsError::new("tls_expired", "the connection is as old as its certificates may be");
+        let error = TlsError::new(
+            "tls_expired",
+            "closing the connection because one of its certificates expires",
+        );
         Err(io::Error::new(io::ErrorKind::ConnectionAborted, error))
     }
 }

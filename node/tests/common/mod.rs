@@ -170,7 +170,7 @@ impl Cluster {
             let text = format!(
                 "[node]\nid = {id}\nzone = '{zone}'\nregion = '{region}'\ndir = '{}'\n[http]\nlisten = '127.0.0.1:{}'\n\
                  [grpc]\nlisten = '127.0.0.1:{}'\n[media]\nudp_port = {}\ntrunk_port = {}\n{media}\
-                 [cluster]\nshards = {SHARDS}\nsecret = '{SECRET}'\nfounders = [{}]\n[log]\nsegment_bytes = {segment_bytes}\n{more}\n",
+                 [cluster]\nshards = {SHARDS}\nsecret = '{SECRET}'\ninitial_members = [{}]\n[log]\nsegment_bytes = {segment_bytes}\n{more}\n",
                 home.join("data").display(),
                 ports[i],
                 ports[3 + i],

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// running once an auction starts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_clock_advances_after_a_quiesced_shard_wakes() {
-    let cluster = Cluster::single_node("[raft]\nrest_after_ms = 200").await;
+    let cluster = Cluster::single_node("[raft]\nquiesce_after_ms = 200").await;
     let api = cluster.api(0);
     let (seller, _) = create_users(&api, 0).await;
     let selling = api.with_token(&seller.token);
@@ -21,7 +21,7 @@ async fn the_clock_advances_after_a_quiesced_shard_wakes() {
         let metrics = metrics.text().await.unwrap();
         let quiesced = metrics
             .lines()
-            .find(|line| line.starts_with("rushroom_raft_resting_groups"));
+            .find(|line| line.starts_with("rushroom_raft_quiesced_groups"));
         if quiesced.is_some_and(|line| line.ends_with(&all)) {
             break;
         }

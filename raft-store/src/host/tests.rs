@@ -1,9 +1,10 @@
 //! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
 #![allow(clippy::unwrap_used)]
 
-use super::{Host, LocalReplica, ReadError, RecoveryError, RestoreSource, replicas::reconcile_replicas};
+use super::{Host, LocalReplica, RecoveryError, RestoreSource, replicas::reconcile_replicas};
 use crate::{
     config::{Options, RaftOptions},
+    error::ReadError,
     host::{GroupStatus, ReadConsistency},
     proposer::ProposerHandle,
     storage::wal,
