@@ -16,9 +16,18 @@ const OTHER_SOURCES: &[&str] = &["ts", "tsx", "js", "mjs", "py", "sh", "css", "p
 const SCRIPTS: &str = ".ci";
 
 /// The sans-IO cores, which must be deterministic.
-const CORES: &[&str] = &["raft-store/auction/src", "raft-store/marketplace/src", "raft-store/placement/src", "sfu/forward/src"];
+const CORES: &[&str] = &[
+    "raft-store/auction/src",
+    "raft-store/marketplace/src",
+    "raft-store/placement/src",
+    "sfu/forward/src",
+];
 /// The cores that run on every replica or for every packet.
-const NO_FLOATS: &[&str] = &["raft-store/auction/src", "raft-store/marketplace/src", "sfu/forward/src"];
+const NO_FLOATS: &[&str] = &[
+    "raft-store/auction/src",
+    "raft-store/marketplace/src",
+    "sfu/forward/src",
+];
 
 /// The workspace crates that each crate may depend on, as drawn in docs/architecture.md. Tests may also use `client`,
 /// `emulator` and `testkit`.
@@ -36,7 +45,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("testkit", &[]),
     ("raft-store", &["auction", "marketplace", "placement", "proto"]),
     ("sfu", &["forward", "placement", "proto"]),
-    ("router", &["archive", "auction", "goods", "marketplace", "placement", "proto"]),
+    (
+        "router",
+        &["archive", "auction", "goods", "marketplace", "placement", "proto"],
+    ),
     (
         "chaos",
         &["archive", "auction", "placement", "proto", "client", "judge"],

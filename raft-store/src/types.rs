@@ -9,8 +9,8 @@
 //! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
 
 use auction::{ApplyResult, ShardEntry};
-use marketplace::{account, item_media, moderation, order};
 use bytes::Bytes;
+use marketplace::{account, item_media, moderation, order};
 use openraft::{impls, type_config::alias};
 use placement::{ClusterMap, NodeId};
 use std::{fmt, sync::Arc};

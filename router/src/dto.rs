@@ -3,7 +3,11 @@
 //! The domain types deliberately do not derive serde, so that a change to them cannot alter the wire format.
 
 use crate::ports::ChatMessage;
-use auction::{AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict, event_log::chain, money::{MONEY_MAX, Money}};
+use auction::{
+    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict,
+    event_log::chain,
+    money::{MONEY_MAX, Money},
+};
 use marketplace::moderation::ChatModeration;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use std::fmt;

@@ -9,9 +9,14 @@ use crate::{
 use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
 use auction::{Actor, AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reason, Reply, ShardTime, Verdict};
-use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{self, OrderResult}};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
+use marketplace::{
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+};
 use placement::{ClusterMap, NodeId, ShardId};
 use std::{io, ops::Range, sync::Arc};
 use tokio::sync::watch;

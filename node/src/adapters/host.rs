@@ -5,8 +5,13 @@ use crate::grpc::ShardBackend;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Verdict};
-use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{self, OrderResult}};
 use futures_util::stream::BoxStream;
+use marketplace::{
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+};
 use placement::{NodeId, ShardId};
 use raft_store::{Host, ReadConsistency, ReadError};
 use router::ports::{Freshness, PortError};

@@ -4,8 +4,12 @@ use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend};
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
-use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, order::{self, OrderResult}};
 use futures_util::stream::BoxStream;
+use marketplace::{
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    order::{self, OrderResult},
+};
 use placement::{ClusterMap, NodeId, ShardId};
 use router::ports::{ClockEstimate, Freshness, PortError, Shards};
 use std::sync::Arc;

@@ -3,9 +3,16 @@
 
 use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict};
-use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{self, OrderResult}};
+use auction::{
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict,
+};
 use futures_util::stream::BoxStream;
+use marketplace::{
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+};
 use placement::ShardId;
 use proto::cluster::v1::StatusReply;
 use router::{

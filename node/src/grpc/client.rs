@@ -5,8 +5,13 @@ use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED
 use crate::metrics;
 use archive::{Cursor, ListEntry, Record};
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply};
-use marketplace::{account::{AccountCommand, AccountOp, AccountResult}, item_media, moderation::ModerationResult, order::{self, OrderResult}};
 use futures_util::stream::{BoxStream, StreamExt as _};
+use marketplace::{
+    account::{AccountCommand, AccountOp, AccountResult},
+    item_media,
+    moderation::ModerationResult,
+    order::{self, OrderResult},
+};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::cluster::v1::admin_client::AdminClient;

@@ -3,8 +3,15 @@
 
 use super::backend::ClockReading;
 use archive::{ListEntry, Record};
-use auction::{AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict};
-use marketplace::{account::{Account, AccountError, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{Order, OrderResult}};
+use auction::{
+    AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict,
+};
+use marketplace::{
+    account::{Account, AccountError, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{Order, OrderResult},
+};
 use placement::ShardId;
 use proto::shard::v1 as pb;
 use raft_store::codec::{DecodeError, ProtoCodec as _, decode_actor};

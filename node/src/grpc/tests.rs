@@ -5,9 +5,12 @@
 use super::backend::{ClockReading, ShardBackend};
 use super::{ClockEstimates, GrpcLimits, PeerPool, ShardsService};
 use async_trait::async_trait;
-use auction::{Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason, Reply, Rights, ShardTime, Verdict};
-use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind};
+use auction::{
+    Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
+    Reply, Rights, ShardTime, Verdict,
+};
 use futures_util::stream::{BoxStream, StreamExt as _};
+use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind};
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::shard::v1::shards_server::ShardsServer;
 use router::ports::{Freshness, PortError};

@@ -3,8 +3,8 @@
 //! Replicas compare state between two heartbeats, and a shard can have tens of thousands of accounts, so each value is
 //! hashed when it changes. The checksum is the sum of those hashes and does not depend on insertion order.
 
-use auction::{DigestSum, Id};
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
+use auction::{DigestSum, Id};
 use sha2::{Digest, Sha256};
 
 /// SHA-256 over a sequence of (string, number) pairs.

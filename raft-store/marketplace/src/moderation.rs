@@ -7,13 +7,13 @@
 //! The seller, hosts, moderators and operators can change the settings. Hosts cannot appoint or remove other hosts.
 
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};
-use auction::{Actor, AuctionId, Id, Reason, Rights};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,
     sync::Arc,
     vec::Vec,
 };
+use auction::{Actor, AuctionId, Id, Reason, Rights};
 
 /// Maximum number of users muted at once.
 pub const MUTED_MAX: usize = 1_000;

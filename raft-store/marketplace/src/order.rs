@@ -15,13 +15,13 @@
 //! An offer that has ended stays `uncleared` until a node confirms the payout or refund, so a crash cannot lose either.
 
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};
-use auction::{Actor, AuctionId, Currency, Id, Money, Reason, Rights, Sale};
 use alloc::{
     collections::{BTreeSet, VecDeque},
     string::String,
     sync::Arc,
     vec::Vec,
 };
+use auction::{Actor, AuctionId, Currency, Id, Money, Reason, Rights, Sale};
 
 /// Allowed payment period: one hour to thirty days.
 pub const PAYMENT_PERIOD_MS: core::ops::RangeInclusive<u64> = 3_600_000..=2_592_000_000;

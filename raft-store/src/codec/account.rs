@@ -3,8 +3,8 @@
 use super::{DecodeError, ProtoCodec, parse_id, required};
 use auction::Rights;
 use marketplace::account::{
-        Account, AccountCommand, AccountOp, AuctionRef, LinkOp, LinkedIdentity, PushSubscription, Relations, Session,
-    };
+    Account, AccountCommand, AccountOp, AuctionRef, LinkOp, LinkedIdentity, PushSubscription, Relations, Session,
+};
 use proto::log::v1 as pb;
 
 pub(super) fn rights(bits: u32) -> Result<Rights, DecodeError> {

@@ -8,7 +8,12 @@ use crate::{
     types::{ApplyResponse, Payload},
 };
 use auction::{AuctionId, Id, Reason};
-use marketplace::{account::{Account, AccountCommand, AccountError, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, moderation::{self, ChatModeration, ModerationResult}, order::{self, OrderResult}};
+use marketplace::{
+    account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    moderation::{self, ChatModeration, ModerationResult},
+    order::{self, OrderResult},
+};
 use placement::ShardId;
 use std::sync::Arc;
 

@@ -9,8 +9,8 @@ use crate::{
     proposer::ProposerHandle,
     storage::wal,
 };
-use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule};
 use ::marketplace::order;
+use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule};
 use futures_util::FutureExt;
 use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
 use std::{

@@ -14,7 +14,9 @@ pub(crate) mod machine;
 pub mod replicated_log;
 
 use crate::types::{ApplyResponse, MetaCommand, Payload};
-use auction::{Action, ApplyResult, AuctionId, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access};
+use auction::{
+    Action, ApplyResult, AuctionId, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access,
+};
 use marketplace::{account::Accounts, item_media::Galleries, moderation::ChatModerations, order::Orders};
 use placement::{ClusterMap, RecoverySource};
 use std::{collections::BTreeMap, fmt, sync::Arc};

@@ -16,7 +16,6 @@ use crate::{
     search::{handlers::archive_unavailable, scatter_gather::ListReader},
 };
 use auction::{EventKind, Id};
-use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use axum::{
     body::{Body, Bytes},
     extract::State,
@@ -24,6 +23,7 @@ use axum::{
     response::IntoResponse,
 };
 use futures_util::{StreamExt, stream};
+use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeSet, io, mem, sync::Arc};
 use tokio::sync::mpsc;

@@ -18,8 +18,8 @@ use crate::{
     },
 };
 use auction::{Id, Reason};
-use marketplace::account::{Account, AccountOp, LinkOp};
 use axum::extract::{Path, State};
+use marketplace::account::{Account, AccountOp, LinkOp};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

@@ -11,8 +11,8 @@ use crate::{
     },
 };
 use auction::Id;
-use marketplace::account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp};
 use axum::extract::{Path, State};
+use marketplace::account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

@@ -15,12 +15,12 @@ use crate::{
     search,
 };
 use auction::{Id, Outcome, Phase};
-use marketplace::account::{AccountOp, AuctionRef, Relations};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use futures_util::{StreamExt, stream};
+use marketplace::account::{AccountOp, AuctionRef, Relations};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};

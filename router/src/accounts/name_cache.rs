@@ -6,8 +6,8 @@ use crate::{
     util::bounded::{CacheCapacity, make_room},
 };
 use auction::Id;
-use marketplace::account::AccountOp;
 use futures_util::{StreamExt, stream};
+use marketplace::account::AccountOp;
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, HashMap},

@@ -14,11 +14,11 @@ use crate::{
     },
 };
 use auction::{Id, Reason, Rights};
-use marketplace::account::{Account, AccountOp};
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
+use marketplace::account::{Account, AccountOp};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;

@@ -11,13 +11,17 @@ use crate::{
     },
     ports::Freshness,
 };
-use auction::{Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict, money::{MONEY_MAX, Money}, rules::terms::{Rush, SoftClose}};
-use marketplace::account::Relations;
+use auction::{
+    Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
+    money::{MONEY_MAX, Money},
+    rules::terms::{Rush, SoftClose},
+};
 use axum::{
     extract::State,
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use marketplace::account::Relations;
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::ToSchema;

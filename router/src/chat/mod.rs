@@ -22,8 +22,8 @@ use crate::{
     room::presence::{PresenceReport, PresenceTally, RemotePresence},
 };
 use auction::{AuctionId, Id};
-use marketplace::moderation::ChatModeration;
 use futures_util::{StreamExt, stream, stream::BoxStream};
+use marketplace::moderation::ChatModeration;
 use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},

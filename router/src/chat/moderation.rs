@@ -14,9 +14,9 @@ use crate::{
     ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
 };
 use auction::{AuctionId, Id, Reason};
-use marketplace::moderation::{ModerationAction, ModerationCommand};
 use axum::extract::State;
 use futures_util::StreamExt;
+use marketplace::moderation::{ModerationAction, ModerationCommand};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;

@@ -20,13 +20,13 @@ use crate::{
     },
 };
 use auction::{Id, Reason, Rights};
-use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use axum::{
     body::Body,
     extract::{Path, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

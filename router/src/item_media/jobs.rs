@@ -14,12 +14,12 @@ use crate::{
     search::{self, handlers::PageQuery},
 };
 use auction::{Id, Reason, Rights};
-use marketplace::item_media::{self, JobFilter, MediaAction, MediaJob};
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use futures_util::future::join_all;
+use marketplace::item_media::{self, JobFilter, MediaAction, MediaJob};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;

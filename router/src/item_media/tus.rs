@@ -22,8 +22,10 @@ use crate::{
     },
     ports::Freshness,
 };
-use auction::{Id, Reason, rules::phase::{self, check_access}};
-use marketplace::item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted};
+use auction::{
+    Id, Reason,
+    rules::phase::{self, check_access},
+};
 use axum::{
     body::Body,
     extract::{Path, Request, State},
@@ -34,6 +36,7 @@ use axum::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::{StreamExt, stream};
 use goods::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMeta, VIDEO_BYTES_MAX};
+use marketplace::item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;

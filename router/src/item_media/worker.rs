@@ -14,10 +14,12 @@
 
 use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
 use auction::{Actor, AuctionId, Id, Reason, Rights};
-use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use goods::{MediaStore, ProcessError};
+use marketplace::item_media::{
+    ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult,
+};
 use placement::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 use std::{

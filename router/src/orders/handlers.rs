@@ -17,8 +17,8 @@ use crate::{
     push,
 };
 use auction::{AuctionId, Id, Reason};
-use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS};
 use axum::extract::State;
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

@@ -8,8 +8,8 @@
 use super::payments::PaymentError;
 use crate::{edge::AppState, item_media::worker::system_actor, routing::RouteError};
 use auction::AuctionId;
-use marketplace::order::{Order, OrderAction, OrderCommand, OrderResult, OrderStatus};
 use futures_util::future::join_all;
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderResult, OrderStatus};
 use std::{
     sync::{Weak, atomic::Ordering},
     time::Duration,

@@ -10,8 +10,8 @@ use crate::{
     },
 };
 use auction::Reason;
-use marketplace::account::{AccountOp, PushSubscription};
 use axum::{extract::State, http::StatusCode};
+use marketplace::account::{AccountOp, PushSubscription};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

@@ -20,8 +20,11 @@ pub(crate) use sender::PushSender;
 
 use crate::{auth::wall_ms, edge::AppState, metrics, ports::Freshness};
 use auction::{AuctionId, AuctionView, Id, Money, Phase};
-use marketplace::{account::{Account, AccountOp, AuctionRef, PushSubscription}, order::Order};
 use futures_util::{StreamExt, future::join_all, stream};
+use marketplace::{
+    account::{Account, AccountOp, AuctionRef, PushSubscription},
+    order::Order,
+};
 use sender::SendOutcome;
 use std::{
     collections::{BTreeMap, HashMap},

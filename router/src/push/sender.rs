@@ -10,8 +10,8 @@ use crate::{
     options::{Options, Secret},
 };
 use arc_swap::ArcSwap;
-use marketplace::account::PushSubscription;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+use marketplace::account::PushSubscription;
 use reqwest::{StatusCode, Url};
 use std::{
     sync::{Arc, OnceLock},

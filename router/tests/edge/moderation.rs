@@ -3,11 +3,11 @@
 use crate::harness::{TestEdge, options};
 use async_trait::async_trait;
 use auction::{AuctionId, Id};
-use marketplace::moderation::{ChatModerations, ModerationCommand, ModerationResult};
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
 };
+use marketplace::moderation::{ChatModerations, ModerationCommand, ModerationResult};
 use parking_lot::Mutex;
 use placement::NodeId;
 use reqwest::Method;

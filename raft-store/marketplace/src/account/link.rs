@@ -12,8 +12,8 @@
 //! Only an identity without history can become an alias. Otherwise its auctions, bids and rights would be orphaned.
 
 use super::{Account, AccountError, DEFAULT_RIGHTS};
-use auction::Id;
 use alloc::string::String;
+use auction::Id;
 
 /// Maximum number of identities linked to an account, in addition to its own.
 pub const LINKS_MAX: usize = 8;
@@ -177,8 +177,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::account::{AccountCommand, AccountOp, AccountResult, Accounts, Relations};
-    use auction::Rights;
     use alloc::{format, string::ToString as _};
+    use auction::Rights;
 
     fn id(text: &str) -> Id {
         Id::parse(text).unwrap()

@@ -25,13 +25,13 @@ pub use push::{ENDPOINT_MAX, PushSubscription};
 pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};
 
 use crate::digest_map::{DigestMap, Digestible};
-use auction::{Id, Rights};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,
     sync::Arc,
     vec::Vec,
 };
+use auction::{Id, Rights};
 use sha2::{Digest, Sha256};
 
 /// Maximum number of related auctions per account. The oldest is evicted first.

@@ -4,8 +4,8 @@
 //! push service no longer knows.
 
 use super::{Account, AccountError, TEXT_MAX};
-use auction::Id;
 use alloc::string::String;
+use auction::Id;
 
 /// Maximum length of an endpoint URL, in bytes.
 pub const ENDPOINT_MAX: usize = 2_048;

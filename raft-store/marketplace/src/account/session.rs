@@ -1,8 +1,8 @@
 //! Sessions and refresh token rotation. Each token generation (`turn`) can be used once (see `people`).
 
 use super::{Account, AccountError, PushSubscription};
-use auction::Id;
 use alloc::string::String;
+use auction::Id;
 
 /// Maximum number of sessions per account. The least recently used one is evicted.
 pub const SESSIONS_MAX: usize = 16;

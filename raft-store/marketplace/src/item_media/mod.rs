@@ -12,8 +12,8 @@
 //! over from a dead one. Workers' file descriptions are stored verbatim. The `goods` crate handles the files.
 
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};
-use auction::{Actor, AuctionId, Id, Reason, Rights};
 use alloc::{borrow::ToOwned, string::String, sync::Arc, vec::Vec};
+use auction::{Actor, AuctionId, Id, Reason, Rights};
 use core::cmp::Ordering;
 
 /// Maximum number of images and videos per item.

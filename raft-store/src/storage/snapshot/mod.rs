@@ -38,8 +38,13 @@ use crate::{
     types::{LogId, SnapshotMeta},
 };
 use auction::{AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot};
-use marketplace::{account::{Account, Accounts}, item_media::Galleries, moderation::ChatModerations, order::Orders};
 use bytes::Bytes;
+use marketplace::{
+    account::{Account, Accounts},
+    item_media::Galleries,
+    moderation::ChatModerations,
+    order::Orders,
+};
 use parking_lot::Mutex;
 use placement::ClusterMap;
 use prost::Message;

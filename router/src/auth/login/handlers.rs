@@ -21,12 +21,12 @@ use crate::{
     },
 };
 use auction::Id;
-use marketplace::account::{Account, AccountOp, LinkOp};
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use marketplace::account::{Account, AccountOp, LinkOp};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

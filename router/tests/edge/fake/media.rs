@@ -2,8 +2,8 @@
 
 use auction::{Actor, AuctionId, Id, Reason, Rights};
 use marketplace::item_media::{
-        Galleries, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page,
-    };
+    Galleries, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult, first_page,
+};
 use parking_lot::Mutex;
 use std::sync::OnceLock;
 use tokio::{sync::watch, time::Instant};

@@ -8,9 +8,18 @@ mod streams;
 
 use crate::fake::{accounts::FakeAccounts, map::NODES};
 use async_trait::async_trait;
-use auction::{Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, Rights, Shard, ShardEntry, ShardTime, TimedCommand, Verdict, rules::phase::Access, shard::{ApplyResult, RejectionLimits}};
-use marketplace::{account::{Account, AccountOp, AccountResult}, item_media::{self, JobFilter, MediaJob}, order::{self, Order, OrderResult, Orders}};
+use auction::{
+    Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply,
+    Rights, Shard, ShardEntry, ShardTime, TimedCommand, Verdict,
+    rules::phase::Access,
+    shard::{ApplyResult, RejectionLimits},
+};
 use futures_util::{StreamExt, stream, stream::BoxStream};
+use marketplace::{
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    order::{self, Order, OrderResult, Orders},
+};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{

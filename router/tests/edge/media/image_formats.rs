@@ -5,9 +5,9 @@ use crate::{
     harness::{TestEdge, options},
 };
 use auction::{Actor, Id, Rights};
-use marketplace::item_media::{MediaAction, MediaCommand};
 use bytes::Bytes;
 use goods::MediaStore;
+use marketplace::item_media::{MediaAction, MediaCommand};
 use object_store::{memory::InMemory, path::Path};
 use router::Ports;
 use serde_json::json;

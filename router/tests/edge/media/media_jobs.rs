@@ -7,11 +7,11 @@ use crate::{
 use archive::{Archive, Outbox};
 use async_trait::async_trait;
 use auction::{Id, Rights};
-use marketplace::item_media::{ATTEMPTS_MAX, JobFilter, JobStatus};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use goods::{MediaStore, UploadMeta};
+use marketplace::item_media::{ATTEMPTS_MAX, JobFilter, JobStatus};
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMultipartOptions,
     PutOptions, PutPayload, PutResult, local::LocalFileSystem, memory::InMemory, path::Path,

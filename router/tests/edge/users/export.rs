@@ -7,8 +7,8 @@ use crate::{
 use archive::{Archive, AuctionState, Cursor, Phase, Record, project};
 use async_trait::async_trait;
 use auction::{Action, AuctionId, Id};
-use marketplace::account::{AccountOp, Relations};
 use futures_util::stream::BoxStream;
+use marketplace::account::{AccountOp, Relations};
 use placement::NodeId;
 use reqwest::Method;
 use router::{

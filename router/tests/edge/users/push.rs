@@ -5,7 +5,6 @@ use crate::{
     harness::{TestEdge, TestUser, options},
 };
 use auction::{Action, Id};
-use marketplace::account::{AccountOp, PushSubscription, Relations};
 use axum::{
     body::Bytes,
     extract::State,
@@ -13,6 +12,7 @@ use axum::{
     routing::post,
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+use marketplace::account::{AccountOp, PushSubscription, Relations};
 use reqwest::Method;
 use router::Options;
 use serde_json::{Value, json};
