@@ -13,7 +13,7 @@ pub(crate) fn run(config: &Config) -> Result<String> {
     if !has_peers(config) {
         bail!(
             "the config names no other node to rebuild this one from, so it would start as a new, empty cluster. If the \
-             cluster has other nodes, set cluster.join instead of cluster.founders. Otherwise restore a backup"
+             cluster has other nodes, set cluster.join instead of cluster.initial_members. Otherwise restore a backup"
         );
     }
     let raft_dir = config.node_dir.join("raft");

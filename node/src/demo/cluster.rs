@@ -325,7 +325,7 @@ fn settings(id: u64, zone: &str, region: &str, home: &Path, all: &[Ports], own: 
          [http]\nlisten = \"127.0.0.1:{}\"\n\n[grpc]\nlisten = \"127.0.0.1:{}\"\n\n\
          [media]\nip = \"127.0.0.1\"\nudp_port = {}\ntcp_port = {}\ntrunk_port = {}\nrecord = true\nrecord_to = {recordings}\n\n\
          [items]\nstore = {items}\n\n\
-         [cluster]\nshards = {SHARDS}\nsecret = \"{secret}\"\nfounders = [\n{founders}]\n\n\
+         [cluster]\nshards = {SHARDS}\nsecret = \"{secret}\"\ninitial_members = [\n{founders}]\n\n\
          [auth]\nguest_sellers = true\n\n[demo]\nenabled = true\n",
         own.http, own.grpc, own.media, own.media, own.trunk
     )

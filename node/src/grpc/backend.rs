@@ -5,12 +5,14 @@ use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict,
+};
+use futures_util::stream::BoxStream;
+use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
 };
-use futures_util::stream::BoxStream;
 use placement::ShardId;
 use proto::cluster::v1::StatusReply;
 use router::{
@@ -33,7 +35,7 @@ pub(crate) struct ClockReading {
     pub(crate) last_applied: ShardTime,
     /// Whether a timer is pending.
     pub(crate) has_timers: bool,
-    /// The admission credit: how many commands the shard can drain in `lanes.lane_ms`.
+    /// The admission credit: how many commands the shard can drain in `proposer.queue_ms`.
     pub(crate) admission_credit: u32,
 }
 

@@ -172,7 +172,7 @@ impl ClockEstimates {
             .map(|f| f.estimate(t, self.stale_after))
     }
 
-    /// The shard's admission credit: how many commands its leader can drain in `lanes.lane_ms`.
+    /// The shard's admission credit: how many commands its leader can drain in `proposer.queue_ms`.
     pub(crate) fn admission_credit(&self, shard: ShardId) -> Option<u32> {
         let by_shard = self.by_shard.lock();
         by_shard
@@ -278,7 +278,7 @@ mod tests {
         assert_eq!(
             clocks.admission_credit(ShardId(1)),
             Some(400),
-            "another node's rest says nothing"
+            "another node's quiescence must not reset it"
         );
         clocks.record(NodeId(1), &[], 4_000, 6_000);
         assert_eq!(clocks.admission_credit(ShardId(1)), None);

@@ -56,13 +56,16 @@ fn replica_count(cluster: &Cluster, node: u64) -> u64 {
 /// Weight 0 moves all replicas off a node. While rebalancing is paused, `--wait` times out and the plan can be
 /// cancelled. A cancelled plan must not run when rebalancing resumes.
 fn check_weight_changes(cluster: &Cluster) {
-    let (original, converged) = (replica_count(cluster, 4), "done: the map has come true");
+    let (original, converged) = (
+        replica_count(cluster, 4),
+        "done: no replica moves or leadership transfers remain",
+    );
     // command | exit code | expected in stderr | replicas on node 4 afterwards
     let table = [
         ("pause", 0, "", original),
-        ("node weight 4 0 --wait --timeout 0", 4, "gave up waiting", original),
+        ("node weight 4 0 --wait --timeout 0", 4, "timed out waiting", original),
         ("plan cancel", 0, "", original),
-        ("go --wait --timeout 60", 0, converged, original),
+        ("rebalance resume --wait --timeout 60", 0, converged, original),
         ("node weight 4 0 --wait --timeout 60", 0, converged, 0),
         ("node weight 4 1 --wait --timeout 60", 0, converged, original),
     ];
@@ -82,7 +85,7 @@ async fn a_node_joins_drains_and_is_decommissioned() {
     assert_eq!(code, 0, "{err}");
     assert!(
         replica_count(&cluster, 4) > 0,
-        "the new node holds nothing: {:#}",
+        "the new node has no replicas: {:#}",
         json(&cluster, "status")
     );
     check_weight_changes(&cluster);
@@ -120,7 +123,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "node decommission 3",
         1,
-        "refused [too_few]: only 2 nodes would take shards, and each shard wants 3 replicas (--force",
+        "refused [too_few]: only 2 nodes would accept shards, but each shard needs 3 replicas (--force",
     ),
     (
         "shard move 1 --from 1 --to 2",
@@ -131,7 +134,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "plan apply --version 99",
         1,
-        "refused [stale]: the plan is of version 99",
+        "refused [stale]: the plan is based on map version 99",
     ),
     (
         "cluster upgrade --to 2",
@@ -141,7 +144,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "cluster upgrade --to 9",
         1,
-        "refused [version_newer]: node 1: its build knows up to cluster version 4, not 9",
+        "refused [version_newer]: node 1: its build supports up to cluster version 4, not 9",
     ),
     (
         "shard transfer-leader 1 --to 9",
@@ -219,7 +222,7 @@ async fn placement_overrides_are_stored_listed_and_cleared() {
         let (_, out, _) = admin(&cluster, 0, &format!("shard explain {shard}"));
         assert!(out.contains(message) && out.contains("olga"), "{args}: {out}");
     }
-    for args in ["shard lift 1 2", "shard lift 2 3"] {
+    for args in ["shard lift 1 2", "shard clear-override 2 3"] {
         let (code, _, err) = admin(&cluster, 0, args);
         assert_eq!(code, 0, "{args}: {err}");
     }
@@ -267,12 +270,12 @@ async fn transfer_leader_moves_leadership_to_the_given_node() {
     let note = format!("shard {id}: leadership away from node {to}");
     assert!(audit.contains(&note) && audit.contains("olga"), "{audit}");
     for (args, has) in [
-        ("status", "8 shards: 9 of 9 led"),
-        ("node list", "STANDING"),
-        ("shard list", "0 (map)"),
+        ("status", "8 shards plus meta: 9 of 9 have a leader"),
+        ("node list", "STATE"),
+        ("shard list", "0 (meta)"),
         ("plan show", "0 replicas would move"),
-        ("shard explain 1", "HELD/BOUND"),
-        ("shard explain 0", "note: shard 0 is the cluster's map"),
+        ("shard explain 1", "REPLICAS/LIMIT"),
+        ("shard explain 0", "note: shard 0 stores the cluster map"),
         ("shard top", "LIVE"),
         ("plan history", "OUTCOME"),
         ("completion bash", "rushroom"),
@@ -323,11 +326,11 @@ async fn a_rolling_restart_protects_closing_auctions_and_quorum() {
     assert!(code == 0 && out.contains("would be led by"), "{out} {err}");
     let (code, _, err) = roll(1, &[]);
     assert!(
-        code == 1 && err.contains("refused [closes_soon]") && err.contains("waits"),
+        code == 1 && err.contains("refused [closes_soon]") && err.contains("waiting to restart"),
         "{err}"
     );
     let (code, _, err) = roll(1, &["--dry-run"]);
-    assert!(code == 0 && err.contains("now it would wait"), "{err}");
+    assert!(code == 0 && err.contains("is currently blocked"), "{err}");
     assert!(!ran.exists(), "it was restarted");
     assert_eq!(json(&cluster, "status")["version"], 0, "something was stored");
 
@@ -382,16 +385,16 @@ async fn a_waiting_restart_transfers_leadership_of_idle_shards() {
     let (code, _, err) = admin(&cluster, 0, &roll(1));
     assert!(code == 1 && err.contains("refused [closes_soon]"), "{err}");
     assert!(
-        err.contains(&format!("node {node}: shard {idle} is led by node")),
+        err.contains(&format!("node {node}: transferred leadership of shard {idle} to node")),
         "{err}"
     );
-    assert_eq!(leader(&cluster, hot), node, "nobody disturbs what closes soon");
+    assert_eq!(leader(&cluster, hot), node, "the closing shard must keep its leader");
     assert_ne!(leader(&cluster, idle), node);
 
     selling.cancel("soon", "enough").await.unwrap();
     let (code, _, err) = admin(&cluster, 0, &roll(restart_timeout_s()));
     assert_eq!(code, 0, "{err}");
-    assert_ne!(leader(&cluster, idle), node, "it stays where it was handed to");
+    assert_ne!(leader(&cluster, idle), node, "leadership must stay transferred");
     cluster.assert_no_panic();
 }
 
@@ -423,7 +426,7 @@ async fn a_restarted_node_reports_the_latest_cluster_map() {
         let message: Value = serde_json::from_slice(&polling.await.unwrap()).unwrap();
         let newest = message["version"].as_u64().unwrap() >= wanted;
         assert!(newest || message["may_be_old"] == true, "{wanted}: {message}");
-        assert!(newest, "the others answer: it can know: {message}");
+        assert!(newest, "a quorum is reachable, so the map must be current: {message}");
     }
     cluster.assert_no_panic();
 }

@@ -96,7 +96,7 @@ fn config_check_accepts_valid_certificates_and_service_urls() {
 #[test]
 fn config_check_warns_about_risky_settings() {
     let zero_secret = format!("cluster.secret={}", "0".repeat(64));
-    let row = "cluster.founders=id=1 zone=z1 region=local grpc=127.0.0.1:1 http=http://127.0.0.1:2";
+    let row = "cluster.initial_members=id=1 zone=z1 region=local grpc=127.0.0.1:1 http=http://127.0.0.1:2";
     let table: [(&[&str], &str); 4] = [
         (&[&zero_secret], "warning: cluster.secret (--set): is easy to guess"),
         (
@@ -132,7 +132,7 @@ async fn ignored_settings_are_logged_and_shown_through_other_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_node_with_another_secret_is_unready() {
-    let mut cluster = Cluster::start("[tls]\nlook_ms = 100").await;
+    let mut cluster = Cluster::start("[tls]\nreload_interval_ms = 100").await;
     cluster.kill(&[2]);
     cluster.edit_config(2, SECRET, OTHER_SECRET);
     cluster.spawn_all();

@@ -42,7 +42,7 @@ fn issue(dir: &str, identity: &[&str]) {
 
 fn settings(dir: &str) -> String {
     format!(
-        "[tls]\nca = '{dir}/ca.crt'\ncert = '{dir}/node-{{id}}.crt'\nkey = '{dir}/node-{{id}}.key'\nlook_ms = 100\n"
+        "[tls]\nca = '{dir}/ca.crt'\ncert = '{dir}/node-{{id}}.crt'\nkey = '{dir}/node-{{id}}.key'\nreload_interval_ms = 100\n"
     )
 }
 
@@ -82,7 +82,7 @@ async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
 async fn install_wrong_certificate(cluster: &Cluster, d: &str) {
     std::fs::copy(format!("{d}/node-2.crt"), format!("{d}/node-1.crt")).unwrap();
     std::fs::copy(format!("{d}/node-2.key"), format!("{d}/node-1.key")).unwrap();
-    wait_until("the wrong files are noticed", async || {
+    wait_until("the wrong certificate was not rejected", async || {
         metric(
             cluster,
             0,
@@ -124,7 +124,7 @@ async fn certificates_rotate_without_interrupting_bids() {
         }));
     }
     let more = async |than: u64| {
-        wait_until("bids go on", async || accepted.load(Ordering::Relaxed) >= than).await;
+        wait_until("bidding stopped", async || accepted.load(Ordering::Relaxed) >= than).await;
         accepted.load(Ordering::Relaxed)
     };
     let before = more(30).await;
@@ -133,7 +133,7 @@ async fn certificates_rotate_without_interrupting_bids() {
         issue(&d, &["--node", id]);
     }
     for index in 0..3 {
-        wait_until("the new files are taken", async || {
+        wait_until("the new certificate was not loaded", async || {
             metric(&cluster, index, "rushroom_node_tls_rotated_total").await >= 1.0
         })
         .await;
@@ -150,7 +150,7 @@ async fn certificates_rotate_without_interrupting_bids() {
     for bid in bids {
         bid.await.unwrap();
     }
-    let left = metric(&cluster, 1, "rushroom_node_tls_left_days{what=\"certificate\"}").await;
+    let left = metric(&cluster, 1, "rushroom_node_tls_expiry_days{what=\"certificate\"}").await;
     assert!((89.0..=90.0).contains(&left), "{left} days are left");
     assert!(cluster.logs().contains("[tls_wrong_name]"));
     cluster.assert_no_panic();
@@ -164,8 +164,8 @@ async fn admin_identity_comes_from_the_client_certificate() {
     let mut cluster = Cluster::start(&settings(d)).await;
     // certificate | arguments | exit code | expected output
     let table: &[(Option<&str>, &[&str], i32, &str)] = &[
-        (Some("operator-alice"), &["status"], 0, "3 nodes: 3 answer"),
-        (Some("auditor-bob"), &["status"], 0, "3 nodes: 3 answer"),
+        (Some("operator-alice"), &["status"], 0, "3 nodes: 3 up"),
+        (Some("auditor-bob"), &["status"], 0, "3 nodes: 3 up"),
         (
             Some("auditor-bob"),
             &["pause"],
@@ -176,10 +176,10 @@ async fn admin_identity_comes_from_the_client_certificate() {
             Some("node-1"),
             &["pause"],
             1,
-            "refused [not_allowed] node 1 may ask to be let in itself",
+            "refused [not_allowed] node 1 may request only its own join",
         ),
         (Some("operator-alice"), &["pause"], 0, ""),
-        (None, &["status"], 3, "was not reached"),
+        (None, &["status"], 3, "cannot reach"),
     ];
     for (who, args, code, expected_text) in table {
         let (exit, printed) = admin(&cluster, d, *who, args);
@@ -201,7 +201,7 @@ async fn admin_identity_comes_from_the_client_certificate() {
     issue(d, &["--node", "4"]);
     cluster.join_with(4, "d", &settings(d)).await;
     let (_, printed) = admin(&cluster, d, Some("operator-alice"), &["status"]);
-    assert!(printed.contains("4 nodes: 4 answer"), "{printed}");
+    assert!(printed.contains("4 nodes: 4 up"), "{printed}");
     let (_, audit) = admin(&cluster, d, Some("auditor-bob"), &["ops", "list"]);
     assert!(audit.contains("node 4"), "{audit}");
     cluster.assert_no_panic();
@@ -236,7 +236,7 @@ fn a_node_with_invalid_tls_files_does_not_start() {
     };
     let printed = with("ca.crt", "node-2.crt", "node-2.key");
     assert!(
-        printed.contains("[tls_wrong_name]") && printed.contains("is node 2's, not node 1's"),
+        printed.contains("[tls_wrong_name]") && printed.contains("was issued to node 2, not to node 1"),
         "{printed}"
     );
     let printed = with("ca.crt", "node-1.crt", "node-2.key");
@@ -253,7 +253,10 @@ fn a_node_with_invalid_tls_files_does_not_start() {
         ]
         .concat(),
     );
-    assert!(printed.contains("all three or none"), "{printed}");
+    assert!(
+        printed.contains("set all of tls.ca, tls.cert and tls.key, or none"),
+        "{printed}"
+    );
     let printed = start(&[set("grpc.listen", "0.0.0.0:0")]);
-    assert!(printed.contains("would talk without TLS"), "{printed}");
+    assert!(printed.contains("a non-loopback address requires TLS"), "{printed}");
 }

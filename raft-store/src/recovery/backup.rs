@@ -11,7 +11,8 @@
 //! `node::backup` stores the backups.
 
 use crate::{
-    host::{Host, ReadError},
+    error::ReadError,
+    host::Host,
     state::{ReplicatedState, machine::run_blocking},
     storage::snapshot::{self, StateSnapshot as Taken},
 };

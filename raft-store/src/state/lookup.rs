@@ -4,7 +4,7 @@
 //! stays for the lifetime of the replica, and a settled auction never changes.
 
 use crate::{
-    host::ReadError,
+    error::ReadError,
     metrics,
     state::{
         ReplicatedState,
@@ -12,9 +12,8 @@ use crate::{
     },
     types::Payload,
 };
-use auction::{
-    AuctionId, AuctionView, Command, Event, FinalizedAuction, Phase, Reason, Shard, ShardTime, Verdict, order::Order,
-};
+use auction::{AuctionId, AuctionView, Command, Event, FinalizedAuction, Phase, Reason, Shard, ShardTime, Verdict};
+use marketplace::order::Order;
 use std::{io, sync::Arc};
 
 /// An auction's location.

@@ -360,7 +360,7 @@ async fn map_changes_are_version_checked_and_audited() {
     assert_eq!(
         refused.to_string(),
         format!(
-            "the plan is of version {}; the map is at {}: read it again",
+            "the plan is based on map version {}, but the map is at version {}: plan again",
             plan.base,
             plan.base + 1
         )

@@ -15,10 +15,7 @@ use crate::{
     routing::RouteError,
     search::{handlers::archive_unavailable, scatter_gather::ListReader},
 };
-use auction::{
-    EventKind, Id,
-    account::{Account, AccountOp, AuctionRef, Relations},
-};
+use auction::{EventKind, Id};
 use axum::{
     body::{Body, Bytes},
     extract::State,
@@ -26,6 +23,7 @@ use axum::{
     response::IntoResponse,
 };
 use futures_util::{StreamExt, stream};
+use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeSet, io, mem, sync::Arc};
 use tokio::sync::mpsc;

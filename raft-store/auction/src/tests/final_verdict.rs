@@ -75,10 +75,10 @@ fn lagging_replica_is_never_contradicted() {
         wrong_early += early;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {
-        assert!(verdicts > 10_000, "{verdicts} answers: the stories are too tame");
+        assert!(verdicts > 10_000, "{verdicts} local verdicts: too few to test them");
         assert!(
             wrong_early > 0,
-            "the stories don't tell `settled` from what only a leader may say"
+            "the scenarios do not distinguish final verdicts from early rejections"
         );
     }
 }
@@ -98,7 +98,7 @@ fn accepted_id_keeps_its_verdict_after_being_outbid() {
     let again = fixture.shard.final_verdict(&first).expect("known");
     assert_eq!((again.outcome, again.duplicate), (Ok(()), true));
     let other = command("a", "ann", Some("k2"), Action::Bid { amount: 100 });
-    let rejected = fixture.shard.final_verdict(&other).expect("too low for good");
+    let rejected = fixture.shard.final_verdict(&other).expect("permanently too low");
     assert_eq!(rejected.outcome, Err(Reason::Low));
     assert_eq!(
         fixture

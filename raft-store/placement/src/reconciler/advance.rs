@@ -13,12 +13,12 @@ impl ReconcilePass<'_> {
                 continue;
             }
             let Some(group) = self.observed.groups.get(&shard) else {
-                self.wait(shard, "its group has no leader that answers");
+                self.wait(shard, "a reachable leader of its Raft group");
                 continue;
             };
             if group.is_changing() {
                 // `repair_memberships` completes the membership change first.
-                self.wait(shard, "a change of members is under way");
+                self.wait(shard, "a membership change to finish");
             } else if current.rolling_back {
                 self.roll_back(shard, &current, group);
             } else {
@@ -31,7 +31,7 @@ impl ReconcilePass<'_> {
         let confirmed = confirmed_step(current, group);
         if confirmed < current.step {
             self.note_change(format!(
-                "shard {}: move {}: the group doesn't know of it any more",
+                "shard {}: move {}: the group's membership does not confirm the recorded step",
                 shard.0, current.id
             ));
             self.record_step(shard, confirmed);
@@ -54,7 +54,10 @@ impl ReconcilePass<'_> {
                     self.record_step(shard, MoveStep::CaughtUp);
                 } else {
                     let lag = lag.map_or("all".to_owned(), |lag| lag.to_string());
-                    self.wait(shard, format!("node {} to catch up: it lacks {lag} entries", node.0));
+                    self.wait(
+                        shard,
+                        format!("node {} to catch up: it is missing {lag} entries", node.0),
+                    );
                 }
             }
             (MoveStep::CaughtUp, Some((_, replica))) if group.is_voter(replica) => {
@@ -162,14 +165,14 @@ impl ReconcilePass<'_> {
         // A voter that is down only raises the quorum, so removing it is a repair.
         let removes_failed = matches!(op, GroupOp::Remove { replica, .. } if !self.is_open(shard, replica));
         if !self.has_running_quorum(shard, new_voters) {
-            self.wait(shard, "a majority of the new members to answer");
+            self.wait(shard, "a majority of the new voters to be reachable");
             if current.to.is_none() && !current.rolling_back && self.has_corrupt_replica(shard, new_voters) {
                 // Avoid a deadlock: this move needs the corrupt replica replaced, and that waits for this move.
                 if let Some(stored) = self.map.rebalance.moves.get_mut(&shard) {
                     stored.rolling_back = true;
                 }
                 self.note_change(format!(
-                    "shard {}: move {} goes back: a replica that stays is hurt",
+                    "shard {}: move {} is rolling back: a remaining replica is corrupt",
                     shard.0, current.id
                 ));
             }
@@ -207,7 +210,10 @@ impl ReconcilePass<'_> {
                 if let Some(stored) = self.map.rebalance.moves.get_mut(&shard) {
                     stored.rolling_back = false;
                 }
-                self.note_change(format!("shard {}: move {} can't go back any more", shard.0, current.id));
+                self.note_change(format!(
+                    "shard {}: move {} can no longer be rolled back",
+                    shard.0, current.id
+                ));
             }
             Some((node, _)) if node == group.leader => {
                 self.transfer_leadership(shard, current, current.from.map(|from| from.0));
@@ -229,7 +235,7 @@ impl ReconcilePass<'_> {
                 self.map.rebalance.finish_move(shard, self.observed.now_ms);
                 clear_reached_target(&mut self.map, shard);
                 self.note_change(format!(
-                    "shard {}: move {} was taken back: {}",
+                    "shard {}: move {} was rolled back: {}",
                     shard.0,
                     current.id,
                     describe(current)
@@ -246,7 +252,7 @@ impl ReconcilePass<'_> {
             !is_meta_learner && open.and_then(|open| open.get(&shard)) == Some(replica)
         });
         if let Some((node, _)) = still {
-            self.wait(shard, format!("node {} to throw its replica away", node.0));
+            self.wait(shard, format!("node {} to delete its replica", node.0));
             return;
         }
         self.map.rebalance.finish_move(shard, self.observed.now_ms);

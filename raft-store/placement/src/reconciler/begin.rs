@@ -34,24 +34,24 @@ impl ReconcilePass<'_> {
                 .sort_by_key(|replica| target.iter().position(|node| *node == replica.0));
             self.map.epoch += u64::from(before != placement.replicas);
         }
-        self.note_change(format!("shard {} is where it should be", shard.0));
+        self.note_change(format!("shard {} has reached its target placement", shard.0));
     }
 
     fn begin(&mut self, shard: ShardId, from: Option<NodeId>, to: Option<NodeId>) {
         let forced = self.map.rebalance.forced.clone();
         let Some(group) = self.observed.groups.get(&shard) else {
-            self.wait(shard, "its group has no leader that answers");
+            self.wait(shard, "a reachable leader of its Raft group");
             return;
         };
         if group.is_changing() {
-            self.wait(shard, "a change of members is under way");
+            self.wait(shard, "a membership change to finish");
             return;
         }
         if to.is_some_and(|to| self.map.node_state(to) != NodeState::Active) {
             // The target kept a replica on a draining node, but a move that could not be rolled back has removed it.
             recompute_target(&mut self.map, shard, self.limits.rules, self.observed.now_ms);
             self.note_change(format!(
-                "shard {}: its goal was of other nodes, and is made anew",
+                "shard {}: its target included an inactive node and was recomputed",
                 shard.0
             ));
             return;
@@ -59,7 +59,7 @@ impl ReconcilePass<'_> {
         if let Some(to) = to
             && !self.observed.is_reachable(to)
         {
-            self.wait(shard, format!("node {} to answer", to.0));
+            self.wait(shard, format!("node {} to be reachable", to.0));
             return;
         }
         if to.is_none() {
@@ -67,7 +67,7 @@ impl ReconcilePass<'_> {
             let mut left = group.all_voters();
             left.retain(|replica| Some(*replica) != leaving);
             if self.has_corrupt_replica(shard, &left) {
-                self.wait(shard, "a hurt replica to be replaced");
+                self.wait(shard, "a corrupt replica to be replaced");
                 return;
             }
         }
@@ -76,7 +76,7 @@ impl ReconcilePass<'_> {
             .flatten()
             .find(|node| self.is_at_move_limit(shard, *node));
         if let Some(node) = busy {
-            self.wait(shard, format!("moves of node {}", node.0));
+            self.wait(shard, format!("other moves of node {} to finish", node.0));
             return;
         }
         if self.defers_move(shard, forced.is_some()) {

@@ -37,14 +37,14 @@ use crate::{
     },
     types::{LogId, SnapshotMeta},
 };
-use auction::{
-    AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot,
+use auction::{AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot};
+use bytes::Bytes;
+use marketplace::{
     account::{Account, Accounts},
     item_media::Galleries,
     moderation::ChatModerations,
     order::Orders,
 };
-use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::ClusterMap;
 use prost::Message;

@@ -154,7 +154,7 @@ impl SimCluster {
             if host.open_replicas.insert(shard, replica).is_none() {
                 assert!(
                     !self.deleted.contains(&replica),
-                    "{replica:?} was thrown away, and came back"
+                    "{replica:?} was deleted and opened again"
                 );
                 let first = *self.opened.entry(replica).or_insert(id);
                 assert_eq!(first, id, "{replica:?} on two nodes");
@@ -404,7 +404,7 @@ impl SimCluster {
                 );
                 let gone = |r: &&ReplicaId| self.deleted.contains(r) && !self.corrupted.contains(r);
                 let gone = voters.iter().find(gone);
-                assert_eq!(gone, None, "{shard:?}: thrown away, and it may still vote");
+                assert_eq!(gone, None, "{shard:?}: a deleted replica is still a voter");
             }
         }
     }
@@ -509,7 +509,7 @@ impl SimCluster {
         let poll = self.polls.last().unwrap();
         let left = reconcile_once(&poll.0, &poll.1, &self.limits);
         panic!(
-            "never settles: {:?} {:?}\n{:#?}",
+            "never converges: {:?} {:?}\n{:#?}",
             left.ops, left.waits, self.map.rebalance
         );
     }
@@ -596,7 +596,7 @@ fn moves_converge_safely_under_crashes() {
     }
     assert!(
         replay.is_some() || ended.iter().all(|n| *n > 0),
-        "a kind of move never came: {ended:?}"
+        "a kind of move never occurred: {ended:?}"
     );
-    eprintln!("moves that ended, were taken back, replaced hurt replicas: {ended:?}");
+    eprintln!("moves finished, rolled back, replacing corrupt replicas: {ended:?}");
 }

@@ -12,8 +12,8 @@
 //! Only an identity without history can become an alias. Otherwise its auctions, bids and rights would be orphaned.
 
 use super::{Account, AccountError, DEFAULT_RIGHTS};
-use crate::Id;
 use alloc::string::String;
+use auction::Id;
 
 /// Maximum number of identities linked to an account, in addition to its own.
 pub const LINKS_MAX: usize = 8;
@@ -176,11 +176,9 @@ impl Account {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::{
-        Rights,
-        account::{AccountCommand, AccountOp, AccountResult, Accounts, Relations},
-    };
+    use crate::account::{AccountCommand, AccountOp, AccountResult, Accounts, Relations};
     use alloc::{format, string::ToString as _};
+    use auction::Rights;
 
     fn id(text: &str) -> Id {
         Id::parse(text).unwrap()
@@ -238,7 +236,7 @@ mod tests {
         assert_eq!(
             (eve.alias_of.as_ref(), eve.sessions.len()),
             (Some(&id("m-ann")), 0),
-            "sent on"
+            "redirected to the account"
         );
         assert_eq!(
             apply(&mut accounts, "m-ann", sign_in_via("m-eve")),
