@@ -5,6 +5,8 @@ use super::backend::ClockReading;
 use archive::{ListEntry, Record};
 use auction::{
     AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict,
+};
+use marketplace::{
     account::{Account, AccountError, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},

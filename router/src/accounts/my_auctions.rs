@@ -14,15 +14,13 @@ use crate::{
     routing::RouteError,
     search,
 };
-use auction::{
-    Id, Outcome, Phase,
-    account::{AccountOp, AuctionRef, Relations},
-};
+use auction::{Id, Outcome, Phase};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use futures_util::{StreamExt, stream};
+use marketplace::account::{AccountOp, AuctionRef, Relations};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};

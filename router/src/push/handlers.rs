@@ -9,11 +9,9 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Reason,
-    account::{AccountOp, PushSubscription},
-};
+use auction::Reason;
 use axum::{extract::State, http::StatusCode};
+use marketplace::account::{AccountOp, PushSubscription};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

@@ -6,11 +6,9 @@ use crate::{
 };
 use archive::{Archive, AuctionState, Cursor, Phase, Record, project};
 use async_trait::async_trait;
-use auction::{
-    Action, AuctionId, Id,
-    account::{AccountOp, Relations},
-};
+use auction::{Action, AuctionId, Id};
 use futures_util::stream::BoxStream;
+use marketplace::account::{AccountOp, Relations};
 use placement::NodeId;
 use reqwest::Method;
 use router::{

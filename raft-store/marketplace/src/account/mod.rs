@@ -24,16 +24,14 @@ pub use link::{LINKS_MAX, LinkOp, LinkedIdentity};
 pub use push::{ENDPOINT_MAX, PushSubscription};
 pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};
 
-use crate::{
-    Id, Rights,
-    digest_map::{DigestMap, Digestible},
-};
+use crate::digest_map::{DigestMap, Digestible};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,
     sync::Arc,
     vec::Vec,
 };
+use auction::{Id, Rights};
 use sha2::{Digest, Sha256};
 
 /// Maximum number of related auctions per account. The oldest is evicted first.
