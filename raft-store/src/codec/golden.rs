@@ -480,7 +480,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
         if entry_format >= 2 && !file(&name).exists() {
             continue;
         }
-        let text = std::fs::read_to_string(file(&name)).expect("a golden log for each released form");
+        let text = std::fs::read_to_string(file(&name)).expect("a golden log for each released format");
         let (mut state, mut entries, mut snapshots) = (ReplicatedState::new(RejectionLimits::default()), 0, 0);
         for (n, line) in text.lines().enumerate() {
             let (what, expected) = line.split_once(' ').unwrap();
@@ -489,7 +489,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
                 assert_eq!(
                     hex(&kept.digest()),
                     hex(&state.digest()),
-                    "{name}, line {n}: a snapshot of then"
+                    "{name}, line {n}: restored from a snapshot"
                 );
                 state = ReplicatedState::new(RejectionLimits::default());
                 snapshots += 1;
@@ -503,7 +503,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
             assert_eq!(
                 hex(&state.digest()),
                 expected,
-                "{name}, line {n}: the state behind {logged}"
+                "{name}, line {n}: the state after {logged}"
             );
             // Re-encoding must keep the payload.
             let again = EncodedPayload::encode_in_format(logged.payload().clone(), entry_format);

@@ -39,16 +39,16 @@ use std::sync::Arc;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes are not a valid protobuf message of this type.
-    #[error("not a message: {0}")]
+    #[error("invalid protobuf message: {0}")]
     Undecodable(String),
     /// A required field is missing.
     #[error("{0} is missing")]
     Missing(&'static str),
     /// A field is out of range, or has a variant that this build does not know.
-    #[error("{0} has no meaning here")]
+    #[error("{0} has an invalid or unknown value")]
     Invalid(&'static str),
     /// The data needs a newer build.
-    #[error("[version_newer] {what} is at version {found}; this build knows up to {known}")]
+    #[error("[version_newer] {what} is at version {found}; this build supports up to {known}")]
     Newer {
         /// The versioned item, such as the entry format or the rules.
         what: &'static str,
@@ -190,7 +190,7 @@ impl ProtoCodec for Payload {
     }
 
     fn from_proto(mut proto: pb::Payload) -> Result<Payload, DecodeError> {
-        if check_version("the form of an entry", proto.format, cluster_version::MAX_ENTRY_FORMAT)? >= 2 {
+        if check_version("the entry format", proto.format, cluster_version::MAX_ENTRY_FORMAT)? >= 2 {
             toggle_relative_arrival(&mut proto);
         }
         Ok(match required(proto.kind, "payload.kind")? {

@@ -297,12 +297,12 @@ proptest! {
         for format in 1..=cluster_version::MAX_ENTRY_FORMAT {
             let logged = EncodedPayload::encode_in_format(payload.clone(), format);
             let read = EncodedPayload::decode(logged.bytes().clone()).unwrap();
-            prop_assert_eq!(read.payload(), &payload, "form {}", format);
+            prop_assert_eq!(read.payload(), &payload, "format {}", format);
         }
         let newer = EncodedPayload::encode_in_format(payload, cluster_version::MAX_ENTRY_FORMAT + 1);
         let refused = EncodedPayload::decode(newer.bytes().clone()).unwrap_err();
         let (found, known) = (cluster_version::MAX_ENTRY_FORMAT + 1, cluster_version::MAX_ENTRY_FORMAT);
-        prop_assert_eq!(&refused, &DecodeError::Newer { what: "the form of an entry", found, known });
+        prop_assert_eq!(&refused, &DecodeError::Newer { what: "the entry format", found, known });
         prop_assert!(refused.to_string().starts_with("[version_newer]"));
     }
 

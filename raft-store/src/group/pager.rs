@@ -98,7 +98,7 @@ async fn page_out_group(group: &Arc<Group>, ages: &mut AgeTracker, after: Durati
             Err(error) => {
                 metrics::cold_failed();
                 if ages.not_before.is_none() {
-                    tracing::warn!(shard = group.shard.0, %error, "settled auctions stay in memory");
+                    tracing::warn!(shard = group.shard.0, %error, "cannot write to the cold store; finalized auctions stay in memory");
                 }
                 ages.not_before = Some(now + RETRY_DELAY);
                 return;
@@ -120,7 +120,7 @@ async fn page_out(group: &Arc<Group>, eligible: u64) -> io::Result<u64> {
     let (durable, batch) = run_blocking(move || {
         let free = dir.disk.free_space(&dir.dir).unwrap_or(u64::MAX);
         if free < low_water.saturating_mul(2) {
-            let what = "too little room for settled auctions";
+            let what = "not enough free disk space";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
         for finalized in &batch {
@@ -177,6 +177,6 @@ mod tests {
             let now = began + Duration::from_secs(at);
             assert_eq!(ages.observe(count, now, after), eligible, "second {at}");
         }
-        assert!(ages.samples.len() <= 1, "what is ripe isn't remembered");
+        assert!(ages.samples.len() <= 1, "old samples are dropped");
     }
 }

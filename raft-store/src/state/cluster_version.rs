@@ -112,7 +112,7 @@ impl ClusterVersion {
     pub(crate) fn accepts_peer(&self, node: NodeId, cluster: u32, newest: u32) -> bool {
         if cluster > MAX_CLUSTER_VERSION {
             let reason = format!(
-                "[version_newer] the cluster is at version {cluster} (says node {}); this build knows up to {MAX_CLUSTER_VERSION}",
+                "[version_newer] the cluster is at version {cluster} (reported by node {}); this build supports up to {MAX_CLUSTER_VERSION}",
                 node.0
             );
             self.failed.send_if_modified(|present| {
@@ -128,7 +128,7 @@ impl ClusterVersion {
                 node = node.0,
                 newest,
                 version,
-                "a node's build is too old for this cluster: it isn't heard"
+                "ignoring a node whose build is too old for this cluster; upgrade it"
             );
         }
         newest >= version
@@ -146,9 +146,9 @@ pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> io::Result<Result<
     Ok(match text.trim().parse::<u32>() {
         Ok(found) if found <= MAX_CLUSTER_VERSION => Ok(()),
         Ok(found) => Err(format!(
-            "[version_newer] the folder is at cluster version {found}; this build knows up to {MAX_CLUSTER_VERSION}"
+            "[version_newer] the data directory is at cluster version {found}; this build supports up to {MAX_CLUSTER_VERSION}"
         )),
-        Err(_) => Err(format!("[version_newer] {}: no version", dir.join("format").display())),
+        Err(_) => Err(format!("[version_newer] {} does not contain a version number", dir.join("format").display())),
     })
 }
 
@@ -187,7 +187,7 @@ async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
             continue;
         }
         match group.write_with_timeout(known.term, Payload::Rules(rules)).await {
-            Ok(ApplyResponse::Empty) => tracing::info!(shard = group.shard.0, rules, "new rules"),
+            Ok(ApplyResponse::Empty) => tracing::info!(shard = group.shard.0, rules, "raised the shard's rules version"),
             // Leadership changed or the outcome is unknown. The current leader will retry.
             Ok(_) | Err(_) => done = false,
         }
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(
             check_data_dir(&OsDisk, dir.path()).unwrap(),
             Ok(()),
-            "before there were others"
+            "no version file"
         );
         for (version, fits) in [(1, true), (MAX_CLUSTER_VERSION, true), (MAX_CLUSTER_VERSION + 1, false)] {
             mark_data_dir(&OsDisk, dir.path(), version).unwrap();

@@ -21,7 +21,7 @@ const MAX_DIGESTS: usize = 8;
 
 /// Two replicas applied the same log but have different states.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the state diverged: at index {index} another replica has another digest")]
+#[error("the state diverged: another replica has a different digest at index {index}")]
 pub(crate) struct StateDiverged {
     /// The log index at which the digests differ.
     pub(crate) index: u64,
@@ -81,18 +81,18 @@ mod tests {
         for (name, own, leader, found) in [
             ("the same", (1_024, A), (1_024, A), false),
             ("another", (1_024, A), (1_024, B), true),
-            ("of another place", (1_024, A), (2_048, B), false),
+            ("at another index", (1_024, A), (2_048, B), false),
         ] {
             let mut check = ConsistencyCheck::default();
             assert_eq!(check.record_own(own.0, own.1), Ok(()), "{name}");
             assert_eq!(
                 check.record_leader(leader.0, leader.1).is_err(),
                 found,
-                "{name}, told later"
+                "{name}, leader's digest second"
             );
             let mut check = ConsistencyCheck::default();
             assert_eq!(check.record_leader(leader.0, leader.1), Ok(()), "{name}");
-            assert_eq!(check.record_own(own.0, own.1).is_err(), found, "{name}, told before");
+            assert_eq!(check.record_own(own.0, own.1).is_err(), found, "{name}, leader's digest first");
         }
     }
 
@@ -107,10 +107,10 @@ mod tests {
         for index in 1..100 {
             check
                 .record_own(index, A)
-                .unwrap_or_else(|_| unreachable!("nothing was told"));
+                .unwrap_or_else(|_| unreachable!("no digest of the leader is known"));
         }
         assert_eq!(check.newest(), Some((99, A)));
         assert_eq!(check.own.len(), MAX_DIGESTS);
-        assert_eq!(check.record_leader(1, B), Ok(()), "nobody knows any more");
+        assert_eq!(check.record_leader(1, B), Ok(()), "the digest at 1 was dropped");
     }
 }

@@ -308,7 +308,7 @@ impl TestCluster {
         while !condition(self) {
             assert!(
                 Instant::now() < deadline,
-                "gave up waiting until {what}: {:#?}\n{:?}\n{:?}",
+                "timed out waiting until {what}: {:#?}\n{:?}\n{:?}",
                 self.statuses(),
                 self.map().rebalance,
                 self.running
@@ -351,7 +351,7 @@ impl TestCluster {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         panic!(
-            "no verdict on {command:?}; the last answer was {last:?}; {:#?}",
+            "no verdict on {command:?}; the last reply was {last:?}; {:#?}",
             self.statuses()
         );
     }

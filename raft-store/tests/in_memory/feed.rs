@@ -52,7 +52,7 @@ impl Replica {
         let mut state = self.log.state().write();
         let applied = state.shard.apply(&entry);
         let ApplyResult::Applied(done) = applied else {
-            panic!("void: {entry:?}")
+            panic!("ignored: {entry:?}")
         };
         self.log.feed.publish(&done, &state.shard);
     }
@@ -72,7 +72,7 @@ impl Replica {
             .feed
             .subscribe(self.log.clone(), &id("lamp"), from)
             .await
-            .expect("lamp is there")
+            .expect("lamp exists")
     }
 }
 
@@ -144,7 +144,7 @@ async fn slow_subscriber_catches_up_or_restarts() {
     assert_eq!(
         ready(&mut slow).await,
         format!("1 s{newest}"),
-        "one was read ahead; the rest is too much to catch up"
+        "one event was buffered; the rest exceeds the catch-up limit"
     );
     let next = ready(&mut quick).await;
     assert!(next.starts_with(&format!("{} ", over_the_ring + 2)) && next.ends_with(&newest.to_string()));
@@ -232,7 +232,7 @@ impl ReplicatedLog for CorruptColdLog {
     fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
         assert!(
             self.log.state().try_write().is_none(),
-            "nothing moves between the two looks"
+            "both lookups happen under one lock"
         );
         Some(0)
     }

@@ -127,7 +127,7 @@ async fn live_auction_ticks_ten_times_a_second() {
     let before = log.proposed();
     tokio::time::sleep(Duration::from_secs(5)).await;
     let beats = log.proposed() - before;
-    assert!((45..=52).contains(&beats), "{beats} beats in 5 s");
+    assert!((45..=52).contains(&beats), "{beats} ticks in 5 s");
 }
 
 #[tokio::test(start_paused = true)]
@@ -139,7 +139,7 @@ async fn leader_reports_frequent_clock_stalls() {
         assert_eq!(
             matches!(phase(&log), Phase::Live),
             strained,
-            "what no majority witnessed did not pass"
+            "the clock stalls without a quorum"
         );
     }
 }
@@ -217,10 +217,10 @@ async fn losing_leadership_fails_all_pending_commands() {
         .iter()
         .filter(|reply| matches!(reply, Reply::Busy { .. }))
         .count();
-    assert_eq!(unknown, 256, "a window full flew");
+    assert_eq!(unknown, 256, "a full window was in flight");
     assert!(
         elsewhere > 0 && elsewhere + busy == 44,
-        "{elsewhere} waited, {busy} found no room"
+        "{elsewhere} waited, {busy} were shed"
     );
     // Leading again in a later term, the replica accepts a retry of the first bid.
     *log.fault.lock() = None;
@@ -288,7 +288,7 @@ async fn a_scheduled_auction_starts_at_its_wall_time() {
     assert_eq!(
         *log.walls.lock(),
         [WallTime { ms, error_ms }],
-        "declared by the entry that starts it"
+        "recorded in the entry that starts it"
     );
 }
 
@@ -305,7 +305,7 @@ async fn leadership_transfer_pauses_admission_and_resumes_on_failure() {
     let late = proposer.submit(bid(&lamp, "bob", "b2", 160));
     tokio::pin!(late);
     let soon = tokio::time::timeout(Duration::from_millis(40), &mut late).await;
-    assert!(soon.is_err(), "it waits at the door: {soon:?}");
+    assert!(soon.is_err(), "the bid waits for admission: {soon:?}");
     assert_eq!(log.proposed(), at);
     assert!(matches!(late.await, Reply::Verdict(Verdict { outcome: Ok(()), .. })));
 }
@@ -334,16 +334,16 @@ async fn bid_waits_for_admission_during_a_leader_change() {
     assert_eq!(
         bid_across_leader_change(nobody, Some(follows(4))).await,
         (elsewhere, 20),
-        "told where to go once that is known"
+        "redirected once the leader is known"
     );
     let (reply, after) = bid_across_leader_change(nobody, Some(leads(4))).await;
-    assert!(matches!(reply, Reply::Verdict(_)), "judged here: {reply:?}");
-    assert!((23..40).contains(&after), "once the office is taken: {after} ms");
+    assert!(matches!(reply, Reply::Verdict(_)), "executed locally: {reply:?}");
+    assert!((23..40).contains(&after), "once the leader epoch has begun: {after} ms");
     let lost = Reply::NotLeader { hint: None, term: 3 };
     assert_eq!(
         bid_across_leader_change(nobody, None).await,
         (lost, 100),
-        "not for long"
+        "the wait is bounded"
     );
 }
 
@@ -396,7 +396,7 @@ async fn full_disk_restricts_admission() {
     tokio::time::sleep(Duration::from_secs(12)).await;
     assert!(
         matches!(phase(&log), Phase::Closed { .. }),
-        "a close needs no room at the door: {:?}",
+        "a close bypasses admission control: {:?}",
         phase(&log)
     );
 }
@@ -444,7 +444,7 @@ async fn hot_auction_is_shed_and_a_quiet_one_is_not() {
     };
     let (hot, quiet) = tokio::join!(join_all(hot), quiet);
     let busy = hot.iter().filter(|reply| matches!(reply, Reply::Busy { .. })).count();
-    assert!(busy > 0, "20,000 at once found room");
+    assert!(busy > 0, "all 20,000 concurrent bids were admitted");
     assert!(matches!(quiet, Reply::Verdict(v) if v.outcome == Ok(())));
     assert_eq!(log.state().read().shard.clamped(), 0);
 }

@@ -35,7 +35,7 @@ async fn assert_rebuilt_after(change: fn(NodeId) -> MapChange) {
             .await;
     };
     tokio::select! {
-        () = run_auctions(&cluster) => unreachable!("the auctions never end"),
+        () = run_auctions(&cluster) => unreachable!("the auction loop never returns"),
         () = repair => {}
     }
     assert_eq!(cluster.map().replicas_of(SHARD).len(), 3);

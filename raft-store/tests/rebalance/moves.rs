@@ -20,7 +20,7 @@ fn nodes_of(cluster: &TestCluster, shard: ShardId) -> BTreeSet<u64> {
 /// Waits until no move is pending, every running node has applied the latest map, and every shard has a leader.
 async fn wait_for_rebalance(cluster: &TestCluster) {
     cluster
-        .wait_until("the map has come true", |c| {
+        .wait_until("the replicas match the map", |c| {
             let map = c.map();
             let quiet = map.rebalance.target.is_empty() && map.rebalance.moves.is_empty();
             let seated = c.running.iter().all(|(node, r)| {
@@ -137,7 +137,7 @@ async fn node_joins_drains_and_leaves_under_load() {
     cluster.join(4).await;
     wait_for_rebalance(&cluster).await;
     let held = cluster.map().shards_on(NodeId(4)).count();
-    assert!(held >= 1, "the new node holds nothing");
+    assert!(held >= 1, "the new node has no replicas");
     assert!(cluster.map().epoch > epoch);
 
     cluster.change_map(MapChange::Drain(NodeId(4))).await;
@@ -152,7 +152,7 @@ async fn node_joins_drains_and_leaves_under_load() {
 
     cluster.change_map(MapChange::Decommission(NodeId(4))).await;
     cluster
-        .wait_until("nobody knows the node any more", |c| {
+        .wait_until("the node has left every map", |c| {
             let map = c.map();
             map.node_state(NodeId(4)) == NodeState::Decommissioned && map.rebalance.meta_learners.is_empty()
         })
@@ -163,7 +163,7 @@ async fn node_joins_drains_and_leaves_under_load() {
         .iter()
         .filter(|one| one.shard != ShardId::META && one.state.to.is_some())
         .count();
-    assert!(ids.len() >= came, "a replica id came twice: {ended:#?}");
+    assert!(ids.len() >= came, "a replica id was reused: {ended:#?}");
 }
 
 /// A running initial member, which votes in the meta shard, is decommissioned under load. It must keep receiving the
@@ -177,7 +177,7 @@ async fn initial_member_is_decommissioned_under_load() {
     let bidders = Bidders::on(&cluster, &auctions);
     cluster.change_map(MapChange::Decommission(NodeId(3))).await;
     cluster
-        .wait_until("it holds nothing, and nobody knows it any more", |c| {
+        .wait_until("the node has no replicas and has left every map", |c| {
             let map = c.map();
             let steering = &map.rebalance;
             steering.moves.is_empty() && steering.target.is_empty() && map.assigned_replicas(NodeId(3)).next().is_none()
@@ -208,7 +208,7 @@ async fn move_survives_meta_leader_crash_at_each_step() {
         let before = cluster.map().rebalance.last_move_id;
         cluster.change_map(change).await;
         cluster
-            .wait_until("the move is that far", |c| {
+            .wait_until("the move reaches the step", |c| {
                 let map = c.map();
                 let reached = map.rebalance.moves.get(&shard).is_some_and(|one| one.step >= step);
                 reached || map.rebalance.last_move_id > before && map.rebalance.moves.is_empty()
@@ -256,7 +256,7 @@ async fn reconciler_of_a_deposed_leader_undoes_nothing() {
         .await;
     assert!(
         leads(&cluster, old, ShardId::META),
-        "the old leader has heard of its end"
+        "the old leader knows that it was deposed"
     );
     cluster.join_via(others[0], 4).await;
     cluster
@@ -270,14 +270,14 @@ async fn reconciler_of_a_deposed_leader_undoes_nothing() {
     let asked = |c: &TestCluster| c.partition.reconciler_rpcs.load(Ordering::Relaxed);
     let before = asked(&cluster);
     cluster
-        .wait_until("the old leader has looked", |c| {
+        .wait_until("the old leader's reconciler has polled", |c| {
             assert_membership_matches_map(c, old);
             asked(c) >= before + 12
         })
         .await;
     assert!(
         leads(&cluster, old, ShardId::META),
-        "the old leader has heard of its end"
+        "the old leader knows that it was deposed"
     );
     cluster.partition.isolated_node.store(0, Ordering::Relaxed);
     wait_for_rebalance(&cluster).await;

@@ -114,7 +114,7 @@ async fn recover_up_to(cluster: &TestCluster, shard: ShardId, source: RestoreSou
         }
     };
     let ended = until(host.recover_shard(shard, source, "test", Some("a drill")), reached).await;
-    assert!(ended.is_none(), "{step:?} was passed unseen: {ended:?}");
+    assert!(ended.is_none(), "{step:?} was skipped: {ended:?}");
 }
 
 async fn each_step(survivor: bool) {
@@ -160,11 +160,11 @@ async fn each_step(survivor: bool) {
         );
         if let Some(seal) = sealed {
             let open = |r: &crate::common::RunningNode| r.host.status().iter().any(|group| group.shard == shard);
-            assert!(!cluster.running.values().any(open), "{step:?}: a sealed shard is open");
+            assert!(!cluster.running.values().any(open), "{step:?}: a fenced shard is open");
             let host = cluster.running[&NODE].host.clone();
             let founded = host.recover_shard(shard, source, "test", Some("again")).await;
             let founded = founded.unwrap_or_else(|error| panic!("{step:?}: {error}"));
-            assert_eq!(founded.replica, seal.replica, "{step:?}: it goes on as the same");
+            assert_eq!(founded.replica, seal.replica, "{step:?}: the recovery resumes under the same replica id");
         }
         cluster.wait_for_three_replicas(shard).await;
         let leader = cluster.leader_of(shard).unwrap();
@@ -173,7 +173,7 @@ async fn each_step(survivor: bool) {
             .read(shard, &lamp, ReadConsistency::Linearizable)
             .await
             .unwrap();
-        assert_eq!(view.bids, bids, "{step:?}: what was acknowledged");
+        assert_eq!(view.bids, bids, "{step:?}: acknowledged events survive");
     }
 }
 

@@ -19,7 +19,7 @@ async fn fence_only(cluster: &TestCluster, shard: ShardId, node: u64) {
 
 async fn closed(cluster: &TestCluster, shard: ShardId) {
     cluster
-        .wait_until("the shard is closed everywhere", |cluster| {
+        .wait_until("the shard is fenced on every node", |cluster| {
             let open = |host: &Host| host.status().iter().any(|group| group.shard == shard);
             let knows = |host: &Host| host.map().borrow().is_fenced(shard);
             cluster.running.values().all(|r| knows(&r.host) && !open(&r.host))
@@ -48,14 +48,14 @@ async fn interrupted_recovery_stays_fenced_across_restarts_and_resumes() {
     let founded = founded.unwrap();
     assert_eq!(
         founded.replica, before.rebalance.fenced[&shard].replica,
-        "it goes on as the same"
+        "the recovery resumes under the same replica id"
     );
     assert!(
         !before
             .replicas_of(shard)
             .iter()
             .any(|replica| replica.1 == founded.replica),
-        "a fresh id"
+        "a new replica id"
     );
     cluster.wait_for_three_replicas(shard).await;
     assert_eq!(bid(&cluster, shard, &lamp, 2).await.outcome, Ok(()));
@@ -68,7 +68,7 @@ async fn interrupted_recovery_stays_fenced_across_restarts_and_resumes() {
     assert_eq!(
         (view.bids, view.price, cuts),
         (2, 1_200, vec![founded.epoch]),
-        "all that was acknowledged, and the cut"
+        "all acknowledged events, and the history gap"
     );
 }
 
@@ -101,7 +101,7 @@ async fn subscriber_from_before_a_restore_restarts_from_a_snapshot() {
         let mut feed = there.subscribe(shard, &lamp, Some(old)).await.unwrap();
         let first = tokio::time::timeout(TIMEOUT, feed.next()).await.unwrap().unwrap();
         let FeedItem::Snapshot { position, view } = first else {
-            panic!("node {node} goes on as if nothing had been: {first:?}")
+            panic!("node {node} resumed the feed across the restore: {first:?}")
         };
         assert_eq!((position.epoch, view.price), (founded.epoch, 1_400), "node {node}");
     }

@@ -81,7 +81,7 @@ async fn cluster(faulty_clock: &Arc<FaultyClock>) -> TestCluster {
     };
     cluster.start_all().await;
     cluster
-        .wait_until("the odd node leads", |c| !led_by(c, FAULTY_NODE).is_empty())
+        .wait_until("the faulty node leads", |c| !led_by(c, FAULTY_NODE).is_empty())
         .await;
     cluster
 }
@@ -128,7 +128,7 @@ async fn measured(cluster: &TestCluster, rate_ppm: u64, name: &str) {
             .copied();
         seen.is_some_and(|seen| (seen - expect).abs() * 5 <= expect.abs())
     };
-    let what = format!("its peers measure about {expect} ppm, it being {name}");
+    let what = format!("its peers measure about {expect} ppm ({name})");
     cluster.wait_until(&what, |c| close(c, 1) && close(c, 3)).await;
 }
 
@@ -175,12 +175,12 @@ async fn node_with_skewed_clock_leads_nothing_until_it_recovers() {
         transfer_leadership(&cluster, shard, FAULTY_NODE).await;
         faulty_clock.set(rate, step);
         cluster
-            .wait_until(&format!("it knows that it is {name}"), |c| {
+            .wait_until(&format!("the node detects its own fault ({name})"), |c| {
                 reasons(c, FAULTY_NODE).iter().any(|reason| found.contains(reason))
             })
             .await;
         cluster
-            .wait_until(&format!("others lead, it being {name}"), |c| {
+            .wait_until(&format!("other nodes lead ({name})"), |c| {
                 led_by(c, FAULTY_NODE).is_empty() && all_led(c)
             })
             .await;
@@ -194,7 +194,7 @@ async fn node_with_skewed_clock_leads_nothing_until_it_recovers() {
         let shuns =
             |c: &TestCluster, node: u64| c.running[&node].host.clock_status().faulty_peers == [NodeId(FAULTY_NODE)];
         cluster
-            .wait_until(&format!("its peers know that it is {name}"), |c| {
+            .wait_until(&format!("its peers detect the fault ({name})"), |c| {
                 [1, 3].iter().all(|node| shuns(c, *node))
             })
             .await;
@@ -206,11 +206,11 @@ async fn node_with_skewed_clock_leads_nothing_until_it_recovers() {
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
         // On a loaded machine the node may still win an election, because votes ignore node health
         // (docs/design/replication.md). It then transfers that leadership too.
-        let rid = format!("nothing stays with it while it is {name}");
+        let rid = format!("it keeps no leadership ({name})");
         cluster.wait_until(&rid, |c| led_by(c, FAULTY_NODE).is_empty()).await;
         faulty_clock.set(NOMINAL_RATE_PPM, 0);
         cluster
-            .wait_until(&format!("it is good after it was {name}"), |c| {
+            .wait_until(&format!("it is healthy again ({name})"), |c| {
                 reasons(c, FAULTY_NODE).is_empty() && c.running[&1].host.clock_status().faulty_peers.is_empty()
             })
             .await;
@@ -242,11 +242,11 @@ async fn leader_with_frequent_clock_stalls_transfers_the_shard() {
     assert_eq!(opened, shard);
     transfer_leadership(&cluster, shard, FAULTY_NODE).await;
     cluster
-        .wait_until("another leads", |c| {
+        .wait_until("another node leads", |c| {
             !matches!(c.leader_of(shard), None | Some(FAULTY_NODE))
         })
         .await;
-    assert_eq!(reasons(&cluster, FAULTY_NODE), [], "the node itself is good");
+    assert_eq!(reasons(&cluster, FAULTY_NODE), [], "the node itself is healthy");
     assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
     cluster.wait_for_agreement(shard).await;
 }
@@ -282,14 +282,14 @@ async fn scheduled_start_follows_cluster_time() {
         })
         .await;
     cluster
-        .wait_until("others lead", |c| led_by(c, FAULTY_NODE).is_empty() && all_led(c))
+        .wait_until("other nodes lead", |c| led_by(c, FAULTY_NODE).is_empty() && all_led(c))
         .await;
     for node in 1..=3 {
         let clock = cluster.running[&node].host.clock_status();
         let off = clock.wall.ms.abs_diff(wall(&faulty_clock));
         assert!(
             off <= clock.wall.error_ms + timing::limit(Duration::from_millis(50)).as_millis() as u64,
-            "node {node} takes it to be {off} ms off; {clock:?}"
+            "node {node} measures an offset of {off} ms; {clock:?}"
         );
         assert_eq!(clock.wall_offset_ms > 3_590_000, node == FAULTY_NODE, "{clock:?}");
     }

@@ -21,7 +21,7 @@ async fn accepted_bid_survives_leader_crash() {
     assert_ne!(cluster.leader_of(shard), Some(first));
     cluster.start(first).await;
     cluster
-        .wait_until("the returned node is ready", |c| c.running[&first].host.ready())
+        .wait_until("the restarted node is ready", |c| c.running[&first].host.ready())
         .await;
     cluster.wait_for_agreement(shard).await;
     cluster.wait_for_agreement(ShardId::META).await;
@@ -46,7 +46,7 @@ async fn a_restart_from_disk_keeps_everything() {
     assert_eq!(
         *cluster.running[&2].host.map().borrow(),
         map,
-        "the map came back as it was"
+        "the map is unchanged after the restart"
     );
 }
 
@@ -74,7 +74,7 @@ async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
     }
     cluster
-        .wait_until("the log behind a snapshot is gone", |c| {
+        .wait_until("the log is purged up to a snapshot", |c| {
             c.running
                 .values()
                 .all(|r| r.host.status().iter().any(|g| g.shard == shard && g.purged > known))
@@ -88,7 +88,7 @@ async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
         .into_iter()
         .find(|g| g.shard == shard)
         .unwrap();
-    assert!(there.snapshot > known, "it came by a snapshot: {there:?}");
+    assert!(there.snapshot > known, "the replica caught up from a snapshot: {there:?}");
     // The installed snapshot also survives a restart.
     cluster.crash(away).await;
     cluster.start(away).await;
@@ -139,7 +139,7 @@ async fn shutdown_transfers_leadership() {
     let leader = cluster.leader_of(shard).unwrap();
     cluster.stop(leader).await;
     cluster
-        .wait_until("another leads", |c| c.leader_of(shard).is_some())
+        .wait_until("another node leads", |c| c.leader_of(shard).is_some())
         .await;
     assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
 }
@@ -187,7 +187,7 @@ async fn bidding_continues_without_the_meta_shard() {
         .unwrap_err();
     assert!(
         matches!(refused, ChangeError::Unavailable(_) | ChangeError::Unknown(_)),
-        "shard 0 decides without a majority: {refused}"
+        "shard 0 must not commit without a quorum: {refused}"
     );
     assert_eq!(*cluster.map(), *map);
     assert_eq!(bid(&cluster, shard, &auction, 8).await.outcome, Ok(()));

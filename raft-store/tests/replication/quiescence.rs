@@ -41,7 +41,7 @@ async fn cluster_with(shards: u32, options: RaftOptions) -> TestCluster {
 /// Waits until every replica on the running nodes is quiesced.
 async fn wait_until_quiesced(cluster: &TestCluster) {
     let resting = |c: &TestCluster| c.statuses().iter().all(|(_, groups)| groups.iter().all(|g| g.quiesced));
-    cluster.wait_until("all shards rest", resting).await;
+    cluster.wait_until("all shards are quiesced", resting).await;
 }
 
 fn is_quiesced(cluster: &TestCluster, shard: ShardId) -> bool {
@@ -72,8 +72,8 @@ async fn a_live_auction_keeps_its_shard_awake_and_no_other() {
     // The other shards quiesce again if a command woke them, while this one stays awake.
     for n in 1..20 {
         let others = |c: &TestCluster| (0..=3).map(ShardId).filter(|s| *s != shard).all(|s| is_quiesced(c, s));
-        cluster.wait_until("the others rest", others).await;
-        assert!(!is_quiesced(&cluster, shard), "a live auction's shard rests");
+        cluster.wait_until("the other shards are quiesced", others).await;
+        assert!(!is_quiesced(&cluster, shard), "a live auction's shard is quiesced");
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
     }
     let end = command(&auction, "seller", "end", Action::Cancel { reason: "over".into() });
@@ -123,7 +123,7 @@ async fn replication_connections_close_while_quiesced() {
         assert_eq!(cluster.submit(shard, end).await.outcome, Ok(()));
         wait_until_quiesced(&cluster).await;
         // Each node keeps one connection to each peer for node heartbeats.
-        cluster.wait_until("the log's are gone", |c| connections(c) == 6).await;
+        cluster.wait_until("the replication connections are closed", |c| connections(c) == 6).await;
         assert!(busy > 6, "{busy} connections while the shard was awake");
         let resume = command(&auction, "seller", &format!("resume-{n}"), Action::Resume);
         assert_eq!(cluster.submit(shard, resume).await.outcome, Ok(()));
@@ -143,14 +143,14 @@ async fn dead_leader_of_a_quiesced_shard_is_detected() {
     cluster.crash(first).await;
     // The election needs no command to trigger it.
     cluster
-        .wait_until("another leads", |c| c.leader_of(shard).is_some())
+        .wait_until("another node leads", |c| c.leader_of(shard).is_some())
         .await;
     assert_ne!(cluster.leader_of(shard), Some(first));
     // The remaining replicas quiesce even while a node is down.
     wait_until_quiesced(&cluster).await;
     cluster.start(first).await;
     cluster
-        .wait_until("the returned node is ready", |c| c.running[&first].host.ready())
+        .wait_until("the restarted node is ready", |c| c.running[&first].host.ready())
         .await;
     cluster.wait_for_agreement(shard).await;
     wait_until_quiesced(&cluster).await;
@@ -165,7 +165,7 @@ async fn command_wakes_a_shard_without_an_election() {
     let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
     let edge = (1..=3).find(|node| *node != leader).unwrap();
     cluster.running[&leader].host.note_forwarded_command(shard);
-    assert!(is_quiesced(&cluster, shard), "the leader's own node needs no such word");
+    assert!(is_quiesced(&cluster, shard), "the leader's own node needs no wake-up message");
     cluster.running[&edge].host.note_forwarded_command(shard);
     let awake = |node: u64| {
         move |c: &TestCluster| {
@@ -199,7 +199,7 @@ async fn successor_campaigns_at_once_when_the_leader_exits() {
         let leader = cluster.leader_of(shard).unwrap();
         cluster.crash(leader).await;
         cluster
-            .wait_until("all shards are led", |c| {
+            .wait_until("every shard has a leader", |c| {
                 (0..=4).all(|s| c.leader_of(ShardId(s)).is_some())
             })
             .await;
@@ -207,7 +207,7 @@ async fn successor_campaigns_at_once_when_the_leader_exits() {
         assert_eq!(bid(&cluster, shard, &auction, 2 * n + 1).await.outcome, Ok(()));
         cluster.start(leader).await;
         cluster
-            .wait_until("the returned node is ready", |c| c.running[&leader].host.ready())
+            .wait_until("the restarted node is ready", |c| c.running[&leader].host.ready())
             .await;
     }
     cluster.wait_for_agreement(shard).await;
@@ -224,7 +224,7 @@ async fn restarted_leader_is_not_treated_as_leader() {
     let (shard, auction) = open_auction(&cluster, "clock", 3_600_000).await;
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
     cluster
-        .wait_until("all shards are led", |c| {
+        .wait_until("every shard has a leader", |c| {
             (0..=2).all(|s| c.leader_of(ShardId(s)).is_some())
         })
         .await;
@@ -242,7 +242,7 @@ async fn restarted_follower_does_not_disrupt_the_leader() {
     wait_until_quiesced(&cluster).await;
     cluster.start(away).await;
     cluster
-        .wait_until("the returned node is ready", |c| c.running[&away].host.ready())
+        .wait_until("the restarted node is ready", |c| c.running[&away].host.ready())
         .await;
     wait_until_quiesced(&cluster).await;
     assert_eq!(
@@ -272,17 +272,17 @@ async fn partitioned_follower_does_not_disrupt_the_leader() {
         let began = Instant::now();
         if !pre_vote {
             cluster
-                .wait_until("its term runs away", |c| term(c, shard) > before)
+                .wait_until("its term keeps rising", |c| term(c, shard) > before)
                 .await;
             stood_after = began.elapsed();
             continue;
         }
         cluster
-            .wait_until("it has had time to stand", |_| began.elapsed() > 3 * stood_after)
+            .wait_until("it has had time to campaign", |_| began.elapsed() > 3 * stood_after)
             .await;
         cluster.partition.isolated_node.store(0, Ordering::Relaxed);
         cluster
-            .wait_until("the returned node is ready", |c| c.running[&away].host.ready())
+            .wait_until("the restarted node is ready", |c| c.running[&away].host.ready())
             .await;
         assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
         cluster.wait_for_agreement(shard).await;
@@ -324,10 +324,10 @@ async fn diverged_replica_stops() {
             applied.iter().all(|at| *at == applied[0])
         };
         cluster
-            .wait_until("all are at one place of the log", at_one_place)
+            .wait_until("all replicas are at the same log index", at_one_place)
             .await;
     }
-    assert!(differ, "the plant doesn't take");
+    assert!(differ, "the replicas did not diverge");
     let end = Action::Cancel { reason: "over".into() };
     assert_eq!(
         cluster
@@ -340,7 +340,7 @@ async fn diverged_replica_stops() {
     let failed = cluster.running.values().map(|running| Box::pin(running.host.failed()));
     let (why, ..) = tokio::time::timeout(crate::common::TIMEOUT, futures_util::future::select_all(failed))
         .await
-        .expect("nobody noticed");
+        .expect("the divergence went undetected");
     assert!(why.contains("diverged") && why.contains("shard 1"), "{why}");
 }
 
@@ -364,15 +364,15 @@ async fn leadership_returns_to_the_preferred_node() {
         .unwrap()
         .0;
     cluster
-        .wait_until("it is led from home", |c| c.leader_of(shard) == Some(home))
+        .wait_until("the preferred node leads", |c| c.leader_of(shard) == Some(home))
         .await;
     cluster.crash(home).await;
     cluster
-        .wait_until("another leads", |c| c.leader_of(shard).is_some())
+        .wait_until("another node leads", |c| c.leader_of(shard).is_some())
         .await;
     cluster.start(home).await;
     cluster
-        .wait_until("it came home", |c| c.leader_of(shard) == Some(home))
+        .wait_until("leadership returns to the preferred node", |c| c.leader_of(shard) == Some(home))
         .await;
     wait_until_quiesced(&cluster).await;
     assert_eq!(cluster.leader_of(shard), Some(home));

@@ -58,7 +58,7 @@ fn cold(cluster: &TestCluster, node: u64) -> u64 {
 
 async fn paged_out(cluster: &TestCluster, nodes: &[u64], count: u64) {
     cluster
-        .wait_until("they have left memory", |c| {
+        .wait_until("the auctions are paged out", |c| {
             nodes.iter().all(|node| cold(c, *node) == count)
         })
         .await;
@@ -234,7 +234,7 @@ async fn snapshot_omits_cold_auctions_and_new_replicas_receive_them() {
     cluster.wait_for_agreement(SHARD).await;
     assert!(
         cold(&cluster, 3) >= 40,
-        "they came with the snapshot: {}",
+        "the cold records arrived with the snapshot: {}",
         cold(&cluster, 3)
     );
     paged_out(&cluster, &[1, 2, 3], 120).await;
@@ -284,7 +284,7 @@ async fn cold_transfer_resumes_after_sender_crash() {
     let known = all(host(&cluster, 1), 110).await;
     cluster.start(3).await;
     cluster
-        .wait_until("some records are there", |c| {
+        .wait_until("some records have arrived", |c| {
             records(c, 3, "cidx").is_some_and(|path| path.metadata().is_ok_and(|file| file.len() > 128 * 5))
         })
         .await;
@@ -308,7 +308,7 @@ async fn replica_with_corrupt_cold_records_is_replaced() {
     finish(&cluster, 40, 20).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
     cluster
-        .wait_until("a snapshot names some", |c| snapshot_index(c, 3) > 260)
+        .wait_until("a snapshot refers to cold records", |c| snapshot_index(c, 3) > 260)
         .await;
     let known = all(host(&cluster, 1), 60).await;
     // Flip a bit in the middle of a record while the node runs.
@@ -323,19 +323,19 @@ async fn replica_with_corrupt_cold_records_is_replaced() {
     let events = host(&cluster, 3).events(SHARD, &name(0), 0, 9).await;
     assert_eq!(events, Err(ReadError::Corrupt));
     let feed = host(&cluster, 3).subscribe(SHARD, &name(0), None).await;
-    assert_eq!(feed.err(), Some(ReadError::Corrupt), "it is there, and can't be read");
+    assert_eq!(feed.err(), Some(ReadError::Corrupt), "the auction exists but is corrupt");
     let late = command(&name(0), "ann", "late", Action::Bid { amount: 999 });
     let epoch = cluster.map().epoch;
     let told = host(&cluster, 3).submit(SHARD, epoch, late).await;
     assert_eq!(
         told,
         Reply::NotExecuted,
-        "what can't be read isn't logged: this node goes on"
+        "a command on a corrupt record is not logged, so the node keeps running"
     );
     assert_eq!(
         read_and_verify(host(&cluster, 2), &name(0)).await,
         known[0],
-        "another has it"
+        "another replica has the record"
     );
     assert_final_verdicts(&cluster, &name(1)).await;
 
@@ -343,7 +343,7 @@ async fn replica_with_corrupt_cold_records_is_replaced() {
     cluster.crash(3).await;
     cluster.start(3).await;
     cluster
-        .wait_until("it has a fresh replica", |c| {
+        .wait_until("the node has a new replica", |c| {
             let now = c.map().assigned_replica(SHARD, NodeId(3));
             now.is_some_and(|replica| replica != before) && host(c, 3).ready()
         })
@@ -357,7 +357,7 @@ async fn replica_with_corrupt_cold_records_is_replaced() {
     );
     // The old file goes with the next snapshot that refers to the records, whether received or local.
     let newer = |c: &TestCluster| records(c, 3, "cold").is_some_and(|path| path.ends_with(&own));
-    cluster.wait_until("nothing of the old one is left", newer).await;
+    cluster.wait_until("the old replica's files are deleted", newer).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -429,13 +429,13 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     finish(&cluster, 40, 20).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
     cluster
-        .wait_until("a snapshot names some", |c| snapshot_index(c, shut) > 260)
+        .wait_until("a snapshot refers to cold records", |c| snapshot_index(c, shut) > 260)
         .await;
     let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
     assert_eq!(bid(&cluster, SHARD, &live, 1).await.outcome, Ok(()));
     cluster.wait_for_agreement(SHARD).await;
     cluster.crash(open).await;
-    assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()), "not known there");
+    assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()), "unknown on that node");
     cluster.crash(gone).await;
     let over = read_and_verify(host(&cluster, shut), &name(0)).await;
     let path = records(&cluster, shut, "cold").unwrap();
@@ -450,29 +450,29 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     cluster.start(open).await;
     cluster.start(shut).await;
     cluster
-        .wait_until("the map is led and one replica is open", |c| {
+        .wait_until("the meta shard has a leader and one replica is open", |c| {
             let has = |node| host(c, node).status().iter().any(|group| group.shard == SHARD);
             c.leader_of(ShardId::META).is_some() && has(open) && !has(shut)
         })
         .await;
 
-    let why = Some("its disk burnt");
+    let why = Some("its disk is lost");
     let refused = host(&cluster, open)
         .recover_shard(SHARD, RestoreSource::Survivor, "test", why)
         .await;
     let Err(RecoveryError::ShorterLog { node, theirs, ours }) = refused else {
-        panic!("an acknowledged bid was given up: {refused:?}")
+        panic!("an acknowledged bid was dropped: {refused:?}")
     };
     assert_eq!(node, NodeId(shut));
     assert!(theirs > ours && ours > 0, "{theirs} {ours}");
-    assert!(!cluster.map().is_fenced(SHARD), "nothing was closed");
+    assert!(!cluster.map().is_fenced(SHARD), "the shard was not fenced");
     let founded = host(&cluster, shut)
         .recover_shard(SHARD, RestoreSource::Survivor, "test", why)
         .await;
     let founded = founded.unwrap();
     assert!(
         founded.lost.is_empty(),
-        "what was hit is kept twice: {:?}",
+        "the corrupt record is kept in both replicas' files: {:?}",
         founded.lost
     );
     assert_eq!(read_and_verify(host(&cluster, shut), &name(0)).await, over);
@@ -480,5 +480,5 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
         .read(SHARD, &live, ReadConsistency::Linearizable)
         .await
         .unwrap();
-    assert_eq!((view.bids, view.price), (2, 1_200), "all that was acknowledged");
+    assert_eq!((view.bids, view.price), (2, 1_200), "all acknowledged events survive");
 }

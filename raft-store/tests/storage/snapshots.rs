@@ -74,7 +74,7 @@ async fn log_is_compacted_by_size_and_lagging_replica_gets_a_snapshot() {
     cluster.start(3).await;
     cluster.wait_for_agreement(SHARD).await;
     let there = group(&cluster, 3, SHARD).unwrap();
-    assert!(there.snapshot > end, "it came by a snapshot: {there:?}");
+    assert!(there.snapshot > end, "the replica caught up from a snapshot: {there:?}");
     assert_eq!(
         partial_snapshot_size(&cluster, 3),
         None,
@@ -114,7 +114,7 @@ async fn transfer_completes_after_sender_crash() {
     let (mut cluster, end) = cluster_with_lagging_replica(slow()).await;
     cluster.start(3).await;
     cluster
-        .wait_until("some of it is there", |c| {
+        .wait_until("part of the snapshot has arrived", |c| {
             partial_snapshot_size(c, 3).is_some_and(|bytes| bytes > 0)
         })
         .await;
@@ -132,7 +132,7 @@ async fn transfer_resumes_after_receiver_crash() {
     let (mut cluster, end) = cluster_with_lagging_replica(slow()).await;
     cluster.start(3).await;
     cluster
-        .wait_until("some of it is there", |c| {
+        .wait_until("part of the snapshot has arrived", |c| {
             partial_snapshot_size(c, 3).is_some_and(|bytes| bytes > 0)
         })
         .await;
@@ -142,11 +142,11 @@ async fn transfer_resumes_after_receiver_crash() {
     // The partial file must only grow until it is renamed to the snapshot.
     let mut seen = before;
     cluster
-        .wait_until("the rest is there", |c| match partial_snapshot_size(c, 3) {
+        .wait_until("the rest has arrived", |c| match partial_snapshot_size(c, 3) {
             Some(bytes) => {
                 assert!(
                     bytes >= seen,
-                    "it began again: {bytes} bytes, and {seen} had been there"
+                    "the transfer restarted: {bytes} bytes, after {seen} before"
                 );
                 seen = bytes;
                 false
@@ -199,7 +199,7 @@ async fn replica_with_corrupt_wal_is_replaced() {
 
     cluster.start(3).await;
     cluster
-        .wait_until("it has a fresh replica", |c| {
+        .wait_until("the node has a new replica", |c| {
             let now = c.map().assigned_replica(shard, NodeId(3));
             now.is_some_and(|replica| replica != before) && c.running[&3].host.ready()
         })

@@ -120,7 +120,7 @@ async fn compact_group(
         && !pins_with_long_log
         && let Err(error) = group.log.rewrite().await
     {
-        tracing::debug!(shard = group.shard.0, %error, "the log is closed");
+        tracing::debug!(shard = group.shard.0, %error, "the WAL is closed");
     }
     take_snapshot
 }

@@ -302,7 +302,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let need = 2 * self.file.bytes() + self.log.bytes() + WAL_HEADROOM_BYTES;
         let free = self.file.free_space().unwrap_or(u64::MAX);
         if !force && free < need {
-            tracing::debug!(free, need, "no room for a snapshot");
+            tracing::debug!(free, need, "not enough disk space; postponing the snapshot");
             return None;
         }
         Some(self.get_snapshot_builder().await)
@@ -373,7 +373,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<RaftSnapshot, io::Error> {
         let Some(state_copy) = self.state_copy.take() else {
-            return Err(io::Error::other("an image is built once"));
+            return Err(io::Error::other("the snapshot was already built"));
         };
         let (meta, file, store) = (self.meta.clone(), self.file.clone(), self.cold.clone());
         let (meta, stored) = run_blocking(move || {

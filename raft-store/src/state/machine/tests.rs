@@ -112,9 +112,9 @@ async fn late_build_does_not_replace_a_newer_installed_snapshot() {
     assert_eq!(
         local.snapshot_indexes().await,
         (Some(9), Some(9)),
-        "the log is gone up to there"
+        "the log is already purged up to 9"
     );
-    assert_eq!(built.meta.last_log_id.map(|id| id.index), Some(9), "what there is");
+    assert_eq!(built.meta.last_log_id.map(|id| id.index), Some(9), "the builder returns the newer snapshot");
     local.apply(12).await;
     local
         .machine
@@ -126,7 +126,7 @@ async fn late_build_does_not_replace_a_newer_installed_snapshot() {
     assert_eq!(
         local.snapshot_indexes().await,
         (Some(12), Some(12)),
-        "and on from there"
+        "later builds replace it"
     );
 }
 
@@ -167,6 +167,6 @@ async fn long_replay_yields_to_other_tasks() {
         }
     });
     local.apply(10 * super::COMMANDS_PER_YIELD as u64).await;
-    assert!(*count.borrow() >= 9, "{} turns", *count.borrow());
+    assert!(*count.borrow() >= 9, "{} yields", *count.borrow());
     other.abort();
 }

@@ -105,10 +105,10 @@ impl IndexEntry {
     fn decode_verified(&self, number: u64, record: &[u8]) -> Result<FinalizedAuction, String> {
         let (finalized, header) = record::decode(record).map_err(|error| error.to_string())?;
         if header != self.header_len || crc32c::crc32c(&record[..header as usize]) != self.header_crc32c {
-            return Err("its head fails the checksum".into());
+            return Err("header checksum mismatch".into());
         }
         if finalized.number() != number || *finalized.digest() != self.digest {
-            return Err("it isn't what its digest says".into());
+            return Err("digest mismatch".into());
         }
         Ok(finalized)
     }
@@ -228,7 +228,7 @@ fn remove<D: Disk>(disk: &D, dir: &Path, should_remove: impl Fn(&str) -> bool) -
 impl ColdStore {
     /// An empty store, for tests in which no auction settles.
     pub(crate) fn empty() -> ColdStore {
-        let dir = Path::new("/there/is/no/such/folder");
+        let dir = Path::new("/nonexistent");
         ColdStore::open(AnyDisk::Os, dir, 1, 1, &ColdSummary::default()).unwrap_or_else(|error| panic!("{error}"))
     }
 }
@@ -282,7 +282,7 @@ where
     fn open_existing_files(&self) -> io::Result<ColdFiles<D::File>> {
         let open = |path: &Path| {
             self.disk.open(path).map_err(|error| match error.kind() {
-                io::ErrorKind::NotFound => corruption_error(format!("{} is gone", path.display())),
+                io::ErrorKind::NotFound => corruption_error(format!("{} is missing", path.display())),
                 _ => error,
             })
         };
@@ -293,10 +293,10 @@ where
         for (file, path) in [(&files.records, &self.records), (&files.index, &self.index)] {
             let mut header = [0; FILE_HEADER_LEN as usize];
             read_exact_at(file, &mut header, 0)
-                .map_err(|_| corruption_error(format!("{} has no head", path.display())))?;
+                .map_err(|_| corruption_error(format!("{} has no header", path.display())))?;
             if header != file_header() {
                 return Err(corruption_error(format!(
-                    "{} is no file of this version",
+                    "{} has an unsupported header",
                     path.display()
                 )));
             }
@@ -310,7 +310,7 @@ where
         self.for_each_entry(&files, cold.count, |number, entry| {
             if entry.offset != end || u64::from(entry.header_len) > entry.len {
                 return Err(corruption_error(format!(
-                    "record {number} doesn't follow the one before"
+                    "record {number} does not start where the previous one ends"
                 )));
             }
             end += entry.len;
@@ -320,7 +320,7 @@ where
         })?;
         if sum != cold.sum || ids.len() as u64 != cold.count || files.records.len()? < end {
             return Err(corruption_error(format!(
-                "{}: the first {} records aren't those that the snapshot names",
+                "{}: the first {} records do not match the snapshot",
                 self.records.display(),
                 cold.count
             )));
@@ -346,10 +346,10 @@ where
                 .min(ENTRIES_PER_READ);
             let chunk = &mut chunk[..limit * INDEX_ENTRY_LEN];
             read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number))
-                .map_err(|_| corruption_error(format!("{} ends too early", self.index.display())))?;
+                .map_err(|_| corruption_error(format!("{} is truncated", self.index.display())))?;
             for bytes in chunk.chunks_exact(INDEX_ENTRY_LEN) {
                 let entry = IndexEntry::from_bytes(bytes)
-                    .ok_or_else(|| corruption_error(format!("{}: entry {number}", self.index.display())))?;
+                    .ok_or_else(|| corruption_error(format!("{}: index entry {number} is corrupt", self.index.display())))?;
                 each(number, entry)?;
                 number += 1;
             }
@@ -415,7 +415,7 @@ where
         let (finalized, _) = record::decode(record)?;
         if finalized.number() != number {
             return Err(corruption_error(format!(
-                "record {number} says that it is {}",
+                "expected record {number}, received record {}",
                 finalized.number()
             )));
         }
@@ -435,7 +435,7 @@ where
         }
         if finalized.number() > count {
             return Err(io::Error::other(format!(
-                "record {} before {count}",
+                "cannot append cold record {}: the next one is {count}",
                 finalized.number()
             )));
         }
@@ -480,7 +480,7 @@ where
         }
         let files = self.writable_files()?;
         if let Err(error) = files.records.sync().and_then(|()| files.index.sync()) {
-            self.inner.lock().sync_error = Some(format!("an fsync of settled auctions failed: {error}"));
+            self.inner.lock().sync_error = Some(format!("the cold store is read-only after a failed fsync: {error}"));
             // The page cache may show data that never reached the disk. Keep `adopt_uncommitted_tail` from adopting it.
             let _ = files.index.set_len(INDEX_ENTRY_LEN as u64 * (1 + durable));
             return Err(error);
@@ -501,7 +501,7 @@ where
         let durable = self.sync()?;
         if durable < cold.count {
             let what = format!(
-                "{durable} settled auctions are here, and the snapshot names {}",
+                "the cold store has {durable} auctions, but the snapshot refers to {}",
                 cold.count
             );
             return Err(io::Error::other(what));
@@ -520,7 +520,7 @@ where
             Ok(())
         } else {
             Err(corruption_error(
-                "the settled auctions here aren't those of the snapshot",
+                "the cold store's digests do not match the snapshot",
             ))
         }
     }
@@ -581,7 +581,7 @@ where
         let mut bytes = [0; INDEX_ENTRY_LEN];
         let read = read_exact_at(&files.index, &mut bytes, INDEX_ENTRY_LEN as u64 * (1 + number));
         read.map_err(|error| self.classify_read_error(number, error))?;
-        IndexEntry::from_bytes(&bytes).ok_or_else(|| self.corrupt_record(number, "its entry of the index"))
+        IndexEntry::from_bytes(&bytes).ok_or_else(|| self.corrupt_record(number, "corrupt index entry"))
     }
 
     fn readable_files(&self) -> io::Result<Arc<ColdFiles<D::File>>> {
@@ -600,7 +600,7 @@ where
         metrics::cold_corrupt();
         #[cfg(feature = "sim")]
         crate::testing::count_cold_access("damaged");
-        tracing::error!(%error, "a settled auction can't be read");
+        tracing::error!(%error, "corrupt cold store; this replica will be rebuilt after the next restart");
         self.mark_corrupt();
         error
     }
@@ -629,7 +629,7 @@ where
         let bytes = self.read_range(&entry, 0, entry.header_len as usize);
         let bytes = bytes.map_err(|error| self.classify_read_error(number, error))?;
         if crc32c::crc32c(&bytes) != entry.header_crc32c {
-            return Err(self.corrupt_record(number, "its head fails the checksum"));
+            return Err(self.corrupt_record(number, "header checksum mismatch"));
         }
         let header = record::RecordHeader::parse(bytes).map_err(|error| self.corrupt_record(number, error))?;
         Ok((entry, header))

@@ -104,14 +104,14 @@ impl RecordHeader {
             let len = usize::try_from(span.len).map_err(corrupt)?;
             let (crc32c, first) = (span.crc32c, span.first);
             let placed = RecordPart { at, len, first, crc32c };
-            at = at.checked_add(span.len).ok_or_else(|| corrupt("a part without end"))?;
+            at = at.checked_add(span.len).ok_or_else(|| corrupt("a part's length overflows"))?;
             Ok::<_, io::Error>(placed)
         };
         let events = header.events.into_iter().map(&mut locate).collect::<Result<_, _>>()?;
-        let ids = locate(header.ids.ok_or_else(|| corrupt("no ids"))?)?;
+        let ids = locate(header.ids.ok_or_else(|| corrupt("the header lacks the idempotency table"))?)?;
         Ok(RecordHeader {
-            view: AuctionView::from_proto(header.view.ok_or_else(|| corrupt("no view"))?).map_err(corrupt)?,
-            auction: header.auction.ok_or_else(|| corrupt("no auction"))?,
+            view: AuctionView::from_proto(header.view.ok_or_else(|| corrupt("the header lacks the view"))?).map_err(corrupt)?,
+            auction: header.auction.ok_or_else(|| corrupt("the header lacks the auction"))?,
             events,
             ids,
         })
@@ -129,19 +129,19 @@ impl RecordHeader {
 /// Decodes and verifies a whole record. Returns the auction and the length of the header.
 pub(super) fn decode(record: &[u8]) -> io::Result<(FinalizedAuction, u32)> {
     let header = record.last_chunk::<4>().map(|bytes| u32::from_le_bytes(*bytes));
-    let header = header.ok_or_else(|| corrupt("a record without end"))?;
+    let header = header.ok_or_else(|| corrupt("the record is too short"))?;
     let part = |at: u64, len: usize| {
         let from = usize::try_from(at).ok()?;
         record.get(from..from.checked_add(len)?)
     };
-    let bytes = part(0, header as usize).ok_or_else(|| corrupt("a head that is longer than its record"))?;
+    let bytes = part(0, header as usize).ok_or_else(|| corrupt("the header is longer than the record"))?;
     let RecordHeader {
         mut auction,
         events,
         ids,
         ..
     } = RecordHeader::parse(Bytes::copy_from_slice(bytes))?;
-    let read = |span: RecordPart| part(span.at, span.len).ok_or_else(|| corrupt("a part that isn't there"));
+    let read = |span: RecordPart| part(span.at, span.len).ok_or_else(|| corrupt("a part lies outside the record"));
     for span in events {
         let bytes = read(span)?;
         span.verify(bytes)?;

@@ -70,7 +70,7 @@ pub(crate) fn salvage(
     if gaps.is_empty() && sum != cold.sum {
         gaps.push(UnreadableAuction {
             auction: None,
-            reason: "the records are sound, but they aren't those that the snapshot names".into(),
+            reason: "the records are intact but do not match the snapshot".into(),
         });
     }
     Ok(gaps)
@@ -116,7 +116,7 @@ impl ReplicaFiles {
     fn entry(&self, number: u64) -> io::Result<IndexEntry> {
         let mut bytes = [0; INDEX_ENTRY_LEN];
         read_exact_at(&self.files()?.index, &mut bytes, INDEX_ENTRY_LEN as u64 * (1 + number))?;
-        IndexEntry::from_bytes(&bytes).ok_or_else(|| corruption_error("its entry of the index"))
+        IndexEntry::from_bytes(&bytes).ok_or_else(|| corruption_error("corrupt index entry"))
     }
 
     fn read(&self, number: u64) -> io::Result<FinalizedAuction> {
@@ -127,7 +127,7 @@ impl ReplicaFiles {
         };
         let records = &self.files()?.records;
         if at > end || end > records.len()? {
-            return Err(corruption_error("the file of records ends before it"));
+            return Err(corruption_error("the record file is truncated"));
         }
         let mut bytes = vec![0; usize::try_from(end - at).map_err(io::Error::other)?];
         read_exact_at(records, &mut bytes, at)?;
@@ -139,7 +139,7 @@ impl ReplicaFiles {
         if finalized.number() == number && is_valid {
             Ok(finalized)
         } else {
-            Err(corruption_error("it isn't what its digest says"))
+            Err(corruption_error("digest mismatch"))
         }
     }
 

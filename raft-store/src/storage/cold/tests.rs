@@ -234,7 +234,7 @@ async fn apply_pages_in_the_auctions_that_an_entry_names() {
         assert_eq!(
             (state.shard.cold().count, here),
             (2, [false, false, true]),
-            "guests have gone"
+            "paged-in auctions are evicted again"
         );
     }
 }
@@ -277,8 +277,8 @@ fn appended_auctions_are_read_whole_and_in_pages() {
     };
     assert_eq!(ids(None, 9, 3), ["a0001:2", "a0002:1", "a0003:0"], "in order of id");
     assert_eq!(ids(Some("a0001"), 1, 3), ["a0002:1"]);
-    assert_eq!(ids(None, 9, 2), ["a0002:1", "a0003:0"], "not those above the count");
-    assert_eq!(store.find(all[2].id(), 2), None, "never the future");
+    assert_eq!(ids(None, 9, 2), ["a0002:1", "a0003:0"], "records from the count on are hidden");
+    assert_eq!(store.find(all[2].id(), 2), None, "the uncommitted tail is hidden");
     assert_eq!(store.find(&AuctionId::parse("none").unwrap(), 3), None);
 }
 
@@ -295,11 +295,11 @@ fn synced_records_survive_any_crash() {
         let mut disk = FaultyDisk::default();
         let mut durable = 0;
         for run in 0..4 {
-            let what = format!("life {run}; replay: COLD_SEED={seed} cargo test -p raft-store what_was_durable");
+            let what = format!("run {run}; replay: COLD_SEED={seed} cargo test -p raft-store synced_records_survive");
             // The latest snapshot may predate the latest page-out.
             let named = rng.random_range(0..=durable);
             let store = open(&disk, &cold(&all, named)).unwrap_or_else(|error| panic!("{error}; {what}"));
-            assert_eq!(store.count(), named as u64, "what is above isn't looked at; {what}");
+            assert_eq!(store.count(), named as u64, "the uncommitted tail is ignored; {what}");
             assert!(all[..named].iter().all(|finalized| same(&store, finalized)), "{what}");
             if rng.random_bool(0.5) {
                 // A resumed transfer keeps every durable record and adopts no partial one.
@@ -307,7 +307,7 @@ fn synced_records_survive_any_crash() {
                     .adopt_uncommitted_tail()
                     .unwrap_or_else(|error| panic!("{error}; {what}"));
                 let here = store.count() as usize;
-                assert!(here >= durable, "{here} of {durable} are taken up; {what}");
+                assert!(here >= durable, "{here} of {durable} were adopted; {what}");
                 assert!(
                     all[named..here].iter().all(|finalized| same(&store, finalized)),
                     "{what}"
@@ -339,10 +339,10 @@ fn synced_records_survive_any_crash() {
             disk = disk.after_power_loss(rng);
         }
     }
-    assert!(crashed > 400 || seed.is_some(), "{crashed} lives ended early: too tame");
+    assert!(crashed > 400 || seed.is_some(), "{crashed} runs ended early: too few");
     assert!(
         adopted > 400 || seed.is_some(),
-        "{adopted} records were taken up: too few"
+        "{adopted} records were adopted: too few"
     );
 }
 
@@ -374,7 +374,7 @@ fn full_disk_is_retried_and_failed_fsync_is_not() {
         ..DiskFaults::default()
     });
     assert_eq!(store.append(&all[1]).unwrap_err().kind(), io::ErrorKind::StorageFull);
-    assert_eq!(disk.total_bytes() as u64, used, "the room was given back");
+    assert_eq!(disk.total_bytes() as u64, used, "the partial write is rolled back");
     disk.set_faults(DiskFaults::default());
     store.append(&all[1]).unwrap();
     assert_eq!(store.sync().unwrap(), 2);
@@ -387,9 +387,9 @@ fn full_disk_is_retried_and_failed_fsync_is_not() {
     disk.set_faults(DiskFaults::default());
     assert!(
         store.sync().is_err() && store.append(&all[3]).is_err(),
-        "nobody knows what the disk holds"
+        "the store is read-only after a failed fsync"
     );
-    assert!(same(&store, &all[0]), "what is durable is read on");
+    assert!(same(&store, &all[0]), "durable records stay readable");
     assert_eq!(disk.retried_syncs(), 0);
 }
 
@@ -410,7 +410,7 @@ fn every_truncation_and_bit_flip_is_detected() {
             loaded.is_err_and(|error| error.to_string().starts_with("[cold_damaged]"))
         }),
     };
-    assert!(!detected(&disk), "nothing is wrong yet");
+    assert!(!detected(&disk), "the store is intact so far");
     for extension in ["cold", "cidx"] {
         let path = file(extension);
         let whole = disk.read(&path).unwrap();
@@ -433,7 +433,7 @@ fn every_truncation_and_bit_flip_is_detected() {
     }
     let mut other = named;
     other.sum = other.sum.plus(&[1; 32]);
-    assert!(open(&disk, &other).is_err(), "the snapshot names others");
+    assert!(open(&disk, &other).is_err(), "the snapshot has another digest sum");
 }
 
 #[test]
@@ -447,7 +447,7 @@ fn transferred_records_are_verified_by_sender_and_receiver() {
     all.iter().for_each(|finalized| from.append(finalized).unwrap());
     let record = |number| from.read_encoded(number).unwrap().to_vec();
     assert!(to.append_received(1, &record(1)).is_err(), "not the next one");
-    assert!(to.append_received(0, &record(1)).is_err(), "not what it says");
+    assert!(to.append_received(0, &record(1)).is_err(), "the record has another number");
     let mut damaged = record(0);
     damaged[4_000] ^= 1;
     assert!(to.append_received(0, &damaged).is_err());
@@ -461,13 +461,13 @@ fn transferred_records_are_verified_by_sender_and_receiver() {
     other.sum = other.sum.plus(&[1; 32]);
     assert!(to.verify_contains(&other).is_err(), "another sum");
     other.count = 4;
-    assert!(to.verify_contains(&other).is_err(), "more than is here");
+    assert!(to.verify_contains(&other).is_err(), "more records than the store has");
     // The sender verifies first. Otherwise a corrupt record would be sent and rejected forever.
     let victim = from.index_entry(1).unwrap();
     let file = there.open(&from.records).unwrap();
     file.write_at(&[0; 8], victim.offset + victim.len / 2).unwrap();
     assert_eq!(from.read_encoded(1).unwrap_err().kind(), io::ErrorKind::InvalidData);
-    assert!(there.open(&from.index).is_err(), "condemned: its next start knows");
+    assert!(there.open(&from.index).is_err(), "the index is renamed to mark the replica as corrupt");
     assert!(from.read_encoded(0).is_ok() && from.read_encoded(2).is_ok());
 }
 
@@ -490,21 +490,21 @@ fn files_of_replaced_replicas_are_deleted() {
     assert_eq!(
         (disk.file_count(), next.count()),
         (2, 0),
-        "under another id nothing is found, and the old one's stay while this one has nothing"
+        "a new replica starts empty and keeps its predecessor's files"
     );
     next.append(&all[0]).unwrap();
     next.sync().unwrap();
     assert_eq!(disk.file_count(), 4);
     next.remove_predecessors();
-    assert_eq!(disk.file_count(), 2, "a snapshot came with all that it names");
+    assert_eq!(disk.file_count(), 2, "the predecessor's files are deleted after catching up");
     drop(next);
     store.append(&all[0]).unwrap();
     let next = ColdStore::open(disk.clone(), Path::new(DIR), GROUP, REPLICA + 1, &cold(&all, 1)).unwrap();
-    assert_eq!((disk.file_count(), next.count()), (2, 1), "or was there at the start");
+    assert_eq!((disk.file_count(), next.count()), (2, 1), "or at startup, if the snapshot refers to records");
     let other = ColdStore::open(disk.clone(), Path::new(DIR), GROUP + 1, 9, &ColdSummary::default()).unwrap();
     other.append(&all[0]).unwrap();
     super::clear(&disk, Path::new(DIR), GROUP).unwrap();
-    assert_eq!(disk.file_count(), 2, "another group's stay");
+    assert_eq!(disk.file_count(), 2, "another group's files stay");
 }
 
 /// Stores three auctions, lets `spoil` corrupt the files and salvages them. Returns the numbers that were read and the
@@ -566,7 +566,7 @@ fn salvage_returns_readable_records_and_lists_the_rest() {
         let len = std::fs::metadata(dir.join(format!("{stem}.cold"))).unwrap().len() as usize;
         flip(dir, format!("{stem}.cold"), len / 2);
     };
-    check("all is well", &[0, 1, 2], &[], &|dir, _| alone(dir));
+    check("intact", &[0, 1, 2], &[], &|dir, _| alone(dir));
     check("a record", &[0, 2], &[Some("a0002")], &|dir, stem| {
         alone(dir);
         middle(dir, stem);
@@ -592,7 +592,7 @@ fn salvage_returns_readable_records_and_lists_the_rest() {
             },
         );
     }
-    check("condemned", &[0, 1, 2], &[], &|dir, stem| {
+    check("marked as corrupt", &[0, 1, 2], &[], &|dir, stem| {
         alone(dir);
         std::fs::rename(dir.join(format!("{stem}.cidx")), dir.join(format!("{stem}.damaged"))).unwrap();
     });
@@ -602,7 +602,7 @@ fn salvage_returns_readable_records_and_lists_the_rest() {
     check("no records", &[], &[None; 3], &|dir, stem| {
         gone(dir, format!("{stem}.cold"));
     });
-    check("cut off", &[0], &[Some("a0002"), Some("a0001")], &|dir, stem| {
+    check("truncated", &[0], &[Some("a0002"), Some("a0001")], &|dir, stem| {
         alone(dir);
         let file = std::fs::OpenOptions::new()
             .write(true)

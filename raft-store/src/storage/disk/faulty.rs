@@ -78,7 +78,7 @@ pub(crate) struct FaultyDisk(Arc<(Mutex<FaultyDiskState>, Condvar)>);
 pub(crate) struct FaultyFile(FaultyDisk, u64);
 
 fn power_loss_error() -> io::Error {
-    io::Error::other("the power is gone")
+    io::Error::other("simulated power loss")
 }
 
 fn apply(names: &mut BTreeMap<PathBuf, u64>, op: DirOp) {

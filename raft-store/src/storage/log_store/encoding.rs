@@ -64,7 +64,7 @@ pub(super) fn read_entry(mut bytes: Bytes) -> Result<LogEntry, String> {
             let membership = proto::raft::v1::Membership::decode(bytes).map_err(|bad| bad.to_string())?;
             LogPayload::Membership(raft_proto::membership_from(membership).map_err(|bad| bad.to_string())?)
         }
-        other => return Err(format!("entry {}: form {other} is not known", log_id.index)),
+        other => return Err(format!("entry {}: payload type {other} is unknown", log_id.index)),
     };
     Ok(LogEntry { log_id, payload })
 }
@@ -120,7 +120,7 @@ pub(super) fn write_replica_id(replica: u64) -> Vec<u8> {
 }
 
 pub(super) fn read_replica_id(bytes: &Bytes) -> Result<u64, String> {
-    bytes.clone().try_get_u64_le().map_err(|_| malformed("born"))
+    bytes.clone().try_get_u64_le().map_err(|_| malformed("replica id"))
 }
 
 /// Describes a record for operators. An entry shows only its log id, type and size, never user data.
@@ -133,29 +133,29 @@ pub(crate) fn describe(kind: RecordKind, payload: &Bytes) -> String {
                 Some(BLANK) => "blank",
                 Some(NORMAL) => "normal",
                 Some(MEMBERSHIP) => "membership",
-                _ => "of no known form",
+                _ => "unknown type",
             };
             format!("{}, {payload_type}, {bytes} bytes", id(entry))
         }),
         RecordKind::Vote => read_vote(payload).map(|vote| {
-            let committed = if vote.committed { ", a majority's" } else { "" };
+            let committed = if vote.committed { ", committed" } else { "" };
             format!("term {} for {}{committed}", vote.leader_id.term, vote.leader_id.node_id)
         }),
         RecordKind::Truncate => read_truncate(payload).map(|from| format!("from {from}")),
         RecordKind::Purge => read_log_id(payload).map(|upto| format!("to {}", id(upto))),
         RecordKind::Commit => read_log_id(payload).map(|upto| format!("to {}", id(upto))),
         RecordKind::ReplicaCreated => read_replica_id(payload).map(|replica| match replica {
-            0 => "no replica any more".to_owned(),
+            0 => "replica removed".to_owned(),
             replica => format!("replica {replica}"),
         }),
-        RecordKind::Footer => read_replica_id(payload).map(|next| format!("next is {next}")),
+        RecordKind::Footer => read_replica_id(payload).map(|next| format!("next segment {next}")),
         RecordKind::Tally => read_replica_id(payload).map(|shards| format!("{shards} shards")),
-        RecordKind::TornTail => Ok("a torn end".to_owned()),
+        RecordKind::TornTail => Ok("torn write truncated".to_owned()),
         RecordKind::Corrupt => Ok(String::from_utf8_lossy(payload).escape_debug().to_string()),
     };
     description.unwrap_or_else(|bad| bad)
 }
 
 fn malformed(what: &str) -> String {
-    format!("a {what} record is malformed")
+    format!("malformed {what} record")
 }

@@ -258,7 +258,7 @@ impl LogStore {
     ) -> Result<LogStore, String> {
         if let Some(reason) = recovered.as_ref().and_then(|recovered| recovered.corruption(replica)) {
             return Err(format!(
-                "group {group}: damage in the log hurt replica {replica} ({reason}): it must come back under a fresh id"
+                "group {group}: the log of replica {replica} is corrupt ({reason}); it must be rebuilt under a new replica id"
             ));
         }
         let recovered = match recovered {
@@ -530,7 +530,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 memory.first = entry.index();
             }
             if entry.index() != memory.end() {
-                let text = format!("append of {} to a log that ends before {}", entry.index(), memory.end());
+                let text = format!("cannot append entry {}: the next log index is {}", entry.index(), memory.end());
                 return Err(io::Error::other(text));
             }
             records.push(encoding::entry_record(self.group, &entry));

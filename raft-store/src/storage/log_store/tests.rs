@@ -287,10 +287,10 @@ async fn corrupt_replica_stays_offline_and_a_new_id_opens() {
     assert_eq!(
         found.last_term_and_index(),
         (1, gap - 1),
-        "what comes after a gap is of no use to anybody"
+        "entries after a gap are unusable"
     );
     let refused = LogStore::open(GROUP, REPLICA, wal.clone(), Some(found), &RaftOptions::default()).await;
-    assert!(refused.is_err_and(|why| why.contains("fresh id")));
+    assert!(refused.is_err_and(|why| why.contains("new replica id")));
     wal.close();
     let mut log = reopen(dir.path(), REPLICA + 1).await;
     assert_eq!(log.get_log_state().await.unwrap().last_log_id, None);

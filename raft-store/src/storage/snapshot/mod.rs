@@ -282,7 +282,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
         let file = disk.open(path)?;
         let size = file.len()?;
         let mut head = [0; HEADER_LEN];
-        read_exact_at(&file, &mut head, 0).map_err(|_| invalid("is shorter than a header".into()))?;
+        read_exact_at(&file, &mut head, 0).map_err(|_| invalid("the file is shorter than its header".into()))?;
         let parts = FileHeader::parse(&head, size).map_err(invalid)?;
         let mut meta = vec![0; parts.meta as usize];
         read_exact_at(&file, &mut meta, HEADER_LEN as u64)?;
@@ -296,7 +296,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
             at += n as u64;
         }
         if crc != parts.crc32c {
-            return Err(invalid("fails its checksum".into()));
+            return Err(invalid("the snapshot fails its checksum".into()));
         }
         let meta = raft_pb::SnapshotMeta::decode(&meta[..]).map_err(|error| invalid(error.to_string()))?;
         let cold = codec::decode_cold_summary(meta.cold, &meta.cold_sum).map_err(|error| invalid(error.to_string()))?;
@@ -509,10 +509,10 @@ impl FileHeader {
                 .map_or(0, |bytes| u32::from_le_bytes(*bytes))
         };
         if head[..8] != MAGIC {
-            return Err("is no snapshot".into());
+            return Err("not a snapshot file".into());
         }
         if word(8) != VERSION {
-            return Err(format!("has version {}, which this version doesn't know", word(8)));
+            return Err(format!("unsupported snapshot version {}", word(8)));
         }
         let (meta, crc32c) = (word(12), word(24));
         let body = head[16..]
@@ -520,7 +520,7 @@ impl FileHeader {
             .map_or(0, |bytes| u64::from_le_bytes(*bytes));
         let expected = (HEADER_LEN as u64 + u64::from(meta)).checked_add(body);
         if meta > MAX_META_LEN || expected != Some(size) {
-            return Err("is not of the length that it names".into());
+            return Err("the file size does not match its header".into());
         }
         Ok(FileHeader { meta, crc32c })
     }
@@ -578,7 +578,7 @@ mod tests {
             let index = meta.last_log_id.unwrap().index;
             assert!(
                 body.iter().all(|byte| u64::from(*byte) == index),
-                "a body of another snapshot"
+                "the body belongs to another snapshot"
             );
             index
         })
@@ -636,7 +636,7 @@ mod tests {
                 Some(1),
                 "{faults:?}"
             );
-            assert_eq!(disk.file_count(), 1, "{faults:?}: nothing is left of the attempt");
+            assert_eq!(disk.file_count(), 1, "{faults:?}: the temporary file is deleted");
         }
     }
 
@@ -658,6 +658,6 @@ mod tests {
                 check(flipped, &format!("flip at {at}"));
             }
         }
-        check([&expected[..], &[0]].concat(), "a byte more");
+        check([&expected[..], &[0]].concat(), "one extra byte");
     }
 }

@@ -166,7 +166,7 @@ pub async fn recovery(dir: &Path, bytes: u64, groups: u32, body: usize) -> Resul
         ..WalOptions::default()
     };
     let failed = |source| WalError::Io {
-        what: "writing a long log".into(),
+        what: "writing the benchmark's WAL".into(),
         source,
     };
     let log = Wal::open(dir, options, &mut |_, _, _| Ok(()))?;

@@ -72,9 +72,9 @@ impl DiskStatus {
         });
         match now {
             _ if !changed => {}
-            DiskPressure::Normal => tracing::info!(free, "the log's disk has room again"),
-            DiskPressure::Low => tracing::warn!(free, low_water, "the log's disk is nearly full"),
-            DiskPressure::Reserve => tracing::error!(free, "the log's disk is full: the reserve is in use"),
+            DiskPressure::Normal => tracing::info!(free, "the WAL disk has enough free space again"),
+            DiskPressure::Low => tracing::warn!(free, low_water, "the WAL disk is nearly full"),
+            DiskPressure::Reserve => tracing::error!(free, "the WAL disk is full and the reserve segments are in use; free space now"),
         }
     }
 

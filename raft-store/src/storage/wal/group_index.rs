@@ -185,7 +185,7 @@ fn payload(record: &WalRecord) -> Vec<u8> {
 
 /// Parses the payload of a tally.
 pub(super) fn parse_tally(payload: &[u8]) -> Result<Vec<TallyRow>, String> {
-    let bad = || "a tally is malformed".to_owned();
+    let bad = || "malformed tally record".to_owned();
     let (count, rest) = payload.split_first_chunk::<8>().ok_or_else(bad)?;
     if (rest.len() % TALLY_ROW_LEN, (rest.len() / TALLY_ROW_LEN) as u64) != (0, u64::from_le_bytes(*count)) {
         return Err(bad());

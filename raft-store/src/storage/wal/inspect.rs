@@ -452,7 +452,7 @@ fn summarize_corruption(segment: u64, from: usize, to: usize) -> RecordSummary {
         group_seq: 0,
         copy: false,
         kind: "lost",
-        description: format!("{} bytes can't be read", to - from),
+        description: format!("{} bytes are unreadable", to - from),
     }
 }
 

@@ -112,7 +112,7 @@ impl IntegrityCheck {
         let expected = group_index.last_seq(group) + 1;
         if found.meta.group_seq != expected && self.has_baseline && !mutants::is_enabled(WalMutant::GapsIgnored) {
             self.mark_corrupt(group, || {
-                format!("of its records, {expected} to {} are lost", found.meta.group_seq)
+                format!("records {expected} to {} of this shard are lost", found.meta.group_seq)
             });
         }
         group_index.groups.entry(group).or_default().last_seq = found.meta.group_seq;
@@ -124,7 +124,7 @@ impl IntegrityCheck {
         if let Some((path, at)) = self.unattributed_loss.take()
             && !has_baseline
         {
-            let what = "can't be read, and no tally before it tells which shards it hurts".into();
+            let what = "unreadable, and no earlier tally identifies the affected shards".into();
             return Err(WalError::Corrupt { path, at, what });
         }
         for row in rows {
@@ -132,7 +132,7 @@ impl IntegrityCheck {
             let same = (state.last_seq, state.first, state.end) == (row.last_seq, row.first, row.end);
             (state.last_seq, state.first, state.end) = (row.last_seq, row.first, row.end);
             if has_baseline && !same {
-                self.mark_corrupt(row.group, || format!("records up to its {}th are lost", row.last_seq));
+                self.mark_corrupt(row.group, || format!("records of this shard are lost before sequence number {}", row.last_seq));
             }
         }
         Ok(())
@@ -148,7 +148,7 @@ impl IntegrityCheck {
             .unattributed_loss
             .filter(|_| !mutants::is_enabled(WalMutant::UnattributedLossIgnored))
         {
-            let what = "can't be read, and no tally behind it tells which shards it hurts".into();
+            let what = "unreadable, and no later tally identifies the affected shards".into();
             return Err(WalError::Corrupt { path, at, what });
         }
         let none = IndexRanges::default();

@@ -184,7 +184,7 @@ impl Wal {
             move || writer.run(&shared)
         });
         let thread = thread.map_err(|source| WalError::Io {
-            what: "starting the writer".into(),
+            what: "starting the WAL writer".into(),
             source,
         })?;
         Ok(Wal {
@@ -236,7 +236,7 @@ impl Wal {
     pub(crate) async fn reserve(&self) -> io::Result<QueuePermit> {
         match self.shared.permits.clone().acquire_owned().await {
             Ok(permit) => Ok(QueuePermit(permit)),
-            Err(_) => Err(io::Error::other("the log is closed")),
+            Err(_) => Err(io::Error::other("the WAL is closed")),
         }
     }
 
@@ -264,7 +264,7 @@ impl Wal {
         let (tx, rx) = tokio::sync::oneshot::channel();
         let callback: WriteCallback = Box::new(move |result| drop(tx.send(result)));
         self.push(permit, WriteOp::new(records, Some(callback)));
-        rx.await.unwrap_or_else(|_| Err(io::Error::other("the log is closed")))
+        rx.await.unwrap_or_else(|_| Err(io::Error::other("the WAL is closed")))
     }
 
     /// Watches for the error that stopped the WAL.
@@ -313,7 +313,7 @@ impl Wal {
 impl WriteOp {
     fn reject_closed(self) {
         if let Some(callback) = self.callback {
-            callback(Err(io::Error::other("the log is closed")));
+            callback(Err(io::Error::other("the WAL is closed")));
         }
     }
 }

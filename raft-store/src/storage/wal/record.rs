@@ -303,19 +303,19 @@ impl SegmentHeader {
     /// Parses and verifies the header at the start of `file`.
     pub(super) fn parse(file: &[u8]) -> Result<SegmentHeader, &'static str> {
         if file.get(..7) != Some(&MAGIC[..]) {
-            return Err("is no segment, or its header is damaged");
+            return Err("not a WAL segment, or its header is corrupt");
         }
         let version = file.get(7).copied().unwrap_or(0);
         let crc_at = match version {
             1 => 24,
             VERSION => 40,
-            _ => return Err("has a format that this version doesn't know"),
+            _ => return Err("unsupported segment format; use a newer build"),
         };
         let (Some(covered), Some(crc)) = (file.get(..crc_at), file.get(crc_at..crc_at + 4)) else {
-            return Err("is shorter than a header");
+            return Err("the file is shorter than its header");
         };
         if crc != crc32c::crc32c(covered).to_le_bytes() {
-            return Err("has a damaged header");
+            return Err("corrupt segment header");
         }
         let word = |at: usize| {
             let bytes = covered.get(at..).and_then(|bytes| bytes.first_chunk::<8>());

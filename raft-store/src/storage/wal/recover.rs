@@ -60,7 +60,7 @@ pub enum WalError {
         what: String,
     },
     /// The directory contains no WAL.
-    #[error("{} holds no log", dir.display())]
+    #[error("{} contains no WAL", dir.display())]
     Missing {
         /// The directory that was searched.
         dir: PathBuf,
@@ -128,11 +128,11 @@ pub(super) fn recover<D: Disk>(
 ) -> Result<RecoveredWal<D::File>, WalError> {
     let failed = |what: String| move |source| WalError::Io { what, source };
     disk.create_dir_all(dir)
-        .map_err(failed(format!("making {}", dir.display())))?;
-    segment::remove_preallocated(disk, dir).map_err(failed(format!("sweeping {}", dir.display())))?;
+        .map_err(failed(format!("creating {}", dir.display())))?;
+    segment::remove_preallocated(disk, dir).map_err(failed(format!("removing preallocated files from {}", dir.display())))?;
     let read = read(disk, dir, visit)?;
     let rename_stray = |path: &PathBuf| {
-        tracing::warn!(path = %path.display(), "put a stray segment aside: the log doesn't need it");
+        tracing::warn!(path = %path.display(), "segment does not belong to this WAL; renaming it to *.stray");
         disk.rename(path, &path.with_extension("stray"))
     };
     read.strays
@@ -140,9 +140,9 @@ pub(super) fn recover<D: Disk>(
         .try_for_each(rename_stray)
         .and_then(|()| read.blank.as_ref().map_or(Ok(()), |path| disk.remove(path)))
         .and_then(|()| disk.sync_dir(dir))
-        .map_err(failed(format!("tidying {}", dir.display())))?;
+        .map_err(failed(format!("removing unused segments from {}", dir.display())))?;
     for (group, reason) in &read.corrupt {
-        tracing::error!(group, %reason, "damage in the log hurt this group's replica: it must not go on");
+        tracing::error!(group, %reason, "WAL corruption affects this group; its replica stays offline until it is rebuilt");
         let reason = Bytes::from(reason.clone().into_bytes());
         visit(*group, RecordKind::Corrupt, reason).map_err(|what| corruption_error(dir, 0, what))?;
     }
@@ -173,7 +173,7 @@ impl<F: DiskFile> RecoveredWal<F> {
         if tail.torn {
             at = self.truncate_torn_tail(&file, &tail).map_err(failed)?;
             crate::metrics::wal_torn_tail();
-            tracing::warn!(path = %tail.path.display(), at = tail.offset, "cut the torn end of the log");
+            tracing::warn!(path = %tail.path.display(), at = tail.offset, "truncated a torn write at the end of the WAL");
         }
         let segment = Segment {
             header: tail.header,
@@ -283,7 +283,7 @@ fn replay(
         return Err(corruption_error(
             path,
             *at,
-            "is sealed, and the segment after it is missing",
+            "the segment has a footer, but the next segment is missing",
         ));
     }
     replay.out.previous_salt = replay.previous_format.map_or(0, |format| format.salt);
@@ -333,7 +333,7 @@ impl Replay<'_, '_> {
             Err(what) => return Err(corruption_error(path, 0, what)),
         };
         if header.seq != seq {
-            return Err(corruption_error(path, 8, "has another segment's number"));
+            return Err(corruption_error(path, 8, "the header's sequence number does not match the file name"));
         }
         let previous = self.previous_format.replace(header.format);
         if header.format.version > 1 && previous.is_some_and(|previous_salt| previous_salt.salt != header.previous_salt)
@@ -341,7 +341,7 @@ impl Replay<'_, '_> {
             return Err(corruption_error(
                 path,
                 24,
-                "doesn't follow the segment before it: one of them is of another log",
+                "the segment and its predecessor belong to different WALs",
             ));
         }
         self.out.group_index.pins.entry(seq).or_default();
@@ -353,7 +353,7 @@ impl Replay<'_, '_> {
                 // Format 1 has no per-group sequence numbers to attribute the loss.
                 let is_format_1 = header.format.version == 1;
                 if is_format_1 {
-                    Err(corruption_error(path, from, "can't be read"))
+                    Err(corruption_error(path, from, "unreadable data"))
                 } else {
                     Ok(())
                 }
@@ -366,7 +366,7 @@ impl Replay<'_, '_> {
                 return Err(corruption_error(
                     path,
                     end.offset,
-                    "can't be read, and it isn't the end of the log",
+                    "unreadable data before the end of the WAL",
                 ));
             }
         }

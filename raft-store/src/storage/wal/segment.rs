@@ -246,7 +246,7 @@ impl<D: Disk> FilePool<D> {
                 Err(error) => {
                     self.disk_status.set_degraded(!is_full(error.kind()));
                     if state.failed.is_none() {
-                        tracing::warn!(%error, "a file for the log can't be prepared; a new one is tried once a second");
+                        tracing::warn!(%error, "cannot preallocate a WAL segment; retrying every second");
                     }
                     crate::metrics::wal_preallocation_failed();
                     state.failed = Some((error.kind(), error.to_string()));
@@ -281,7 +281,7 @@ impl<D: Disk> FilePool<D> {
         let free = match self.disk.free_space(&self.dir) {
             Ok(free) => free,
             Err(error) => {
-                tracing::warn!(%error, "can't tell how much room the log's disk has");
+                tracing::warn!(%error, "cannot read the free space of the WAL disk");
                 return;
             }
         };

@@ -72,7 +72,7 @@ impl<D: Disk> WalWriter<D> {
             move |source| WalError::Io { what, source }
         };
         let allocator =
-            SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone()).map_err(failed("starting"))?;
+            SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone()).map_err(failed("starting the segment allocator"))?;
         let RecoveredWal {
             tail,
             next_seq,
@@ -86,7 +86,7 @@ impl<D: Disk> WalWriter<D> {
             None => {
                 let needed = GroupIndex::encoded_size(&group_index.checkpoint(), NEW_FORMAT) + NEW_FORMAT.footer_len();
                 let made = allocator.create(next_seq, previous_salt, next_batch, needed as u64);
-                (made.map_err(failed("making a segment"))?, SEGMENT_HEADER_LEN as u64)
+                (made.map_err(failed("creating a segment"))?, SEGMENT_HEADER_LEN as u64)
             }
         };
         let mut writer = WalWriter {
@@ -375,7 +375,7 @@ impl<D: Disk> WalWriter<D> {
 
     /// Stops the WAL after a disk error and fails all queued writes.
     fn fail(self, shared: &WalShared, error: &io::Error) {
-        tracing::error!(%error, dir = %self.dir.display(), "the log's disk failed: this node must stop");
+        tracing::error!(%error, dir = %self.dir.display(), "WAL write failed; this node must stop");
         let mut queue = shared.queue.lock();
         queue.closed = true;
         let waiting = std::mem::take(&mut queue.ops);

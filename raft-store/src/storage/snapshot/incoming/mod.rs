@@ -57,19 +57,19 @@ impl SnapshotId {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ChunkError {
     /// The offset is not the next one expected.
-    #[error("the next byte is {received}")]
+    #[error("expected a chunk at offset {received}")]
     WrongOffset {
         /// The number of bytes received so far.
         received: u64,
     },
     /// The chunk exceeds the rest of the file or `MAX_CHUNK_LEN`.
-    #[error("the piece is too long")]
+    #[error("the chunk is too long")]
     TooLong,
     /// The chunk was corrupted in transit.
-    #[error("the piece fails its checksum")]
+    #[error("the chunk fails its checksum")]
     ChunkCorrupt,
     /// All chunks arrived, but the file fails verification.
-    #[error("the whole is damaged: {0}")]
+    #[error("the received snapshot is corrupt: {0}")]
     FileCorrupt(io::Error),
     /// An I/O operation failed.
     #[error(transparent)]
@@ -148,7 +148,7 @@ impl<D: Disk> IncomingSnapshot<D> {
             .and_then(|()| VerifiedSnapshot::open(&self.disk, &self.path));
         let error = match checked {
             Ok((meta, snapshot)) if snapshot.crc32c == self.id.crc32c => return Ok((meta, snapshot)),
-            Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "it is another snapshot"),
+            Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "its checksum differs from the announced one"),
             Err(error) => error,
         };
         let _ = self.disk.remove(&self.path);

@@ -164,7 +164,7 @@ fn corrupt_file_is_deleted() {
         flipped[at] ^= 1;
         disk.overwrite(&Path::new(DIR).join(name), flipped);
         assert!(incoming.finish().is_err(), "byte {at}");
-        assert_eq!(disk.file_count(), 0, "byte {at}: it begins again");
+        assert_eq!(disk.file_count(), 0, "byte {at}: the partial file is deleted");
     }
     let disk = FaultyDisk::default();
     let mut incoming = open(
@@ -192,7 +192,7 @@ fn full_disk_fails_the_transfer_and_frees_its_space() {
             matches!(&sent, Err(ChunkError::Io(error)) if error.kind() == std::io::ErrorKind::StorageFull),
             "{sent:?}"
         );
-        assert_eq!((disk.file_count(), disk.total_bytes()), (0, 0), "room for {capacity}");
+        assert_eq!((disk.file_count(), disk.total_bytes()), (0, 0), "capacity {capacity}");
         disk.set_faults(DiskFaults::default());
         let mut incoming = open(&disk, id(&file, 3));
         send(&mut incoming, &file, ALL).unwrap();
@@ -223,5 +223,5 @@ fn file_is_intact_or_deleted_after_power_loss() {
             }
         }
     }
-    assert!(right > 20 && wrong > 0, "{right} right, {wrong} thrown away");
+    assert!(right > 20 && wrong > 0, "{right} intact, {wrong} deleted");
 }

@@ -115,7 +115,7 @@ impl Outcomes {
                     assert_eq!(
                         state.get(group),
                         found.get(group),
-                        "{what}: group {group}, not called hurt"
+                        "{what}: group {group}, not reported as corrupt"
                     );
                 }
                 if corrupt.is_empty() {
@@ -227,7 +227,7 @@ fn bit_flip_corrupts_only_the_group_that_owns_the_record() {
             if at >= all[0].offset {
                 assert!(
                     corrupt.iter().all(|group| Some(*group) == owner),
-                    "{what} of {owner:?} hurt {corrupt:?}"
+                    "{what} of {owner:?} corrupted {corrupt:?}"
                 );
             }
         }
@@ -239,11 +239,11 @@ fn bit_flip_corrupts_only_the_group_that_owns_the_record() {
     } = outcomes;
     assert!(
         corrupt > 1000 && intact > 100,
-        "{corrupt} hurt, {refused} refused, {intact} unharmed"
+        "{corrupt} corrupt, {refused} refused, {intact} intact"
     );
     assert!(
         refused < corrupt / 2,
-        "most flips must leave the other groups alive: {corrupt} hurt, {refused} refused"
+        "most flips must leave the other groups usable: {corrupt} corrupt, {refused} refused"
     );
 }
 
@@ -309,12 +309,12 @@ fn stale_segment_is_detected_or_harmless() {
                 let was = log.history.iter().any(|(state, _)| *state == found);
                 assert!(
                     was || found == log.state,
-                    "the end of moment {step} gave a state that never was"
+                    "the tail of step {step} gave a state that never existed"
                 );
                 continue;
             }
             disk.overwrite(path, file.clone());
-            let corrupt = outcomes.check(&disk, &log.state, &format!("{} of moment {step}", path.display()));
+            let corrupt = outcomes.check(&disk, &log.state, &format!("{} of step {step}", path.display()));
             if !now.iter().any(|(present, _)| present == path) {
                 assert!(corrupt.is_empty(), "{} isn't needed", path.display());
             }
@@ -341,7 +341,7 @@ fn missing_segment_is_detected() {
         assert_eq!(
             outcomes.refused == 1,
             i + 1 == files.len(),
-            "only the loss of the end can't be told apart"
+            "only the loss of the last segment cannot be attributed"
         );
     }
 }
@@ -427,7 +427,7 @@ fn format_1_wal_continues_in_format_2() {
     let disk = FaultyDisk::default();
     disk.overwrite(&PathBuf::from(DIR).join("wal-0000000000000001.seg"), file);
     let (mut writer, found) = open(&disk).unwrap();
-    model.check(&found, "the old log");
+    model.check(&found, "the format 1 WAL");
     for _ in 0..40 {
         assert!(commit_random_batch(
             &mut writer,
@@ -438,7 +438,7 @@ fn format_1_wal_continues_in_format_2() {
         ));
     }
     let (_, found) = open(&disk.after_process_crash()).unwrap();
-    model.check(&found, "the old log, gone on with");
+    model.check(&found, "the format 1 WAL, continued");
 }
 
 /// Corrupts several random ranges at once, anywhere before the last batch.
@@ -482,6 +482,6 @@ fn corrupt_random_ranges(seed: u64, outcomes: &mut Outcomes) {
     outcomes.check(
         &disk,
         &log.state,
-        &format!("replay: WAL_SEED={seed} cargo test -p raft-store --lib many_random_wounds"),
+        &format!("replay: WAL_SEED={seed} cargo test -p raft-store --lib random_corruption_is_detected"),
     );
 }

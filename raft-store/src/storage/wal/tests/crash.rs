@@ -146,7 +146,7 @@ fn run_until_failure(disk: &FaultyDisk, rng: &mut StdRng, model: &mut WalModel, 
     assert_eq!(
         disk.retried_syncs(),
         0,
-        "{what}: an fsync was tried again after one had failed"
+        "{what}: a failed fsync was retried"
     );
     let left = match failure {
         Failure::Kill | Failure::CleanShutdown => disk.after_process_crash(),
@@ -160,14 +160,14 @@ pub(super) fn run(seed: u64) {
     let mut disk = FaultyDisk::default();
     let mut model = WalModel::default();
     for n in 0..8 {
-        let what = format!("life {n}; replay: WAL_SEED={seed} cargo test -p raft-store --lib wal::tests::crash");
+        let what = format!("run {n}; replay: WAL_SEED={seed} cargo test -p raft-store --lib storage::wal::tests::crash");
         (disk, _) = run_until_failure(&disk, &mut rng, &mut model, &what);
     }
     disk.set_faults(DiskFaults::default());
     let (_, found) = open(&disk).unwrap();
     model.check(
         &found,
-        &format!("the end; replay: WAL_SEED={seed} cargo test -p raft-store --lib wal::tests::crash"),
+        &format!("the end; replay: WAL_SEED={seed} cargo test -p raft-store --lib storage::wal::tests::crash"),
     );
 }
 

@@ -176,7 +176,7 @@ pub(super) fn truncated_records_never_reappear() {
         model.ack();
         drop(writer);
         let (_, found) = open(&disk.after_process_crash()).unwrap();
-        model.check(&found, &format!("{len} bytes behind the cut"));
+        model.check(&found, &format!("{len} bytes after the truncation"));
     }
 }
 

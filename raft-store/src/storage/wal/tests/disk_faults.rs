@@ -60,12 +60,12 @@ async fn failed_fsync_is_fatal() {
     });
     assert!(wal.write(vec![entry(1)]).await.is_err());
     failed.wait_for(Option::is_some).await.unwrap();
-    assert!(wal.write(vec![entry(2)]).await.is_err(), "it must not be tried again");
+    assert!(wal.write(vec![entry(2)]).await.is_err(), "a failed WAL must not accept writes");
     wal.close();
-    assert_eq!(disk.retried_syncs(), 0, "an fsync after the one that failed");
+    assert_eq!(disk.retried_syncs(), 0, "a failed fsync was retried");
     let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
     wal.close();
-    assert_eq!(entries, 1, "what was acknowledged, and only that");
+    assert_eq!(entries, 1, "exactly the acknowledged entries survive");
 }
 
 /// No write is acknowledged while an fsync hangs, and `stalled` shows it. All writes complete afterwards.
@@ -132,11 +132,11 @@ async fn filling_disk_warns_early_then_uses_the_reserve() {
             pressure.wait_for(|now| *now == DiskPressure::Reserve).await.unwrap();
         }
     }
-    assert!(index >= 10, "the reserve took nothing: {index}");
+    assert!(index >= 10, "the reserve was not used: {index}");
     wal.close();
     disk.set_faults(DiskFaults::default());
     let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
-    assert_eq!(entries as u64, index, "what was acknowledged");
+    assert_eq!(entries as u64, index, "the acknowledged entries survive");
     let mut pressure = wal.pressure();
     pressure.wait_for(|now| *now == DiskPressure::Normal).await.unwrap();
     wal.write(vec![entry(index)]).await.unwrap();
@@ -220,10 +220,10 @@ async fn failed_preallocation_is_discarded_and_retried() {
             wal.write(vec![entry(index)]).await.unwrap();
             index += 1;
         }
-        assert!(began.elapsed().as_secs() < 60, "nothing was prepared meanwhile");
+        assert!(began.elapsed().as_secs() < 60, "no preallocation was attempted");
         tokio::task::yield_now().await;
     }
-    assert_eq!(*wal.pressure().borrow(), DiskPressure::Normal, "there is room");
+    assert_eq!(*wal.pressure().borrow(), DiskPressure::Normal, "the disk is not full");
     assert_eq!(*wal.failed().borrow(), None);
     disk.set_faults(DiskFaults::default());
     while wal.is_degraded() {
@@ -233,7 +233,7 @@ async fn failed_preallocation_is_discarded_and_retried() {
         wal.write(vec![entry(index)]).await.unwrap();
     }
     wal.close();
-    assert_eq!(disk.retried_syncs(), 0, "an fsync after the one that failed");
+    assert_eq!(disk.retried_syncs(), 0, "a failed fsync was retried");
     let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
     wal.close();
     assert_eq!(entries, 40);
@@ -256,12 +256,12 @@ async fn persistent_preallocation_failure_stops_the_wal() {
         assert!(index < 100);
     }
     // A segment holds three entries, and there are four segments: current, next and two in reserve.
-    assert!(index >= 10, "what was laid by took nothing: {index}");
+    assert!(index >= 10, "the preallocated segments were not used: {index}");
     wal.failed().wait_for(Option::is_some).await.unwrap();
     wal.close();
-    assert_eq!(disk.retried_syncs(), 0, "an fsync after the one that failed");
+    assert_eq!(disk.retried_syncs(), 0, "a failed fsync was retried");
     disk.set_faults(DiskFaults::default());
     let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
     wal.close();
-    assert_eq!(entries as u64, index, "what was acknowledged");
+    assert_eq!(entries as u64, index, "the acknowledged entries survive");
 }

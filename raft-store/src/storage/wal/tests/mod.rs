@@ -184,7 +184,7 @@ async fn disk_error_stops_the_wal() {
     std::fs::create_dir(dir.path()).unwrap();
     assert!(
         wal.write(vec![entry(1, 1, b"again")]).await.is_err(),
-        "it must not be tried again"
+        "a failed WAL must not accept writes"
     );
 }
 
@@ -298,5 +298,5 @@ fn golden_bytes_of_format_1_are_read() {
     );
     let mut again = Vec::new();
     entry(7, 0x0102, b"lamp").encode(&mut again, 32, header.format, found.meta);
-    assert_eq!(again, file[32..], "a segment of format 1 is sealed in format 1");
+    assert_eq!(again, file[32..], "a format 1 segment is written in format 1");
 }

@@ -27,7 +27,7 @@ impl std::fmt::Debug for ModelGroup {
             .map(|p| u64::from_le_bytes(*p.first_chunk().unwrap()));
         write!(
             f,
-            "born {replica_id:?} vote {vote:?} commit {commit:?} purge {purge:?} hurt {} entries",
+            "replica {replica_id:?} vote {vote:?} commit {commit:?} purge {purge:?} corrupted {} entries",
             self.corrupt
         )?;
         let mut entries = self.entries.iter();
@@ -121,7 +121,7 @@ impl WalModel {
             let (was, is) = (acked.get(group), found.get(group));
             assert_eq!(was, is, "{what}: group {group} (left: acknowledged, right: recovered)");
         }
-        panic!("{what}: recovered groups are each right, but not of one moment");
+        panic!("{what}: the groups were recovered to different points in time");
     }
 }
 

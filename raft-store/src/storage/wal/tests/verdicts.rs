@@ -44,14 +44,14 @@ fn check(
         }
         let found = found
             .as_ref()
-            .unwrap_or_else(|error| panic!("{what}: group {group} is {verdict:?}, and the log doesn't open: {error}"));
+            .unwrap_or_else(|error| panic!("{what}: group {group} is {verdict:?}, and the WAL does not open: {error}"));
         let has = found.get(&group);
         assert!(
             !has.is_some_and(|of| of.corrupt),
-            "{what}: group {group} is {verdict:?}, and hurt"
+            "{what}: group {group} is {verdict:?}, but corrupt"
         );
         if verdict == WalVerdict::Sound {
-            assert_eq!(has, state.get(&group), "{what}: group {group} is called sound");
+            assert_eq!(has, state.get(&group), "{what}: group {group} is reported as sound");
         }
     }
     let (whole, worst) = (
