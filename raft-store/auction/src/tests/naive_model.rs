@@ -197,7 +197,7 @@ fn action(rng: &mut Rng, price: u64) -> (&'static str, Action) {
         near,
         near,
         near * 2,
-        rng.0 % 3,
+        near % 3,
         money::MONEY_MAX,
         money::MONEY_MAX + 1,
         u64::MAX,
