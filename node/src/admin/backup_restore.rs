@@ -25,8 +25,8 @@ const PROGRESS_CAPACITY: usize = 8;
 /// Poll interval for a restore's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-fn refused(code: &str, why: String, may_be_forced: bool) -> pb::Refused {
-    pb::Refused {
+fn refused(code: &str, why: String, may_be_forced: bool) -> pb::Rejection {
+    pb::Rejection {
         code: code.to_owned(),
         why,
         may_be_forced,
@@ -34,7 +34,7 @@ fn refused(code: &str, why: String, may_be_forced: bool) -> pb::Refused {
 }
 
 /// Converts a restore or recovery error to a rejection.
-fn restore_refusal(error: &RecoveryError) -> pb::Refused {
+fn restore_refusal(error: &RecoveryError) -> pb::Rejection {
     let forceable = match error {
         RecoveryError::NotEmpty(_) => true,
         RecoveryError::MapChange {
@@ -90,7 +90,7 @@ impl NodeAdmin {
         shard: ShardId,
         who: &str,
         dry_run: bool,
-    ) -> Result<(pb::ImageHead, bytes::Bytes), pb::Refused> {
+    ) -> Result<(pb::BackupHeader, bytes::Bytes), pb::Rejection> {
         let map = self.map.borrow().clone();
         if !map.placement.contains_key(&shard) {
             let unknown = placement::ChangeRejection::UnknownShard(shard);
@@ -112,7 +112,7 @@ impl NodeAdmin {
             Err(error @ BackupError::Read(_)) => return Err(refused("unavailable", error.to_string(), false)),
             Err(error @ BackupError::Invalid(_)) => return Err(refused("image_unsound", error.to_string(), false)),
         };
-        let head = pb::ImageHead {
+        let head = pb::BackupHeader {
             shard: shard.0,
             index: summary.index,
             top: summary.top,

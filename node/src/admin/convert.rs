@@ -29,7 +29,7 @@ pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
         shard: shard.0,
         node: node.0,
     });
-    let waits = overview.blocked.iter().map(|(shard, why)| pb::Wait {
+    let waits = overview.blocked.iter().map(|(shard, why)| pb::WaitingShard {
         shard: shard.0,
         why: why.clone(),
     });
@@ -73,22 +73,22 @@ pub(crate) fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, Stri
             weight: *weight,
         }),
         MapChange::Decommission(node) => Pb::Decommission(node.0),
-        MapChange::Move { shard, from, to, .. } => Pb::Move(pb::MoveOne {
+        MapChange::Move { shard, from, to, .. } => Pb::Move(pb::MoveReplica {
             shard: shard.0,
             from: from.0,
             to: to.0,
         }),
         MapChange::Override(o) => Pb::Override(o.to_proto()),
-        MapChange::ClearOverride(shard, node) => Pb::Lift(pb::Lift {
+        MapChange::ClearOverride(shard, node) => Pb::Lift(pb::ClearOverride {
             shard: shard.0,
             node: node.0,
         }),
-        MapChange::Rebalance => Pb::Rebalance(pb::Nothing {}),
+        MapChange::Rebalance => Pb::Rebalance(pb::Empty {}),
         MapChange::Cancel(shard) => Pb::Cancel(pb::Cancel {
             shard: shard.map(|shard| shard.0),
         }),
-        MapChange::PauseRebalance => Pb::Pause(pb::Nothing {}),
-        MapChange::ResumeRebalance => Pb::Go(pb::Nothing {}),
+        MapChange::PauseRebalance => Pb::Pause(pb::Empty {}),
+        MapChange::ResumeRebalance => Pb::Go(pb::Empty {}),
         MapChange::Upgrade(to) => Pb::Upgrade(*to),
         MapChange::Restart(node) => Pb::Restart(node.0),
         MapChange::MarkLost(_)
@@ -133,7 +133,7 @@ pub(crate) fn decode_change(proto: Pb, who: &str) -> Result<MapChange, DecodeErr
 }
 
 pub(crate) fn encode_plan(plan: &Plan) -> pb::ChangeReply {
-    let moves = plan.moves.iter().map(|m| pb::Planned {
+    let moves = plan.moves.iter().map(|m| pb::PlannedMove {
         shard: m.shard.0,
         from: m.from.map(|node| node.0),
         to: m.to.map(|node| node.0),
@@ -156,7 +156,7 @@ pub(crate) fn encode_plan(plan: &Plan) -> pb::ChangeReply {
 
 pub(crate) fn refusal_reply(code: &str, why: String, may_be_forced: bool) -> pb::ChangeReply {
     pb::ChangeReply {
-        refused: Some(pb::Refused {
+        refused: Some(pb::Rejection {
             code: code.to_owned(),
             why,
             may_be_forced,

@@ -104,13 +104,13 @@ async fn submit_change(host: &raft_store::Host, request: pb::ChangeRequest) -> p
 }
 
 /// Converts a `ChangeError` to a rejection with an error code.
-pub(crate) fn to_refusal(error: &ChangeError) -> pb::Refused {
+pub(crate) fn to_refusal(error: &ChangeError) -> pb::Rejection {
     let (code, may_be_forced) = match error {
         ChangeError::Refused(refusal) => (refusal.code(), refusal.may_be_forced()),
         ChangeError::Unavailable(_) => ("unavailable", false),
         ChangeError::Unknown(_) => ("unknown", false),
     };
-    pb::Refused {
+    pb::Rejection {
         code: code.to_owned(),
         why: error.to_string(),
         may_be_forced,
@@ -154,10 +154,10 @@ fn authorize_change(caller: Option<&Identity>, request: &pb::ChangeRequest) -> R
 
 /// Reads a restore or recovery request from the stream: the header, then the whole backup if there is one.
 async fn read_restore_request(
-    mut chunks: tonic::Streaming<pb::RefoundChunk>,
-) -> Result<(pb::RefoundHead, RestoreSource), Status> {
+    mut chunks: tonic::Streaming<pb::RestoreChunk>,
+) -> Result<(pb::RestoreHeader, RestoreSource), Status> {
     let bad = |what: &str| Status::invalid_argument(format!("[invalid] {what}"));
-    let Some(pb::refound_chunk::Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
+    let Some(pb::restore_chunk::Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
         return Err(bad("the first message is no head"));
     };
     let Some(size) = head.size else {
@@ -173,7 +173,7 @@ async fn read_restore_request(
     }
     let mut body = Vec::new();
     while let Some(chunk) = chunks.message().await? {
-        let Some(pb::refound_chunk::Part::Data(data)) = chunk.part else {
+        let Some(pb::restore_chunk::Part::Data(data)) = chunk.part else {
             return Err(bad("an image with two heads"));
         };
         body.extend_from_slice(&data);
@@ -189,7 +189,7 @@ async fn read_restore_request(
 
 #[async_trait]
 impl Admin for AdminService {
-    type ImageStream = BoxStream<'static, Result<pb::ImageChunk, Status>>;
+    type ImageStream = BoxStream<'static, Result<pb::BackupChunk, Status>>;
     type WatchStream = BoxStream<'static, Result<pb::OverviewReply, Status>>;
 
     async fn overview(&self, request: Request<pb::OverviewRequest>) -> Result<Response<pb::OverviewReply>, Status> {
@@ -222,9 +222,9 @@ impl Admin for AdminService {
         Ok(Response::new(self.0.versions().await))
     }
 
-    async fn image(&self, request: Request<pb::ImageRequest>) -> Result<Response<Self::ImageStream>, Status> {
+    async fn image(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::ImageStream>, Status> {
         let who = audit_name(caller(&request).as_ref(), "");
-        let pb::ImageRequest { shard, dry_run } = request.into_inner();
+        let pb::BackupRequest { shard, dry_run } = request.into_inner();
         let (head, body) = self.0.backup(ShardId(shard), &who, dry_run).await.map_err(|why| {
             let text = format!("[{}] {}", why.code, why.why);
             match why.code.as_str() {
@@ -232,20 +232,20 @@ impl Admin for AdminService {
                 _ => Status::failed_precondition(text),
             }
         })?;
-        let head = pb::image_chunk::Part::Head(head);
+        let head = pb::backup_chunk::Part::Head(head);
         let data = (0..body.len()).step_by(BACKUP_CHUNK_BYTES).map(move |from| {
             let upto = (from + BACKUP_CHUNK_BYTES).min(body.len());
-            pb::image_chunk::Part::Data(body.slice(from..upto))
+            pb::backup_chunk::Part::Data(body.slice(from..upto))
         });
         let parts = std::iter::once(head).chain(data);
-        let chunks = parts.map(|part| Ok(pb::ImageChunk { part: Some(part) }));
+        let chunks = parts.map(|part| Ok(pb::BackupChunk { part: Some(part) }));
         Ok(Response::new(stream::iter(chunks).boxed()))
     }
 
     async fn refound(
         &self,
-        request: Request<tonic::Streaming<pb::RefoundChunk>>,
-    ) -> Result<Response<pb::RefoundReply>, Status> {
+        request: Request<tonic::Streaming<pb::RestoreChunk>>,
+    ) -> Result<Response<pb::RestoreReply>, Status> {
         let caller = caller(&request);
         let (head, source) = read_restore_request(request.into_inner()).await?;
         let who = audit_name(caller.as_ref(), &head.who);
@@ -269,7 +269,7 @@ impl Admin for AdminService {
             }
         };
         Ok(Response::new(match done {
-            Ok(new) => pb::RefoundReply {
+            Ok(new) => pb::RestoreReply {
                 refused: String::new(),
                 replica: new.replica.0,
                 index: new.index,
@@ -278,9 +278,9 @@ impl Admin for AdminService {
                 epoch: new.epoch,
                 lost: (!new.lost.is_empty()).then(|| new.lost.to_proto()),
             },
-            Err(error) => pb::RefoundReply {
+            Err(error) => pb::RestoreReply {
                 refused: error.to_string(),
-                ..pb::RefoundReply::default()
+                ..pb::RestoreReply::default()
             },
         }))
     }
@@ -311,13 +311,13 @@ impl Admin for AdminService {
 }
 
 /// The reply to a dry run of a restore or unsafe recovery.
-fn dry_run_reply(plan: &RecoveryPlan) -> pb::RefoundReply {
+fn dry_run_reply(plan: &RecoveryPlan) -> pb::RestoreReply {
     let image = plan.backup.as_ref();
-    pb::RefoundReply {
+    pb::RestoreReply {
         index: image.map_or(0, |proven| proven.index),
         auctions: image.map_or(0, |proven| proven.auctions),
         lost: (!plan.lost.is_empty()).then(|| plan.lost.to_proto()),
-        ..pb::RefoundReply::default()
+        ..pb::RestoreReply::default()
     }
 }
 

@@ -112,14 +112,14 @@ pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> Value {
 }
 
 /// A rejected request, with its error code and reason.
-pub(crate) fn refusal_json(refusal_json: &pb::Refused) -> Value {
+pub(crate) fn refusal_json(refusal_json: &pb::Rejection) -> Value {
     json!({"refused": {"code": refusal_json.code, "why": refusal_json.why, "may_be_forced": refusal_json.may_be_forced}})
 }
 
 /// Converts an error message of the form `[code] reason`. Returns `None` for any other text.
 pub(crate) fn parse_refusal(text: &str) -> Option<Value> {
     let (code, why) = text.strip_prefix('[')?.split_once("] ")?;
-    Some(refusal_json(&pb::Refused {
+    Some(refusal_json(&pb::Rejection {
         code: code.to_owned(),
         why: why.to_owned(),
         may_be_forced: false,
@@ -151,7 +151,7 @@ pub(crate) fn versions(reply: &proto::cluster::v1::VersionsReply) -> Value {
 }
 
 /// The header of a shard backup.
-pub(crate) fn backup_header(head: &pb::ImageHead) -> Value {
+pub(crate) fn backup_header(head: &pb::BackupHeader) -> Value {
     json!({
         "shard": head.shard, "index": head.index, "top": head.top, "auctions": head.auctions, "events": head.events,
         "digest": hex::encode(&head.digest), "bytes": head.size, "shards": head.shards,

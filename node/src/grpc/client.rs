@@ -157,7 +157,7 @@ impl PeerClient {
         after: Option<&AuctionId>,
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
-        let request = self.request(pb::OverRequest {
+        let request = self.request(pb::ListFinishedRequest {
             shard: shard.0,
             after: after.map_or_else(String::new, Into::into),
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
@@ -236,7 +236,7 @@ impl PeerClient {
             now_ms: 0,
             op: action,
         };
-        let request = self.request(pb::PersonRequest {
+        let request = self.request(pb::AccountRequest {
             shard: shard.0,
             ask: Some(command.to_proto()),
         });
@@ -251,7 +251,7 @@ impl PeerClient {
         auction: &AuctionId,
         command: Option<order::OrderCommand>,
     ) -> Result<OrderResult, PortError> {
-        let request = self.request(pb::DealRequest {
+        let request = self.request(pb::OrderCommandRequest {
             shard: shard.0,
             auction: auction.into(),
             ask: command.map(|command| command.to_proto()),
@@ -267,7 +267,7 @@ impl PeerClient {
         auction: &AuctionId,
         command: Option<item_media::MediaCommand>,
     ) -> Result<item_media::MediaResult, PortError> {
-        let request = self.request(pb::GoodsRequest {
+        let request = self.request(pb::ItemMediaRequest {
             shard: shard.0,
             auction: auction.into(),
             ask: command.map(|command| command.to_proto()),
@@ -295,7 +295,7 @@ impl PeerClient {
         line: ChatMessage,
     ) -> Result<ChatMessage, PortError> {
         let line = Some(convert::encode_chat_message(line));
-        let request = self.request(pb::SayRequest {
+        let request = self.request(pb::PostMessageRequest {
             shard: shard.0,
             auction: auction.into(),
             line,
@@ -332,7 +332,7 @@ impl PeerClient {
 
     /// Executes a chat moderation command.
     pub(crate) async fn moderate(&self, shard: ShardId, order: ChatCommand) -> Result<ModerationResult, PortError> {
-        let request = self.request(pb::OrderRequest {
+        let request = self.request(pb::ModerationRequest {
             shard: shard.0,
             order: Some(convert::encode_moderation(&order)),
         });
@@ -349,7 +349,7 @@ impl PeerClient {
         limit: usize,
     ) -> Result<Vec<Record>, PortError> {
         let (after_ms, after_id) = after.unwrap_or_default();
-        let request = self.request(pb::NotesRequest {
+        let request = self.request(pb::RecordsRequest {
             list: list.to_owned(),
             after_ms,
             after_id,
@@ -368,7 +368,7 @@ impl PeerClient {
         limit: usize,
     ) -> Result<Vec<Vec<ListEntry>>, PortError> {
         let (after_ms, after_id) = after.unzip();
-        let request = self.request(pb::ListedRequest {
+        let request = self.request(pb::ArchiveListsRequest {
             lists: lists.to_vec(),
             after_ms,
             after_id: after_id.unwrap_or_default(),

@@ -29,10 +29,10 @@ pub(super) fn encode_reply(correlation: u64, reply: &Reply) -> pb::ReplyFrame {
         Reply::Busy { retry_after_ms } => Pb::Busy(pb::Busy {
             retry_after_ms: *retry_after_ms,
         }),
-        Reply::DiskFull { retry_after_ms } => Pb::NoRoom(pb::NoRoom {
+        Reply::DiskFull { retry_after_ms } => Pb::NoRoom(pb::DiskFull {
             retry_after_ms: *retry_after_ms,
         }),
-        Reply::NotExecuted => Pb::NotJudged(pb::NotJudged {}),
+        Reply::NotExecuted => Pb::NotJudged(pb::NotExecuted {}),
         Reply::Unknown => Pb::Unknown(pb::Unknown {}),
     };
     pb::ReplyFrame {
@@ -69,18 +69,18 @@ pub(super) fn decode_reply(frame: pb::ReplyFrame) -> Reply {
 }
 
 /// Encodes the result of an account command.
-pub(super) fn encode_account_result(result: &AccountResult) -> pb::PersonReply {
-    use pb::person_reply::Told as Pb;
+pub(super) fn encode_account_result(result: &AccountResult) -> pb::AccountReply {
+    use pb::account_reply::Told as Pb;
     let result = match result {
         Ok(person) => Pb::Person(person.to_proto()),
         Err(refusal) => Pb::Refusal(*refusal as u32),
     };
-    pb::PersonReply { told: Some(result) }
+    pb::AccountReply { told: Some(result) }
 }
 
 /// Decodes the result of an account command.
-pub(super) fn decode_account_result(reply: pb::PersonReply) -> Result<AccountResult, DecodeError> {
-    use pb::person_reply::Told as Pb;
+pub(super) fn decode_account_result(reply: pb::AccountReply) -> Result<AccountResult, DecodeError> {
+    use pb::account_reply::Told as Pb;
     match reply.told.ok_or(DecodeError::Missing("told"))? {
         Pb::Person(person) => Ok(Ok(Arc::new(Account::from_proto(person)?))),
         Pb::Refusal(number) => {
@@ -91,13 +91,13 @@ pub(super) fn decode_account_result(reply: pb::PersonReply) -> Result<AccountRes
 }
 
 /// Encodes an order's state, or the reason for a rejection.
-pub(super) fn encode_order_result(auction: &AuctionId, result: &OrderResult) -> pb::DealReply {
+pub(super) fn encode_order_result(auction: &AuctionId, result: &OrderResult) -> pb::OrderCommandReply {
     match result {
-        Ok(order) => pb::DealReply {
+        Ok(order) => pb::OrderCommandReply {
             refusal: 0,
             order: Some((auction.clone(), (**order).clone()).to_proto()),
         },
-        Err(reason) => pb::DealReply {
+        Err(reason) => pb::OrderCommandReply {
             refusal: u32::from(reason.number()),
             order: None,
         },
@@ -105,7 +105,7 @@ pub(super) fn encode_order_result(auction: &AuctionId, result: &OrderResult) -> 
 }
 
 /// Decodes an order's state, or the reason for a rejection.
-pub(super) fn decode_order_result(reply: pb::DealReply) -> Result<OrderResult, DecodeError> {
+pub(super) fn decode_order_result(reply: pb::OrderCommandReply) -> Result<OrderResult, DecodeError> {
     if let Some(order) = reply.order {
         return Ok(Ok(Arc::new(<(AuctionId, Order)>::from_proto(order)?.1)));
     }
@@ -162,8 +162,8 @@ pub(super) fn decode_view(view: Option<proto::log::v1::View>) -> Result<AuctionV
 }
 
 /// Encodes a clock reading.
-pub(super) fn encode_reading(reading: &ClockReading) -> pb::Reading {
-    pb::Reading {
+pub(super) fn encode_reading(reading: &ClockReading) -> pb::ClockReading {
+    pb::ClockReading {
         shard: reading.shard.0,
         term: reading.epoch.term,
         turn: reading.epoch.sub_epoch,
@@ -175,7 +175,7 @@ pub(super) fn encode_reading(reading: &ClockReading) -> pb::Reading {
 }
 
 /// Decodes a clock reading.
-pub(super) fn decode_reading(frame: &pb::Reading) -> ClockReading {
+pub(super) fn decode_reading(frame: &pb::ClockReading) -> ClockReading {
     ClockReading {
         shard: ShardId(frame.shard),
         epoch: LeaderEpoch {
@@ -190,8 +190,8 @@ pub(super) fn decode_reading(frame: &pb::Reading) -> ClockReading {
 }
 
 /// Encodes a chat moderation command.
-pub(super) fn encode_moderation(order: &ChatCommand) -> pb::order_request::Order {
-    use pb::order_request::{Announce, Order as Pb, TakeBack};
+pub(super) fn encode_moderation(order: &ChatCommand) -> pb::moderation_request::Order {
+    use pb::moderation_request::{Announce, Order as Pb, TakeBack};
     match order {
         ChatCommand::Settings(command) => Pb::House(command.to_proto()),
         ChatCommand::Delete {
@@ -215,8 +215,8 @@ pub(super) fn encode_moderation(order: &ChatCommand) -> pb::order_request::Order
 }
 
 /// Decodes a chat moderation command.
-pub(super) fn decode_moderation(order: Option<pb::order_request::Order>) -> Result<ChatCommand, DecodeError> {
-    use pb::order_request::Order as Pb;
+pub(super) fn decode_moderation(order: Option<pb::moderation_request::Order>) -> Result<ChatCommand, DecodeError> {
+    use pb::moderation_request::Order as Pb;
     let order = order.ok_or(DecodeError::Missing("order"))?;
     Ok(match order {
         Pb::House(command) => ChatCommand::Settings(moderation::ModerationCommand::from_proto(command)?),
@@ -234,13 +234,13 @@ pub(super) fn decode_moderation(order: Option<pb::order_request::Order>) -> Resu
 }
 
 /// Encodes a room's moderation settings, or the reason for a rejection.
-pub(super) fn encode_moderation_result(auction: &AuctionId, result: &ModerationResult) -> pb::OrderReply {
+pub(super) fn encode_moderation_result(auction: &AuctionId, result: &ModerationResult) -> pb::ModerationReply {
     match result {
-        Ok(settings) => pb::OrderReply {
+        Ok(settings) => pb::ModerationReply {
             refusal: 0,
             house: Some((auction.clone(), (**settings).clone()).to_proto()),
         },
-        Err(reason) => pb::OrderReply {
+        Err(reason) => pb::ModerationReply {
             refusal: u32::from(reason.number()),
             house: None,
         },
@@ -248,7 +248,7 @@ pub(super) fn encode_moderation_result(auction: &AuctionId, result: &ModerationR
 }
 
 /// Decodes a room's moderation settings, or the reason for a rejection.
-pub(super) fn decode_moderation_result(reply: pb::OrderReply) -> Result<ModerationResult, DecodeError> {
+pub(super) fn decode_moderation_result(reply: pb::ModerationReply) -> Result<ModerationResult, DecodeError> {
     if let Some(settings) = reply.house {
         return Ok(Ok(Arc::new(<(AuctionId, ChatModeration)>::from_proto(settings)?.1)));
     }
@@ -256,13 +256,13 @@ pub(super) fn decode_moderation_result(reply: pb::OrderReply) -> Result<Moderati
 }
 
 /// Encodes an auction's item media, or the reason for a rejection.
-pub(super) fn encode_media_result(result: &item_media::MediaResult) -> pb::GoodsReply {
+pub(super) fn encode_media_result(result: &item_media::MediaResult) -> pb::ItemMediaReply {
     match result {
-        Ok(goods) => pb::GoodsReply {
+        Ok(goods) => pb::ItemMediaReply {
             refusal: 0,
             goods: goods.iter().map(|item| item.to_proto()).collect(),
         },
-        Err(reason) => pb::GoodsReply {
+        Err(reason) => pb::ItemMediaReply {
             refusal: u32::from(reason.number()),
             goods: Vec::new(),
         },
@@ -270,7 +270,7 @@ pub(super) fn encode_media_result(result: &item_media::MediaResult) -> pb::Goods
 }
 
 /// Decodes an auction's item media, or the reason for a rejection.
-pub(super) fn decode_media_result(reply: pb::GoodsReply) -> Result<item_media::MediaResult, DecodeError> {
+pub(super) fn decode_media_result(reply: pb::ItemMediaReply) -> Result<item_media::MediaResult, DecodeError> {
     if reply.refusal != 0 {
         return decode_reason(reply.refusal).map(Err);
     }
@@ -337,33 +337,33 @@ pub(super) fn decode_jobs(reply: pb::JobsReply) -> Result<Vec<MediaJob>, DecodeE
 }
 
 /// Decodes reaction counts, dropping the kinds that this build does not know.
-pub(super) fn decode_reactions(reactions: &pb::Felt) -> ReactionCounts {
+pub(super) fn decode_reactions(reactions: &pb::ReactionCounts) -> ReactionCounts {
     std::array::from_fn(|kind| reactions.counts.get(kind).copied().unwrap_or(0))
 }
 
 /// Encodes reaction counts.
-pub(super) fn encode_reactions(reactions: ReactionCounts) -> pb::Felt {
-    pb::Felt {
+pub(super) fn encode_reactions(reactions: ReactionCounts) -> pb::ReactionCounts {
+    pb::ReactionCounts {
         counts: reactions.to_vec(),
     }
 }
 
 /// Encodes the archived records of one list.
-pub(super) fn encode_records(records: Vec<Record>) -> pb::NotesReply {
-    let record = |record: Record| pb::Note {
+pub(super) fn encode_records(records: Vec<Record>) -> pb::RecordsReply {
+    let record = |record: Record| pb::Record {
         at_ms: record.at_ms,
         id: record.id,
         order: record.order,
         body: record.body,
     };
-    pb::NotesReply {
+    pb::RecordsReply {
         notes: records.into_iter().map(record).collect(),
     }
 }
 
 /// Decodes the archived records of `list`.
-pub(super) fn decode_records(list: &str, reply: pb::NotesReply) -> Vec<Record> {
-    let record = |record: pb::Note| Record {
+pub(super) fn decode_records(list: &str, reply: pb::RecordsReply) -> Vec<Record> {
+    let record = |record: pb::Record| Record {
         list: list.to_owned(),
         at_ms: record.at_ms,
         id: record.id,
@@ -374,34 +374,34 @@ pub(super) fn decode_records(list: &str, reply: pb::NotesReply) -> Vec<Record> {
 }
 
 /// Encodes pages of archived auction lists.
-pub(super) fn encode_list_pages(pages: Vec<Vec<ListEntry>>) -> pb::ListedReply {
-    let row = |entry: ListEntry| pb::listed_reply::Row {
+pub(super) fn encode_list_pages(pages: Vec<Vec<ListEntry>>) -> pb::ArchiveListsReply {
+    let row = |entry: ListEntry| pb::archive_lists_reply::Row {
         at_ms: entry.at_ms,
         auction: String::from(&*entry.auction),
         told: String::from(&*entry.search_fields),
     };
-    let list = |rows: Vec<ListEntry>| pb::listed_reply::List {
+    let list = |rows: Vec<ListEntry>| pb::archive_lists_reply::List {
         rows: rows.into_iter().map(row).collect(),
     };
-    pb::ListedReply {
+    pb::ArchiveListsReply {
         lists: pages.into_iter().map(list).collect(),
     }
 }
 
 /// Decodes pages of archived auction lists.
-pub(super) fn decode_list_pages(reply: pb::ListedReply) -> Vec<Vec<ListEntry>> {
-    let entry = |row: pb::listed_reply::Row| ListEntry {
+pub(super) fn decode_list_pages(reply: pb::ArchiveListsReply) -> Vec<Vec<ListEntry>> {
+    let entry = |row: pb::archive_lists_reply::Row| ListEntry {
         at_ms: row.at_ms,
         auction: row.auction.into(),
         search_fields: row.told.into(),
     };
-    let list = |list: pb::listed_reply::List| list.rows.into_iter().map(entry).collect();
+    let list = |list: pb::archive_lists_reply::List| list.rows.into_iter().map(entry).collect();
     reply.lists.into_iter().map(list).collect()
 }
 
 /// Encodes a chat message.
-pub(super) fn encode_chat_message(line: ChatMessage) -> pb::Line {
-    use pb::line::Act;
+pub(super) fn encode_chat_message(line: ChatMessage) -> pb::ChatMessage {
+    use pb::chat_message::Act;
     let gone_epoch = match line.event {
         Some(ChatEvent::Deleted((epoch, _))) => epoch,
         _ => 0,
@@ -412,7 +412,7 @@ pub(super) fn encode_chat_message(line: ChatMessage) -> pb::Line {
         ChatEvent::Settings(settings) => Act::House((settings.seller.clone(), (*settings).clone()).to_proto()),
         ChatEvent::Reactions(reactions) => Act::Felt(encode_reactions(reactions)),
     });
-    pb::Line {
+    pb::ChatMessage {
         chat_epoch: line.chat_epoch,
         cseq: line.cseq,
         from: String::from(&line.from),
@@ -427,8 +427,8 @@ pub(super) fn encode_chat_message(line: ChatMessage) -> pb::Line {
 }
 
 /// Decodes a chat message.
-pub(super) fn decode_chat_message(frame: pb::Line) -> Result<ChatMessage, DecodeError> {
-    use pb::line::Act;
+pub(super) fn decode_chat_message(frame: pb::ChatMessage) -> Result<ChatMessage, DecodeError> {
+    use pb::chat_message::Act;
     let act = match frame.act {
         None => None,
         Some(Act::Gone(cseq)) => {

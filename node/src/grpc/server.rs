@@ -110,14 +110,14 @@ impl Shards for ShardsService {
         }))
     }
 
-    async fn over(&self, request: Request<pb::OverRequest>) -> Result<Response<pb::OverReply>, Status> {
+    async fn over(&self, request: Request<pb::ListFinishedRequest>) -> Result<Response<pb::ListFinishedReply>, Status> {
         let request = request.into_inner();
         let after = (!request.after.is_empty())
             .then(|| parse_auction_id(&request.after))
             .transpose()?;
         let limit = request.limit.min(EVENTS_MAX) as usize;
         let ids = self.local.closed_ids(ShardId(request.shard), after.as_ref(), limit);
-        Ok(Response::new(pb::OverReply {
+        Ok(Response::new(pb::ListFinishedReply {
             auctions: ids.map_err(to_status)?.iter().map(Into::into).collect(),
         }))
     }
@@ -153,7 +153,7 @@ impl Shards for ShardsService {
         ))
     }
 
-    async fn person(&self, request: Request<pb::PersonRequest>) -> Result<Response<pb::PersonReply>, Status> {
+    async fn person(&self, request: Request<pb::AccountRequest>) -> Result<Response<pb::AccountReply>, Status> {
         let request = request.into_inner();
         let command = request
             .ask
@@ -169,7 +169,7 @@ impl Shards for ShardsService {
         )))
     }
 
-    async fn deal(&self, request: Request<pb::DealRequest>) -> Result<Response<pb::DealReply>, Status> {
+    async fn deal(&self, request: Request<pb::OrderCommandRequest>) -> Result<Response<pb::OrderCommandReply>, Status> {
         let request = request.into_inner();
         let auction = parse_auction_id(&request.auction)?;
         let command = request.ask.map(order::OrderCommand::from_proto).transpose();
@@ -184,7 +184,7 @@ impl Shards for ShardsService {
         )))
     }
 
-    async fn goods(&self, request: Request<pb::GoodsRequest>) -> Result<Response<pb::GoodsReply>, Status> {
+    async fn goods(&self, request: Request<pb::ItemMediaRequest>) -> Result<Response<pb::ItemMediaReply>, Status> {
         let request = request.into_inner();
         let auction = parse_auction_id(&request.auction)?;
         let command = request.ask.map(item_media::MediaCommand::from_proto).transpose();
@@ -309,9 +309,9 @@ pub(crate) struct ChatsService(pub(crate) Arc<dyn ChatBackend>);
 
 #[async_trait]
 impl Chats for ChatsService {
-    type FollowStream = BoxStream<'static, Result<pb::Line, Status>>;
+    type FollowStream = BoxStream<'static, Result<pb::ChatMessage, Status>>;
 
-    async fn say(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
+    async fn say(&self, request: Request<pb::PostMessageRequest>) -> Result<Response<pb::ChatMessage>, Status> {
         let request = request.into_inner();
         let line = request.line.ok_or_else(|| Status::invalid_argument("no line"))?;
         let line = convert::decode_chat_message(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
@@ -323,7 +323,7 @@ impl Chats for ChatsService {
         Ok(Response::new(convert::encode_chat_message(posted)))
     }
 
-    async fn order(&self, request: Request<pb::OrderRequest>) -> Result<Response<pb::OrderReply>, Status> {
+    async fn order(&self, request: Request<pb::ModerationRequest>) -> Result<Response<pb::ModerationReply>, Status> {
         let request = request.into_inner();
         let order = convert::decode_moderation(request.order).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let auction = order.auction().clone();
@@ -367,8 +367,8 @@ impl Chats for ChatsService {
         ))
     }
 
-    async fn notes(&self, request: Request<pb::NotesRequest>) -> Result<Response<pb::NotesReply>, Status> {
-        let pb::NotesRequest {
+    async fn notes(&self, request: Request<pb::RecordsRequest>) -> Result<Response<pb::RecordsReply>, Status> {
+        let pb::RecordsRequest {
             list,
             after_ms,
             after_id,
@@ -383,8 +383,8 @@ impl Chats for ChatsService {
         Ok(Response::new(convert::encode_records(notes)))
     }
 
-    async fn listed(&self, request: Request<pb::ListedRequest>) -> Result<Response<pb::ListedReply>, Status> {
-        let pb::ListedRequest {
+    async fn listed(&self, request: Request<pb::ArchiveListsRequest>) -> Result<Response<pb::ArchiveListsReply>, Status> {
+        let pb::ArchiveListsRequest {
             lists,
             after_ms,
             after_id,

@@ -75,7 +75,7 @@ async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
 
 #[derive(Debug, thiserror::Error)]
 #[error("refused [{}]: {}", .0.code, .0.why)]
-struct Refused(pb::Refused);
+struct Refused(pb::Rejection);
 
 async fn connect(address: &str, tls: Option<&Tls>) -> Result<tonic::transport::Channel> {
     let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?;

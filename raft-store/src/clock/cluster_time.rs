@@ -122,12 +122,12 @@ impl ClusterTime {
     }
 
     /// A fresh clock sample to send to `node`.
-    pub(crate) fn sample_for(&self, node: NodeId) -> pb::ClockWord {
+    pub(crate) fn sample_for(&self, node: NodeId) -> pb::ClockSample {
         // Read the clocks after locking, because any later delay counts as round-trip time.
         let detector = self.detector.lock();
         let clocks = self.clocks();
         let echo = detector.echo(node, clocks);
-        pb::ClockWord {
+        pb::ClockSample {
             mono_us: clocks.mono,
             wall_us: clocks.wall,
             echo_us: echo.map_or(0, |echo| echo.mono),
@@ -137,7 +137,7 @@ impl ClusterTime {
     }
 
     /// Records a peer's clock sample.
-    pub(crate) fn record_sample(&self, node: NodeId, incarnation: u64, sample: Option<pb::ClockWord>) {
+    pub(crate) fn record_sample(&self, node: NodeId, incarnation: u64, sample: Option<pb::ClockSample>) {
         if let Some(sample) = sample {
             let clocks = ClockPair {
                 mono: sample.mono_us,
@@ -319,7 +319,7 @@ mod tests {
         let peers = |cluster_time: &ClusterTime, wall: u64| {
             for node in [2, 3] {
                 let echo = cluster_time.sample_for(NodeId(node)).mono_us;
-                let sample = pb::ClockWord {
+                let sample = pb::ClockSample {
                     mono_us: echo,
                     wall_us: wall,
                     echo_us: echo,

@@ -22,10 +22,10 @@ fn relations(bits: u32) -> Result<Relations, DecodeError> {
 }
 
 impl ProtoCodec for AccountCommand {
-    type Proto = pb::PersonAsk;
+    type Proto = pb::AccountCommand;
 
-    fn to_proto(&self) -> pb::PersonAsk {
-        use pb::person_ask::{self as ask, Wish as Pb};
+    fn to_proto(&self) -> pb::AccountCommand {
+        use pb::account_command::{self as ask, Wish as Pb};
         let op = match self.op.clone() {
             AccountOp::Read => Pb::Look(ask::Look {}),
             AccountOp::SignIn {
@@ -70,15 +70,15 @@ impl ProtoCodec for AccountCommand {
                 to: to.as_ref().map(ProtoCodec::to_proto),
             }),
         };
-        pb::PersonAsk {
+        pb::AccountCommand {
             person: (&self.account).into(),
             now_ms: self.now_ms,
             wish: Some(op),
         }
     }
 
-    fn from_proto(proto: pb::PersonAsk) -> Result<AccountCommand, DecodeError> {
-        use pb::person_ask::Wish as Pb;
+    fn from_proto(proto: pb::AccountCommand) -> Result<AccountCommand, DecodeError> {
+        use pb::account_command::Wish as Pb;
         let op = match required(proto.wish, "wish")? {
             Pb::Look(_) => AccountOp::Read,
             Pb::SignIn(ask) => AccountOp::SignIn {
@@ -121,16 +121,16 @@ impl ProtoCodec for AccountCommand {
 }
 
 impl ProtoCodec for PushSubscription {
-    type Proto = pb::PersonPush;
+    type Proto = pb::PushSubscription;
 
-    fn to_proto(&self) -> pb::PersonPush {
+    fn to_proto(&self) -> pb::PushSubscription {
         let PushSubscription {
             endpoint,
             key,
             auth,
             vapid_key: ours,
         } = self.clone();
-        pb::PersonPush {
+        pb::PushSubscription {
             endpoint,
             key,
             auth,
@@ -138,8 +138,8 @@ impl ProtoCodec for PushSubscription {
         }
     }
 
-    fn from_proto(proto: pb::PersonPush) -> Result<PushSubscription, DecodeError> {
-        let pb::PersonPush {
+    fn from_proto(proto: pb::PushSubscription) -> Result<PushSubscription, DecodeError> {
+        let pb::PushSubscription {
             endpoint,
             key,
             auth,
@@ -155,16 +155,16 @@ impl ProtoCodec for PushSubscription {
 }
 
 impl ProtoCodec for LinkOp {
-    type Proto = pb::PersonLinkAsk;
+    type Proto = pb::AccountLinkCommand;
 
-    fn to_proto(&self) -> pb::PersonLinkAsk {
-        use pb::person_link_ask::{self as ask, Link as Pb};
+    fn to_proto(&self) -> pb::AccountLinkCommand {
+        use pb::account_link_command::{self as ask, Link as Pb};
         let link = match self.clone() {
             LinkOp::Add {
                 identity,
                 issuer,
                 subject,
-            } => Pb::Add(pb::PersonLink {
+            } => Pb::Add(pb::AccountLink {
                 identity: (&identity).into(),
                 issuer,
                 subject,
@@ -190,11 +190,11 @@ impl ProtoCodec for LinkOp {
                 place: handle.as_ref().map(Into::into),
             }),
         };
-        pb::PersonLinkAsk { link: Some(link) }
+        pb::AccountLinkCommand { link: Some(link) }
     }
 
-    fn from_proto(proto: pb::PersonLinkAsk) -> Result<LinkOp, DecodeError> {
-        use pb::person_link_ask::Link as Pb;
+    fn from_proto(proto: pb::AccountLinkCommand) -> Result<LinkOp, DecodeError> {
+        use pb::account_link_command::Link as Pb;
         Ok(match required(proto.link, "link")? {
             Pb::Add(link) => LinkOp::Add {
                 identity: parse_id(&link.identity, "identity")?,
@@ -222,10 +222,10 @@ impl ProtoCodec for LinkOp {
 }
 
 impl ProtoCodec for Account {
-    type Proto = pb::Person;
+    type Proto = pb::Account;
 
-    fn to_proto(&self) -> pb::Person {
-        let session = |(id, session): (&auction::Id, &Session)| pb::PersonSession {
+    fn to_proto(&self) -> pb::Account {
+        let session = |(id, session): (&auction::Id, &Session)| pb::AccountSession {
             id: id.into(),
             turn: session.generation,
             turned_ms: session.refreshed_ms,
@@ -234,18 +234,18 @@ impl ProtoCodec for Account {
             device: session.device.clone(),
             push: session.push.as_ref().map(ProtoCodec::to_proto),
         };
-        let lot = |(auction, lot): (&auction::Id, &AuctionRef)| pb::PersonLot {
+        let lot = |(auction, lot): (&auction::Id, &AuctionRef)| pb::AccountAuction {
             auction: auction.into(),
             ties: u32::from(lot.relations.0),
             since_ms: lot.since_ms,
         };
-        let link = |(identity, linked): (&auction::Id, &LinkedIdentity)| pb::PersonLink {
+        let link = |(identity, linked): (&auction::Id, &LinkedIdentity)| pb::AccountLink {
             identity: identity.into(),
             issuer: linked.issuer.clone(),
             subject: linked.subject.clone(),
             since_ms: linked.since_ms,
         };
-        pb::Person {
+        pb::Account {
             id: (&self.id).into(),
             issuer: self.issuer.clone(),
             subject: self.subject.clone(),
@@ -261,8 +261,8 @@ impl ProtoCodec for Account {
         }
     }
 
-    fn from_proto(proto: pb::Person) -> Result<Account, DecodeError> {
-        let session = |session: pb::PersonSession| {
+    fn from_proto(proto: pb::Account) -> Result<Account, DecodeError> {
+        let session = |session: pb::AccountSession| {
             let known = Session {
                 generation: session.turn,
                 refreshed_ms: session.turned_ms,
@@ -273,14 +273,14 @@ impl ProtoCodec for Account {
             };
             Ok((parse_id(&session.id, "session")?, known))
         };
-        let lot = |lot: pb::PersonLot| {
+        let lot = |lot: pb::AccountAuction| {
             let known = AuctionRef {
                 relations: relations(lot.ties)?,
                 since_ms: lot.since_ms,
             };
             Ok((parse_id(&lot.auction, "auction")?, known))
         };
-        let link = |link: pb::PersonLink| {
+        let link = |link: pb::AccountLink| {
             let known = LinkedIdentity {
                 issuer: link.issuer,
                 subject: link.subject,

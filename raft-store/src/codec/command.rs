@@ -63,7 +63,7 @@ fn action_to_proto(action: &Action) -> Pb {
             salt: salt_to_proto(salt),
         }),
         Action::Pause { for_ms } => Pb::Pause(pb::Pause { for_ms: *for_ms }),
-        Action::Resume => Pb::Resume(pb::Nothing {}),
+        Action::Resume => Pb::Resume(pb::Empty {}),
         Action::Extend { ms } => Pb::Extend(pb::Extend { ms: *ms }),
         Action::Cancel { reason } => Pb::Cancel(pb::Cancel { reason: reason.clone() }),
         Action::StreamUp { node, stream } => Pb::StreamUp(pb::StreamUp {
@@ -71,11 +71,11 @@ fn action_to_proto(action: &Action) -> Pb {
             stream: stream.into(),
         }),
         Action::StreamDown { stream } => Pb::StreamDown(pb::StreamDown { stream: stream.into() }),
-        Action::RequestApproval => Pb::AskIn(pb::Nothing {}),
+        Action::RequestApproval => Pb::AskIn(pb::Empty {}),
         Action::SetApproval {
             bidder: who,
             status: standing,
-        } => Pb::Stand(pb::Stand {
+        } => Pb::Stand(pb::SetApproval {
             who: who.into(),
             standing: standing.as_ref().map(approval_to_proto),
         }),
@@ -140,18 +140,18 @@ fn salt_from_proto(bytes: &Bytes) -> Result<[u8; 32], DecodeError> {
     }
 }
 
-fn approval_to_proto(standing: &ApprovalStatus) -> pb::BidderStanding {
-    use pb::bidder_standing::Is;
+fn approval_to_proto(standing: &ApprovalStatus) -> pb::ApprovalStatus {
+    use pb::approval_status::Is;
     let is = match *standing {
-        ApprovalStatus::Requested => Is::Asked(pb::Nothing {}),
+        ApprovalStatus::Requested => Is::Asked(pb::Empty {}),
         ApprovalStatus::Approved { up_to } => Is::Admitted(up_to),
         ApprovalStatus::Banned { staff } => Is::Barred(staff),
     };
-    pb::BidderStanding { is: Some(is) }
+    pb::ApprovalStatus { is: Some(is) }
 }
 
-fn approval_from_proto(standing: pb::BidderStanding) -> Result<ApprovalStatus, DecodeError> {
-    use pb::bidder_standing::Is;
+fn approval_from_proto(standing: pb::ApprovalStatus) -> Result<ApprovalStatus, DecodeError> {
+    use pb::approval_status::Is;
     Ok(match required(standing.is, "standing")? {
         Is::Asked(_) => ApprovalStatus::Requested,
         Is::Admitted(up_to) => ApprovalStatus::Approved { up_to },

@@ -43,7 +43,7 @@ impl ProtoCodec for Event {
 
 fn kind_to_proto(kind: &EventKind) -> Pb {
     match kind {
-        EventKind::Open(opening) => Pb::Open(pb::Opening {
+        EventKind::Open(opening) => Pb::Open(pb::OpenPayload {
             seller: (&opening.seller).into(),
             terms: hash_bytes(&opening.terms_digest),
             seal: opening.reserve_commitment.as_ref().map(hash_bytes),
@@ -53,7 +53,7 @@ fn kind_to_proto(kind: &EventKind) -> Pb {
             cut_ms,
             extended_ms,
             commitment: seal,
-        } => Pb::Bid(pb::BidMade {
+        } => Pb::Bid(pb::BidPayload {
             amount: *amount,
             cut_ms: *cut_ms,
             extended_ms: *extended_ms,

@@ -8,21 +8,21 @@ use crate::state::{HistoryGap, LostAuctions};
 use proto::log::v1 as pb;
 
 impl ProtoCodec for HistoryGap {
-    type Proto = pb::Cut;
+    type Proto = pb::HistoryGap;
 
-    fn to_proto(&self) -> pb::Cut {
-        let auctions = self.auctions.iter().map(|(auction, seq)| pb::CutAuction {
+    fn to_proto(&self) -> pb::HistoryGap {
+        let auctions = self.auctions.iter().map(|(auction, seq)| pb::HistoryGapAuction {
             auction: auction.into(),
             seq: *seq,
         });
-        pb::Cut {
+        pb::HistoryGap {
             epoch: self.epoch,
             from: source_to_proto(self.from).into(),
             auctions: auctions.collect(),
         }
     }
 
-    fn from_proto(proto: pb::Cut) -> Result<HistoryGap, DecodeError> {
+    fn from_proto(proto: pb::HistoryGap) -> Result<HistoryGap, DecodeError> {
         let auctions = proto
             .auctions
             .iter()
@@ -36,20 +36,20 @@ impl ProtoCodec for HistoryGap {
 }
 
 impl ProtoCodec for LostAuctions {
-    type Proto = pb::Lost;
+    type Proto = pb::LostAuctions;
 
-    fn to_proto(&self) -> pb::Lost {
+    fn to_proto(&self) -> pb::LostAuctions {
         let auctions = self.auctions.iter().map(|(auction, what)| pb::LostAuction {
             auction: auction.into(),
             what: what.clone(),
         });
-        pb::Lost {
+        pb::LostAuctions {
             auctions: auctions.collect(),
             unnamed: self.unnamed,
         }
     }
 
-    fn from_proto(proto: pb::Lost) -> Result<LostAuctions, DecodeError> {
+    fn from_proto(proto: pb::LostAuctions) -> Result<LostAuctions, DecodeError> {
         let auctions = proto.auctions.into_iter();
         let auctions = auctions.map(|one| Ok((parse_id(&one.auction, "lost.auction")?, one.what)));
         Ok(LostAuctions {

@@ -14,10 +14,10 @@ fn kind(number: u32) -> Result<MediaKind, DecodeError> {
 }
 
 impl ProtoCodec for MediaCommand {
-    type Proto = pb::GoodsAsk;
+    type Proto = pb::MediaCommand;
 
-    fn to_proto(&self) -> pb::GoodsAsk {
-        use pb::goods_ask::{Add, Arrange, Fail, Step as Pb, Work};
+    fn to_proto(&self) -> pb::MediaCommand {
+        use pb::media_command::{Add, Arrange, Fail, Step as Pb, Work};
         let work = |id: Id, node, for_ms, done_ppm| Work {
             id: (&id).into(),
             node,
@@ -73,7 +73,7 @@ impl ProtoCodec for MediaCommand {
                 for_good,
             }),
         };
-        pb::GoodsAsk {
+        pb::MediaCommand {
             auction: (&self.auction).into(),
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
@@ -82,8 +82,8 @@ impl ProtoCodec for MediaCommand {
         }
     }
 
-    fn from_proto(proto: pb::GoodsAsk) -> Result<MediaCommand, DecodeError> {
-        use pb::goods_ask::Step as Pb;
+    fn from_proto(proto: pb::MediaCommand) -> Result<MediaCommand, DecodeError> {
+        use pb::media_command::Step as Pb;
         let of = |text: &str| parse_id(text, "good");
         let step = match required(proto.step, "step")? {
             Pb::Add(add) => MediaAction::Add {
@@ -135,10 +135,10 @@ impl ProtoCodec for MediaCommand {
 }
 
 impl ProtoCodec for ItemMedia {
-    type Proto = pb::Good;
+    type Proto = pb::ItemMedia;
 
-    fn to_proto(&self) -> pb::Good {
-        pb::Good {
+    fn to_proto(&self) -> pb::ItemMedia {
+        pb::ItemMedia {
             id: (&self.id).into(),
             kind: self.kind as u32,
             name: self.name.clone(),
@@ -151,7 +151,7 @@ impl ProtoCodec for ItemMedia {
         }
     }
 
-    fn from_proto(proto: pb::Good) -> Result<ItemMedia, DecodeError> {
+    fn from_proto(proto: pb::ItemMedia) -> Result<ItemMedia, DecodeError> {
         let stage = JobStatus::ALL.into_iter().find(|stage| *stage as u32 == proto.stage);
         Ok(ItemMedia {
             id: parse_id(&proto.id, "good")?,

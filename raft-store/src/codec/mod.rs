@@ -233,10 +233,10 @@ impl ProtoCodec for ShardEntry {
 }
 
 fn entry_to_proto(entry: &ShardEntry, traces: &[(u32, TraceContext)]) -> pb::Entry {
-    let mut commands: Vec<pb::Stamped> = entry
+    let mut commands: Vec<pb::TimedCommand> = entry
         .commands
         .iter()
-        .map(|s| pb::Stamped {
+        .map(|s| pb::TimedCommand {
             arrived: s.arrived.0,
             command: Some(s.command.to_proto()),
             trace: None,
@@ -254,14 +254,14 @@ fn entry_to_proto(entry: &ShardEntry, traces: &[(u32, TraceContext)]) -> pb::Ent
         behind: entry
             .backlog
             .iter()
-            .map(|(a, s)| pb::Behind {
+            .map(|(a, s)| pb::Backlog {
                 auction: a.into(),
                 stamp: s.0,
             })
             .collect(),
         holds: entry.stalls.iter().map(stall_to_proto).collect(),
         commands,
-        wall: entry.wall.map(|WallTime { ms, error_ms }| pb::Wall { ms, error_ms }),
+        wall: entry.wall.map(|WallTime { ms, error_ms }| pb::WallTime { ms, error_ms }),
     }
 }
 
@@ -289,33 +289,33 @@ fn entry_from_proto(proto: pb::Entry) -> Result<(ShardEntry, Vec<(u32, TraceCont
         backlog: behind.collect::<Result<_, DecodeError>>()?,
         stalls: proto.holds.iter().map(stall_from_proto).collect(),
         commands,
-        wall: proto.wall.map(|pb::Wall { ms, error_ms }| WallTime { ms, error_ms }),
+        wall: proto.wall.map(|pb::WallTime { ms, error_ms }| WallTime { ms, error_ms }),
     };
     Ok((entry, traces))
 }
 
-fn epoch_to_proto(epoch: LeaderEpoch) -> pb::Office {
-    pb::Office {
+fn epoch_to_proto(epoch: LeaderEpoch) -> pb::LeaderEpoch {
+    pb::LeaderEpoch {
         term: epoch.term,
         turn: epoch.sub_epoch,
     }
 }
 
-fn epoch_from_proto(epoch: pb::Office) -> LeaderEpoch {
+fn epoch_from_proto(epoch: pb::LeaderEpoch) -> LeaderEpoch {
     LeaderEpoch {
         term: epoch.term,
         sub_epoch: epoch.turn,
     }
 }
 
-fn stall_to_proto(stall: &ClockStall) -> pb::Hold {
-    pb::Hold {
+fn stall_to_proto(stall: &ClockStall) -> pb::ClockStall {
+    pb::ClockStall {
         stamp: stall.at.0,
         lost_ms: stall.lost_ms,
     }
 }
 
-fn stall_from_proto(stall: &pb::Hold) -> ClockStall {
+fn stall_from_proto(stall: &pb::ClockStall) -> ClockStall {
     ClockStall {
         at: ShardTime(stall.stamp),
         lost_ms: stall.lost_ms,

@@ -8,10 +8,10 @@ use auction::{
 use proto::log::v1 as pb;
 
 impl ProtoCodec for ModerationCommand {
-    type Proto = pb::HouseAsk;
+    type Proto = pb::ModerationCommand;
 
-    fn to_proto(&self) -> pb::HouseAsk {
-        use pb::house_ask::{self as ask, Order as Pb};
+    fn to_proto(&self) -> pb::ModerationCommand {
+        use pb::moderation_command::{self as ask, Order as Pb};
         let order = match self.action.clone() {
             ModerationAction::SlowMode { interval_s: s } => Pb::SlowS(s),
             ModerationAction::Mute {
@@ -25,7 +25,7 @@ impl ProtoCodec for ModerationCommand {
             ModerationAction::Pin { text } => Pb::Pin(text),
             ModerationAction::BanWord { word, enabled: is } => Pb::Word(ask::Word { word, is }),
         };
-        pb::HouseAsk {
+        pb::ModerationCommand {
             auction: (&self.auction).into(),
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
@@ -34,8 +34,8 @@ impl ProtoCodec for ModerationCommand {
         }
     }
 
-    fn from_proto(proto: pb::HouseAsk) -> Result<ModerationCommand, DecodeError> {
-        use pb::house_ask::Order as Pb;
+    fn from_proto(proto: pb::ModerationCommand) -> Result<ModerationCommand, DecodeError> {
+        use pb::moderation_command::Order as Pb;
         let order = match required(proto.order, "order")? {
             Pb::SlowS(s) => ModerationAction::SlowMode { interval_s: s },
             Pb::Quiet(ask) => ModerationAction::Mute {
@@ -62,15 +62,15 @@ impl ProtoCodec for ModerationCommand {
 }
 
 impl ProtoCodec for (AuctionId, ChatModeration) {
-    type Proto = pb::House;
+    type Proto = pb::ChatModeration;
 
-    fn to_proto(&self) -> pb::House {
+    fn to_proto(&self) -> pb::ChatModeration {
         let (auction, house) = self;
-        let quiet = |(who, until): (&Id, &u64)| pb::house::Quiet {
+        let quiet = |(who, until): (&Id, &u64)| pb::chat_moderation::Quiet {
             who: who.into(),
             until_ms: *until,
         };
-        pb::House {
+        pb::ChatModeration {
             auction: auction.into(),
             seller: (&house.seller).into(),
             slow_s: house.slow_mode_s,
@@ -81,8 +81,8 @@ impl ProtoCodec for (AuctionId, ChatModeration) {
         }
     }
 
-    fn from_proto(proto: pb::House) -> Result<(AuctionId, ChatModeration), DecodeError> {
-        let quiet = |one: pb::house::Quiet| Ok((parse_id(&one.who, "who")?, one.until_ms));
+    fn from_proto(proto: pb::ChatModeration) -> Result<(AuctionId, ChatModeration), DecodeError> {
+        let quiet = |one: pb::chat_moderation::Quiet| Ok((parse_id(&one.who, "who")?, one.until_ms));
         let house = ChatModeration {
             seller: parse_id(&proto.seller, "seller")?,
             slow_mode_s: proto.slow_s,

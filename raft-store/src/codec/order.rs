@@ -8,21 +8,21 @@ use auction::{
 use proto::log::v1 as pb;
 
 impl ProtoCodec for OrderCommand {
-    type Proto = pb::OrderAsk;
+    type Proto = pb::OrderCommand;
 
-    fn to_proto(&self) -> pb::OrderAsk {
-        use pb::order_ask::{Pay, Step as Pb};
+    fn to_proto(&self) -> pb::OrderCommand {
+        use pb::order_command::{Pay, Step as Pb};
         let step = match self.action.clone() {
             OrderAction::Pay { offer, hold } => Pb::Pay(Pay { offer, hold }),
-            OrderAction::Decline => Pb::Decline(pb::Nothing {}),
+            OrderAction::Decline => Pb::Decline(pb::Empty {}),
             OrderAction::SetDeadline { for_ms } => Pb::DueMs(for_ms),
-            OrderAction::OfferToNext => Pb::Offer(pb::Nothing {}),
-            OrderAction::Settle => Pb::Settle(pb::Nothing {}),
-            OrderAction::Refund => Pb::Release(pb::Nothing {}),
-            OrderAction::EndOffer => Pb::End(pb::Nothing {}),
+            OrderAction::OfferToNext => Pb::Offer(pb::Empty {}),
+            OrderAction::Settle => Pb::Settle(pb::Empty {}),
+            OrderAction::Refund => Pb::Release(pb::Empty {}),
+            OrderAction::EndOffer => Pb::End(pb::Empty {}),
             OrderAction::Clear { offer } => Pb::Clear(offer),
         };
-        pb::OrderAsk {
+        pb::OrderCommand {
             auction: (&self.auction).into(),
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
@@ -31,8 +31,8 @@ impl ProtoCodec for OrderCommand {
         }
     }
 
-    fn from_proto(proto: pb::OrderAsk) -> Result<OrderCommand, DecodeError> {
-        use pb::order_ask::Step as Pb;
+    fn from_proto(proto: pb::OrderCommand) -> Result<OrderCommand, DecodeError> {
+        use pb::order_command::Step as Pb;
         let step = match required(proto.step, "step")? {
             Pb::Pay(pay) => OrderAction::Pay {
                 offer: pay.offer,

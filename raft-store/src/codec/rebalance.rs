@@ -125,8 +125,8 @@ impl ProtoCodec for Override {
     }
 }
 
-fn audit_entry_to_proto(audit_entry: &AuditEntry) -> pb::Said {
-    pb::Said {
+fn audit_entry_to_proto(audit_entry: &AuditEntry) -> pb::AuditEntry {
+    pb::AuditEntry {
         at_ms: audit_entry.at_ms,
         who: audit_entry.actor.clone(),
         what: audit_entry.description.clone(),
@@ -135,7 +135,7 @@ fn audit_entry_to_proto(audit_entry: &AuditEntry) -> pb::Said {
     }
 }
 
-fn audit_entry_from_proto(proto: pb::Said) -> AuditEntry {
+fn audit_entry_from_proto(proto: pb::AuditEntry) -> AuditEntry {
     AuditEntry {
         at_ms: proto.at_ms,
         actor: proto.who,
@@ -160,8 +160,8 @@ pub(super) fn source_from_proto(number: i32) -> Result<RecoverySource, DecodeErr
     }
 }
 
-fn fence_to_proto(shard: ShardId, fence: &RecoveryFence) -> pb::Seal {
-    pb::Seal {
+fn fence_to_proto(shard: ShardId, fence: &RecoveryFence) -> pb::RecoveryFence {
+    pb::RecoveryFence {
         shard: shard.0,
         replica: Some(replica_to_proto((fence.node, fence.replica))),
         from: source_to_proto(fence.source).into(),
@@ -170,7 +170,7 @@ fn fence_to_proto(shard: ShardId, fence: &RecoveryFence) -> pb::Seal {
     }
 }
 
-fn fence_from_proto(proto: pb::Seal) -> Result<(ShardId, RecoveryFence), DecodeError> {
+fn fence_from_proto(proto: pb::RecoveryFence) -> Result<(ShardId, RecoveryFence), DecodeError> {
     let (node, replica) = replica_from_proto(required(proto.replica, "seal.replica")?);
     let fence = RecoveryFence {
         node,
@@ -183,18 +183,18 @@ fn fence_from_proto(proto: pb::Seal) -> Result<(ShardId, RecoveryFence), DecodeE
 }
 
 impl ProtoCodec for RebalanceState {
-    type Proto = pb::Steering;
+    type Proto = pb::RebalanceState;
 
-    fn to_proto(&self) -> pb::Steering {
-        let standings = self.node_states.iter().map(|(node, standing)| pb::NodeStanding {
+    fn to_proto(&self) -> pb::RebalanceState {
+        let standings = self.node_states.iter().map(|(node, standing)| pb::NodeStateEntry {
             node: node.0,
             standing: node_state_to_proto(*standing).into(),
         });
-        let goal = self.target.iter().map(|(shard, nodes)| pb::Goal {
+        let goal = self.target.iter().map(|(shard, nodes)| pb::TargetPlacement {
             shard: shard.0,
             nodes: nodes.iter().map(|node| node.0).collect(),
         });
-        pb::Steering {
+        pb::RebalanceState {
             version: self.version,
             standings: standings.collect(),
             watchers: self
@@ -228,7 +228,7 @@ impl ProtoCodec for RebalanceState {
         }
     }
 
-    fn from_proto(proto: pb::Steering) -> Result<RebalanceState, DecodeError> {
+    fn from_proto(proto: pb::RebalanceState) -> Result<RebalanceState, DecodeError> {
         let standings = proto
             .standings
             .iter()

@@ -14,10 +14,10 @@ use proto::log::v1 as pb;
 use std::sync::Arc;
 
 impl ProtoCodec for ShardSnapshot {
-    type Proto = pb::ShardParts;
+    type Proto = pb::ShardSnapshot;
 
-    fn to_proto(&self) -> pb::ShardParts {
-        pb::ShardParts {
+    fn to_proto(&self) -> pb::ShardSnapshot {
+        pb::ShardSnapshot {
             office: Some(epoch_to_proto(self.epoch)),
             n: self.entry_seq,
             top: self.time.0,
@@ -36,7 +36,7 @@ impl ProtoCodec for ShardSnapshot {
         }
     }
 
-    fn from_proto(proto: pb::ShardParts) -> Result<ShardSnapshot, DecodeError> {
+    fn from_proto(proto: pb::ShardSnapshot) -> Result<ShardSnapshot, DecodeError> {
         Ok(ShardSnapshot {
             epoch: epoch_from_proto(required(proto.office, "parts.office")?),
             entry_seq: proto.n,
@@ -73,10 +73,10 @@ pub(super) fn rules_to_proto(rules: u32) -> u32 {
 }
 
 impl ProtoCodec for AuctionSnapshot {
-    type Proto = pb::AuctionParts;
+    type Proto = pb::AuctionSnapshot;
 
-    fn to_proto(&self) -> pb::AuctionParts {
-        pb::AuctionParts {
+    fn to_proto(&self) -> pb::AuctionSnapshot {
+        pb::AuctionSnapshot {
             id: (&self.id).into(),
             version: self.version,
             definition: Some(self.definition.to_proto()),
@@ -107,7 +107,7 @@ impl ProtoCodec for AuctionSnapshot {
         }
     }
 
-    fn from_proto(proto: pb::AuctionParts) -> Result<AuctionSnapshot, DecodeError> {
+    fn from_proto(proto: pb::AuctionSnapshot) -> Result<AuctionSnapshot, DecodeError> {
         let events = proto
             .events
             .into_iter()
@@ -149,10 +149,10 @@ impl ProtoCodec for AuctionSnapshot {
 }
 
 impl ProtoCodec for IdempotencyRecord {
-    type Proto = pb::Once;
+    type Proto = pb::IdempotencyRecord;
 
-    fn to_proto(&self) -> pb::Once {
-        pb::Once {
+    fn to_proto(&self) -> pb::IdempotencyRecord {
+        pb::IdempotencyRecord {
             actor: (&self.actor).into(),
             id: (&self.id).into(),
             body: self.body,
@@ -165,7 +165,7 @@ impl ProtoCodec for IdempotencyRecord {
         }
     }
 
-    fn from_proto(proto: pb::Once) -> Result<IdempotencyRecord, DecodeError> {
+    fn from_proto(proto: pb::IdempotencyRecord) -> Result<IdempotencyRecord, DecodeError> {
         Ok(IdempotencyRecord {
             actor: parse_id(&proto.actor, "once.actor")?,
             id: parse_id(&proto.id, "once.id")?,

@@ -28,7 +28,7 @@ impl ProtoCodec for AuctionView {
             cuts: self
                 .truncations
                 .iter()
-                .map(|&(epoch, seq)| pb::ViewCut { epoch, seq })
+                .map(|&(epoch, seq)| pb::ViewHistoryGap { epoch, seq })
                 .collect(),
             rules: super::snapshot::rules_to_proto(self.rules),
             frozen: self.frozen,

@@ -237,7 +237,7 @@ impl ReplicaClient {
         &self,
         head: pb::SnapshotHead,
         stored: Arc<VerifiedSnapshot>,
-        progress: pb::SnapshotHere,
+        progress: pb::SnapshotProgress,
         chunks: mpsc::Sender<pb::SnapshotChunk>,
     ) -> Result<(), CallError> {
         use pb::snapshot_chunk::Part;
@@ -264,7 +264,7 @@ impl ReplicaClient {
                 let data = record.slice(from as usize..record.len().min(from as usize + len));
                 self.peers.snapshot_limiter.acquire(data.len()).await;
                 metrics::snapshot_sent(data.len());
-                let piece = pb::ColdPiece {
+                let piece = pb::ColdChunk {
                     number,
                     size,
                     at: from,
@@ -281,7 +281,7 @@ impl ReplicaClient {
             let data = read.map_err(read_error)?;
             self.peers.snapshot_limiter.acquire(data.len()).await;
             metrics::snapshot_sent(data.len());
-            let piece = pb::SnapshotPiece {
+            let piece = pb::StateChunk {
                 at,
                 crc32c: crc32c::crc32c(&data),
                 data,

@@ -195,7 +195,7 @@ impl AdmissionHandler for HostHandle {
         })
     }
 
-    fn check_member(&self, request: pb::LookRequest) -> Result<(), Status> {
+    fn check_member(&self, request: pb::ObserveRequest) -> Result<(), Status> {
         let inner = self.host()?.inner;
         let mut admission = inner.admission.lock();
         if matches!(admission.disk, DiskState::Member(_)) {

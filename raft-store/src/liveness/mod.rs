@@ -65,7 +65,7 @@ use tokio::{sync::watch as news, time::Instant};
 pub(crate) use ticker::{HostView, quiesced_heartbeat_interval, run};
 
 /// Quiesce requests and state digests to send with the next heartbeat to each node.
-type Outbox = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
+type Outbox = BTreeMap<NodeId, (Vec<pb::QuiesceRequest>, Vec<pb::StateDigest>)>;
 
 /// Sends this node's heartbeats and processes those of its peers.
 pub(crate) struct NodeLiveness {
@@ -84,7 +84,7 @@ pub(crate) struct NodeLiveness {
     /// Nodes that appeared, returned or restarted since the last tick.
     newly_alive: Mutex<BTreeSet<NodeId>>,
     /// Responses to quiesce requests since the last tick.
-    quiesce_responses: Mutex<Vec<pb::RestAnswer>>,
+    quiesce_responses: Mutex<Vec<pb::QuiesceResponse>>,
     leaving: AtomicBool,
     /// Maximum interval until the next heartbeat while all local replicas are quiesced, and otherwise 0.
     next_ms: AtomicU32,
@@ -181,8 +181,8 @@ impl NodeLiveness {
         )
     }
 
-    fn heartbeat(&self) -> pb::NodePulse {
-        pb::NodePulse {
+    fn heartbeat(&self) -> pb::NodeHeartbeat {
+        pb::NodeHeartbeat {
             node: self.me.0,
             life: self.cluster_time.incarnation(),
             leaving: self.is_leaving(),
@@ -190,7 +190,7 @@ impl NodeLiveness {
             newest: cluster_version::MAX_CLUSTER_VERSION,
             unfit: !self.is_healthy(),
             next_ms: self.next_ms.load(Ordering::Relaxed),
-            ..pb::NodePulse::default()
+            ..pb::NodeHeartbeat::default()
         }
     }
 
@@ -199,7 +199,7 @@ impl NodeLiveness {
         for node in self.peers.nodes() {
             if node != self.me {
                 let (asks, marks) = out.remove(&node).unwrap_or_default();
-                let heartbeat = pb::NodePulse {
+                let heartbeat = pb::NodeHeartbeat {
                     asks,
                     marks,
                     ..self.heartbeat()
@@ -241,13 +241,13 @@ impl NodeLiveness {
     }
 
     /// Sends a heartbeat to one node, with a fresh clock sample.
-    fn send(&self, node: NodeId, heartbeat: pb::NodePulse) {
+    fn send(&self, node: NodeId, heartbeat: pb::NodeHeartbeat) {
         let clock = Some(self.cluster_time.sample_for(node));
-        self.peers.send_heartbeat(node, pb::NodePulse { clock, ..heartbeat });
+        self.peers.send_heartbeat(node, pb::NodeHeartbeat { clock, ..heartbeat });
     }
 
     /// Handles a peer's heartbeat.
-    pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodePulse) {
+    pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodeHeartbeat) {
         let node = NodeId(heartbeat.node);
         if !self
             .cluster_version
@@ -293,7 +293,7 @@ impl NodeLiveness {
                 .collect();
             self.send(
                 node,
-                pb::NodePulse {
+                pb::NodeHeartbeat {
                     answers,
                     ..self.heartbeat()
                 },
@@ -302,7 +302,7 @@ impl NodeLiveness {
     }
 
     /// Handles a leader's request to quiesce a local replica.
-    fn handle_quiesce_request(&self, from: NodeId, request: pb::RestAsk) -> pb::RestAnswer {
+    fn handle_quiesce_request(&self, from: NodeId, request: pb::QuiesceRequest) -> pb::QuiesceResponse {
         let quiesced = self.groups.find(request.group, request.to).is_ok_and(|group| {
             let seen = group.quiescence.activity_count();
             let is_caught_up = raft_proto::vote_from(request.vote).is_ok_and(|vote| {
@@ -313,7 +313,7 @@ impl NodeLiveness {
                 && replica_status::digest_matches(&group, &request)
                 && group.quiescence.try_quiesce(seen, self.wake_at(&group))
         });
-        pb::RestAnswer {
+        pb::QuiesceResponse {
             group: request.group,
             ask: request.ask,
             rests: quiesced,
@@ -364,7 +364,7 @@ impl NodeLiveness {
             let wake = vec![group.shard.0];
             self.send(
                 node,
-                pb::NodePulse {
+                pb::NodeHeartbeat {
                     wake,
                     ..self.heartbeat()
                 },
@@ -401,7 +401,7 @@ impl NodeLiveness {
             let wake = vec![group.shard.0];
             self.send(
                 node,
-                pb::NodePulse {
+                pb::NodeHeartbeat {
                     wake,
                     ..self.heartbeat()
                 },

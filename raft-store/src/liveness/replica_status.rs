@@ -158,7 +158,7 @@ pub(super) fn is_caught_up_with(group: &Group, from: NodeId, vote: &Vote, last: 
 }
 
 /// Whether a caught-up replica's state digest equals the leader's. A mismatch stops the replica.
-pub(super) fn digest_matches(group: &Group, request: &pb::RestAsk) -> bool {
+pub(super) fn digest_matches(group: &Group, request: &pb::QuiesceRequest) -> bool {
     let index = request.last.as_ref().map_or(0, |last| last.index);
     let own = {
         let state = group.replica.state.read();
@@ -175,7 +175,7 @@ pub(super) fn queue_digests(group: &Group, index: u64, digest: &[u8], out: &mut 
     let server = group.raft.server_metrics();
     let server = server.borrow_watched();
     for (id, member) in server.membership_config.nodes().filter(|(id, _)| **id != group.id) {
-        let mark = pb::Mark {
+        let mark = pb::StateDigest {
             group: group.shard.0,
             to: *id,
             index,

@@ -368,7 +368,7 @@ impl Ticker {
             .timer
             .quiesce_requested(now, u32::try_from(followers.len()).unwrap_or(u32::MAX));
         for (replica, node) in followers {
-            let quiesce_request = pb::RestAsk {
+            let quiesce_request = pb::QuiesceRequest {
                 group: shard.0,
                 to: replica,
                 vote: Some(raft_proto::vote_to(&vote)),
@@ -515,7 +515,7 @@ impl Ticker {
                 let wake = vec![group.shard.0];
                 liveness.send(
                     node,
-                    pb::NodePulse {
+                    pb::NodeHeartbeat {
                         wake,
                         ..liveness.heartbeat()
                     },

@@ -24,7 +24,7 @@ use crate::{
 use futures_util::future::{BoxFuture, join_all};
 use openraft::vote::RaftLeaderId;
 use placement::{ClusterMap, GroupOp, NodeId, ObservedGroup, ReplicaId, ShardId};
-use proto::cluster::v1::{self as pb, do_request::Work as PbWork, moves_client::MovesClient, moves_server::Moves};
+use proto::cluster::v1::{self as pb, group_op_request::Work as PbWork, moves_client::MovesClient, moves_server::Moves};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tonic::{Request, Response, Status};
 
@@ -94,7 +94,7 @@ impl MoveClient {
             return Some(self.handler.report());
         }
         let mut client = self.client(node).ok()?;
-        let response = client.look(Request::new(pb::LookRequest {
+        let response = client.look(Request::new(pb::ObserveRequest {
             target: node.0,
             caller: self.me.0,
             caller_grpc: self.peers.address_of(self.me).unwrap_or_default(),
@@ -166,7 +166,7 @@ pub struct MovesService {
 
 #[tonic::async_trait]
 impl Moves for MovesService {
-    async fn look(&self, request: Request<pb::LookRequest>) -> Result<Response<pb::LookReply>, Status> {
+    async fn look(&self, request: Request<pb::ObserveRequest>) -> Result<Response<pb::ObserveReply>, Status> {
         self.admission.check_member(request.into_inner())?;
         Ok(Response::new(report_to(&self.handler.report())))
     }
@@ -181,11 +181,11 @@ impl Moves for MovesService {
             .map(Response::new)
     }
 
-    async fn r#do(&self, request: Request<pb::DoRequest>) -> Result<Response<pb::DoReply>, Status> {
+    async fn r#do(&self, request: Request<pb::GroupOpRequest>) -> Result<Response<pb::GroupOpReply>, Status> {
         let bad = |bad: DecodeError| Status::invalid_argument(bad.to_string());
         let (shard, work, expected_membership) = work_from(request.into_inner()).map_err(bad)?;
         let done = self.handler.execute(shard, work, expected_membership).await;
-        Ok(Response::new(pb::DoReply {
+        Ok(Response::new(pb::GroupOpReply {
             refused: done.err().unwrap_or_default(),
         }))
     }
@@ -228,14 +228,14 @@ fn members_from(proto: Option<pb::Membership>) -> Option<LogId> {
     })
 }
 
-fn report_to(report: &NodeReport) -> pb::LookReply {
-    let led = report.led.iter().map(|(shard, led)| pb::Led {
+fn report_to(report: &NodeReport) -> pb::ObserveReply {
+    let led = report.led.iter().map(|(shard, led)| pb::LedGroup {
         shard: shard.0,
         voters: led
             .facts
             .voters
             .iter()
-            .map(|set| pb::Voting {
+            .map(|set| pb::VoterSet {
                 replicas: set.iter().map(|replica| replica.0).collect(),
             })
             .collect(),
@@ -253,19 +253,19 @@ fn report_to(report: &NodeReport) -> pb::LookReply {
         membership: members_to(led.membership_log_id),
         pending: led.facts.pending,
     });
-    let open = report.replicas.iter().map(|(shard, replica)| pb::Seat {
+    let open = report.replicas.iter().map(|(shard, replica)| pb::LocalReplica {
         shard: shard.0,
         replica: replica.0,
         term: report.tails.get(shard).map_or(0, |tail| tail.0),
         last: report.tails.get(shard).map_or(0, |tail| tail.1),
     });
-    let closed = report.closed.iter().map(|(shard, (replica, (term, last)))| pb::Seat {
+    let closed = report.closed.iter().map(|(shard, (replica, (term, last)))| pb::LocalReplica {
         shard: shard.0,
         replica: replica.0,
         term: *term,
         last: *last,
     });
-    pb::LookReply {
+    pb::ObserveReply {
         version: report.map_version,
         seats: open.collect(),
         closed: closed.collect(),
@@ -275,7 +275,7 @@ fn report_to(report: &NodeReport) -> pb::LookReply {
     }
 }
 
-fn report_from(node: NodeId, proto: pb::LookReply) -> Result<NodeReport, DecodeError> {
+fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, DecodeError> {
     let led = proto.led.into_iter().map(|led| {
         let voters = led
             .voters
@@ -330,7 +330,7 @@ fn report_from(node: NodeId, proto: pb::LookReply) -> Result<NodeReport, DecodeE
     })
 }
 
-fn work_to(shard: ShardId, work: GroupOp, expected_membership: Option<LogId>) -> pb::DoRequest {
+fn work_to(shard: ShardId, work: GroupOp, expected_membership: Option<LogId>) -> pb::GroupOpRequest {
     let work = match work {
         GroupOp::AddLearner(replica, node) => PbWork::AddLearner(pb::AddLearner {
             replica: replica.0,
@@ -344,19 +344,19 @@ fn work_to(shard: ShardId, work: GroupOp, expected_membership: Option<LogId>) ->
             replica: replica.0,
             keep,
         }),
-        GroupOp::TransferLeadership(node) => PbWork::HandOver(pb::HandOver {
+        GroupOp::TransferLeadership(node) => PbWork::HandOver(pb::TransferLeader {
             node: node.map(|node| node.0),
         }),
-        GroupOp::LeaveJoint => PbWork::Settle(pb::Settle {}),
+        GroupOp::LeaveJoint => PbWork::Settle(pb::LeaveJoint {}),
     };
-    pb::DoRequest {
+    pb::GroupOpRequest {
         shard: shard.0,
         membership: members_to(expected_membership),
         work: Some(work),
     }
 }
 
-fn work_from(proto: pb::DoRequest) -> Result<(ShardId, GroupOp, Option<LogId>), DecodeError> {
+fn work_from(proto: pb::GroupOpRequest) -> Result<(ShardId, GroupOp, Option<LogId>), DecodeError> {
     let work = match proto.work.ok_or(DecodeError::Missing("do.work"))? {
         PbWork::AddLearner(add) => GroupOp::AddLearner(ReplicaId(add.replica), NodeId(add.node)),
         PbWork::Promote(replica) => GroupOp::Promote(ReplicaId(replica)),

@@ -176,13 +176,13 @@ impl Raft for RaftService {
         Ok(Response::new(vote))
     }
 
-    async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotHere>, Status> {
+    async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotProgress>, Status> {
         let peer = peer_identity(&head);
         let here = snapshot_receiver::received(&self.groups, peer, &head.into_inner()).await?;
         Ok(Response::new(here))
     }
 
-    async fn pulse(&self, request: Request<Streaming<pb::NodePulse>>) -> Result<Response<pb::PulseEnd>, Status> {
+    async fn pulse(&self, request: Request<Streaming<pb::NodeHeartbeat>>) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
         let peer = peer_identity(&request);
         let mut heartbeats = request.into_inner();
         let work = async {
@@ -199,7 +199,7 @@ impl Raft for RaftService {
                     stream_guard = Some(HeartbeatStreamGuard(&self.liveness, node));
                 }
             }
-            Ok(Response::new(pb::PulseEnd {}))
+            Ok(Response::new(pb::HeartbeatStreamEnd {}))
         };
         let done = self.groups.closed.run_until_cancelled(work).await;
         done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))

@@ -113,10 +113,10 @@ pub(super) async fn received(
     groups: &GroupRegistry,
     peer: Option<PeerIdentity>,
     head: &pb::SnapshotHead,
-) -> Result<pb::SnapshotHere, Status> {
+) -> Result<pb::SnapshotProgress, Status> {
     let (group, incoming) = open(groups, peer, head).await?;
     groups.snapshot_transfers.begin(head.group);
-    Ok(pb::SnapshotHere {
+    Ok(pb::SnapshotProgress {
         have: incoming.received(),
         cold: group.replica.cold.count(),
     })
@@ -130,7 +130,7 @@ struct PartialRecord {
 }
 
 /// Receives one chunk of a cold record, and stores the record once it is complete.
-async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, piece: pb::ColdPiece) -> Result<(), Status> {
+async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, piece: pb::ColdChunk) -> Result<(), Status> {
     if piece.at == 0 {
         *partial = PartialRecord {
             number: piece.number,

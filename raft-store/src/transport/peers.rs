@@ -22,7 +22,7 @@
 use crate::{config::RaftOptions, storage::snapshot::rate_limit::SnapshotRateLimiter, transport::connector::Connector};
 use parking_lot::{Mutex, RwLock};
 use placement::NodeId;
-use proto::raft::v1::{NodePulse, Request, Requests, Response, Responses, raft_client::RaftClient, request, response};
+use proto::raft::v1::{NodeHeartbeat, Request, Requests, Response, Responses, raft_client::RaftClient, request, response};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     error::Error,
@@ -96,7 +96,7 @@ pub(crate) struct PeerConnections {
     pub(crate) snapshot_limiter: SnapshotRateLimiter,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: Mutex<BTreeMap<(NodeId, TrafficClass), mpsc::Sender<QueuedCall>>>,
-    heartbeats: Mutex<BTreeMap<NodeId, mpsc::Sender<NodePulse>>>,
+    heartbeats: Mutex<BTreeMap<NodeId, mpsc::Sender<NodeHeartbeat>>>,
     channels: Mutex<HashMap<(NodeId, TrafficClass), (String, Channel)>>,
     /// Nodes that refused a connection since the last `take_refused`.
     refused: Mutex<BTreeSet<NodeId>>,
@@ -193,7 +193,7 @@ impl PeerConnections {
     }
 
     /// Sends a node heartbeat, best effort. The next one supersedes it.
-    pub(crate) fn send_heartbeat(self: &std::sync::Arc<Self>, node: NodeId, heartbeat: NodePulse) {
+    pub(crate) fn send_heartbeat(self: &std::sync::Arc<Self>, node: NodeId, heartbeat: NodeHeartbeat) {
         let mut heartbeats = self.heartbeats.lock();
         let link = heartbeats.entry(node).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
@@ -264,7 +264,7 @@ impl PeerConnections {
 async fn run_heartbeat_stream(
     peers: std::sync::Weak<PeerConnections>,
     node: NodeId,
-    mut heartbeats: mpsc::Receiver<NodePulse>,
+    mut heartbeats: mpsc::Receiver<NodeHeartbeat>,
 ) {
     let mut backoff = RECONNECT_BACKOFF_MIN;
     loop {

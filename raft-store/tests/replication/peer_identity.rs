@@ -3,7 +3,7 @@
 use crate::common::TestCluster;
 use placement::{NodeId, ShardId};
 use proto::raft::v1::{
-    LeaderId, NodePulse, Request, Requests, Vote, VoteRequest, raft_client::RaftClient, request, response,
+    LeaderId, NodeHeartbeat, Request, Requests, Vote, VoteRequest, raft_client::RaftClient, request, response,
 };
 use raft_store::PeerIdentity;
 use tokio::net::TcpListener;
@@ -58,10 +58,10 @@ async fn node_may_send_only_for_its_own_replicas() {
         assert_eq!(refused, !believed, "node {identity} for node {of}'s: {answer:?}");
     }
     let mut client = client_as(&cluster, 3).await;
-    let pulse = NodePulse {
+    let pulse = NodeHeartbeat {
         node: 2,
         life: 1,
-        ..NodePulse::default()
+        ..NodeHeartbeat::default()
     };
     let told = client.pulse(tokio_stream::once(pulse)).await.unwrap_err();
     assert_eq!(told.code(), tonic::Code::PermissionDenied, "{told}");

@@ -269,7 +269,7 @@ fn bid_bytes() -> usize {
             ..Default::default()
         })),
     };
-    let stamped = v1::Stamped {
+    let stamped = v1::TimedCommand {
         arrived: 60_000,
         command: Some(command),
         trace: None,

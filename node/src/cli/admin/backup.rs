@@ -86,7 +86,7 @@ pub(crate) async fn create(client: &NodeClient, args: &BackupArgs, as_json: bool
 }
 
 /// Dry run: the leader builds and verifies the backup, but returns only its header.
-async fn dry_run_shard(client: &NodeClient, shard: ShardId, as_json: bool) -> Result<pb::ImageHead> {
+async fn dry_run_shard(client: &NodeClient, shard: ShardId, as_json: bool) -> Result<pb::BackupHeader> {
     let (head, _) = download_with_retries(client, shard, true).await?;
     if !as_json {
         let (index, auctions, events, bytes) = (head.index, head.auctions, head.events, head.size);
@@ -114,7 +114,7 @@ async fn back_up_shard(
     Ok(store.put(shard.0, head.shards, &proven, &body, taken_ms).await?)
 }
 
-async fn download_with_retries(client: &NodeClient, shard: ShardId, dry_run: bool) -> Result<(pb::ImageHead, Vec<u8>)> {
+async fn download_with_retries(client: &NodeClient, shard: ShardId, dry_run: bool) -> Result<(pb::BackupHeader, Vec<u8>)> {
     let mut last = None;
     for _ in 0..MAX_ATTEMPTS {
         match download(client, shard, dry_run).await {
@@ -130,7 +130,7 @@ async fn download(
     client: &NodeClient,
     shard: ShardId,
     dry_run: bool,
-) -> Result<(pb::ImageHead, Vec<u8>), RequestError> {
+) -> Result<(pb::BackupHeader, Vec<u8>), RequestError> {
     let overview = client.overview().await?;
     let leader = overview
         .leaders

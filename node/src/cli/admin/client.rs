@@ -113,21 +113,21 @@ impl NodeClient {
         &self,
         shard: u32,
         dry_run: bool,
-    ) -> Result<(pb::ImageHead, Vec<u8>), RequestError> {
+    ) -> Result<(pb::BackupHeader, Vec<u8>), RequestError> {
         let failed = |status: tonic::Status| self.error_from_status(&status);
         let mut chunks = self
             .admin()
-            .image(pb::ImageRequest { shard, dry_run })
+            .image(pb::BackupRequest { shard, dry_run })
             .await
             .map_err(failed)?
             .into_inner();
         let first = chunks.message().await.map_err(failed)?.and_then(|chunk| chunk.part);
-        let Some(pb::image_chunk::Part::Head(head)) = first else {
+        let Some(pb::backup_chunk::Part::Head(head)) = first else {
             return Err(self.unreachable("an image without a head"));
         };
         let mut body = Vec::new();
         while let Some(chunk) = chunks.message().await.map_err(failed)? {
-            let Some(pb::image_chunk::Part::Data(data)) = chunk.part else {
+            let Some(pb::backup_chunk::Part::Data(data)) = chunk.part else {
                 return Err(self.unreachable("an image with two heads"));
             };
             body.extend_from_slice(&data);
@@ -146,20 +146,20 @@ impl NodeClient {
     pub(crate) async fn restore(
         &self,
         node: &str,
-        head: pb::RefoundHead,
+        head: pb::RestoreHeader,
         image: Option<bytes::Bytes>,
         sent: &Arc<AtomicU64>,
-    ) -> Result<pb::RefoundReply, RequestError> {
+    ) -> Result<pb::RestoreReply, RequestError> {
         let target = NodeClient::connect_with_timeout(node, &self.tls_args, RESTORE_TIMEOUT).await?;
         let body = image.unwrap_or_default();
         let sent = sent.clone();
         let data = (0..body.len()).step_by(BACKUP_CHUNK_BYTES).map(move |from| {
             let upto = (from + BACKUP_CHUNK_BYTES).min(body.len());
             sent.store(upto as u64, Ordering::Relaxed);
-            pb::refound_chunk::Part::Data(body.slice(from..upto))
+            pb::restore_chunk::Part::Data(body.slice(from..upto))
         });
-        let parts = std::iter::once(pb::refound_chunk::Part::Head(head)).chain(data);
-        let chunks = parts.map(|part| pb::RefoundChunk { part: Some(part) });
+        let parts = std::iter::once(pb::restore_chunk::Part::Head(head)).chain(data);
+        let chunks = parts.map(|part| pb::RestoreChunk { part: Some(part) });
         let reply = target.admin().refound(futures_util::stream::iter(chunks)).await;
         Ok(reply.map_err(|status| target.error_from_status(&status))?.into_inner())
     }

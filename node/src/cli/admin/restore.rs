@@ -196,8 +196,8 @@ async fn dry_run_recovery(
     client: &NodeClient,
     overview: &ClusterOverview,
     node: NodeId,
-    mut head: pb::RefoundHead,
-) -> Result<pb::RefoundReply> {
+    mut head: pb::RestoreHeader,
+) -> Result<pb::RestoreReply> {
     head.dry_run = true;
     // Supply a placeholder reason, so that a missing `--force` does not hide the other findings.
     head.force.get_or_insert_with(|| "dry run".to_owned());
@@ -217,7 +217,7 @@ fn grpc_address(overview: &ClusterOverview, node: NodeId) -> Result<&str> {
 }
 
 /// Formats the lost auctions, one per line.
-fn lost_lines(lost: &proto::log::v1::Lost) -> String {
+fn lost_lines(lost: &proto::log::v1::LostAuctions) -> String {
     let mut text = String::new();
     for one in &lost.auctions {
         let _ = writeln!(text, "lost: {} ({})", one.auction, one.what);
@@ -228,7 +228,7 @@ fn lost_lines(lost: &proto::log::v1::Lost) -> String {
     text
 }
 
-fn lost_json(reply: &pb::RefoundReply) -> Value {
+fn lost_json(reply: &pb::RestoreReply) -> Value {
     let lost = reply.lost.clone().unwrap_or_default();
     let named: BTreeMap<&str, &str> = lost.auctions.iter().map(|one| (&*one.auction, &*one.what)).collect();
     json!({"auctions": named, "unnamed": lost.unnamed})
@@ -291,8 +291,8 @@ fn replicas_table(overview: &ClusterOverview, shard: ShardId, left: &[ReplicaSta
     format!("shard {}\n{summary}\n\n{table}", shard.0)
 }
 
-pub(crate) fn request_header(shard: ShardId, force: Option<&str>, args: &AdminArgs) -> pb::RefoundHead {
-    pb::RefoundHead {
+pub(crate) fn request_header(shard: ShardId, force: Option<&str>, args: &AdminArgs) -> pb::RestoreHeader {
+    pb::RestoreHeader {
         shard: shard.0,
         who: args.who.clone(),
         force: force.map(str::to_owned),
@@ -331,9 +331,9 @@ pub(crate) async fn send(
     client: &NodeClient,
     overview: &ClusterOverview,
     node: NodeId,
-    mut head: pb::RefoundHead,
+    mut head: pb::RestoreHeader,
     image: Option<Bytes>,
-) -> Result<pb::RefoundReply> {
+) -> Result<pb::RestoreReply> {
     let address = grpc_address(overview, node)?;
     head.size = image.as_ref().map(|image| image.len() as u64);
     let (of, sent) = (head.size.unwrap_or_default(), Arc::new(AtomicU64::new(0)));
@@ -349,7 +349,7 @@ async fn send_and_report(
     client: &NodeClient,
     overview: &ClusterOverview,
     node: NodeId,
-    head: pb::RefoundHead,
+    head: pb::RestoreHeader,
     image: Option<Bytes>,
     args: &AdminArgs,
 ) -> Result<ExitCode> {

@@ -152,7 +152,7 @@ async fn request_approval(
     options: &RollingRestartArgs,
     args: &AdminArgs,
     dry_run: bool,
-) -> Result<Option<pb::Refused>> {
+) -> Result<Option<pb::Rejection>> {
     let request = pb::ChangeRequest {
         change: Some(pb::change_request::Change::Restart(node.0)),
         who: args.who.clone(),

@@ -205,7 +205,7 @@ impl AdminSession<'_> {
                 let overview = self.fresh_overview().await?;
                 if *id > overview.map.shards {
                     let refusal = placement::ChangeRejection::UnknownShard(ShardId(*id));
-                    return self.report_refusal(&pb::Refused {
+                    return self.report_refusal(&pb::Rejection {
                         code: refusal.code().into(),
                         why: refusal.to_string(),
                         may_be_forced: false,
@@ -268,7 +268,7 @@ impl AdminSession<'_> {
     }
 
     /// Reports a rejection on stderr, and with `--json` also on stdout.
-    fn report_refusal(&self, refused: &pb::Refused) -> Result<ExitCode> {
+    fn report_refusal(&self, refused: &pb::Rejection) -> Result<ExitCode> {
         if self.args.json {
             print_stdout(&format!("{:#}\n", json::refusal_json(refused)))?;
         }
@@ -362,7 +362,7 @@ impl AdminSession<'_> {
 }
 
 /// Formats a rejection for the terminal.
-pub(crate) fn refusal_line(refused: &pb::Refused) -> String {
+pub(crate) fn refusal_line(refused: &pb::Rejection) -> String {
     let hint = if refused.may_be_forced {
         " (--force REASON overrides this)"
     } else {

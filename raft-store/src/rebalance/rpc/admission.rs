@@ -25,7 +25,7 @@ pub(crate) trait AdmissionHandler: Send + Sync + 'static {
         max_cluster_version: u32,
     ) -> BoxFuture<'static, Result<ReplicaId, Status>>;
     /// Fails while this node is empty, so that it counts as down. It then remembers the caller as a peer to poll.
-    fn check_member(&self, request: pb::LookRequest) -> Result<(), Status>;
+    fn check_member(&self, request: pb::ObserveRequest) -> Result<(), Status>;
 }
 
 impl MoveClient {

@@ -91,7 +91,7 @@ impl RecordPart {
 /// A decoded record header.
 pub(super) struct RecordHeader {
     pub(super) view: AuctionView,
-    auction: pb::AuctionParts,
+    auction: pb::AuctionSnapshot,
     events: Vec<RecordPart>,
     ids: RecordPart,
 }

@@ -106,11 +106,11 @@ impl Raft for FakePeer {
         Err(Status::unimplemented("no snapshots here"))
     }
 
-    async fn snapshot_have(&self, _: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotHere>, Status> {
+    async fn snapshot_have(&self, _: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotProgress>, Status> {
         Err(Status::unimplemented("no snapshots here"))
     }
 
-    async fn pulse(&self, _: Request<Streaming<pb::NodePulse>>) -> Result<Response<pb::PulseEnd>, Status> {
+    async fn pulse(&self, _: Request<Streaming<pb::NodeHeartbeat>>) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
         Err(Status::unimplemented("no pulses here"))
     }
 }
