@@ -7,8 +7,8 @@ use crate::{
     storage::cold::AuctionLocation,
     types::{ApplyResponse, Payload},
 };
-use auction::{
-    AuctionId, Id, Reason,
+use auction::{AuctionId, Id, Reason};
+use marketplace::{
     account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},

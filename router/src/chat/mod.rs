@@ -21,8 +21,9 @@ use crate::{
     redis_state::RedisState,
     room::presence::{PresenceReport, PresenceTally, RemotePresence},
 };
-use auction::{AuctionId, Id, moderation::ChatModeration};
+use auction::{AuctionId, Id};
 use futures_util::{StreamExt, stream, stream::BoxStream};
+use marketplace::moderation::ChatModeration;
 use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},

@@ -24,7 +24,6 @@ use crate::{
 };
 use auction::{
     Id, Reason,
-    item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted},
     rules::phase::{self, check_access},
 };
 use axum::{
@@ -37,6 +36,7 @@ use axum::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::{StreamExt, stream};
 use goods::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMeta, VIDEO_BYTES_MAX};
+use marketplace::item_media::{MEDIA_PER_ITEM_MAX, MediaAction, count_undeleted};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
@@ -313,8 +313,8 @@ async fn complete(
         Id::parse(upload).ok_or_else(not_found)?,
     );
     let kind = match sniff_kind(store, upload, head).await? {
-        MediaKind::Image => auction::item_media::MediaKind::Image,
-        MediaKind::Video => auction::item_media::MediaKind::Video,
+        MediaKind::Image => marketplace::item_media::MediaKind::Image,
+        MediaKind::Video => marketplace::item_media::MediaKind::Video,
     };
     if is_registered(state, upload, head).await? {
         return Ok(());

@@ -16,11 +16,9 @@ use crate::{
     },
     push,
 };
-use auction::{
-    AuctionId, Id, Reason,
-    order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS},
-};
+use auction::{AuctionId, Id, Reason};
 use axum::extract::State;
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

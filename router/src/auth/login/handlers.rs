@@ -20,15 +20,13 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Id,
-    account::{Account, AccountOp, LinkOp},
-};
+use auction::Id;
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use marketplace::account::{Account, AccountOp, LinkOp};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

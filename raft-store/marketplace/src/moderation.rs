@@ -6,16 +6,14 @@
 //!
 //! The seller, hosts, moderators and operators can change the settings. Hosts cannot appoint or remove other hosts.
 
-use crate::{
-    Actor, AuctionId, Id, Reason, Rights,
-    digest_map::{DigestMap, Digestible, FieldHasher},
-};
+use crate::digest_map::{DigestMap, Digestible, FieldHasher};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,
     sync::Arc,
     vec::Vec,
 };
+use auction::{Actor, AuctionId, Id, Reason, Rights};
 
 /// Maximum number of users muted at once.
 pub const MUTED_MAX: usize = 1_000;
