@@ -26,7 +26,7 @@ pub enum OpenError {
     #[error("{0}")]
     NewerVersion(String),
     /// The stored data is corrupt, and the node must not run with it.
-    #[error("damaged: {0}")]
+    #[error("stored data is corrupt: {0}")]
     Corrupt(String),
     /// openraft failed to start.
     #[error("raft: {0}")]
@@ -37,7 +37,7 @@ pub enum OpenError {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReadError {
     /// This node holds no replica of that shard.
-    #[error("no replica of this shard here")]
+    #[error("this node has no replica of the shard")]
     NoLocalReplica,
     /// A linearizable read must go to the leader.
     #[error("not the leader")]
@@ -52,10 +52,10 @@ pub enum ReadError {
     #[error("this replica is behind")]
     Behind,
     /// The auction is finished, and its record could not be salvaged during an unsafe recovery of its shard.
-    #[error("[lost] its record was lost")]
+    #[error("[lost] the auction's record was lost in an unsafe recovery")]
     Lost,
     /// The local copy of the auction's record is corrupt. Another replica may have an intact one.
-    #[error("[cold_damaged] its record can't be read here")]
+    #[error("[cold_damaged] this node's copy of the auction's record is corrupt")]
     Corrupt,
     /// No quorum confirmed the leader in time, the group is stopping, or the disk is not responding.
     #[error("unavailable")]

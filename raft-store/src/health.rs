@@ -78,17 +78,17 @@ impl HealthProblem {
     #[must_use]
     pub fn description(self) -> &'static str {
         match self {
-            HealthProblem::DiskLow => "the log's disk is nearly full: no new auctions, leaderships go elsewhere",
+            HealthProblem::DiskLow => "the WAL disk is nearly full: rejecting new auctions and transferring leaderships away",
             HealthProblem::DiskFull => {
-                "the log's disk is full and its reserve in use: no bids, leaderships go elsewhere"
+                "the WAL disk is full and its reserve in use: rejecting bids and transferring leaderships away"
             }
-            HealthProblem::DiskStalled => "the log's disk hangs: leaderships go elsewhere",
-            HealthProblem::DiskErrors => "the log's disk fails to prepare a file: leaderships go elsewhere",
+            HealthProblem::DiskStalled => "the WAL disk is stalled: transferring leaderships away",
+            HealthProblem::DiskErrors => "preparing a WAL segment failed with an I/O error: transferring leaderships away",
             HealthProblem::ClockRate => {
-                "the monotonic clock runs at another rate than the peers': leaderships go elsewhere"
+                "the monotonic clock runs at a different rate from the peers': transferring leaderships away"
             }
-            HealthProblem::ClockStep => "the monotonic clock jumped: leaderships go elsewhere",
-            HealthProblem::WallTime => "the wall clock is far from the peers': leaderships go elsewhere",
+            HealthProblem::ClockStep => "the monotonic clock jumped: transferring leaderships away",
+            HealthProblem::WallTime => "the wall clock is far from the peers': transferring leaderships away",
         }
     }
 
@@ -185,9 +185,9 @@ impl NodeHealth {
                 crate::metrics::degraded(problem, present);
                 let why = problem.description();
                 if present {
-                    tracing::warn!(reason = problem.code(), why, "this node had better not lead");
+                    tracing::warn!(reason = problem.code(), why, "this node is unhealthy and avoids leadership");
                 } else {
-                    tracing::info!(reason = problem.code(), "a reason not to lead is gone");
+                    tracing::info!(reason = problem.code(), "a health problem has cleared");
                 }
             }
             changed

@@ -106,12 +106,12 @@ pub enum ApplyResponse {
 impl fmt::Display for ApplyResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ApplyResponse::Empty => f.write_str("nothing"),
+            ApplyResponse::Empty => f.write_str("empty"),
             ApplyResponse::Entry(_) => f.write_str("entry"),
-            ApplyResponse::Account(_) => f.write_str("person"),
-            ApplyResponse::Moderation(_) => f.write_str("house"),
+            ApplyResponse::Account(_) => f.write_str("account"),
+            ApplyResponse::Moderation(_) => f.write_str("moderation"),
             ApplyResponse::Order(_) => f.write_str("order"),
-            ApplyResponse::ItemMedia(_) => f.write_str("goods"),
+            ApplyResponse::ItemMedia(_) => f.write_str("item media"),
             ApplyResponse::Meta { epoch, stored } => write!(f, "meta epoch {epoch} stored {stored}"),
         }
     }
@@ -170,10 +170,10 @@ impl fmt::Display for EncodedPayload {
             }
             Payload::Meta(_) => f.write_str("meta"),
             Payload::Rules(version) => write!(f, "rules {version}"),
-            Payload::Account(command) => write!(f, "person {}", command.account),
-            Payload::Moderation(command) => write!(f, "house {}", command.auction),
+            Payload::Account(command) => write!(f, "account {}", command.account),
+            Payload::Moderation(command) => write!(f, "moderation {}", command.auction),
             Payload::Order(command) => write!(f, "order {}", command.auction),
-            Payload::ItemMedia(command) => write!(f, "goods {}", command.auction),
+            Payload::ItemMedia(command) => write!(f, "item media {}", command.auction),
         }
     }
 }

@@ -71,7 +71,7 @@ pub(crate) async fn store_initial_map(meta: Arc<Group>, initial_members: Vec<Nod
                 map: first,
             };
             match meta.write_with_timeout(known.term, Payload::Meta(command)).await {
-                Ok(ApplyResponse::Meta { epoch, stored: true }) => tracing::info!(epoch, shards, "the cluster is born"),
+                Ok(ApplyResponse::Meta { epoch, stored: true }) => tracing::info!(epoch, shards, "cluster bootstrapped"),
                 Ok(_) => {}
                 Err(error) => tracing::debug!(%error, "the first map was not stored"),
             }

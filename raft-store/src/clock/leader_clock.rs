@@ -442,7 +442,7 @@ mod tests {
             }
             clock.stalls_too_often()
         };
-        assert!(!run_reads(2_000, 5), "ten seconds without a loss");
+        assert!(!run_reads(2_000, 5), "ten seconds without a stall");
         assert!(run_reads(200, 60), "10 of each 60 ms lost");
         assert!(!run_reads(4_000, 5));
     }
@@ -473,10 +473,10 @@ mod tests {
                 return Err(format!("fast: {step} in {passed}"));
             }
             if step > O.max_step_ms {
-                return Err(format!("one look ate {step}"));
+                return Err(format!("one read advanced by {step}"));
             }
             if now > top.plus(O.max_lead_ms) {
-                return Err(format!("{now:?} is over hold_ms ahead of {top:?}"));
+                return Err(format!("{now:?} is over max_lead_ms ahead of {top:?}"));
             }
             declared += clock.take_stalls().iter().map(|h| h.lost_ms).sum::<u64>();
             moved += step;
@@ -510,7 +510,7 @@ mod tests {
             (ClockMutant::StallsNotSummed, &slow[..]),
         ] {
             assert_eq!(run_reads(reads, None), Ok(()));
-            assert!(run_reads(reads, Some(mutant)).is_err(), "{mutant:?} went unseen");
+            assert!(run_reads(reads, Some(mutant)).is_err(), "{mutant:?} was not caught");
         }
     }
 }

@@ -109,7 +109,7 @@ impl Group {
             )
         };
         if present.0 != expected_membership {
-            return Err("its members have changed meanwhile".into());
+            return Err("the group's membership changed after this step was planned".into());
         }
         let (change, retain) = match work {
             GroupOp::AddLearner(replica, node) => {
@@ -124,7 +124,7 @@ impl Group {
             GroupOp::Remove { replica, .. } => (ChangeMembers::RemoveNodes([replica.0].into()), true),
             // An empty change completes a joint configuration, leaving only its new voter set.
             GroupOp::LeaveJoint => (ChangeMembers::AddVoterIds(BTreeSet::new()), true),
-            GroupOp::TransferLeadership(_) => return Err("no change of members".into()),
+            GroupOp::TransferLeadership(_) => return Err("a leadership transfer is not a membership change".into()),
         };
         let guard: Precondition<TypeConfig> = Precondition::LastMembershipLogId {
             last_membership_log_id: expected_membership,
@@ -134,7 +134,7 @@ impl Group {
         match tokio::time::timeout(CHANGE_TIMEOUT, changed).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("no majority answered in time".into()),
+            Err(_) => Err("the membership change timed out waiting for a quorum".into()),
         }
     }
 
@@ -147,18 +147,18 @@ impl Group {
         is_eligible: impl Fn(NodeId) -> bool,
     ) -> Result<(), String> {
         if !self.leadership().borrow().leading {
-            return Err("it doesn't lead".into());
+            return Err("this replica is not the leader".into());
         }
         // Check for a candidate before pausing admission.
         if !self.has_eligible_voter(&is_eligible) {
-            return Err("no other voter is fit to lead".into());
+            return Err("no other voter is eligible to lead".into());
         }
         if let Some(proposer) = proposer {
             proposer.pause_and_drain().await;
         }
         let done = match self.choose_successor(preferred, is_eligible).await {
             Some(target) => self.start_transfer(target).await,
-            None => Err("no other voter has the whole log".into()),
+            None => Err("no other voter has caught up with the log".into()),
         };
         if let (Err(_), Some(proposer)) = (&done, proposer) {
             proposer.resume_admission();
@@ -230,7 +230,7 @@ impl Group {
         let stepped_down = leadership.wait_for(|leadership| !leadership.leading);
         match tokio::time::timeout(TRANSFER_TIMEOUT, stepped_down).await {
             Ok(_) => Ok(()),
-            Err(_) => Err("the other replica didn't take over in time".into()),
+            Err(_) => Err("the target replica did not take over in time".into()),
         }
     }
 

@@ -242,7 +242,7 @@ impl Group {
         match self.replica.consistency.lock().record_leader(index, digest) {
             Ok(()) => true,
             Err(diverged) => {
-                tracing::error!(shard = self.shard.0, %diverged, "this replica stops");
+                tracing::error!(shard = self.shard.0, %diverged, "stopping the replica: its state differs from a peer's");
                 self.fail(&diverged.to_string());
                 false
             }
@@ -340,7 +340,7 @@ impl Group {
     pub(crate) async fn shutdown(&self) {
         let _ = self.stopping.set(());
         if let Err(error) = self.raft.shutdown().await {
-            tracing::error!(shard = self.shard.0, %error, "the group ended badly");
+            tracing::error!(shard = self.shard.0, %error, "the Raft group did not shut down cleanly");
         }
         let file = self.snapshot_file.clone();
         // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
@@ -551,7 +551,7 @@ async fn publish_leadership(
             Ok(()) => "stopped".to_owned(),
             Err(fatal) => fatal.to_string(),
         };
-        tracing::error!(shard = group.shard.0, %why, "a replica stopped by itself");
+        tracing::error!(shard = group.shard.0, %why, "a replica stopped unexpectedly");
         group.fail(&why);
     }
 }

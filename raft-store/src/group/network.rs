@@ -128,7 +128,7 @@ fn decode_error(error: DecodeError) -> RPCError<TypeConfig> {
 }
 
 fn unexpected_response() -> RPCError<TypeConfig> {
-    unreachable("an answer to another question").into()
+    unreachable("the response does not match the request").into()
 }
 
 impl From<CallError> for RPCError<TypeConfig> {
@@ -213,7 +213,7 @@ impl ReplicaClient {
                 group = self.group,
                 have,
                 of = stored.size,
-                "a snapshot goes on where it was"
+                "resuming a snapshot transfer"
             );
         }
         let (chunks, stream) = mpsc::channel(1);
@@ -250,7 +250,7 @@ impl ReplicaClient {
             let sent = chunks
                 .send_timeout(pb::SnapshotChunk { part: Some(part) }, stall_timeout)
                 .await;
-            sent.map_err(|_| CallError::Unreachable("the snapshot is taken in no further".into()))
+            sent.map_err(|_| CallError::Unreachable("the peer stopped receiving the snapshot".into()))
         };
         let (size, mut at) = (head.size, progress.have);
         send_chunk(Part::Head(head)).await?;
@@ -398,7 +398,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(error) => {
                     metrics::snapshot_failed();
-                    tracing::info!(group = self.group, node = self.node.0, %error, "a snapshot wasn't sent whole");
+                    tracing::info!(group = self.group, node = self.node.0, %error, "a snapshot transfer was interrupted and will be retried");
                     Err(StreamingError::Unreachable(unreachable(error)))
                 }
             },
@@ -589,19 +589,19 @@ mod tests {
         let (mut delayed, began) = (DelayedCommit::default(), Instant::now());
         let ms = |ms| began + Duration::from_millis(ms);
         assert_eq!(delayed.offer(request(1, Some(1)), began).and_then(commit), Some(1));
-        assert_eq!(delayed.until(), None, "entries wait for nothing");
+        assert_eq!(delayed.until(), None, "entries are not delayed");
         assert!(delayed.offer(request(2, None), began).is_none());
         assert!(delayed.offer(request(3, None), ms(1)).is_none());
         assert_eq!(
             delayed.until(),
             Some(began + COMMIT_NOTIFY_DELAY),
-            "newer word goes when the older would have"
+            "a newer notification keeps the older one's deadline"
         );
         assert_eq!(delayed.flush().and_then(commit), Some(3));
         assert_eq!(delayed.until(), None);
         assert!(delayed.offer(request(4, None), ms(5)).is_none());
         assert_eq!(delayed.offer(request(5, Some(2)), ms(6)).and_then(commit), Some(5));
-        assert!(delayed.flush().is_none(), "what rested was said by what came");
+        assert!(delayed.flush().is_none(), "the entry superseded the delayed notification");
     }
 
     /// openraft's default grants a pre-vote without sending it. A partitioned node would then campaign repeatedly, and

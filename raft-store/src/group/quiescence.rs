@@ -181,12 +181,12 @@ mod tests {
         let wakeups = watch::Sender::new(0);
         let quiescence = Quiescence::new(Instant::now(), wakeups.clone());
         let seen = quiescence.activity_count();
-        assert!(!quiescence.wake(), "it was awake");
-        assert!(!quiescence.try_quiesce(seen, u64::MAX), "it stirred since");
+        assert!(!quiescence.wake(), "it was active");
+        assert!(!quiescence.try_quiesce(seen, u64::MAX), "there was activity since");
         assert!(quiescence.try_quiesce(quiescence.activity_count(), 1_000));
         assert!(!quiescence.is_wake_due(999) && quiescence.is_wake_due(1_000));
-        assert_eq!(*wakeups.borrow(), 0, "nobody was woken yet");
-        assert!(quiescence.wake(), "it rested");
+        assert_eq!(*wakeups.borrow(), 0, "no wake-up yet");
+        assert!(quiescence.wake(), "it was quiesced");
         assert_eq!(*wakeups.borrow(), 1);
         assert!(!quiescence.is_quiesced() && !quiescence.is_wake_due(2_000));
     }
@@ -206,14 +206,14 @@ mod tests {
         assert_eq!(
             quiescence.last_contact(),
             2_000,
-            "one that is awake hears the leader itself, or doesn't"
+            "an active replica's timer is reset only by leader messages"
         );
         sleep().await;
         assert!(quiescence.wake());
         assert_eq!(
             quiescence.last_contact(),
             3_000,
-            "nobody knows whether the leader lives: it was heard when it went to rest"
+            "without a live leader, the timer counts from when the replica quiesced"
         );
     }
 

@@ -112,7 +112,7 @@ mod tests {
         };
         let got = hints.last_known(2, &request, now + Duration::from_millis(after));
         assert_eq!(got.is_some(), known, "{ours:?} {theirs:?} {term} {last} {after}");
-        assert_eq!(hints.last_known(3, &request, now), None, "nobody asked replica 3");
+        assert_eq!(hints.last_known(3, &request, now), None, "replica 3 did not vote");
     }
 
     #[test]

@@ -145,7 +145,7 @@ impl Host {
                 Err(StoreMapError::Stale) => {}
             }
             if Instant::now() >= deadline {
-                return Err(ChangeError::Unavailable("shard 0 has no leader that answers".into()));
+                return Err(ChangeError::Unavailable("shard 0 has no reachable leader".into()));
             }
             // Wait for a newer map or a new leader.
             let _ = tokio::time::timeout(RETRY_DELAY, maps.changed()).await;
@@ -242,7 +242,7 @@ impl Host {
             Some(led) => check_safe_to_transfer(shard, &led.facts, &self.inner.options.moves),
             None => Err(ChangeRejection::WouldLoseQuorum(
                 shard,
-                "it has no leader that answers".into(),
+                "it has no reachable leader".into(),
             )),
         }
     }
@@ -268,7 +268,7 @@ fn log_audit_entry(audit_entry: &AuditEntry) {
         ..
     } = audit_entry;
     let forced = why.as_deref().unwrap_or_default();
-    tracing::info!(target: "rushroom::audit", who, what, forced, version, "done");
+    tracing::info!(target: "rushroom::audit", who, what, forced, version, "cluster change applied");
 }
 
 fn audit_entry(request: &ChangeRequest, at_ms: u64, version: u64) -> AuditEntry {

@@ -110,7 +110,7 @@ async fn shed_leaderships(
         let done = local.transfer_leadership(None, is_eligible).await;
         metrics::degraded_transfer(done.is_ok());
         if let Err(why) = done {
-            tracing::debug!(shard = local.group.shard.0, why, "a leadership stays here");
+            tracing::debug!(shard = local.group.shard.0, why, "failed to transfer leadership away from this unhealthy node");
         }
     });
     join_all(transfers).await;

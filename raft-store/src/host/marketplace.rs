@@ -249,11 +249,11 @@ impl Host {
         }
         let what = match payload {
             Payload::Order(_) => "orders",
-            Payload::ItemMedia(_) => "pictures and films",
-            Payload::Moderation(_) => "rules of rooms",
+            Payload::ItemMedia(_) => "item media",
+            Payload::Moderation(_) => "chat moderation",
             _ => "accounts",
         };
-        tracing::warn!(version, needs = min_version, what, "this waits for `cluster upgrade`");
+        tracing::warn!(version, needs = min_version, what, "request rejected: the feature needs a newer cluster version; run `rushroom admin cluster upgrade`");
         Err(ReadError::Unavailable)
     }
 }

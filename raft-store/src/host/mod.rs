@@ -519,7 +519,7 @@ impl LocalReplica {
             .group
             .transfer_leadership(self.proposer.as_ref(), preferred, is_eligible)
             .await;
-        tracing::debug!(shard = self.group.shard.0, ?done, "handed over");
+        tracing::debug!(shard = self.group.shard.0, ?done, "leadership transfer finished");
         done
     }
 }

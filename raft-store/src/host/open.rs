@@ -189,10 +189,10 @@ fn validate_options(options: &Options) -> Result<(), OpenError> {
         return bad("shards must be at least 1");
     }
     if initial_members.len() != options.initial_members.len() {
-        return bad("a founder is named twice");
+        return bad("the list of initial members contains a node twice");
     }
     if initial_members.len() > meta_shard::VOTERS_MAX {
-        return bad("more founders than keep the cluster map");
+        return bad("a cluster has at most 7 initial members; let further nodes join after it has started");
     }
     Ok(())
 }
@@ -203,7 +203,7 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
         let what = format!("{what} {}", dir.display());
         move |source| OpenError::Io { what, source }
     };
-    std::fs::create_dir_all(dir.join("snapshots")).map_err(io("making"))?;
+    std::fs::create_dir_all(dir.join("snapshots")).map_err(io("creating"))?;
     let lock = File::create(dir.join("lock")).map_err(io("locking"))?;
     match lock.try_lock() {
         Ok(()) => {}
@@ -222,7 +222,7 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
     let (wal, recovered) = recover_wal(|visit| Wal::open(&dir.join("wal"), options.wal, visit))?;
     if !wal_marker.exists() {
         let made = File::create(&wal_marker).and_then(|file| file.sync_all());
-        made.and_then(|()| File::open(dir)?.sync_all()).map_err(io("marking"))?;
+        made.and_then(|()| File::open(dir)?.sync_all()).map_err(io("writing the log-begun marker in"))?;
     }
     Ok((lock, wal, recovered))
 }
@@ -249,7 +249,7 @@ fn claim_directory(path: &Path, node: NodeId) -> Result<(), OpenError> {
     match std::fs::read_to_string(path) {
         Ok(text) if text.trim() == node.0.to_string() => Ok(()),
         Ok(text) => Err(OpenError::Options(format!(
-            "the folder belongs to node {}",
+            "the data directory belongs to node {}",
             text.trim().escape_debug()
         ))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -274,11 +274,11 @@ async fn remove_orphaned_cold_files(inner: &HostInner) -> Result<(), OpenError> 
     let swept =
         run_blocking(move || cold::remove_orphans(&cold_dir.disk, &cold_dir.dir, |group| here.contains(&group)));
     let files = swept.await.map_err(|source| OpenError::Io {
-        what: format!("sweeping {}", inner.context.cold.dir.display()),
+        what: format!("deleting orphaned files in {}", inner.context.cold.dir.display()),
         source,
     })?;
     if files > 0 {
-        tracing::info!(files, "settled auctions of replicas that are no more were cleared");
+        tracing::info!(files, "deleted the cold files of removed replicas");
     }
     Ok(())
 }
@@ -332,7 +332,7 @@ async fn admit_and_start_meta(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     let me = options.initial_members.iter().find(|node| node.id == options.node);
     let disk = inner.admission.lock().disk().clone();
     let (Some(me), DiskState::Empty(disk_id)) = (me, disk) else {
-        return Err(OpenError::Options("this node is no founder, and has not joined".into()));
+        return Err(OpenError::Options("this node is not an initial member and has not joined a cluster".into()));
     };
     let fresh = admission::admit(inner, me, disk_id).await;
     start_meta(inner, fresh.map_err(|source| bootstrap_error(inner, source))?).await
@@ -345,7 +345,7 @@ async fn start_meta(inner: &Arc<HostInner>, replica: Option<ReplicaId>) -> Resul
     let initial = members.iter().find(|(_, member)| member.node() == options.node);
     let initial = initial.map(|(id, _)| *id);
     let me = replica.map(|replica| replica.0).or(initial);
-    let me = me.ok_or_else(|| OpenError::Options("this node is no founder, and has not joined".into()))?;
+    let me = me.ok_or_else(|| OpenError::Options("this node is not an initial member and has not joined a cluster".into()))?;
     if Some(me) != initial {
         members.clear();
     } else if members.len() == 1 {
@@ -429,7 +429,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
             let (disk, dir) = (inner.context.snapshots.disk.clone(), inner.options.dir.clone());
             let mark = || run_blocking(move || cluster_version::mark_data_dir(&disk, &dir, version));
             if is_upgrade && let Err(error) = mark().await {
-                let why = format!("marking the folder's version: {error}");
+                let why = format!("recording the cluster version in the data directory: {error}");
                 inner
                     .context
                     .failed
@@ -446,7 +446,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                 inner.map.send_replace(map.clone());
             }
             if let Err(why) = reconcile_replicas(&inner, &map).await {
-                tracing::error!(%why, "a shard of this node can't open");
+                tracing::error!(%why, "failed to open a replica that is assigned to this node");
                 inner
                     .context
                     .failed
@@ -522,6 +522,6 @@ async fn initialize_group(group: Arc<Group>, members: BTreeMap<u64, ReplicaNode>
         return;
     }
     if let Err(error) = group.initialize(members).await {
-        tracing::debug!(shard = group.shard.0, %error, "the group has members already");
+        tracing::debug!(shard = group.shard.0, %error, "the group is already initialized");
     }
 }

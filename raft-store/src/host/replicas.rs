@@ -34,7 +34,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
     for local in open {
         let shard = local.group.shard;
         if map.is_fenced(shard) {
-            tracing::warn!(shard = shard.0, "[shard_sealed] closed until it is founded anew");
+            tracing::warn!(shard = shard.0, "[shard_sealed] the shard is offline until its restore or recovery completes");
             close_replica(inner, &local).await;
             continue;
         }
@@ -62,7 +62,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
         let corruption = inner.wal_corruption(shard, replica);
         if let Some(why) = corruption {
             // Other local replicas are unaffected. This one is rebuilt when the map assigns it a new id.
-            tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica is hurt and stays shut");
+            tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica's WAL records are corrupt; it stays closed until it is rebuilt from its peers");
             continue;
         }
         match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
@@ -83,7 +83,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
         tracing::info!(
             shard = shard.0,
             replica = replica.0,
-            "a replica went while it was closed"
+            "deleted a closed replica that is no longer assigned to this node"
         );
     }
     Ok(())
@@ -131,7 +131,7 @@ pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
 async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(), String> {
     LogStore::discard(shard.0, &inner.context.wal)
         .await
-        .map_err(|error| format!("throwing a replica away: {error}"))?;
+        .map_err(|error| format!("deleting a replica's log: {error}"))?;
     let file = SnapshotFile::new(&inner.context.snapshots, shard.0);
     let cold_dir = inner.context.cold.clone();
     run_blocking(move || {
@@ -139,14 +139,14 @@ async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(
         cold::clear(&cold_dir.disk, &cold_dir.dir, shard.0)
     })
     .await
-    .map_err(|error| format!("throwing a snapshot away: {error}"))
+    .map_err(|error| format!("deleting a replica's snapshot and cold files: {error}"))
 }
 
 async fn remove_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<(), String> {
     let group = &local.group;
     stop_replica(inner, local).await;
     delete_replica_data(inner, group.shard).await?;
-    tracing::info!(shard = group.shard.0, replica = group.id, "a replica has moved away");
+    tracing::info!(shard = group.shard.0, replica = group.id, "deleted a replica that moved to another node");
     Ok(())
 }
 
@@ -169,7 +169,7 @@ impl MoveHandler for HostHandle {
         let inner = self.0.clone();
         Box::pin(async move {
             let inner = inner.upgrade().ok_or("this node is stopping")?;
-            let local = inner.replica(shard).ok_or("no replica of that shard here")?;
+            let local = inner.replica(shard).ok_or("this node has no replica of the shard")?;
             match work {
                 GroupOp::TransferLeadership(to) => {
                     local
@@ -199,7 +199,7 @@ impl MoveHandler for HostHandle {
                 Ok(_) => Err(StoreMapError::Stale),
                 Err(crate::ProposeError::NotLeader { hint, .. }) => Err(StoreMapError::NotLeader(hint)),
                 Err(crate::ProposeError::Unknown) => Err(StoreMapError::Unknown(
-                    "no majority of shard 0 has answered: it may be stored, or may not".into(),
+                    "no quorum of shard 0 responded, so the map may or may not have been stored".into(),
                 )),
             }
         })

@@ -91,7 +91,7 @@ pub struct RecoveryOutcome {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// A quorum of the shard's replicas is still reachable.
-    #[error("[quorum_there] {reachable} of {total} replicas of shard {} answer: nothing is lost that a majority has", shard.0)]
+    #[error("[quorum_there] {reachable} of {total} replicas of shard {} are reachable, so it has a quorum and needs no recovery", shard.0)]
     QuorumAvailable {
         /// The shard.
         shard: ShardId,
@@ -102,11 +102,11 @@ pub enum RecoveryError {
     },
     /// These nodes are still running, and would keep using the old map.
     #[error(
-        "[others_answer] nodes {0:?} answer too, and would never hear of a map that is founded here: stop them, and run `rushroom node reset` on each before it starts again"
+        "[others_answer] nodes {0:?} are still running, and would keep using the old cluster map: stop them, and run `rushroom node reset` on each before it starts again"
     )]
     OtherNodesRunning(Vec<u64>),
     /// Another survivor has a more recent log.
-    #[error("[shorter_log] node {} has the shard's log up to {theirs}, this one up to {ours}: recover it there", node.0)]
+    #[error("[shorter_log] node {} has the shard's log up to entry {theirs}, and this node only up to {ours}: recover the shard on that node", node.0)]
     ShorterLog {
         /// That survivor's node.
         node: NodeId,
@@ -125,7 +125,7 @@ pub enum RecoveryError {
     #[error("[image_unsound] {0}")]
     InvalidBackup(String),
     /// The backup is of another shard or cluster, so requests for its auctions would never be routed here.
-    #[error("[other_shard] auction {auction} of the image belongs to shard {}", belongs.0)]
+    #[error("[other_shard] auction {auction} of the backup belongs to shard {}", belongs.0)]
     OtherShard {
         /// An auction that does not belong to this shard.
         auction: String,
@@ -133,16 +133,16 @@ pub enum RecoveryError {
         belongs: ShardId,
     },
     /// Some of the survivor's cold auctions are unreadable.
-    #[error("[unreadable] {0} can't be read here, and would be lost: they must be given up by a word of its own")]
+    #[error("[unreadable] {0} cannot be read on this node and would be lost: recovery proceeds only if that loss is accepted explicitly")]
     Unreadable(LostAuctions),
     /// There is no data to recover from.
     #[error("[nothing_here] {0}")]
     NoData(String),
     /// The shard may hold data, so the operator must give a reason.
-    #[error("[gives_up] shard {} isn't known to be empty: say why it may be replaced", .0.0)]
+    #[error("[gives_up] shard {} may contain data: give a reason for replacing it", .0.0)]
     NotEmpty(ShardId),
     /// Another recovery is running on this node, or a step timed out.
-    #[error("[unavailable] {0}; the same call goes on where this one stopped")]
+    #[error("[unavailable] {0}; repeat the command to resume")]
     Unavailable(String),
     /// An I/O error.
     #[error("[disk] {0}")]
@@ -216,7 +216,7 @@ impl Host {
     ) -> Result<RecoveryOutcome, RecoveryError> {
         let inner = &self.inner;
         let Ok(_exclusive) = inner.recovery_lock.try_lock() else {
-            return Err(RecoveryError::Unavailable("another shard is being founded here".into()));
+            return Err(RecoveryError::Unavailable("another restore or recovery is running on this node".into()));
         };
         if shard == ShardId::META {
             return self.recover_meta(who, why.unwrap_or_default()).await;
@@ -262,7 +262,7 @@ impl Host {
     /// Otherwise they are set aside, because they are the last copy.
     async fn report_lost_auctions(&self, shard: ShardId, outcome: &RecoveryOutcome, who: &str) {
         for (auction, what) in &outcome.lost.auctions {
-            tracing::warn!(target: "rushroom::audit", who, shard = shard.0, %auction, what, "founded without it");
+            tracing::warn!(target: "rushroom::audit", who, shard = shard.0, %auction, what, "the shard was recovered without this unreadable auction");
         }
         let Some(local) = self.inner.replica(shard) else { return };
         let (cold, is_complete) = (local.group.replica.cold.clone(), outcome.lost.is_empty());
@@ -274,7 +274,7 @@ impl Host {
             cold.quarantine_predecessors()
         });
         if let Err(error) = kept.await {
-            tracing::error!(shard = shard.0, %error, "what is left of lost auctions couldn't be set aside: copy the folder `cold`");
+            tracing::error!(shard = shard.0, %error, "failed to set aside the files of lost auctions; copy the `cold` directory to keep them");
         }
     }
 
@@ -301,7 +301,7 @@ impl Host {
                 }),
                 (None, None) => Err(RecoveryError::NotEmpty(shard)),
                 (Some(_), _) => Err(RecoveryError::NoData(
-                    "shard 0 is the map of a cluster that was; a new cluster is born with its own".into(),
+                    "shard 0 cannot be restored from a backup: it holds the cluster map, and a new cluster creates its own".into(),
                 )),
             };
         }
@@ -449,7 +449,7 @@ impl Host {
             .commit_change(MapChange::BeginRecovery { shard, node, from }, who, Some(why))
             .await?;
         let until = Instant::now() + STEP_TIMEOUT;
-        let late = |who: String| RecoveryError::Unavailable(format!("{who} hasn't closed shard {} yet", shard.0));
+        let late = |who: String| RecoveryError::Unavailable(format!("{who} has not closed shard {} yet", shard.0));
         loop {
             let map = self.map().borrow().clone();
             let reports = self.poll_reachable(map.nodes.keys().copied()).await;
@@ -485,7 +485,7 @@ impl Host {
                 });
             }
             if Instant::now() > until {
-                return Err(RecoveryError::Unavailable(format!("shard {} isn't led yet", shard.0)));
+                return Err(RecoveryError::Unavailable(format!("shard {} has no leader yet", shard.0)));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -517,7 +517,7 @@ impl Host {
         self.check_meta_recovery().await?;
         let local = inner
             .replica(ShardId::META)
-            .ok_or_else(|| RecoveryError::NoData("no replica of shard 0 is open here".into()))?;
+            .ok_or_else(|| RecoveryError::NoData("this node has no open replica of shard 0".into()))?;
         let mut tasks = std::mem::take(&mut *inner.meta_tasks.lock());
         tasks.shutdown().await;
         replicas::close_replica(inner, &local).await;
@@ -617,7 +617,7 @@ async fn write_meta_replica(
         at_ms: wall_ms(),
         actor: truncate(who),
         description: format!(
-            "shard 0: founded anew from what node {} had, up to entry {}",
+            "shard 0: recovered from the replica on node {}, up to entry {}",
             me.0, state.applied
         ),
         force_reason: Some(truncate(why)),

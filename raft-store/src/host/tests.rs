@@ -63,7 +63,7 @@ async fn close(host: Host) {
 async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     while !condition() {
-        assert!(tokio::time::Instant::now() < deadline, "gave up waiting until {what}");
+        assert!(tokio::time::Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -142,13 +142,13 @@ async fn start(host: &Host, shard: ShardId, n: usize) -> AuctionId {
 
 /// Creates an auction in `shard` and waits until it is cold.
 async fn create_cold_auction(host: &Host, shard: ShardId) -> AuctionId {
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     let name = start(host, shard, 0).await;
     let bid = command(&name, "ann", "bid", Action::Bid { amount: 500 });
     assert_eq!(submit(host, shard, bid).await, Ok(()));
     let end = command(&name, "seller", "end", Action::Cancel { reason: "over".into() });
     assert_eq!(submit(host, shard, end).await, Ok(()));
-    wait_until("it is on disk", || {
+    wait_until("the auction is cold", || {
         status(host, shard).is_some_and(|group| group.cold == 1)
     })
     .await;
@@ -193,13 +193,13 @@ async fn corruption_found_while_applying_closes_only_that_replica() {
     corrupt_cold_file(dir.path(), ONE);
     let reply = submit_unchecked(local_replica(&host, ONE).proposer.as_ref().unwrap(), &name, "late").await;
     assert!(!matches!(reply, Reply::Verdict(_)), "{reply:?}");
-    wait_until("its replica is shut", || status(&host, ONE).is_none()).await;
+    wait_until("the replica is closed", || status(&host, ONE).is_none()).await;
     assert_eq!(
         host.read(ONE, &name, ReadConsistency::AtLeast(0)).await,
         Err(ReadError::NoLocalReplica)
     );
-    assert!(!host.ready(), "as with damage that is met elsewhere");
-    assert_eq!(host.failed().now_or_never(), None, "the node goes on");
+    assert!(!host.ready(), "a closed replica makes the node unready");
+    assert_eq!(host.failed().now_or_never(), None, "the node keeps running");
     let other = start(&host, TWO, 1).await;
     let seen = host.read(TWO, &other, ReadConsistency::Linearizable).await.unwrap();
     assert_eq!(seen.seq, 1, "with its other shards");
@@ -231,7 +231,7 @@ async fn corruption_found_at_startup_closes_only_that_replica() {
         host.read(ONE, &lot, ReadConsistency::AtLeast(0)).await,
         Err(ReadError::NoLocalReplica)
     );
-    assert_eq!(host.failed().now_or_never(), None, "the node goes on");
+    assert_eq!(host.failed().now_or_never(), None, "the node keeps running");
     close(host).await;
 }
 
@@ -264,7 +264,7 @@ async fn read_past_the_end_of_a_cold_auction_fails_after_one_disk_read() {
         }
     };
     let (result, ()) = tokio::join!(waits, bids);
-    assert_eq!((result, cold_reads()), (Err(ReadError::Behind), before + 2), "one look");
+    assert_eq!((result, cold_reads()), (Err(ReadError::Behind), before + 2), "one disk read");
     close(host).await;
 }
 
@@ -272,7 +272,7 @@ async fn read_past_the_end_of_a_cold_auction_fails_after_one_disk_read() {
 async fn leader_fails_reads_of_future_versions_immediately() {
     let dir = tempfile::tempdir().unwrap();
     let host = open(dir.path()).await;
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     let live = start(&host, ONE, 0).await;
     // (auction, requested version, result)
     for (name, seq, seen) in [
@@ -309,7 +309,7 @@ async fn startup_deletes_cold_files_of_removed_replicas() {
         .filter(|name| !own.contains(name))
         .collect();
     assert_eq!(left, ["notes.txt"]);
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     close(host).await;
 }
 
@@ -317,7 +317,7 @@ async fn startup_deletes_cold_files_of_removed_replicas() {
 /// the snapshot refers to that auction.
 async fn corrupt_second_auction(dir: &Path, late: bool) -> [AuctionId; 3] {
     let host = open(dir).await;
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     let mut lots = Vec::new();
     for n in 0..3 {
         let name = start(&host, ONE, n).await;
@@ -327,13 +327,13 @@ async fn corrupt_second_auction(dir: &Path, late: bool) -> [AuctionId; 3] {
         assert_eq!(submit(&host, ONE, end).await, Ok(()));
         lots.push(name);
     }
-    wait_until("they are on disk", || {
+    wait_until("the auctions are cold", || {
         status(&host, ONE).is_some_and(|group| group.cold == 3)
     })
     .await;
     let applied = status(&host, ONE).unwrap().applied;
     local_replica(&host, ONE).group.raft.trigger().snapshot().await.unwrap();
-    wait_until("a snapshot names them", || {
+    wait_until("a snapshot covers them", || {
         status(&host, ONE).is_some_and(|group| group.snapshot >= applied)
     })
     .await;
@@ -391,7 +391,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let lots = corrupt_second_auction(dir.path(), false).await;
     let host = open(dir.path()).await;
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     assert_eq!(host.events(ONE, &lots[1], 0, 9).await, Err(ReadError::Corrupt));
     close(host).await;
     // The replica is marked corrupt, so it stays closed and keeps its files.
@@ -437,14 +437,14 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     });
     assert!(audit, "the audit names it: {:?}", map.rebalance.audit_log);
     assert_second_auction_lost(&host, &lots).await;
-    wait_until("they are on disk again", || {
+    wait_until("the auctions are cold again", || {
         status(&host, ONE).is_some_and(|group| group.cold == 2)
     })
     .await;
     assert_second_auction_lost(&host, &lots).await;
     close(host).await;
     let host = open(dir.path()).await;
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     assert_second_auction_lost(&host, &lots).await;
     let aside: Vec<String> = kept.iter().map(|name| name.replace("shard-", "lost-")).collect();
     let here = cold_files(dir.path());
@@ -452,7 +452,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     assert_eq!(
         aside.iter().filter(stays).count(),
         aside.len(),
-        "{here:?}: the last bytes of it"
+        "{here:?}: the old cold files are set aside"
     );
     close(host).await;
 }
@@ -461,7 +461,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
 async fn corrupt_snapshot_closes_only_that_replica() {
     let dir = tempfile::tempdir().unwrap();
     let host = open(dir.path()).await;
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     let lot = start(&host, ONE, 0).await;
     let applied = status(&host, ONE).unwrap().applied;
     local_replica(&host, ONE).group.raft.trigger().snapshot().await.unwrap();
@@ -485,7 +485,7 @@ async fn corrupt_snapshot_closes_only_that_replica() {
         host.read(ONE, &lot, ReadConsistency::AtLeast(0)).await,
         Err(ReadError::NoLocalReplica)
     );
-    assert_eq!(host.failed().now_or_never(), None, "the node goes on");
+    assert_eq!(host.failed().now_or_never(), None, "the node keeps running");
     close(host).await;
 }
 
@@ -494,7 +494,7 @@ async fn corrupt_snapshot_closes_only_that_replica() {
 async fn order_settles_although_its_auction_record_is_corrupt() {
     let dir = tempfile::tempdir().unwrap();
     let host = open(dir.path()).await;
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     let lot = lot(ONE, 0);
     let mut short = definition();
     short.terms.duration_ms = 10_000;
@@ -529,10 +529,10 @@ async fn order_settles_although_its_auction_record_is_corrupt() {
     .await
         != Ok(order::OrderStatus::Paid)
     {
-        assert!(tokio::time::Instant::now() < deadline, "it isn't sold");
+        assert!(tokio::time::Instant::now() < deadline, "the auction did not sell");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    wait_until("it is on disk", || {
+    wait_until("the auction is cold", || {
         status(&host, ONE).is_some_and(|group| group.cold == 1)
     })
     .await;
@@ -550,7 +550,7 @@ async fn order_settles_although_its_auction_record_is_corrupt() {
 async fn replaced_replica_is_not_reopened_after_a_rollback() {
     let dir = tempfile::tempdir().unwrap();
     let host = open(dir.path()).await;
-    wait_until("it leads", || host.ready()).await;
+    wait_until("the host is ready", || host.ready()).await;
     let lot = start(&host, ONE, 0).await;
     let map = host.map().borrow().clone();
     let now = map.assigned_replica(ONE, NodeId(1)).unwrap();
@@ -560,7 +560,7 @@ async fn replaced_replica_is_not_reopened_after_a_rollback() {
     reconcile_replicas(&host.inner, &back).await.unwrap();
     assert!(status(&host, ONE).is_none(), "neither is open");
     reconcile_replicas(&host.inner, &map).await.unwrap();
-    wait_until("it leads again", || host.ready()).await;
+    wait_until("the host is ready again", || host.ready()).await;
     assert_eq!(
         host.read(ONE, &lot, ReadConsistency::Linearizable).await.unwrap().seq,
         1

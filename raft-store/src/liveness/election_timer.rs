@@ -279,11 +279,11 @@ mod tests {
 
     #[test]
     fn leader_sends_heartbeats_only_when_acks_are_stale() {
-        assert!(heartbeat_times(|now| Some(now - 100)).is_empty(), "beats do it");
+        assert!(heartbeat_times(|now| Some(now - 100)).is_empty(), "tick entries replace heartbeats");
         assert_eq!(
             heartbeat_times(|_| None).first(),
             Some(&10_000),
-            "a follower that never answered"
+            "a follower that never acknowledged"
         );
         assert_eq!(
             heartbeat_times(|_| Some(9_900)),
@@ -327,12 +327,12 @@ mod tests {
                 Some(TimerAction::Heartbeat),
             ),
             (
-                "answers to another question",
+                "responses to an older request",
                 |w| (0..2).for_each(|_| w.record_quiesce_response(19_000, true)),
                 None,
             ),
             (
-                "both, but it stirred",
+                "both, but there was activity",
                 |w| {
                     (0..2).for_each(|_| w.record_quiesce_response(20_000, true));
                     w.record_activity(20_010);
@@ -365,7 +365,7 @@ mod tests {
             ("idle", 2_000, true, true, true),
             ("not for long enough", 1_999, true, true, false),
             ("a follower lags", 5_000, false, true, false),
-            ("a timer pends", 5_000, true, false, false),
+            ("a timer is pending", 5_000, true, false, false),
         ] {
             let mut timer = ElectionTimer::new(0);
             timer.tick_leader(10_000, &O, leader(Some(10_000), true), || true);
@@ -392,7 +392,7 @@ mod tests {
         assert_eq!(
             timer.tick_leader(12_200, &O, leader(Some(12_150), true), || true),
             None,
-            "it waits its time again"
+            "the idle timer restarts"
         );
     }
 
@@ -422,7 +422,7 @@ mod tests {
             ("its node is lost", lost(10_290), 0, 10_300),
             ("its node is lost, second", lost(10_290), 1, 10_365),
             (
-                "lost late: a shard that rests hears nothing for hours",
+                "lost late: a quiesced shard gets no message for hours",
                 lost(11_000),
                 0,
                 11_000,
@@ -430,7 +430,7 @@ mod tests {
             ("lost late, third", lost(11_000), 2, 11_150),
             ("its node started again", alive(10_100), 0, 10_300),
             ("its node started again, later", alive(10_500), 1, 10_575),
-            ("its node lives", alive(9_000), 0, 10_900),
+            ("its node is alive", alive(9_000), 0, 10_900),
             ("its node may be starting", Some(PeerLiveness::Unknown), 1, 10_975),
         ] {
             assert_eq!(
@@ -522,7 +522,7 @@ mod tests {
     #[test]
     fn rejected_forced_campaign_is_retried_at_once_with_the_longer_log() {
         for (name, rank, has_longer_log, jitter, at) in [
-            ("a step and a throw", 0, false, 30, 10_155 + 75 + 30),
+            ("one step plus jitter", 0, false, 30, 10_155 + 75 + 30),
             ("its log is the longer one", 0, true, 30, 10_156),
             ("its log is the shorter one", 3, false, 0, 10_155 + 75),
         ] {
@@ -555,14 +555,14 @@ mod tests {
         assert_eq!(
             again.next(),
             Some((10_300, TimerAction::Campaign)),
-            "when the lease is over"
+            "when the lease expires"
         );
         assert_eq!(again.next(), Some((10_375, TimerAction::Campaign)), "a step later");
         drop(again);
         assert_eq!(
             tick(12_100, 12_090),
             Some(TimerAction::ForceCampaign),
-            "of the next one that ends"
+            "when the next leader exits"
         );
     }
 
@@ -585,14 +585,14 @@ mod tests {
         assert_eq!(
             timer.tick_follower(60_001, &O, follower(true)),
             Some(TimerAction::Campaign),
-            "whoever stood can't win"
+            "the other candidate cannot win"
         );
     }
 
     #[test]
     fn longer_log_campaigns_early_only_without_a_leader() {
         for (name, leader, expected) in [
-            ("a leader that lives", Some(PeerLiveness::Alive { since: 9_000 }), None),
+            ("a live leader", Some(PeerLiveness::Alive { since: 9_000 }), None),
             (
                 "one that is silent",
                 Some(PeerLiveness::Lost {
@@ -602,7 +602,7 @@ mod tests {
                 None,
             ),
             (
-                "one that has ended",
+                "one that has exited",
                 Some(PeerLiveness::Lost {
                     at: 10_000,
                     exited: true,

@@ -134,14 +134,14 @@ mod tests {
         };
         for (name, now, misplaced, transfers) in [
             ("idle", 10_000, IDLE, true),
-            ("the node came only now", 9_999, IDLE, false),
+            ("the node has only just started", 9_999, IDLE, false),
             (
                 "its replica lags",
                 60_000,
                 MisplacedLeader { matched: false, ..IDLE },
                 false,
             ),
-            ("live, and the node came lately", 59_999, live(90_000), false),
+            ("live, and the node started recently", 59_999, live(90_000), false),
             ("live", 60_000, live(30_000), true),
             ("closing soon", 60_000, live(29_999), false),
         ] {
@@ -186,14 +186,14 @@ mod tests {
         assert!(transferred(10_000, 1, 7));
         assert!(!transferred(10_099, 2, 7), "too soon after another");
         assert!(transferred(10_100, 2, 7));
-        assert!(!transferred(19_999, 2, 7), "it didn't succeed: again, but not at once");
+        assert!(!transferred(19_999, 2, 7), "a failed transfer is retried after a delay");
         assert!(transferred(20_100, 2, 7));
-        assert!(!transferred(309_999, 1, 9), "it went, and came back: muted");
+        assert!(!transferred(309_999, 1, 9), "it moved and came back, so the cooldown applies");
         assert!(transferred(310_000, 1, 9));
         balancer.clear_cooldowns();
         assert!(
             balancer.should_transfer(310_100, &o, ShardId(1), MisplacedLeader { term: 11, ..IDLE }),
-            "an operator wants it so"
+            "an operator's change clears the cooldown"
         );
     }
 }

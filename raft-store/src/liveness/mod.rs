@@ -231,7 +231,7 @@ impl NodeLiveness {
     }
 
     fn on_peer_exit(&self, node: NodeId) {
-        tracing::info!(node = node.0, "a node's process has ended");
+        tracing::info!(node = node.0, "peer process exited");
         self.tick_now();
     }
 
@@ -265,7 +265,7 @@ impl NodeLiveness {
         };
         let effect = self.detector.lock().record_heartbeat(self.now(), node, status);
         if effect.newly_alive {
-            tracing::debug!(node = node.0, "a node is here");
+            tracing::debug!(node = node.0, "peer is alive");
             self.peers.mark_alive(node);
             self.newly_alive.lock().insert(node);
         }

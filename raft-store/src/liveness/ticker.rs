@@ -179,7 +179,7 @@ impl Ticker {
         let liveness = &self.liveness;
         let mut detector = liveness.detector.lock();
         for node in detector.tick(now, paused, !self.quiesced) {
-            tracing::info!(node = node.0, "a node is lost");
+            tracing::info!(node = node.0, "peer heartbeats timed out");
         }
         // This includes peers that never sent a heartbeat.
         let gone = |node: &NodeId| {
@@ -339,7 +339,7 @@ impl Ticker {
                     Some(TimerAction::Quiesce) => {
                         let (_, seen) = tracked.quiesce_requested.take()?;
                         if group.quiescence.try_quiesce(seen, liveness.wake_at(group)) {
-                            tracing::debug!(shard = shard.0, "at rest");
+                            tracing::debug!(shard = shard.0, "shard quiesced");
                         }
                         None
                     }
@@ -398,7 +398,7 @@ impl Ticker {
             tracked.last_stall_transfer = Some(now);
             tracing::info!(
                 shard = tracked.local.group.shard.0,
-                "its clock stands too much here: it goes elsewhere"
+                "transferring leadership: the shard clock stalls too often on this node"
             );
             let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
             tokio::spawn(async move {
@@ -418,7 +418,7 @@ impl Ticker {
         let Some(tracked) = self.replicas.get(&shard) else {
             return;
         };
-        tracing::info!(shard = shard.0, "whoever was to lead it didn't come: another is asked");
+        tracing::info!(shard = shard.0, "leadership transfer timed out; choosing another target");
         let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
         tokio::spawn(async move {
             let any_healthy = local.group.has_eligible_voter(|node| liveness.can_lead(node));
@@ -544,7 +544,7 @@ fn max_elections(liveness: &NodeLiveness) -> usize {
 
 async fn campaign(group: &Group, pre_vote: bool) {
     metrics::campaign();
-    tracing::info!(shard = group.shard.0, "stands for election");
+    tracing::info!(shard = group.shard.0, "starting an election");
     // An error means that the group has stopped, which `group` reports to the host.
     let _ = group.raft.trigger().elect(pre_vote).await;
 }
@@ -555,7 +555,7 @@ async fn campaign(group: &Group, pre_vote: bool) {
 async fn force_campaign(group: &Group, vote: Vote) {
     metrics::campaign();
     let last = group.raft.data_metrics().borrow_watched().last_log;
-    tracing::info!(shard = group.shard.0, "inherits from a leader that has ended");
+    tracing::info!(shard = group.shard.0, "starting an election at once: the leader's process exited");
     // An error means that the group has stopped, or that there is a newer leader.
     let _ = group
         .raft
@@ -656,9 +656,9 @@ mod tests {
         let older = follow(&group, 5).await;
         let newer = follow(&group, 6).await;
         force_campaign(&group, older).await;
-        assert_eq!(term(&group).await, 6, "a newer leader was unseated");
+        assert_eq!(term(&group).await, 6, "a newer leader was deposed");
         force_campaign(&group, newer).await;
-        assert_eq!(term(&group).await, 7, "an heir stands");
+        assert_eq!(term(&group).await, 7, "the forced campaign starts an election");
         host.halt().await;
     }
 
@@ -702,7 +702,7 @@ mod tests {
         };
         assert!(
             group.has_eligible_voter(makes_progress),
-            "the group stood while a node was judged"
+            "the group was blocked while the predicate ran"
         );
         host.halt().await;
     }
@@ -716,7 +716,7 @@ mod tests {
         follow(&group, 5).await;
         let silent = send_append(&group, 6, false).await;
         force_campaign(&group, silent).await;
-        assert_eq!(term(&group).await, 6, "nobody stands");
+        assert_eq!(term(&group).await, 6, "no election starts");
         host.halt().await;
     }
 }

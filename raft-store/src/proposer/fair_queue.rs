@@ -337,7 +337,7 @@ mod tests {
                 let depth = queues.depth(&Id::parse(name).unwrap());
                 assert!(
                     depth.abs_diff(share) <= 2,
-                    "{hot} hot lanes: {depth}, a fair share is {share}"
+                    "{hot} hot queues: {depth}, a fair share is {share}"
                 );
             }
             assert!(queues.has_capacity(&Id::parse("new").unwrap(), 25));

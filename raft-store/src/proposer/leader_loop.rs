@@ -139,7 +139,7 @@ async fn start_epoch(
         () = deposed(leadership, now.term) => return Err(EpochEnd::Deposed),
     };
     if let Err(error) = result {
-        tracing::debug!(shard = shared.shard.0, term = now.term, %error, "no office");
+        tracing::debug!(shard = shared.shard.0, term = now.term, %error, "failed to commit the leader epoch's marker");
         return Err(EpochEnd::Failed);
     }
     let top_age_ms = u64::try_from(shared.log.top_received_at().elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -157,7 +157,7 @@ async fn start_epoch(
         term = id.term,
         turn = id.sub_epoch,
         base = state.shard.time().0,
-        "in office"
+        "leader epoch started"
     );
     *shared.leader.lock() = Some(leader);
     shared.admission_changed.notify_waiters();
@@ -373,7 +373,7 @@ impl<'a> LeaderLoop<'a> {
                 term = id.term,
                 turn = id.sub_epoch,
                 ?end,
-                "out of office"
+                "leader epoch ended"
             );
         }
         self.shared.idle.notify_waiters();

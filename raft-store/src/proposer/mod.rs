@@ -253,7 +253,7 @@ impl ProposerHandle {
         if let Some(task) = task
             && let Err(error) = task.await
         {
-            tracing::error!(shard = self.shared.shard.0, %error, "the proposer ended badly");
+            tracing::error!(shard = self.shared.shard.0, %error, "the proposer task failed");
         }
     }
 }

@@ -145,7 +145,7 @@ async fn reconcile(
     } else if !decision.ops.is_empty() && !confirm_map_is_current(meta, map).await {
         tracing::info!(
             version = map.rebalance.version,
-            "what was to be done was decided by a map that may be out of date: nothing is done"
+            "skipping the planned move steps: no quorum confirmed that the cluster map is current"
         );
         return false;
     }
@@ -162,7 +162,7 @@ async fn reconcile(
                     node = node.0,
                     work = work.as_str(),
                     why,
-                    "not done yet"
+                    "move step failed; it will be retried"
                 );
             }
         }

@@ -125,7 +125,7 @@ impl MoveClient {
         let response = client.r#do(Request::new(work_to(shard, work, expected_membership)));
         let response = tokio::time::timeout(COMMIT_TIMEOUT, response).await;
         let response = response
-            .map_err(|_| "no answer in time")?
+            .map_err(|_| "the request timed out")?
             .map_err(|status| status.message().to_owned())?;
         match response.into_inner().refused {
             refused if refused.is_empty() => Ok(()),
@@ -141,7 +141,7 @@ impl MoveClient {
         let map = Some(map.to_proto());
         let response = client.store(Request::new(pb::StoreRequest { expected, map }));
         let response = tokio::time::timeout(COMMIT_TIMEOUT, response).await;
-        let response = response.map_err(|_| StoreMapError::Unknown("no answer in time".into()))?;
+        let response = response.map_err(|_| StoreMapError::Unknown("the request timed out".into()))?;
         let response = response
             .map_err(|status| StoreMapError::Unknown(status.message().to_owned()))?
             .into_inner();

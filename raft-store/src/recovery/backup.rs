@@ -68,7 +68,7 @@ pub enum BackupError {
     #[error("{0}")]
     Read(#[from] ReadError),
     /// The state could not be loaded or failed verification.
-    #[error("the state is not sound: {0}")]
+    #[error("the shard's state failed verification: {0}")]
     Invalid(String),
 }
 
@@ -84,7 +84,7 @@ pub fn verify_backup(body: Bytes) -> io::Result<VerifiedBackup> {
 pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, ReplicatedState)> {
     let state = snapshot::decode(body, auction::RejectionLimits::default())?;
     if state.shard.cold().count > 0 {
-        let what = "the image leaves settled auctions out";
+        let what = "the backup omits the shard's cold auctions";
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
     let mut verified = VerifiedBackup {

@@ -103,10 +103,10 @@ impl GroupRegistry {
                     replica,
                     node = node.0,
                     of = owner.0,
-                    "a node spoke as another"
+                    "rejected a Raft message from a node that does not host the sending replica"
                 );
                 Err(format!(
-                    "[not_yours] replica {replica} of shard {} is node {}'s, and node {} speaks",
+                    "[not_yours] replica {replica} of shard {} belongs to node {}, but the message came from node {}",
                     group.shard.0, owner.0, node.0
                 ))
             }
@@ -125,8 +125,8 @@ impl GroupRegistry {
         self.check_fence()?;
         match self.get(group) {
             Some(here) if here.id == replica => Ok(here),
-            Some(here) => Err(format!("group {group}: replica {} is here, not {replica}", here.id)),
-            None => Err(format!("group {group} is not here")),
+            Some(here) => Err(format!("group {group}: this node has replica {}, not {replica}", here.id)),
+            None => Err(format!("this node has no replica of group {group}")),
         }
     }
 }
@@ -172,7 +172,7 @@ impl Raft for RaftService {
         let work = snapshot_receiver::install(&self.groups, peer, chunks.into_inner());
         // Chunks received so far stay on disk, so the transfer resumes after a restart.
         let done = self.groups.closed.run_until_cancelled(work).await;
-        let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))?;
+        let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node is stopping")))?;
         Ok(Response::new(vote))
     }
 
@@ -190,7 +190,7 @@ impl Raft for RaftService {
             while let Some(pulse) = heartbeats.message().await? {
                 let node = NodeId(pulse.node);
                 if peer.is_some_and(|PeerIdentity(node)| node.0 != pulse.node) {
-                    return Err(Status::permission_denied("[not_yours] the pulse of another node"));
+                    return Err(Status::permission_denied("[not_yours] a node can only send its own heartbeats"));
                 }
                 self.groups.check_fence().map_err(Status::failed_precondition)?;
                 self.liveness.handle_heartbeat(pulse);
@@ -202,7 +202,7 @@ impl Raft for RaftService {
             Ok(Response::new(pb::PulseEnd {}))
         };
         let done = self.groups.closed.run_until_cancelled(work).await;
-        done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))
+        done.unwrap_or_else(|| Err(Status::unavailable("this node is stopping")))
     }
 }
 
@@ -260,7 +260,7 @@ async fn serve(
     service.groups.authorize(peer, &group, vote_of(request.body.as_ref()))?;
     let raft = &group.raft;
     wake_or_reject(service, &group, request.body.as_ref())?;
-    Ok(match request.body.ok_or("a request without content")? {
+    Ok(match request.body.ok_or("the request has no body")? {
         request::Body::Vote(vote) => {
             let vote = raft_proto::vote_request_from(vote).map_err(|error| error.to_string())?;
             let last = vote.last_log_id;
@@ -316,15 +316,15 @@ fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&reque
     match body {
         Some(request::Body::Vote(vote) | request::Body::PreVote(vote)) if !vote.leadership_transfer => {
             if service.liveness.rejects_vote(group) {
-                return Err("the leader lives".into());
+                return Err("vote rejected: the current leader is alive".into());
             }
         }
         // A replica that is shutting down must not accept a leadership transfer.
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.liveness.is_leaving() => {
-            return Err("this node is about to stop".into());
+            return Err("this node is shutting down".into());
         }
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.liveness.is_healthy() => {
-            return Err("this node had better not lead now".into());
+            return Err("this node is too unhealthy to lead".into());
         }
         // A message from the leader, or a campaign that it requested.
         _ => {
@@ -409,9 +409,9 @@ async fn dispatch_append(
         Some(session) => {
             session.group.quiescence.wake_with_live_leader();
             let sent = session.requests.send((request.call, append)).await;
-            sent.map_err(|_| "the session has ended".into())
+            sent.map_err(|_| "the append session has ended".into())
         }
-        None => Err("the session has ended".into()),
+        None => Err("the append session has ended".into()),
     }
 }
 
@@ -444,7 +444,7 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
     }
     let left: Vec<u64> = calls.lock().drain(..).collect();
     for call in left {
-        let body = Some(response::Body::Refused("the run of appends has ended".into()));
+        let body = Some(response::Body::Refused("the append session has ended".into()));
         if responses.send(pb::Response { call, body }).await.is_err() {
             return;
         }

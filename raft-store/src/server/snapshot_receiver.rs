@@ -65,7 +65,7 @@ fn chunk_error(error: ChunkError) -> Status {
 fn disk_error(error: &io::Error) -> Status {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Status::resource_exhausted(error.to_string()),
-        _ => Status::unavailable(format!("the disk: {error}")),
+        _ => Status::unavailable(format!("disk error: {error}")),
     }
 }
 
@@ -82,12 +82,12 @@ async fn open(
     let last = head.meta.as_ref().and_then(|meta| meta.last_log_id.as_ref());
     let id = SnapshotId {
         group: head.group,
-        index: last.ok_or_else(|| invalid("a snapshot of nothing"))?.index,
+        index: last.ok_or_else(|| invalid("the snapshot has no last log id"))?.index,
         size: head.size,
         crc32c: head.crc32c,
     };
     if id.size > SNAPSHOT_MAX {
-        return Err(invalid("the snapshot is too long"));
+        return Err(invalid("the snapshot exceeds the maximum size"));
     }
     let (snapshot_dir, low_water_bytes) = (group.snapshots.clone(), group.low_water_bytes);
     let (cold, cold_bytes) = (group.replica.cold.clone(), head.cold_bytes);
@@ -99,7 +99,7 @@ async fn open(
         // If the free space is unknown, proceed: a full disk fails the write.
         let free = snapshot_dir.disk.free_space(&snapshot_dir.dir).unwrap_or(u64::MAX);
         if missing > 0 && free < missing.saturating_add(low_water_bytes) {
-            let what = format!("a snapshot of {missing} bytes more would leave too little free");
+            let what = format!("receiving {missing} more snapshot bytes would leave too little free disk space");
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
         Ok(incoming)
@@ -140,10 +140,10 @@ async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, piece: p
     let received = partial.bytes.len() as u64;
     let fits = piece.data.len() <= MAX_CHUNK_LEN && received + piece.data.len() as u64 <= piece.size;
     if piece.number != partial.number || piece.at != received || !fits || piece.size > SNAPSHOT_MAX {
-        return Err(Status::out_of_range("a record's piece out of place"));
+        return Err(Status::out_of_range("a cold record chunk is out of sequence"));
     }
     if crc32c::crc32c(&piece.data) != piece.crc32c {
-        return Err(Status::data_loss("a record's piece fails its checksum"));
+        return Err(Status::data_loss("a cold record chunk fails its checksum"));
     }
     partial.bytes.extend_from_slice(&piece.data);
     if (partial.bytes.len() as u64) < piece.size {
@@ -168,7 +168,7 @@ pub(super) async fn install(
     mut chunks: Streaming<pb::SnapshotChunk>,
 ) -> Result<pb::SnapshotReply, Status> {
     let Some(Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
-        return Err(invalid("no head"));
+        return Err(invalid("the snapshot stream does not start with a header"));
     };
     let (group, mut incoming) = open(groups, peer, &head).await?;
     let generation = groups.snapshot_transfers.begin(head.group);
@@ -176,7 +176,7 @@ pub(super) async fn install(
     let mut partial = PartialRecord::default();
     while let Some(chunk) = chunks.message().await? {
         if !groups.snapshot_transfers.is_current(head.group, generation) {
-            return Err(Status::aborted("another sender has taken over"));
+            return Err(Status::aborted("a newer snapshot transfer has superseded this one"));
         }
         group.quiescence.wake();
         let piece = match chunk.part {
@@ -186,7 +186,7 @@ pub(super) async fn install(
                 receive_cold_chunk(&group, &mut partial, piece).await?;
                 continue;
             }
-            Some(Part::Head(_)) | None => return Err(invalid("no piece")),
+            Some(Part::Head(_)) | None => return Err(invalid("expected a snapshot chunk")),
         };
         crate::metrics::snapshot_received(piece.data.len());
         #[cfg(feature = "sim")]

@@ -56,7 +56,7 @@ pub(crate) enum CallError {
     #[error("unreachable: {0}")]
     Unreachable(String),
     /// The call timed out.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// The node rejected the call, for example because it does not host the replica.
     #[error("refused: {0}")]
@@ -82,7 +82,7 @@ impl PendingCall {
     pub(crate) async fn response(&mut self) -> CallResult {
         match tokio::time::timeout_at(self.deadline, &mut self.response).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(CallError::Unreachable("the link has ended".into())),
+            Ok(Err(_)) => Err(CallError::Unreachable("the connection to the peer closed".into())),
             Err(_) => Err(CallError::Timeout(self.timeout)),
         }
     }
@@ -152,7 +152,7 @@ impl PeerConnections {
         };
         let (tx, rx) = oneshot::channel();
         let sent = self.link(node, class).try_send(QueuedCall { request, responder: tx });
-        sent.map_err(|error| CallError::Unreachable(format!("the link's queue: {error}")))?;
+        sent.map_err(|error| CallError::Unreachable(format!("the send queue to the peer: {error}")))?;
         Ok(PendingCall {
             response: rx,
             deadline: tokio::time::Instant::now() + timeout,
@@ -255,7 +255,7 @@ impl PeerConnections {
                 tx,
                 rx: response.map_err(unreachable)?.into_inner(),
             }),
-            Err(_) => Err(CallError::Unreachable("no connection in time".into())),
+            Err(_) => Err(CallError::Unreachable("connecting timed out".into())),
         }
     }
 }
@@ -281,7 +281,7 @@ async fn run_heartbeat_stream(
                 tokio::select! {
                     ended = &mut sent => {
                         let why = ended.err();
-                        tracing::debug!(node = node.0, ?why, "the pulse to a peer ended");
+                        tracing::debug!(node = node.0, ?why, "the heartbeat stream to a peer ended");
                         if why.is_some_and(|why| is_connection_refused(&why))
                             && let Some(peers) = peers.upgrade()
                         {
@@ -362,7 +362,7 @@ impl PendingCalls {
             let _ = answer.send(match response.body {
                 Some(response::Body::Refused(why)) => Err(CallError::Refused(why)),
                 Some(body) => Ok(body),
-                None => Err(CallError::Refused("an answer without content".into())),
+                None => Err(CallError::Refused("the response has no body".into())),
             });
         }
     }

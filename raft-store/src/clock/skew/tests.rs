@@ -253,7 +253,7 @@ fn fault_is_attributed_to_the_minority() {
     assert!(matches!(sim.fault(0), Some(ClockFault::Rate { ppm }) if (40_000..60_000).contains(&ppm)));
     assert_eq!((sim.fault(1), sim.fault(2)), (None, None));
     assert_eq!((sim.faulty_peers(1), sim.faulty_peers(2)), (vec![0], vec![0]));
-    assert_eq!(sim.faulty_peers(0), [] as [u64; 0], "it can't accuse the majority");
+    assert_eq!(sim.faulty_peers(0), [] as [u64; 0], "the faulty node does not blame the majority");
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn two_nodes_cannot_attribute_a_fault() {
     assert_eq!((sim.fault(0), sim.fault(1)), (None, None));
     assert_eq!((sim.faulty_peers(0), sim.faulty_peers(1)), (vec![], vec![]));
     let drifts = sim.nodes[1].drifts(sim.now(1));
-    assert!(drifts[&NodeId(0)].rate_ppm > 40_000, "but it shows");
+    assert!(drifts[&NodeId(0)].rate_ppm > 40_000, "the drift is still measured");
 }
 
 #[test]
@@ -315,27 +315,27 @@ fn peer_restart_discards_its_samples() {
 #[test]
 fn echo_bounds_the_error_by_its_round_trip_or_is_discarded() {
     for (name, incarnation, mono, held, error) in [
-        ("there and back in 10 ms", 2, 4_990, 0, Some(5)),
+        ("a round trip of 10 ms", 2, 4_990, 0, Some(5)),
         ("the same, held for 90 ms", 2, 4_900, 90, Some(5)),
         (
-            "the same, but we stood for a second before we looked",
+            "the same, but the receiver was frozen for a second",
             2,
             3_900,
             90,
             Some(505),
         ),
         (
-            "held for longer than went by: all that went by",
+            "held for longer than the elapsed time, which is then the round trip",
             2,
             4_900,
             400,
             Some(50),
         ),
         ("from the future", 2, 5_001, 0, None),
-        ("round too slowly", 2, 2_900, 90, None),
-        ("of our life before", 1, 4_990, 0, None),
-        ("of our life before, held all the while", 1, 4_990, 3_000, None),
-        ("by a peer that tells no lives", 0, 4_990, 0, None),
+        ("the round trip is too long", 2, 2_900, 90, None),
+        ("from the previous incarnation", 1, 4_990, 0, None),
+        ("from the previous incarnation, held throughout", 1, 4_990, 3_000, None),
+        ("from a peer that reports no incarnation", 0, 4_990, 0, None),
     ] {
         let mut detector = SkewDetector::new(Options::default(), 2);
         let ms = |mono: u64| ClockPair {

@@ -29,9 +29,9 @@ fn liveness_follows_heartbeats() {
     let alive = |since| PeerLiveness::Alive { since };
     let lost = |at| PeerLiveness::Lost { at, exited: false };
     for (name, steps, expected) in [
-        ("never heard", vec![(1_100, Tick)], PeerLiveness::Unknown),
-        ("never heard, for long", vec![(1_900, Tick)], lost(1_000)),
-        ("heard", vec![(1_050, Heartbeat(7)), (1_100, Tick)], alive(1_050)),
+        ("no heartbeat yet", vec![(1_100, Tick)], PeerLiveness::Unknown),
+        ("no heartbeat long after startup", vec![(1_900, Tick)], lost(1_000)),
+        ("one heartbeat", vec![(1_050, Heartbeat(7)), (1_100, Tick)], alive(1_050)),
         (
             "silent, not yet lost",
             vec![(1_050, Heartbeat(7)), (1_150, Tick), (1_250, Tick), (1_349, Tick)],
@@ -54,7 +54,7 @@ fn liveness_follows_heartbeats() {
             alive(1_600),
         ),
         (
-            "another life, without a gap",
+            "a new incarnation, without a gap",
             vec![(1_050, Heartbeat(7)), (1_100, Heartbeat(8))],
             alive(1_100),
         ),
@@ -102,22 +102,22 @@ fn killed_process_is_detected_without_a_timeout() {
     let exited = |at| PeerLiveness::Lost { at, exited: true };
     let alive = |since| PeerLiveness::Alive { since };
     for (name, signals, expected) in [
-        ("its pulse ends", vec![StreamCloses], alive(1_000)),
-        ("nobody listens", vec![Refused], alive(1_000)),
+        ("its stream closes", vec![StreamCloses], alive(1_000)),
+        ("a connection is refused", vec![Refused], alive(1_000)),
         ("both", vec![StreamCloses, Refused], exited(1_003)),
         ("both, the other way round", vec![Refused, StreamCloses], exited(1_003)),
         (
-            "it spoke in between",
+            "a heartbeat in between",
             vec![Refused, Heartbeat(7), StreamCloses],
             alive(1_000),
         ),
         (
-            "two ways, one ends",
+            "two streams, one closes",
             vec![StreamOpens, Refused, StreamCloses],
             alive(1_000),
         ),
         (
-            "it came back in another life",
+            "it restarted",
             vec![StreamCloses, Refused, Heartbeat(8), StreamOpens],
             alive(1_004),
         ),
@@ -139,7 +139,7 @@ fn killed_process_is_detected_without_a_timeout() {
     }
     assert!(
         !detector().connection_refused(1_000, A),
-        "a peer that was never heard may still be starting"
+        "a peer without any heartbeat may still be starting"
     );
 }
 
@@ -154,18 +154,18 @@ fn quiesced(next: u64) -> HeartbeatStatus {
 fn quiesced_peer_times_out_by_its_announced_interval() {
     // (name, peer's announced interval, local sleep, ticks, detection time)
     for (name, next, paused, ticks, lost) in [
-        ("at the usual pace", 0, 0, vec![1_100, 1_250, 1_299, 1_300], 1_300),
-        ("one that rests", 500, 0, (1_100..=2_500).step_by(100).collect(), 2_500),
+        ("at the normal rate", 0, 0, vec![1_100, 1_250, 1_299, 1_300], 1_300),
+        ("a quiesced peer", 500, 0, (1_100..=2_500).step_by(100).collect(), 2_500),
         (
-            "a pause that nobody believes",
+            "an excessive interval is capped",
             1_000_000,
             0,
             (1_100..=10_000).step_by(100).collect(),
             10_000,
         ),
-        ("we rest, too", 500, 500, vec![1_500, 2_000, 2_500], 2_500),
+        ("this node is quiesced too", 500, 500, vec![1_500, 2_000, 2_500], 2_500),
         (
-            "we rest, and were away",
+            "this node is quiesced, and was frozen",
             500,
             500,
             vec![1_500, 2_300, 2_800, 3_299, 3_300],
@@ -197,9 +197,9 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
     let mut local = all_quiesced();
     assert!(
         local.is_fresh(1_749, A, 150) && !local.is_fresh(1_750, A, 150),
-        "as late as it said"
+        "fresh for its announced interval"
     );
-    assert_eq!(local.tick(1_700, 0, true), [], "its time counts from our waking");
+    assert_eq!(local.tick(1_700, 0, true), [], "the timeout counts from this node's wake-up");
     assert!(!local.all_quiesced());
     assert_eq!(
         local.record_heartbeat(1_701, B, quiesced(500)),
@@ -210,12 +210,12 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
     );
     assert_eq!(local.tick(1_850, 0, true), []);
     assert_eq!(local.tick(1_999, 0, true), []);
-    assert_eq!(local.tick(2_000, 0, true), [A], "it heard that we woke, or isn't there");
-    assert_eq!(local.tick(2_001, 0, true), [B], "nor may the other pause any more");
+    assert_eq!(local.tick(2_000, 0, true), [A], "a live peer would have responded to the wake-up");
+    assert_eq!(local.tick(2_001, 0, true), [B], "the announced interval no longer applies to B either");
 
     let mut frozen = all_quiesced();
     assert_eq!(frozen.tick(1_700, 0, true), []);
-    assert_eq!(frozen.tick(9_000, 0, true), [], "we were away, they weren't");
+    assert_eq!(frozen.tick(9_000, 0, true), [], "a local freeze is discounted");
     assert_eq!(frozen.tick(9_150, 0, true), []);
     assert_eq!(frozen.tick(9_299, 0, true), []);
     assert_eq!(frozen.tick(9_300, 0, true), [A, B]);
@@ -227,7 +227,7 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
             newly_alive: false,
             cluster_woke: true
         },
-        "it expects a word"
+        "the active peer expects a prompt heartbeat"
     );
     assert_eq!(
         peer.record_heartbeat(1_750, B, status(7)),
@@ -238,10 +238,10 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
         "once"
     );
     assert!(!peer.all_quiesced() && peer.is_fresh(1_749, A, 150));
-    assert!(!peer.is_fresh(2_000, A, 150), "A heard of it, too");
-    assert_eq!(peer.tick(1_800, 500, false), [], "we rest: A may be deaf to B only");
+    assert!(!peer.is_fresh(2_000, A, 150), "A should have sped up too");
+    assert_eq!(peer.tick(1_800, 500, false), [], "this node is quiesced, and A may only be unable to reach B");
     assert_eq!(peer.tick(2_100, 500, false), [B]);
-    assert!(peer.all_quiesced(), "who is lost wakes nobody");
+    assert!(peer.all_quiesced(), "a lost peer does not count as active");
     peer.record_heartbeat(2_200, B, quiesced(500));
     assert!(peer.all_quiesced());
 }
@@ -255,7 +255,7 @@ fn each_state_change_is_reported_once() {
     assert_eq!(detector.tick(1_200, 0, true), []);
     assert_eq!(detector.tick(1_399, 0, true), []);
     assert_eq!(detector.tick(1_400, 0, true), [A]);
-    assert_eq!(detector.tick(1_500, 0, true), [], "told already");
+    assert_eq!(detector.tick(1_500, 0, true), [], "already reported");
     assert_eq!((detector.changes(), detector.alive_count()), (before + 1, 0));
     let leaving = HeartbeatStatus {
         leaving: true,
@@ -273,9 +273,9 @@ fn each_state_change_is_reported_once() {
     );
     assert!(
         !detector.record_heartbeat(1_660, A, unhealthy).newly_alive && detector.is_unhealthy(A),
-        "no other life"
+        "the same incarnation"
     );
-    assert_eq!(detector.changes(), before + 1, "but another state");
+    assert_eq!(detector.changes(), before + 1, "but a different state");
     detector.record_heartbeat(1_670, A, status(7));
     assert!(!detector.is_unhealthy(A));
 }

@@ -103,7 +103,7 @@ impl Fixture {
                 let watermarks = self.watermarks.get(auction).copied().unwrap_or_default();
                 if arrived < watermarks || arrived > entry.at {
                     return Err(format!(
-                        "{arrived:?} for {auction} after {watermarks:?} was promised, at {:?}",
+                        "{arrived:?} for {auction} after {watermarks:?} was the watermark, at {:?}",
                         entry.at
                     ));
                 }
@@ -178,7 +178,7 @@ fn run(steps: &[Step], mutant: Option<LeaderMutant>) -> Result<(), String> {
     }
     match fixture.shard.clamped() {
         0 => Ok(()),
-        clamped => Err(format!("{clamped} stamps clamped")),
+        clamped => Err(format!("{clamped} timestamps clamped")),
     }
 }
 
@@ -200,7 +200,7 @@ fn non_atomic_enqueue_or_early_queue_scan_violates_a_watermark() {
             let steps = steps().new_tree(&mut runner).unwrap().current();
             run(&steps, Some(mutant)).is_err()
         });
-        assert!(caught.is_some(), "{mutant:?} went unseen in 200 runs");
+        assert!(caught.is_some(), "{mutant:?} was not caught in 200 runs");
     }
 }
 
@@ -243,20 +243,20 @@ fn deduplication_precedes_refusal_and_admission_control() {
     assert_eq!(
         refused(fixture.submit(fixture.bid(0, "cat", "three", 10), 5)),
         Some(Reason::Low),
-        "early, before the door"
+        "early refusal precedes admission control"
     );
     assert!(
         matches!(
             fixture.submit(fixture.bid(0, "cat", "four", 9_000), 6),
             Some(Reply::Busy { .. })
         ),
-        "the door"
+        "admission control"
     );
     fixture.leader.resume_admission();
     assert_eq!(
         fixture.submit(fixture.bid(0, "cat", "four", 9_000), 7),
         None,
-        "nothing is remembered of a full door"
+        "a Busy reply is not remembered"
     );
     fixture.poll().unwrap();
     while fixture.commit_next() {}

@@ -111,6 +111,6 @@ impl Raft for FakePeer {
     }
 
     async fn pulse(&self, _: Request<Streaming<pb::NodePulse>>) -> Result<Response<pb::PulseEnd>, Status> {
-        Err(Status::unimplemented("no pulses here"))
+        Err(Status::unimplemented("the fake peer takes no heartbeats"))
     }
 }

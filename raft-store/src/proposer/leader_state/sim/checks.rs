@@ -65,7 +65,7 @@ impl Simulation {
         let (length, consumed) = (self.t - outage.since, base.0.saturating_sub(outage.reading));
         let given = (length + clock.grace_ms + outage.reading).saturating_sub(base.0);
         if consumed > clock.max_lead_ms {
-            self.violation("eaten", format!("a new office: {consumed}"));
+            self.violation("eaten", format!("a new epoch consumed {consumed}"));
         }
         if given > length + clock.max_lead_ms + clock.grace_ms {
             self.violation("given", format!("an outage of {length} gave back {given}"));
@@ -119,10 +119,10 @@ impl Simulation {
             acted.sort();
             acted.dedup();
             if acted.len() < count {
-                self.violation("once", format!("{auction}: a command acted twice"));
+                self.violation("once", format!("{auction}: a command executed twice"));
             }
             if events.windows(2).any(|pair| pair[1].shard_time < pair[0].shard_time) {
-                self.violation("monotone", format!("{auction}: an event before the one before"));
+                self.violation("monotone", format!("{auction}: event timestamps decrease"));
             }
         }
     }

@@ -110,7 +110,7 @@ impl Simulation {
             ..
         } = &mut self.nodes[i]
         else {
-            panic!("no office")
+            panic!("failed to commit the leader epoch's marker")
         };
         let now = state.read_for_admission(mono, shard);
         self.sample(i);
@@ -149,7 +149,7 @@ impl Simulation {
                 self.options.clock.max_lead_ms
             };
             if consumed > bound {
-                self.violation("eaten", format!("{fault:?} of {} ms ate {consumed}", self.t - since));
+                self.violation("eaten", format!("{fault:?} of {} ms consumed {consumed}", self.t - since));
             }
             self.outages.pop();
         }

@@ -548,13 +548,13 @@ fn invariants_hold_over_every_schedule() {
     for seed in seeds {
         if let Some((name, text)) = run_schedule(seed, None, None).first() {
             failed.push(format!(
-                "{name}: {text}\n  replay: RUSHROOM_SEED={seed} cargo test -p raft-store every_promise"
+                "{name}: {text}\n  replay: RUSHROOM_SEED={seed} cargo test -p raft-store invariants_hold_over_every_schedule"
             ));
         }
     }
     assert!(
         failed.is_empty(),
-        "{} schedules broke a promise; the first:\n{}",
+        "{} schedules violated an invariant; the first:\n{}",
         failed.len(),
         failed[..failed.len().min(12)].join("\n")
     );
@@ -620,6 +620,6 @@ fn every_leader_mutant_is_caught() {
                 .any(|b| caught_by.contains(&b.0))
         });
         eprintln!("{mutant:?}: caught in schedule {caught:?}");
-        assert!(caught.is_some(), "{mutant:?} went unseen by {caught_by:?}");
+        assert!(caught.is_some(), "{mutant:?} was not caught by {caught_by:?}");
     }
 }

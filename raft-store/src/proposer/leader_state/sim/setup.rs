@@ -85,7 +85,7 @@ pub(in crate::proposer::leader_state) fn initial_shard(
         ..marker
     };
     let ApplyResult::Applied(done) = shard.apply(&first_entry) else {
-        panic!("void birth")
+        panic!("the first entry was void")
     };
     assert!(
         done.verdicts.iter().all(|verdict| verdict.outcome.is_ok()),
