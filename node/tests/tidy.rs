@@ -488,7 +488,7 @@ fn what_is_named_as_evidence_exists() {
 #[test]
 fn each_claim_about_the_clock_has_code_and_a_test() {
     let root = root().join("raft-store");
-    let story = std::fs::read_to_string(root.join("src/clock.rs")).unwrap();
+    let story = std::fs::read_to_string(root.join("src/clock/mod.rs")).unwrap();
     let tests: Vec<String> = sources().into_iter().map(|source| source.text).collect();
     let rows: Vec<Vec<&str>> = story
         .lines()

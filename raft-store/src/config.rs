@@ -1,69 +1,13 @@
-//! Configuration of a `Host`.
+//! Timeouts, intervals and limits of the Raft groups, and the failure detection times that follow from them.
 
-use crate::{clock, health::DiskStallOptions, proposer::fair_queue, storage::wal, transport::connector::Connector};
-use auction::RejectionLimits;
-use placement::{Node, NodeId};
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
-/// The arguments of `Host::open`.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// This node's id.
-    pub node: NodeId,
-    /// The data directory. It is created if missing, and locked against other processes.
-    pub dir: PathBuf,
-    /// Number of auction shards, fixed at bootstrap.
-    pub shards: u32,
-    /// The cluster's initial members. The list is the same on each of them, and empty on a node that joins later.
-    pub initial_members: Vec<Node>,
-    /// The write-ahead log.
-    pub wal: wal::WalOptions,
-    /// Thresholds for detecting a stalled WAL disk.
-    pub disk_stall: DiskStallOptions,
-    /// Elections, heartbeats, compaction.
-    pub raft: RaftOptions,
-    /// The shards' clocks.
-    pub clock: clock::Options,
-    /// This node's monotonic and wall clocks.
-    pub time: clock::NodeTime,
-    /// Clock skew detection.
-    pub skew: clock::skew::Options,
-    /// The shards' command queues.
-    pub queue: fair_queue::Options,
-    /// Limits of the state machine.
-    pub limits: RejectionLimits,
-    /// Limits on replica moves.
-    pub moves: placement::reconciler::MoveLimits,
-    /// The mover's poll intervals.
-    pub reconcile_intervals: crate::rebalance::reconciler::PollIntervals,
-    /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
-    pub joined_replica: Option<placement::ReplicaId>,
-    /// The connector for peer connections.
-    pub connector: Connector,
-}
-
-impl Default for Options {
-    fn default() -> Options {
-        Options {
-            node: NodeId(1),
-            dir: PathBuf::from("data"),
-            shards: 128,
-            initial_members: Vec::new(),
-            wal: wal::WalOptions::default(),
-            disk_stall: DiskStallOptions::default(),
-            raft: RaftOptions::default(),
-            clock: clock::Options::default(),
-            time: clock::NodeTime::default(),
-            skew: clock::skew::Options::default(),
-            queue: fair_queue::Options::default(),
-            limits: RejectionLimits::default(),
-            moves: placement::reconciler::MoveLimits::default(),
-            reconcile_intervals: crate::rebalance::reconciler::PollIntervals::default(),
-            joined_replica: None,
-            connector: Connector::default(),
-        }
-    }
-}
+/// A node whose replicas are all quiesced sends heartbeats at this multiple of the normal interval.
+pub(crate) const QUIESCED_MULTIPLIER: u32 = 10;
+/// A quiesced peer is lost after this many of its announced intervals.
+pub(crate) const QUIESCED_MISSED_INTERVALS: u64 = 3;
+/// Cap on an announced interval, in lease durations.
+pub(crate) const MAX_INTERVAL_LEASES: u64 = 10;
 
 /// Elections, heartbeats, deadlines, compaction of each group.
 #[derive(Clone, Debug)]
@@ -128,14 +72,20 @@ pub struct RaftOptions {
 }
 
 impl RaftOptions {
+    /// The heartbeat interval of a node whose replicas have all been quiesced for a while.
+    pub(crate) fn quiesced_heartbeat_interval(&self) -> Duration {
+        self.heartbeat * QUIESCED_MULTIPLIER
+    }
+
     /// Worst-case time to detect a silent node failure in a quiesced cluster: three announced heartbeat intervals, one
     /// more until the next tick, and one lease. The lease covers a node that a peer's detection wakes just before its
     /// own, because waking restarts the timeout.
     #[must_use]
     pub fn quiesced_detection_time(&self) -> Duration {
-        crate::liveness::quiesced_heartbeat_interval(self)
-            + crate::liveness::failure_detector::quiesced_timeout(self)
-            + self.election_max
+        let interval = self.quiesced_heartbeat_interval();
+        let announced = interval.min(self.election_max * MAX_INTERVAL_LEASES as u32);
+        let timeout = self.election_max.max(announced * QUIESCED_MISSED_INTERVALS as u32);
+        interval + timeout + self.election_max
     }
 
     /// Worst-case detection time from the first request for a shard that the failed node led: one lease and one tick.

@@ -1,4 +1,4 @@
-//! Errors that all layers of the crate share.
+//! Errors and node health problems, which all layers of the crate report.
 
 use placement::NodeId;
 
@@ -60,4 +60,86 @@ pub enum ReadError {
     /// No quorum confirmed the leader in time, the group is stopping, or the disk is not responding.
     #[error("unavailable")]
     Unavailable,
+}
+
+/// A health problem that disqualifies a node from leading.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum HealthProblem {
+    /// The WAL disk is nearly full.
+    DiskLow,
+    /// The WAL disk is full, and the reserve is in use.
+    DiskFull,
+    /// A WAL batch is taking too long, or recently did.
+    DiskStalled,
+    /// Preparing a WAL segment failed with an I/O error. No acknowledged data is affected yet.
+    DiskErrors,
+    /// The monotonic clock runs at a different rate from the peers'.
+    ClockRate,
+    /// The monotonic clock jumped.
+    ClockStep,
+    /// The wall clock is far from the peers'.
+    WallTime,
+}
+
+impl HealthProblem {
+    /// The disk problems.
+    pub const DISK: [HealthProblem; 4] = [
+        HealthProblem::DiskLow,
+        HealthProblem::DiskFull,
+        HealthProblem::DiskStalled,
+        HealthProblem::DiskErrors,
+    ];
+
+    /// All problems.
+    pub const ALL: [HealthProblem; 7] = [
+        HealthProblem::DiskLow,
+        HealthProblem::DiskFull,
+        HealthProblem::DiskStalled,
+        HealthProblem::DiskErrors,
+        HealthProblem::ClockRate,
+        HealthProblem::ClockStep,
+        HealthProblem::WallTime,
+    ];
+
+    /// The code used in metrics and APIs.
+    #[must_use]
+    pub fn code(self) -> &'static str {
+        match self {
+            HealthProblem::DiskLow => "disk_low",
+            HealthProblem::DiskFull => "disk_full",
+            HealthProblem::DiskStalled => "disk_stalled",
+            HealthProblem::DiskErrors => "disk_ailing",
+            HealthProblem::ClockRate => "clock_rate",
+            HealthProblem::ClockStep => "clock_step",
+            HealthProblem::WallTime => "wall_time",
+        }
+    }
+
+    /// A description for operators.
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        match self {
+            HealthProblem::DiskLow => "the WAL disk is nearly full: rejecting new auctions and transferring leaderships away",
+            HealthProblem::DiskFull => {
+                "the WAL disk is full and its reserve in use: rejecting bids and transferring leaderships away"
+            }
+            HealthProblem::DiskStalled => "the WAL disk is stalled: transferring leaderships away",
+            HealthProblem::DiskErrors => "preparing a WAL segment failed with an I/O error: transferring leaderships away",
+            HealthProblem::ClockRate => {
+                "the monotonic clock runs at a different rate from the peers': transferring leaderships away"
+            }
+            HealthProblem::ClockStep => "the monotonic clock jumped: transferring leaderships away",
+            HealthProblem::WallTime => "the wall clock is far from the peers': transferring leaderships away",
+        }
+    }
+
+    /// Whether clients should be routed to another node. Low disk space or a faulty clock does not require that,
+    /// because shards led elsewhere use their leader's clock.
+    #[must_use]
+    pub fn affects_readiness(self) -> bool {
+        matches!(
+            self,
+            HealthProblem::DiskFull | HealthProblem::DiskStalled | HealthProblem::DiskErrors
+        )
+    }
 }

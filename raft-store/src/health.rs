@@ -16,92 +16,10 @@
 //! `DiskProbe` is the sans-IO disk probe. It keeps reporting a stall for a while after it ends (hysteresis), or
 //! leaderships would flap with every slow fsync.
 
-use crate::storage::wal::DiskPressure;
+use crate::{storage::wal::DiskPressure, error::HealthProblem, metrics};
 use auction::Action;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::Instant};
-
-/// A health problem that disqualifies a node from leading.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum HealthProblem {
-    /// The WAL disk is nearly full.
-    DiskLow,
-    /// The WAL disk is full, and the reserve is in use.
-    DiskFull,
-    /// A WAL batch is taking too long, or recently did.
-    DiskStalled,
-    /// Preparing a WAL segment failed with an I/O error. No acknowledged data is affected yet.
-    DiskErrors,
-    /// The monotonic clock runs at a different rate from the peers'.
-    ClockRate,
-    /// The monotonic clock jumped.
-    ClockStep,
-    /// The wall clock is far from the peers'.
-    WallTime,
-}
-
-impl HealthProblem {
-    /// The disk problems.
-    pub const DISK: [HealthProblem; 4] = [
-        HealthProblem::DiskLow,
-        HealthProblem::DiskFull,
-        HealthProblem::DiskStalled,
-        HealthProblem::DiskErrors,
-    ];
-
-    /// All problems.
-    pub const ALL: [HealthProblem; 7] = [
-        HealthProblem::DiskLow,
-        HealthProblem::DiskFull,
-        HealthProblem::DiskStalled,
-        HealthProblem::DiskErrors,
-        HealthProblem::ClockRate,
-        HealthProblem::ClockStep,
-        HealthProblem::WallTime,
-    ];
-
-    /// The code used in metrics and APIs.
-    #[must_use]
-    pub fn code(self) -> &'static str {
-        match self {
-            HealthProblem::DiskLow => "disk_low",
-            HealthProblem::DiskFull => "disk_full",
-            HealthProblem::DiskStalled => "disk_stalled",
-            HealthProblem::DiskErrors => "disk_ailing",
-            HealthProblem::ClockRate => "clock_rate",
-            HealthProblem::ClockStep => "clock_step",
-            HealthProblem::WallTime => "wall_time",
-        }
-    }
-
-    /// A description for operators.
-    #[must_use]
-    pub fn description(self) -> &'static str {
-        match self {
-            HealthProblem::DiskLow => "the WAL disk is nearly full: rejecting new auctions and transferring leaderships away",
-            HealthProblem::DiskFull => {
-                "the WAL disk is full and its reserve in use: rejecting bids and transferring leaderships away"
-            }
-            HealthProblem::DiskStalled => "the WAL disk is stalled: transferring leaderships away",
-            HealthProblem::DiskErrors => "preparing a WAL segment failed with an I/O error: transferring leaderships away",
-            HealthProblem::ClockRate => {
-                "the monotonic clock runs at a different rate from the peers': transferring leaderships away"
-            }
-            HealthProblem::ClockStep => "the monotonic clock jumped: transferring leaderships away",
-            HealthProblem::WallTime => "the wall clock is far from the peers': transferring leaderships away",
-        }
-    }
-
-    /// Whether clients should be routed to another node. Low disk space or a faulty clock does not require that,
-    /// because shards led elsewhere use their leader's clock.
-    #[must_use]
-    pub fn affects_readiness(self) -> bool {
-        matches!(
-            self,
-            HealthProblem::DiskFull | HealthProblem::DiskStalled | HealthProblem::DiskErrors
-        )
-    }
-}
 
 /// The admission level: which commands a shard accepts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -182,7 +100,7 @@ impl NodeHealth {
                 problems.remove(&problem)
             };
             if changed {
-                crate::metrics::degraded(problem, present);
+                metrics::degraded(problem, present);
                 let why = problem.description();
                 if present {
                     tracing::warn!(reason = problem.code(), why, "this node is unhealthy and avoids leadership");

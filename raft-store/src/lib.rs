@@ -36,11 +36,10 @@ pub mod testing;
 pub mod transport;
 pub mod types;
 
-pub use config::{Options, RaftOptions};
-pub use error::{DIVERGED, OpenError, ReadError};
-pub use health::HealthProblem;
+pub use config::RaftOptions;
+pub use error::{DIVERGED, HealthProblem, OpenError, ReadError};
 pub use host::{
-    ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, NodeVersion, PendingChanges, ReadConsistency,
+    ChangeError, ChangeRequest, ClockReading, GroupStatus, Host, NodeVersion, Options, PendingChanges, ReadConsistency,
     RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, Role,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};

@@ -5,7 +5,7 @@
 //!
 //! The node installs the recorder and serves `/metrics`.
 
-use crate::health::HealthProblem;
+use crate::error::HealthProblem;
 use auction::{Reply, item_media::JobStatus};
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,

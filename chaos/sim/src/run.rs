@@ -493,10 +493,10 @@ fn backlogs(host: &raft_store::Host) -> Vec<(ShardId, raft_store::EpochBacklog)>
 
 /// Picks batching options per seed, since they must not affect correctness. `narrow` produces backlogs, which so few
 /// clients could not otherwise cause.
-fn batching_options(rng: &mut Dice, narrow: bool) -> fair_queue::Options {
-    let defaults = fair_queue::Options::default();
+fn batching_options(rng: &mut Dice, narrow: bool) -> fair_queue::QueueOptions {
+    let defaults = fair_queue::QueueOptions::default();
     if narrow {
-        return fair_queue::Options {
+        return fair_queue::QueueOptions {
             max_batch: 2,
             max_in_flight: 3,
             ..defaults
@@ -504,11 +504,11 @@ fn batching_options(rng: &mut Dice, narrow: bool) -> fair_queue::Options {
     }
     match rng.below(3) {
         0 => defaults,
-        1 => fair_queue::Options {
+        1 => fair_queue::QueueOptions {
             max_batch: 2,
             ..defaults
         },
-        _ => fair_queue::Options {
+        _ => fair_queue::QueueOptions {
             max_batch: 1,
             pipeline_depth: 4,
             ..defaults

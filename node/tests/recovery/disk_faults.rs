@@ -174,7 +174,7 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
     .await;
     let (status, _, state) = get(&cluster.nodes[index].http, "/readyz").await;
     assert_eq!(status, 503, "{state}");
-    assert!(state["reasons"].to_string().contains("the log's disk hangs"), "{state}");
+    assert!(state["reasons"].to_string().contains("disk is stalled"), "{state}");
     let who = api_as(&cluster, elsewhere, &bidders[0]);
     assert!(who.bid("lot", 1_000, "while-it-hangs").await.unwrap().ok);
     let page = reqwest::get(format!("{}/metrics", cluster.nodes[index].http))

@@ -136,7 +136,7 @@ async fn unsafe_recovery_restores_shards_from_one_survivor() {
     assert_clock_continuous("unsafe-recover", &before, &after);
     let audit = status(&node)["audit"].to_string();
     for what in [
-        "shard 0: founded anew",
+        "shard 0: recovered",
         &format!("shard {shard}: closed"),
         "two disks burnt",
         "tester",

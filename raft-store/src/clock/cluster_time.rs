@@ -16,22 +16,13 @@
 //!
 //! `compare` has the arithmetic, and `host::care` transfers the leaderships.
 
-use super::{
-    skew::{ClockFault, ClockPair, ClockSample, Options, SampleEcho, SkewDetector},
-    source::NodeTime,
-};
-use crate::{
-    health::{HealthProblem, NodeHealth},
-    metrics,
-};
+use super::{skew::{ClockFault, ClockPair, ClockSample, SkewOptions, SampleEcho, SkewDetector}, source::NodeTime};
+use crate::{health::NodeHealth, metrics, error::HealthProblem};
 use auction::WallTime;
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::{BTreeMap, BTreeSet}, sync::Arc};
 
 /// A node's clock status, for operators.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -76,7 +67,7 @@ pub(crate) struct ClusterTime {
     /// This process's incarnation.
     incarnation: u64,
     time: NodeTime,
-    options: Options,
+    options: SkewOptions,
     detector: Mutex<SkewDetector>,
     health: Arc<NodeHealth>,
     median: Mutex<MedianOffsets>,
@@ -84,7 +75,7 @@ pub(crate) struct ClusterTime {
 }
 
 impl ClusterTime {
-    pub(crate) fn new(time: NodeTime, options: Options, health: Arc<NodeHealth>) -> ClusterTime {
+    pub(crate) fn new(time: NodeTime, options: SkewOptions, health: Arc<NodeHealth>) -> ClusterTime {
         let median = MedianOffsets {
             from_mono: signed_diff(time.wall_us(), time.mono_us()),
             from_wall: 0,
@@ -297,7 +288,7 @@ mod tests {
             clocks.wall.store(9_000_000 * MS, Relaxed);
             let cluster_time = ClusterTime::new(
                 NodeTime::from_source(clocks.clone()),
-                Options::default(),
+                SkewOptions::default(),
                 Arc::default(),
             );
             cluster_time.update(0);
@@ -310,10 +301,10 @@ mod tests {
 
     #[test]
     fn clock_fault_persists_for_one_window() {
-        let (clocks, window) = (Arc::new(ManualClocks::default()), Options::default().window_ms);
+        let (clocks, window) = (Arc::new(ManualClocks::default()), SkewOptions::default().window_ms);
         let cluster_time = ClusterTime::new(
             NodeTime::from_source(clocks.clone()),
-            Options::default(),
+            SkewOptions::default(),
             Arc::default(),
         );
         let peers = |cluster_time: &ClusterTime, wall: u64| {

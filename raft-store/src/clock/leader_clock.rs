@@ -51,7 +51,7 @@ use auction::{ClockStall, ShardTime};
 
 /// The bounds of the clock, all in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Options {
+pub struct ClockOptions {
     /// Maximum lead of the reading over the latest applied timestamp. Bounds the time that an outage consumes.
     pub max_lead_ms: u64,
     /// Maximum advance per read. Bounds the time that a process freeze consumes.
@@ -74,7 +74,7 @@ pub struct Options {
     pub max_stall_percent: u64,
 }
 
-impl Default for Options {
+impl Default for ClockOptions {
     fn default() -> Self {
         Self {
             max_lead_ms: 200,
@@ -94,7 +94,7 @@ impl Default for Options {
 /// The bounded clock of one leader epoch. The module docs give its invariants.
 #[derive(Clone, Debug)]
 pub struct LeaderClock {
-    options: Options,
+    options: ClockOptions,
     base: ShardTime,
     reading: ShardTime,
     /// Monotonic time of the last read.
@@ -125,7 +125,7 @@ struct StallRatio {
 }
 
 impl StallRatio {
-    fn update(&mut self, options: &Options, mono: u64, stalled: u64) {
+    fn update(&mut self, options: &ClockOptions, mono: u64, stalled: u64) {
         let length = mono.saturating_sub(self.since);
         if length >= options.stall_window_ms {
             self.exceeded = (stalled - self.stalled_before) * 100 > length * options.max_stall_percent;
@@ -156,7 +156,7 @@ impl LeaderClock {
     /// Starts an epoch's clock at `base`, at monotonic time `mono`. `lost_ms` is the real time since this replica
     /// received `base`, or `None` if no timer was pending.
     #[must_use]
-    pub fn start(options: Options, base: ShardTime, mono: u64, lost_ms: Option<u64>) -> Self {
+    pub fn start(options: ClockOptions, base: ShardTime, mono: u64, lost_ms: Option<u64>) -> Self {
         let lost = lost_ms.map_or(0, |ms| ms.saturating_add(options.grace_ms));
         #[cfg(feature = "sim")]
         let base = match () {
@@ -327,7 +327,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const O: Options = Options {
+    const O: ClockOptions = ClockOptions {
         max_lead_ms: 200,
         max_step_ms: 50,
         grace_ms: 150,

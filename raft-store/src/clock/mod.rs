@@ -54,5 +54,5 @@ pub mod source;
 pub use cluster_time::ClockStatus;
 #[cfg(test)]
 pub(crate) use leader_clock::ClockMutant;
-pub use leader_clock::{LeaderClock, Options};
+pub use leader_clock::{LeaderClock, ClockOptions};
 pub use source::NodeTime;

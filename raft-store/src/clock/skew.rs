@@ -34,7 +34,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Thresholds for skew detection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Options {
+pub struct SkewOptions {
     /// Window over which samples are compared.
     pub window_ms: u64,
     /// Length of a slot. Each slot keeps its best sample.
@@ -49,7 +49,7 @@ pub struct Options {
     pub sample_expiry_ms: u64,
 }
 
-impl Default for Options {
+impl Default for SkewOptions {
     fn default() -> Self {
         Self {
             window_ms: 10_000,
@@ -159,7 +159,7 @@ pub struct MedianWallTime {
 /// The skew detector: recent clock samples of all peers.
 #[derive(Debug)]
 pub struct SkewDetector {
-    options: Options,
+    options: SkewOptions,
     /// This process's incarnation.
     incarnation: u64,
     peers: BTreeMap<NodeId, PeerSamples>,
@@ -168,7 +168,7 @@ pub struct SkewDetector {
 impl SkewDetector {
     /// Creates an empty detector for incarnation `life` of this process.
     #[must_use]
-    pub fn new(options: Options, incarnation: u64) -> Self {
+    pub fn new(options: SkewOptions, incarnation: u64) -> Self {
         Self {
             options,
             incarnation,
@@ -310,7 +310,7 @@ impl SkewDetector {
 }
 
 impl PeerSamples {
-    fn add(&mut self, offset: OffsetSample, options: &Options) {
+    fn add(&mut self, offset: OffsetSample, options: &SkewOptions) {
         let (began, samples) = self.slot;
         let over = offset.at.abs_diff(began) >= options.slot_ms * 1_000 || samples >= SLOT_SAMPLES;
         // A definite change starts a new slot, so that the slot's best sample cannot hide a step.

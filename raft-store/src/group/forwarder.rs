@@ -7,17 +7,9 @@
 //! The forwarder is a single task, so proposals are logged in call order (see `group`). It does not retry: without a
 //! quorum the proposal is rejected, and the client retries.
 
-use super::Proposal;
-use crate::{
-    group::quiescence::Quiescence,
-    metrics,
-    server::RaftHandle,
-    state::cluster_version::ClusterVersion,
-    types::{EncodedPayload, LeaderId},
-};
-use openraft::{
-    Instant as _, ServerState, async_runtime::watch::WatchReceiver, impls::ProgressResponder, vote::RaftLeaderId,
-};
+use super::{Proposal, RaftHandle};
+use crate::{group::quiescence::Quiescence, metrics, state::cluster_version::ClusterVersion, types::{EncodedPayload, LeaderId}};
+use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver, impls::ProgressResponder, vote::RaftLeaderId};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 

@@ -24,59 +24,35 @@
 
 pub(crate) mod compaction;
 mod forwarder;
+mod local_replica;
 pub(crate) mod membership;
-pub(crate) mod network;
+mod network;
 pub(crate) mod pager;
 pub(crate) mod quiescence;
-pub(crate) mod vote_log_hints;
+mod registry;
+mod vote_log_hints;
 
-use crate::{
-    config::RaftOptions,
-    error::ReadError,
-    group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
-    recovery::force_new_group,
-    server::RaftHandle,
-    state::{
-        ReplicatedState,
-        cluster_version::ClusterVersion,
-        machine::{AppliedReplica, StateMachine, run_blocking},
-        replicated_log::{Leadership, ProposeError, ReplicatedLog},
-    },
-    storage::{
-        cold::{ColdDir, ColdStore},
-        disk::Disk,
-        log_store::{LogStore, RecoveredLog},
-        snapshot::{SnapshotDir, SnapshotFile},
-        wal::Wal,
-    },
-    transport::peers::PeerConnections,
-    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
-};
+pub(crate) use local_replica::LocalReplica;
+pub(crate) use registry::GroupRegistry;
+
+use crate::{config::RaftOptions, error::ReadError, group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints}, state::{ReplicatedState, cluster_version::ClusterVersion, machine::{AppliedReplica, StateMachine, run_blocking}, replicated_log::{Leadership, ProposeError, ReplicatedLog}}, storage::{cold::{ColdDir, ColdStore}, disk::Disk, log_store::{LogStore, RecoveredLog}, snapshot::{SnapshotDir, SnapshotFile}, wal::Wal}, transport::peers::PeerConnections, types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig}};
 use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
 use forwarder::{LeaseKeeper, forward_proposals};
 use futures_util::future::BoxFuture;
-use openraft::{
-    Config, ServerState, SnapshotPolicy,
-    async_runtime::watch::WatchReceiver,
-    errors::ClientWriteError,
-    metrics::RaftServerMetrics,
-    raft::{ClientWriteResult, ReadPolicy},
-    type_config::alias::OneshotReceiverOf,
-};
+use openraft::{Config, ServerState, SnapshotPolicy, async_runtime::watch::WatchReceiver, errors::ClientWriteError, metrics::RaftServerMetrics, raft::{ClientWriteResult, ReadPolicy}, type_config::alias::OneshotReceiverOf};
 use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId};
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, OnceLock},
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::{Duration, Instant}};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 
 /// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.
 const PROPOSALS_MAX: usize = 1024;
 /// Commit timeout of `decree`. It is shorter than a remote caller's RPC timeout.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A group's openraft handle.
+pub(crate) type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 
 type WriteReceiver = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 
@@ -132,8 +108,8 @@ pub(crate) struct Group {
     pub(crate) transfer: Mutex<Option<LeaderTransfer>>,
     /// Log positions from granted votes.
     vote_hints: Arc<VoteLogHints>,
-    /// Set by a deliberate shutdown.
-    stopping: OnceLock<()>,
+    /// Cancelled by a deliberate shutdown. openraft logs an error for each request to a stopped group, so callers check it.
+    pub(crate) stopping: CancellationToken,
     failed: watch::Sender<Option<String>>,
 }
 
@@ -177,7 +153,7 @@ impl Group {
         let machine = run_blocking(move || StateMachine::open(machine_log, machine_file, limits, cold)).await;
         let machine = machine.map_err(|error| error.to_string())?;
         let replica = machine.replica();
-        let openraft_config = Arc::new(openraft_config(&context.raft)?);
+        let config = Arc::new(openraft_config(&context.raft)?);
         let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
         let vote_hints: Arc<VoteLogHints> = Arc::default();
         let network = GroupNetwork {
@@ -187,11 +163,10 @@ impl Group {
             cold: replica.cold.clone(),
             vote_hints: vote_hints.clone(),
         };
-        let started = RaftHandle::new(id, openraft_config, network, log.clone(), machine).await;
+        let started = RaftHandle::new(id, config, network, log.clone(), machine).await;
         let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;
         let (proposals, waiting) = mpsc::channel(PROPOSALS_MAX);
         let leadership = watch::channel(Leadership::default()).0;
-        let stopping = OnceLock::new();
         let lease_keeper = LeaseKeeper {
             raft: raft.clone(),
             quiescence: quiescence.clone(),
@@ -213,7 +188,7 @@ impl Group {
             lease_keeper: lease_keeper.clone(),
             transfer: Mutex::default(),
             vote_hints,
-            stopping,
+            stopping: CancellationToken::new(),
             failed: context.failed.clone(),
         };
         let group = Arc::new(group);
@@ -317,6 +292,9 @@ impl Group {
     pub(crate) async fn read_index(&self, timeout: Duration) -> Result<(), Option<NodeId>> {
         let confirmed = async {
             self.vote_hints.wait_until_expired().await;
+            if self.stopping.is_cancelled() {
+                return Err(());
+            }
             let read = self
                 .raft
                 .get_read_linearizer(ReadPolicy::ReadIndex)
@@ -338,7 +316,7 @@ impl Group {
 
     /// Stops the replica. The shared WAL stays open.
     pub(crate) async fn shutdown(&self) {
-        let _ = self.stopping.set(());
+        self.stopping.cancel();
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(shard = self.shard.0, %error, "the Raft group did not shut down cleanly");
         }
@@ -457,7 +435,7 @@ async fn check_snapshot(
             file.remove()?;
             return Ok(None);
         }
-        force_new_group::adopt_staged_snapshot(&place, shard, id)?;
+        adopt_staged_snapshot(&place.snapshots, shard, id)?;
         let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
         if last.is_some() {
             // The previous process may have died between the rename and its fsync. The log is about to be purged up to here.
@@ -479,9 +457,17 @@ async fn check_snapshot(
     Ok(snapshot)
 }
 
+/// Renames the snapshot that a restore staged for `replica` to the group's snapshot file, unless that is done already.
+pub(crate) fn adopt_staged_snapshot(dir: &SnapshotDir, shard: ShardId, replica: u64) -> io::Result<()> {
+    match SnapshotFile::staged(dir, shard.0, replica).read()? {
+        Some((meta, stored)) => SnapshotFile::new(dir, shard.0).install(&stored, meta.last_log_id, || ()),
+        None => Ok(()),
+    }
+}
+
 fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let openraft_config = Config {
+    let config = Config {
         cluster_name: "rushroom".into(),
         // `pulse` ticks all groups together, and triggers heartbeats and elections.
         enable_tick: false,
@@ -507,7 +493,7 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
         api_batch_capacity: 256,
         ..Config::default()
     };
-    openraft_config.validate().map_err(|error| error.to_string())
+    config.validate().map_err(|error| error.to_string())
 }
 
 /// Publishes leadership changes to the proposer and the host, and reports an unexpected stop to the host.
@@ -546,7 +532,7 @@ async fn publish_leadership(
     if group.replica.corruption.get().is_some() && group.shard != ShardId::META {
         // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
         corruptions.send_modify(|count| *count += 1);
-    } else if group.stopping.get().is_none() {
+    } else if !group.stopping.is_cancelled() {
         let why = match &group.raft.metrics().borrow_watched().running_state {
             Ok(()) => "stopped".to_owned(),
             Err(fatal) => fatal.to_string(),

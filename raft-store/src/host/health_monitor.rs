@@ -15,17 +15,10 @@
 //! for long enough.
 
 use super::{HostInner, LocalReplica};
-use crate::{
-    health::{AdmissionLevel, DiskProbe, HealthProblem},
-    metrics,
-};
+use crate::{health::{AdmissionLevel, DiskProbe}, metrics, error::HealthProblem};
 use futures_util::future::join_all;
 use placement::ShardId;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::{BTreeMap, BTreeSet}, sync::{Arc, Weak}, time::Duration};
 use tokio::time::Instant;
 
 /// Poll interval.

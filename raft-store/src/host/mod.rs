@@ -12,46 +12,30 @@
 mod admin;
 mod admission;
 mod archive_source;
+mod backup;
 mod gauges;
 mod health_monitor;
 mod marketplace;
 mod open;
+mod options;
 mod replicas;
 mod restore;
 mod types;
 
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
+pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
 pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
-use crate::{
-    clock::ClockStatus,
-    config::Options,
-    error::{OpenError, ReadError},
-    group::{Group, GroupContext},
-    health::{HealthProblem, NodeHealth},
-    liveness::NodeLiveness,
-    proposer::ProposerHandle,
-    server::{GroupRegistry, MESSAGE_MAX, RaftService},
-    state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog},
-    storage::{env::IoEnv, log_store::RecoveredLog, wal},
-};
+use crate::{clock::ClockStatus, error::{OpenError, ReadError, HealthProblem}, group::{Group, GroupContext, LocalReplica, GroupRegistry}, health::NodeHealth, liveness::NodeLiveness, proposer::ProposerHandle, server::RaftService, state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog}, storage::{env::IoEnv, log_store::RecoveredLog, wal}, transport::peers::MESSAGE_MAX};
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
-use futures_util::{
-    future::{BoxFuture, join_all},
-    stream::BoxStream,
-};
+use futures_util::{future::{BoxFuture, join_all}, stream::BoxStream};
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::raft::v1::raft_server::RaftServer;
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    fs::File,
-    sync::{Arc, atomic::AtomicU64},
-    time::Duration,
-};
+use std::{collections::{BTreeMap, BTreeSet, HashMap}, fs::File, sync::{Arc, atomic::AtomicU64}, time::Duration};
 use tokio::{sync::watch, task::JoinSet};
 
 /// How long a read waits for a quorum, or for the requested version.
@@ -61,12 +45,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct Host {
     inner: Arc<HostInner>,
-}
-
-/// A local replica and its proposer. Shard 0 has no proposer, because it has no clock.
-pub(crate) struct LocalReplica {
-    pub(crate) group: Arc<Group>,
-    pub(crate) proposer: Option<ProposerHandle>,
 }
 
 struct HostInner {
@@ -505,22 +483,6 @@ impl Host {
             Ok(())
         })
         .await;
-    }
-}
-
-impl LocalReplica {
-    /// If this replica leads, transfers leadership to a node that satisfies `fit`, preferably `wished`.
-    pub(crate) async fn transfer_leadership(
-        &self,
-        preferred: Option<NodeId>,
-        is_eligible: impl Fn(NodeId) -> bool,
-    ) -> Result<(), String> {
-        let done = self
-            .group
-            .transfer_leadership(self.proposer.as_ref(), preferred, is_eligible)
-            .await;
-        tracing::debug!(shard = self.group.shard.0, ?done, "leadership transfer finished");
-        done
     }
 }
 

@@ -10,56 +10,12 @@
 //!   DIR/cold/            see `cold`
 //! ```
 
-use super::{
-    Host, HostInner, LocalReplica,
-    admission::{self, AdmissionState},
-    health_monitor,
-    replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
-};
-use crate::{
-    bootstrap::{self, DiskState, meta_shard},
-    clock::{cluster_time::ClusterTime, skew},
-    config::Options,
-    error::OpenError,
-    group::{Group, GroupContext, GroupOpenError, compaction, pager},
-    health::NodeHealth,
-    liveness::{self, NodeLiveness},
-    proposer::{Proposer, WallClock, leader_state},
-    rebalance::{reconciler, rpc::MoveClient},
-    server::GroupRegistry,
-    state::{
-        cluster_version::{self, ClusterVersion},
-        machine::run_blocking,
-        replicated_log::ReplicatedLog,
-    },
-    storage::{
-        cold::{self, ColdDir},
-        disk::AnyDisk,
-        env::IoEnv,
-        log_store::RecoveredLog,
-        snapshot::SnapshotDir,
-        wal::{self, RecordVisitor, Wal, WalError},
-    },
-    transport::peers::PeerConnections,
-    types::ReplicaNode,
-};
+use super::{Host, HostInner, admission::{self, AdmissionState}, health_monitor, replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas}, Options};
+use crate::{bootstrap::{self, DiskState, meta_shard}, clock::{cluster_time::ClusterTime, skew}, error::OpenError, group::{Group, GroupContext, GroupOpenError, compaction, pager, LocalReplica, GroupRegistry}, health::NodeHealth, liveness::{self, NodeLiveness}, proposer::{Proposer, WallClock, leader_state}, rebalance::{reconciler, rpc::MoveClient}, state::{cluster_version::{self, ClusterVersion}, machine::run_blocking, replicated_log::ReplicatedLog}, storage::{cold::{self, ColdDir}, disk::AnyDisk, env::IoEnv, log_store::RecoveredLog, snapshot::SnapshotDir, wal::{self, RecordVisitor, Wal, WalError}}, transport::peers::PeerConnections, types::ReplicaNode};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    fs::{File, TryLockError},
-    io,
-    path::Path,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
-use tokio::{
-    sync::watch,
-    task::{JoinSet, spawn_blocking},
-};
+use std::{collections::{BTreeMap, BTreeSet, HashMap}, fs::{File, TryLockError}, io, path::Path, sync::{Arc, Weak, atomic::{AtomicU64, Ordering}}, time::Duration};
+use tokio::{sync::watch, task::{JoinSet, spawn_blocking}};
 
 /// Delay per rank before a replica other than the preferred leader initializes a new group itself.
 const INITIALIZE_AFTER: Duration = Duration::from_secs(2);
@@ -107,7 +63,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let min_sample_expiry_ms = u64::try_from(options.raft.heartbeat.as_millis())
         .unwrap_or(u64::MAX)
         .saturating_mul(12);
-    let skew_options = skew::Options {
+    let skew_options = skew::SkewOptions {
         sample_expiry_ms: options.skew.sample_expiry_ms.max(min_sample_expiry_ms),
         ..options.skew
     };
@@ -474,7 +430,7 @@ pub(super) async fn open_replica(
 ) -> Result<Arc<Group>, GroupOpenError> {
     let recovered = inner.closed_logs.lock().remove(&shard.0);
     let group = Group::open(&inner.context, shard, id, recovered).await?;
-    let options = leader_state::Options {
+    let options = leader_state::LeaderOptions {
         clock: inner.options.clock,
         queue: inner.options.queue,
     };

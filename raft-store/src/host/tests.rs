@@ -1,24 +1,12 @@
 //! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
 #![allow(clippy::unwrap_used)]
 
-use super::{Host, LocalReplica, RecoveryError, RestoreSource, replicas::reconcile_replicas};
-use crate::{
-    config::{Options, RaftOptions},
-    error::ReadError,
-    host::{GroupStatus, ReadConsistency},
-    proposer::ProposerHandle,
-    storage::wal,
-};
-use auction::{
-    Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule, order,
-};
+use super::{Host, LocalReplica, RecoveryError, RestoreSource, replicas::reconcile_replicas, Options};
+use crate::{config::RaftOptions, error::ReadError, host::{GroupStatus, ReadConsistency}, proposer::ProposerHandle, storage::wal};
+use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule, order};
 use futures_util::FutureExt;
 use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
-use std::{
-    path::{Path, PathBuf},
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{path::{Path, PathBuf}, sync::{Arc, atomic::Ordering}, time::Duration};
 
 const SHARDS: u32 = 2;
 const ONE: ShardId = ShardId(1);

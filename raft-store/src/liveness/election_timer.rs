@@ -25,7 +25,7 @@ use super::failure_detector::PeerLiveness;
 
 /// Intervals, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Options {
+pub(crate) struct TimerOptions {
     /// Minimum interval between heartbeats.
     pub(crate) heartbeat_ms: u64,
     /// A follower that acknowledged within this time needs no heartbeat.
@@ -153,7 +153,7 @@ impl ElectionTimer {
     pub(crate) fn tick_leader(
         &mut self,
         now: u64,
-        options: &Options,
+        options: &TimerOptions,
         leader: LeaderStatus,
         is_idle: impl FnOnce() -> bool,
     ) -> Option<TimerAction> {
@@ -192,7 +192,7 @@ impl ElectionTimer {
     pub(crate) fn tick_follower(
         &mut self,
         now: u64,
-        options: &Options,
+        options: &TimerOptions,
         follower: FollowerStatus,
     ) -> Option<TimerAction> {
         (self.round, self.last_activity) = (None, now);
@@ -248,7 +248,7 @@ impl ElectionTimer {
 mod tests {
     use super::*;
 
-    const O: Options = Options {
+    const O: TimerOptions = TimerOptions {
         heartbeat_ms: 50,
         fresh_ack_ms: 150,
         lease_ms: 300,
@@ -267,7 +267,7 @@ mod tests {
     /// The times of a leader's heartbeats, given its follower's acknowledgements. Ticks every 25 ms from 10,000.
     fn heartbeat_times(acked: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
         let mut timer = ElectionTimer::new(0);
-        let options = Options {
+        let options = TimerOptions {
             quiesce_after_ms: 0,
             ..O
         };
@@ -294,7 +294,7 @@ mod tests {
         let mut timer = ElectionTimer::new(0);
         let (mut acked, mut heartbeats) = (9_900, 0);
         for now in (10_000..13_000).step_by(25) {
-            let options = Options {
+            let options = TimerOptions {
                 quiesce_after_ms: 0,
                 ..O
             };

@@ -22,24 +22,14 @@
 //!
 //! This module is sans-IO: time is an argument, in milliseconds.
 
-use crate::config::RaftOptions;
 use placement::NodeId;
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use crate::config::{MAX_INTERVAL_LEASES, QUIESCED_MISSED_INTERVALS};
 
 /// A gap between ticks of more than this many heartbeat intervals means that this process was frozen.
 const FREEZE_INTERVALS: u64 = 4;
-/// A quiesced peer is lost after this many of its announced intervals.
-const QUIESCED_MISSED_INTERVALS: u64 = 3;
-/// Cap on an announced interval, in lease durations.
-const MAX_INTERVAL_LEASES: u64 = 10;
 /// A peer that has never sent a heartbeat is lost this many lease durations after startup.
 const STARTUP_LEASES: u64 = 3;
-
-/// The timeout for a quiesced peer that uses the same heartbeat interval as this node.
-pub(crate) fn quiesced_timeout(raft: &RaftOptions) -> Duration {
-    let interval = super::quiesced_heartbeat_interval(raft).min(raft.election_max * MAX_INTERVAL_LEASES as u32);
-    raft.election_max.max(interval * QUIESCED_MISSED_INTERVALS as u32)
-}
 
 #[derive(Debug)]
 struct PeerLease {

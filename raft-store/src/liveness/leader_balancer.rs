@@ -2,7 +2,7 @@
 //!
 //! The map spreads preferred leaders evenly over the nodes, but a failover leaves leaders elsewhere. A leadership
 //! returns once the preferred node has been alive for a while and its replica has caught up. Idle shards return first.
-//! A shard with a live auction waits longer and avoids the time just before a timer, for at most `Options::max_deferral`.
+//! A shard with a live auction waits longer and avoids the time just before a timer, for at most `BalancerOptions::max_deferral`.
 //! Each shard has a cooldown between transfers.
 //!
 //! This module is sans-IO; the caller performs the transfer.
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// Delays, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Options {
+pub(crate) struct BalancerOptions {
     /// Required uptime of the preferred node for an idle shard.
     pub(crate) min_uptime_idle: u64,
     /// Required uptime of the preferred node for an active shard.
@@ -27,9 +27,9 @@ pub(crate) struct Options {
     pub(crate) cooldown: u64,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Options {
+impl Default for BalancerOptions {
+    fn default() -> BalancerOptions {
+        BalancerOptions {
             min_uptime_idle: 10_000,
             min_uptime_live: 60_000,
             timer_margin: 30_000,
@@ -73,7 +73,7 @@ impl LeaderBalancer {
     pub(crate) fn should_transfer(
         &mut self,
         now: u64,
-        o: &Options,
+        o: &BalancerOptions,
         shard: ShardId,
         misplaced: MisplacedLeader,
     ) -> bool {
@@ -147,7 +147,7 @@ mod tests {
         ] {
             let mut balancer = LeaderBalancer::default();
             assert_eq!(
-                balancer.should_transfer(now, &Options::default(), ShardId(1), misplaced),
+                balancer.should_transfer(now, &BalancerOptions::default(), ShardId(1), misplaced),
                 transfers,
                 "{name}"
             );
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_shard_that_always_has_a_close_coming_up_returns_after_a_bounded_wait() {
-        let (options, mut balancer) = (Options::default(), LeaderBalancer::default());
+        let (options, mut balancer) = (BalancerOptions::default(), LeaderBalancer::default());
         for (now, term, transfers) in [
             (60_000, 1, false),
             (359_999, 1, false),
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn transfers_are_rate_limited_per_node_and_per_shard() {
-        let (o, mut balancer) = (Options::default(), LeaderBalancer::default());
+        let (o, mut balancer) = (BalancerOptions::default(), LeaderBalancer::default());
         let mut transferred =
             |now, shard, term| balancer.should_transfer(now, &o, ShardId(shard), MisplacedLeader { term, ..IDLE });
         assert!(transferred(10_000, 1, 7));

@@ -37,32 +37,15 @@ mod leader_balancer;
 mod replica_status;
 mod ticker;
 
-use crate::{
-    clock::cluster_time::ClusterTime,
-    codec::raft_proto,
-    config::RaftOptions,
-    group::{Group, GroupContext},
-    host::LocalReplica,
-    metrics,
-    proposer::ProposerHandle,
-    server::GroupRegistry,
-    state::cluster_version::{self, ClusterVersion},
-    transport::peers::PeerConnections,
-};
+use crate::{clock::cluster_time::ClusterTime, codec::raft_proto, config::RaftOptions, group::{Group, GroupContext, LocalReplica, GroupRegistry}, metrics, proposer::ProposerHandle, state::cluster_version::{self, ClusterVersion}, transport::peers::PeerConnections};
 use failure_detector::FailureDetector;
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU32, Ordering},
-    },
-};
+use std::{collections::{BTreeMap, BTreeSet}, sync::{Arc, atomic::{AtomicBool, AtomicU32, Ordering}}};
 use tokio::{sync::watch as news, time::Instant};
 
-pub(crate) use ticker::{HostView, quiesced_heartbeat_interval, run};
+pub(crate) use ticker::{HostView, run};
 
 /// Quiesce requests and state digests to send with the next heartbeat to each node.
 type Outbox = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
@@ -71,10 +54,10 @@ type Outbox = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
 pub(crate) struct NodeLiveness {
     me: NodeId,
     started_at: Instant,
-    options: election_timer::Options,
+    options: election_timer::TimerOptions,
     /// In milliseconds.
     wake_ahead: u64,
-    balancer_options: leader_balancer::Options,
+    balancer_options: leader_balancer::BalancerOptions,
     raft: RaftOptions,
     peers: Arc<PeerConnections>,
     groups: GroupRegistry,
@@ -100,7 +83,7 @@ impl NodeLiveness {
     ) -> NodeLiveness {
         let raft = &context.raft;
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let options = election_timer::Options {
+        let options = election_timer::TimerOptions {
             heartbeat_ms: ms(raft.heartbeat).max(2),
             fresh_ack_ms: ms(raft.election_max) / 2,
             lease_ms: ms(raft.election_max),
@@ -112,9 +95,9 @@ impl NodeLiveness {
             started_at: context.started_at,
             options,
             wake_ahead: ms(raft.wake_ahead),
-            balancer_options: leader_balancer::Options {
+            balancer_options: leader_balancer::BalancerOptions {
                 min_uptime_idle: ms(raft.leader_return_after),
-                ..leader_balancer::Options::default()
+                ..leader_balancer::BalancerOptions::default()
             },
             raft: raft.clone(),
             peers: context.peers.clone(),

@@ -14,25 +14,12 @@
 //!
 //! `pulse` handles incoming heartbeats. The decisions are made in `lives`, `watch` and `balance`.
 
-use super::{
-    NodeLiveness, Outbox,
-    election_timer::{ElectionTimer, TimerAction},
-    failure_detector,
-    leader_balancer::{LeaderBalancer, MisplacedLeader},
-    replica_status::{self, ReplicaRole},
-};
-use crate::{
-    codec::raft_proto, config::RaftOptions, group::Group, host::LocalReplica, metrics, proposer::ProposerHandle,
-    types::Vote,
-};
+use super::{NodeLiveness, Outbox, election_timer::{ElectionTimer, TimerAction}, failure_detector, leader_balancer::{LeaderBalancer, MisplacedLeader}, replica_status::{self, ReplicaRole}};
+use crate::{codec::raft_proto, group::{Group, LocalReplica}, metrics, proposer::ProposerHandle, types::Vote, config::QUIESCED_MULTIPLIER};
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
 use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use proto::raft::v1 as pb;
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::{BTreeMap, BTreeSet, VecDeque}, sync::Arc};
 
 /// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
 const FULL_SCAN_MS: u64 = 1_000;
@@ -40,15 +27,8 @@ const FULL_SCAN_MS: u64 = 1_000;
 const ANNOUNCING_MULTIPLIER: u32 = 2;
 /// Number of heartbeats that make that announcement.
 const ANNOUNCING_TICKS: u32 = 3;
-/// Heartbeat interval multiplier after the announcement.
-const QUIESCED_MULTIPLIER: u32 = 10;
 /// Milliseconds between attempts to transfer a shard whose clock stalls too often. Long, as the next leader's may too.
 const STALL_TRANSFER_BACKOFF_MS: u64 = 60_000;
-
-/// The heartbeat interval of a node that has been calm for a while.
-pub(crate) fn quiesced_heartbeat_interval(raft: &RaftOptions) -> Duration {
-    raft.heartbeat * QUIESCED_MULTIPLIER
-}
 
 /// The ticker's state for one replica.
 struct TrackedReplica {
@@ -120,7 +100,7 @@ pub(crate) async fn run(liveness: Arc<NodeLiveness>, host: impl Fn(u64) -> Optio
         let slow =
             ticker.quiesced && ticker.quiesced_ticks >= ANNOUNCING_TICKS && liveness.detector.lock().all_quiesced();
         let interval = match (slow, ticker.quiesced) {
-            (true, _) => quiesced_heartbeat_interval(&liveness.raft),
+            (true, _) => liveness.raft.quiesced_heartbeat_interval(),
             (false, true) => heartbeat * ANNOUNCING_MULTIPLIER,
             (false, false) => heartbeat / 2,
         };
@@ -380,7 +360,7 @@ impl Ticker {
         }
     }
 
-    /// Transfers the leadership of shards whose clock stalls too often (see `clock::Options`). `host::care` handles
+    /// Transfers the leadership of shards whose clock stalls too often (see `clock::ClockOptions`). `host::care` handles
     /// problems of the whole node.
     fn transfer_stalling_shards(&mut self, now: u64) {
         for tracked in self.replicas.values_mut() {
@@ -569,11 +549,12 @@ mod tests {
 
     use super::*;
     use crate::{
-        Host, Options,
+        Host, Options, RaftOptions,
         types::{LogEntry, LogId, LogPayload, Membership, ReplicaNode, TypeConfig},
     };
     use openraft::{RaftState, raft::AppendEntriesRequest};
     use placement::Node;
+    use std::time::Duration;
 
     /// A node without reachable peers or ticks, so that it campaigns only when the test triggers it.
     async fn isolated_host(dir: &std::path::Path) -> Host {

@@ -26,7 +26,7 @@ use std::collections::{HashMap, VecDeque};
 
 /// The bounds of a shard's queues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Options {
+pub struct QueueOptions {
     /// Target time to drain all of a shard's queues.
     pub queue_ms: u64,
     /// Maximum commands in flight (proposed but not applied). Tick entries do not count.
@@ -42,7 +42,7 @@ pub struct Options {
     pub joiners_max: usize,
 }
 
-impl Default for Options {
+impl Default for QueueOptions {
     fn default() -> Self {
         Self {
             queue_ms: 40,
@@ -80,7 +80,7 @@ struct AuctionQueue {
 /// A shard's fair queue: one FIFO per auction, served round robin.
 #[derive(Debug)]
 pub struct FairQueue {
-    options: Options,
+    options: QueueOptions,
     queues: HashMap<AuctionId, AuctionQueue>,
     round_robin: VecDeque<AuctionId>,
     queued: usize,
@@ -89,7 +89,7 @@ pub struct FairQueue {
 impl FairQueue {
     /// Creates empty queues.
     #[must_use]
-    pub fn new(options: Options) -> Self {
+    pub fn new(options: QueueOptions) -> Self {
         Self {
             options,
             queues: HashMap::new(),
@@ -262,7 +262,7 @@ mod tests {
 
     /// Builds queues from `text`: `"aab"` is two commands for `a` and one for `b`, with timestamps 1, 2, 3.
     fn filled(text: &str) -> FairQueue {
-        let mut queues = FairQueue::new(Options::default());
+        let mut queues = FairQueue::new(QueueOptions::default());
         for (k, c) in text.chars().enumerate() {
             queues.push(ShardTime(k as u64 + 1), command(&c.to_string()), None);
         }
@@ -318,9 +318,9 @@ mod tests {
     #[test]
     fn hot_queues_share_the_budget_and_leave_capacity_for_a_new_one() {
         // A window of 32 at 25 ms latency commits 51 commands in 40 ms.
-        let options = Options {
+        let options = QueueOptions {
             max_in_flight: 32,
-            ..Options::default()
+            ..QueueOptions::default()
         };
         for hot in 1..=4_usize {
             let mut queues = FairQueue::new(options);
@@ -347,9 +347,9 @@ mod tests {
 
     #[test]
     fn total_depth_is_bounded_regardless_of_credit() {
-        let mut queues = FairQueue::new(Options {
+        let mut queues = FairQueue::new(QueueOptions {
             max_queued: 10,
-            ..Options::default()
+            ..QueueOptions::default()
         });
         let admitted = (0..100).filter(|k| {
             let name = format!("a{k}");

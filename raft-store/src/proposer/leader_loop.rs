@@ -311,12 +311,13 @@ impl<'a> LeaderLoop<'a> {
         };
         let flow = leader.complete(mono, completed.n, outcome, &mut self.out);
         if flow == EpochFlow::End {
-            tracing::warn!(
-                shard = self.shared.shard.0,
-                n = completed.n,
-                ?outcome,
-                "a proposal failed: the office is over"
-            );
+            let (shard, n) = (self.shared.shard.0, completed.n);
+            // A rejection is the normal result of a leadership transfer that overtakes a proposal.
+            if matches!(outcome, ProposalOutcome::NotLogged(_)) {
+                tracing::info!(shard, n, "a proposal was rejected: this replica no longer leads");
+            } else {
+                tracing::warn!(shard, n, ?outcome, "a proposal failed; ending the leader epoch");
+            }
         }
         if leader.is_idle() {
             self.shared.idle.notify_waiters();

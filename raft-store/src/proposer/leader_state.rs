@@ -48,11 +48,11 @@ mod tests;
 
 /// Limits of the clock and the queues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Options {
+pub struct LeaderOptions {
     /// The clock's limits.
-    pub clock: clock::Options,
+    pub clock: clock::ClockOptions,
     /// The queues' limits.
-    pub queue: fair_queue::Options,
+    pub queue: fair_queue::QueueOptions,
 }
 
 /// An entry in flight.
@@ -111,7 +111,7 @@ pub struct LeaderLoad {
 /// The leader's state for one epoch. `W` is the handle used to reply to a sender.
 #[derive(Debug)]
 pub struct LeaderState<W> {
-    options: Options,
+    options: LeaderOptions,
     id: auction::LeaderEpoch,
     n: u64,
     clock: LeaderClock,
@@ -148,7 +148,7 @@ impl<W> LeaderState<W> {
     /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `heard_ago_ms` is the time
     /// since this replica received the entry that set the shard's `top`.
     #[must_use]
-    pub fn start(options: Options, id: auction::LeaderEpoch, mono: u64, shard: &Shard, top_age_ms: u64) -> Self {
+    pub fn start(options: LeaderOptions, id: auction::LeaderEpoch, mono: u64, shard: &Shard, top_age_ms: u64) -> Self {
         let has_timers = shard.has_timers();
         Self {
             options,
@@ -376,7 +376,7 @@ impl<W> LeaderState<W> {
 
     /// Whether to wait for a fuller batch. A few entries in flight keep the log busy, and many small ones cost more.
     fn should_wait_for_fuller_batch(&self) -> bool {
-        let Options { queue, .. } = self.options;
+        let LeaderOptions { queue, .. } = self.options;
         self.in_flight_entries.len() >= queue.pipeline_depth && self.queue.queued() < queue.max_batch
     }
 
@@ -388,7 +388,7 @@ impl<W> LeaderState<W> {
 
     /// How many commands the next entry may carry.
     fn batch_capacity(&self, needs_tick: bool) -> usize {
-        let Options { queue, .. } = self.options;
+        let LeaderOptions { queue, .. } = self.options;
         if self.should_wait_for_fuller_batch() && !needs_tick {
             0
         } else {

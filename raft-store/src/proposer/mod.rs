@@ -32,7 +32,7 @@ use crate::{
     clock::source::NodeTime,
     health::AdmissionLevel,
     metrics,
-    proposer::leader_state::{LeaderState, Options},
+    proposer::leader_state::{LeaderState, LeaderOptions},
     state::replicated_log::{Leadership, ReplicatedLog},
 };
 use auction::{Command, Reply, ShardTime};
@@ -95,7 +95,7 @@ enum Admission {
 
 struct ProposerShared {
     shard: ShardId,
-    options: Options,
+    options: LeaderOptions,
     log: Arc<dyn ReplicatedLog>,
     wall: WallClock,
     time: NodeTime,
@@ -131,7 +131,7 @@ impl Proposer {
     pub fn spawn(
         shard: ShardId,
         log: Arc<dyn ReplicatedLog>,
-        options: Options,
+        options: LeaderOptions,
         time: NodeTime,
         wall: WallClock,
     ) -> ProposerHandle {
@@ -189,7 +189,7 @@ impl ProposerHandle {
         self.shared.past_stall_ms.load(Ordering::Relaxed) + now
     }
 
-    /// Whether the clock recently stalled so much that another replica should lead (see `clock::Options`).
+    /// Whether the clock recently stalled so much that another replica should lead (see `clock::ClockOptions`).
     pub fn stalls_too_often(&self) -> bool {
         self.shared
             .leader

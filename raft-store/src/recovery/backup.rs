@@ -10,19 +10,10 @@
 //!
 //! `node::backup` stores the backups.
 
-use crate::{
-    error::ReadError,
-    host::Host,
-    state::{ReplicatedState, machine::run_blocking},
-    storage::snapshot::{self, StateSnapshot as Taken},
-};
+use crate::{error::ReadError, state::ReplicatedState, storage::snapshot};
 use auction::verify;
 use bytes::Bytes;
-use placement::ShardId;
-use std::{io, time::Duration};
-
-/// Timeout for confirming leadership.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+use std::io;
 
 /// The summary of a verified backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,28 +28,6 @@ pub struct VerifiedBackup {
     pub events: u64,
     /// The state digest, as compared between replicas.
     pub digest: [u8; 32],
-}
-
-impl Host {
-    /// Takes a backup of a shard that this node leads. It includes every write acknowledged before the call.
-    ///
-    /// # Errors
-    /// If this node does not lead the shard, or its state fails verification.
-    pub async fn backup(&self, shard: ShardId) -> Result<(VerifiedBackup, Bytes), BackupError> {
-        let group = self.group(shard).ok_or(ReadError::NoLocalReplica)?;
-        group.renew_lease().await;
-        group.read_index(CONFIRM_TIMEOUT).await.map_err(|hint| match hint {
-            Some(hint) => ReadError::NotLeader { hint: Some(hint) },
-            None => ReadError::Unavailable,
-        })?;
-        let captured = Taken::capture(&group.replica.state.read());
-        let cold = group.replica.cold.clone();
-        let made = run_blocking(move || {
-            let body = Bytes::from(captured.load_cold(&cold)?.encode());
-            verify_backup(body.clone()).map(|verified| (verified, body))
-        });
-        made.await.map_err(|error| BackupError::Invalid(error.to_string()))
-    }
 }
 
 /// Why a backup could not be taken.

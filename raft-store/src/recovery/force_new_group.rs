@@ -16,25 +16,11 @@
 //!
 //! `host::refound` and the operator decide whether a recovery is appropriate.
 
-use crate::{
-    group::GroupContext,
-    state::{LostAuctions, ReplicatedState, machine::run_blocking},
-    storage::{
-        cold::salvage::{UnreadableAuction, salvage},
-        log_store::{LogStore, RecoveredLog},
-        snapshot::{self, SnapshotFile, StateSnapshot},
-    },
-    types::{
-        LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote,
-    },
-};
+use crate::{group::{GroupContext, adopt_staged_snapshot}, state::{LostAuctions, ReplicatedState, machine::run_blocking}, storage::{cold::salvage::{UnreadableAuction, salvage}, log_store::{LogStore, RecoveredLog}, snapshot::{self, SnapshotFile, StateSnapshot}}, types::{LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote}};
 use auction::{ColdSummary, FinalizedAuction, ShardEntry};
 use openraft::vote::RaftLeaderId;
 use placement::{NodeId, ReplicaId, ShardId};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io,
-};
+use std::{collections::{BTreeMap, BTreeSet}, io};
 
 /// Rebuilds the state of a closed replica from its snapshot, its readable cold records and its entire log. Unreadable
 /// auctions are added to the state's `LostAuctions` and also returned. Changes nothing on disk.
@@ -157,7 +143,7 @@ pub(crate) async fn write_single_voter_replica(
         last_log_id: Some(last),
         last_membership: StoredMembership::new(Some(last), members),
     };
-    let (staged, file) = snapshot_files(context, shard, replica.0);
+    let staged = SnapshotFile::staged(&context.snapshots, shard.0, replica.0);
     run_blocking(move || {
         let mut state = state;
         state.applied = last.index;
@@ -170,32 +156,12 @@ pub(crate) async fn write_single_voter_replica(
         committed: true,
     };
     let log = LogStore::init_restored(shard.0, &context.wal, replica.0, vote, last).await?;
-    let (staged, _) = snapshot_files(context, shard, replica.0);
-    run_blocking(move || adopt(&staged, &file)).await?;
+    let snapshots = context.snapshots.clone();
+    run_blocking(move || adopt_staged_snapshot(&snapshots, shard, replica.0)).await?;
     Ok(log)
-}
-
-/// Renames a replica's staged snapshot to the group's snapshot file, if that has not happened yet.
-pub(crate) fn adopt_staged_snapshot(context: &GroupContext, shard: ShardId, replica: u64) -> io::Result<()> {
-    let (staged, file) = snapshot_files(context, shard, replica);
-    adopt(&staged, &file)
 }
 
 /// Whether the log shows that `replica` was restored on this node.
 pub(crate) fn is_restored(log: Option<&RecoveredLog>, replica: ReplicaId) -> bool {
     log.is_some_and(|log| log.owner() == Some(replica.0) && log.purged().is_some() && log.term() > 0)
-}
-
-fn snapshot_files(context: &GroupContext, shard: ShardId, replica: u64) -> (SnapshotFile, SnapshotFile) {
-    (
-        SnapshotFile::staged(&context.snapshots, shard.0, replica),
-        SnapshotFile::new(&context.snapshots, shard.0),
-    )
-}
-
-fn adopt(staged: &SnapshotFile, file: &SnapshotFile) -> io::Result<()> {
-    match staged.read()? {
-        Some((meta, stored)) => file.install(&stored, meta.last_log_id, || ()),
-        None => Ok(()),
-    }
 }

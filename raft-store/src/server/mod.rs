@@ -16,36 +16,19 @@
 //! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
 //! who may connect.
 
-mod fence;
 mod snapshot_receiver;
 
-use crate::{
-    codec::raft_proto,
-    group::{Group, quiescence::LogComparison},
-    liveness::NodeLiveness,
-    state::machine::StateMachine,
-    transport::connector::PeerIdentity,
-    types::TypeConfig,
-};
+use crate::{codec::raft_proto, group::{Group, quiescence::LogComparison, GroupRegistry}, liveness::NodeLiveness, transport::connector::PeerIdentity, types::TypeConfig};
 use futures_util::{StreamExt, stream::BoxStream};
-use openraft::{
-    Raft as OpenRaft,
-    raft::{StreamAppendError, StreamAppendResult},
-};
-use parking_lot::{Mutex, RwLock};
-use placement::{NodeId, ShardId};
+use openraft::{raft::{StreamAppendError, StreamAppendResult}};
+use parking_lot::Mutex;
+use placement::NodeId;
 use proto::raft::v1::{self as pb, raft_server::Raft, request, response};
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::Arc,
-};
+use std::{collections::{HashMap, VecDeque}, sync::Arc};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Maximum message size. An append is limited to `append_bytes_max`, or to a single larger entry.
-pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
 /// Maximum concurrent control requests per stream.
 const CONTROL_MAX: usize = 256;
 /// Capacity of each stream's response queue.
@@ -54,82 +37,6 @@ const RESPONSES_MAX: usize = 1024;
 const SESSION_MAX: usize = 64;
 /// Maximum responses per message.
 const FRAME_RESPONSES: usize = 64;
-
-/// A group's openraft handle.
-pub(crate) type RaftHandle = OpenRaft<TypeConfig, StateMachine>;
-
-/// The server's registry of local replicas.
-#[derive(Clone, Default)]
-pub(crate) struct GroupRegistry {
-    open: Arc<RwLock<HashMap<u32, Arc<Group>>>>,
-    closed: CancellationToken,
-    snapshot_transfers: Arc<snapshot_receiver::InboundTransfers>,
-    fence: Arc<fence::Fence>,
-}
-
-impl GroupRegistry {
-    /// Ends all peer streams and rejects new ones.
-    pub(crate) fn close(&self) {
-        self.closed.cancel();
-        self.open.write().clear();
-    }
-
-    pub(crate) fn insert(&self, group: Arc<Group>) {
-        self.open.write().insert(group.shard.0, group);
-    }
-
-    /// Unregisters a replica, so that it receives no more requests.
-    pub(crate) fn remove(&self, group: u32) {
-        self.open.write().remove(&group);
-    }
-
-    /// The local replica of a group, whatever its id.
-    pub(crate) fn get(&self, group: u32) -> Option<Arc<Group>> {
-        self.open.read().get(&group).cloned()
-    }
-
-    /// Checks that the peer hosts the replica named in `vote`. A replica that neither the membership nor the map knows
-    /// is accepted: both may be stale, and the peer is at least a member of this cluster.
-    fn authorize(&self, peer: Option<PeerIdentity>, group: &Group, vote: Option<&pb::Vote>) -> Result<(), String> {
-        let (Some(PeerIdentity(node)), Some(vote)) = (peer, vote) else {
-            return Ok(());
-        };
-        let replica = vote.leader.as_ref().map_or(0, |leader| leader.replica);
-        let owner = group.node_of(replica).or_else(|| self.owner_in_map(group, replica));
-        match owner {
-            Some(owner) if owner != node => {
-                tracing::warn!(
-                    shard = group.shard.0,
-                    replica,
-                    node = node.0,
-                    of = owner.0,
-                    "rejected a Raft message from a node that does not host the sending replica"
-                );
-                Err(format!(
-                    "[not_yours] replica {replica} of shard {} belongs to node {}, but the message came from node {}",
-                    group.shard.0, owner.0, node.0
-                ))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn owner_in_map(&self, group: &Group, replica: u64) -> Option<NodeId> {
-        let map = self.get(ShardId::META.0)?.replica.map.borrow().clone()?;
-        let replicas = map.replicas_of(group.shard).iter();
-        replicas.clone().find(|(_, id)| id.0 == replica).map(|(node, _)| *node)
-    }
-
-    /// The local replica of `group`, provided that its id is `replica`.
-    pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, String> {
-        self.check_fence()?;
-        match self.get(group) {
-            Some(here) if here.id == replica => Ok(here),
-            Some(here) => Err(format!("group {group}: this node has replica {}, not {replica}", here.id)),
-            None => Err(format!("this node has no replica of group {group}")),
-        }
-    }
-}
 
 /// The Raft gRPC service, mounted by `node`.
 #[derive(Clone)]
@@ -428,7 +335,9 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
     let input = input
         .take_while(|request| std::future::ready(request.is_ok()))
         .filter_map(|r| std::future::ready(r.ok()));
-    let mut results = std::pin::pin!(group.raft.stream_append(input));
+    let stopping = || group.stopping.clone().cancelled_owned();
+    let results = group.raft.stream_append(input.take_until(stopping()));
+    let mut results = std::pin::pin!(results.take_until(stopping()));
     while let Some(result) = results.next().await {
         let Some(call) = calls.lock().pop_front() else { break };
         let body = match result {

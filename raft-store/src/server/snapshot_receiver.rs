@@ -12,43 +12,13 @@
 //!
 //! `snapshot::incoming` manages the file. The sender does the rate limiting.
 
-use super::GroupRegistry;
-use crate::{
-    codec::raft_proto,
-    group::Group,
-    state::machine::run_blocking,
-    storage::{
-        disk::{AnyDisk, Disk},
-        snapshot::incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId},
-    },
-    transport::connector::PeerIdentity,
-    types::SnapshotData,
-};
-use parking_lot::Mutex;
+use crate::{codec::raft_proto, group::{Group, GroupRegistry}, state::machine::run_blocking, storage::{disk::{AnyDisk, Disk}, snapshot::incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId}}, transport::connector::PeerIdentity, types::SnapshotData};
 use proto::raft::v1::{self as pb, snapshot_chunk::Part};
-use std::{collections::HashMap, io, sync::Arc};
+use std::{io, sync::Arc};
 use tonic::{Status, Streaming};
 
 /// Maximum size of an incoming snapshot.
 const SNAPSHOT_MAX: u64 = 4 * 1024 * 1024 * 1024;
-
-/// The generation number of each group's current inbound transfer.
-#[derive(Default)]
-pub(super) struct InboundTransfers(Mutex<HashMap<u32, u64>>);
-
-impl InboundTransfers {
-    /// Starts a new generation, which supersedes any earlier transfer.
-    fn begin(&self, group: u32) -> u64 {
-        let mut generations = self.0.lock();
-        let generation = generations.entry(group).or_default();
-        *generation += 1;
-        *generation
-    }
-
-    fn is_current(&self, group: u32, generation: u64) -> bool {
-        self.0.lock().get(&group) == Some(&generation)
-    }
-}
 
 fn invalid(what: impl Into<String>) -> Status {
     Status::invalid_argument(what)

@@ -33,6 +33,8 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
 
+/// Maximum message size. An append is limited to `append_bytes_max`, or to a single larger entry.
+pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
 /// Capacity of a peer's heartbeat queue. Older heartbeats would be stale.
 const HEARTBEAT_QUEUE: usize = 8;
 /// Initial reconnect backoff, which doubles on each attempt.
@@ -240,8 +242,8 @@ impl PeerConnections {
         let channel = self.channel(node, class)?;
         let unreachable = |error: Status| CallError::Unreachable(error.message().to_owned());
         let mut client = RaftClient::new(channel)
-            .max_decoding_message_size(crate::server::MESSAGE_MAX)
-            .max_encoding_message_size(crate::server::MESSAGE_MAX);
+            .max_decoding_message_size(MESSAGE_MAX)
+            .max_encoding_message_size(MESSAGE_MAX);
         let (tx, rx) = mpsc::channel(8);
         let requests = ReceiverStream::new(rx);
         let opened = async {

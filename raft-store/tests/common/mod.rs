@@ -84,9 +84,9 @@ pub struct TestCluster {
     /// Nodes with an injected time source.
     pub times: BTreeMap<u64, NodeTime>,
     /// Nodes with non-default shard clock options.
-    pub clocks: BTreeMap<u64, clock::Options>,
+    pub clocks: BTreeMap<u64, clock::ClockOptions>,
     /// Options of clock skew detection.
-    pub skew: skew::Options,
+    pub skew: skew::SkewOptions,
     pub partition: Arc<Partition>,
     listeners: BTreeMap<u64, std::net::TcpListener>,
 }
@@ -127,7 +127,7 @@ impl TestCluster {
             divergent_node: None,
             times: BTreeMap::new(),
             clocks: BTreeMap::new(),
-            skew: skew::Options::default(),
+            skew: skew::SkewOptions::default(),
             partition: Arc::default(),
             listeners,
         }

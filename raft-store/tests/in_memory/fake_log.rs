@@ -14,7 +14,7 @@ use placement::{NodeId, ShardId};
 use raft_store::{
     Leadership, ProposeError, ReplicatedLog, ReplicatedState,
     clock::source::NodeTime,
-    proposer::{Proposer, ProposerHandle, leader_state::Options},
+    proposer::{Proposer, ProposerHandle, leader_state::LeaderOptions},
     state::feed::EventFeed,
     types::Payload,
 };
@@ -130,10 +130,10 @@ impl FakeLog {
     }
 
     pub(crate) fn proposer(self: &Arc<Self>) -> ProposerHandle {
-        self.proposer_with(Options::default())
+        self.proposer_with(LeaderOptions::default())
     }
 
-    pub(crate) fn proposer_with(self: &Arc<Self>, options: Options) -> ProposerHandle {
+    pub(crate) fn proposer_with(self: &Arc<Self>, options: LeaderOptions) -> ProposerHandle {
         let wall = self.clone();
         let wall = Arc::new(move || WallTime {
             ms: wall.wall.load(Ordering::Relaxed),

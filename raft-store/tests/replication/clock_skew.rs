@@ -74,10 +74,10 @@ async fn cluster(faulty_clock: &Arc<FaultyClock>) -> TestCluster {
         .times
         .insert(FAULTY_NODE, NodeTime::from_source(faulty_clock.clone()));
     // A short comparison window keeps the test fast.
-    cluster.skew = skew::Options {
+    cluster.skew = skew::SkewOptions {
         window_ms: 2_000,
         slot_ms: 100,
-        ..skew::Options::default()
+        ..skew::SkewOptions::default()
     };
     cluster.start_all().await;
     cluster
@@ -225,10 +225,10 @@ async fn node_with_skewed_clock_leads_nothing_until_it_recovers() {
 async fn leader_with_frequent_clock_stalls_transfers_the_shard() {
     let mut cluster = TestCluster::new(SHARDS, RaftOptions::default());
     // The clock can run for only a fifth of each interval between tick entries.
-    let stands = clock::Options {
+    let stands = clock::ClockOptions {
         max_lead_ms: 20,
         stall_window_ms: 1_000,
-        ..clock::Options::default()
+        ..clock::ClockOptions::default()
     };
     cluster.clocks.insert(FAULTY_NODE, stands);
     cluster.start_all().await;

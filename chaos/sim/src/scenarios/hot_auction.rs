@@ -122,10 +122,10 @@ impl HotAuction {
         let rng = Dice::new(seed);
         let (messages, observations) = (MessageStore::default(), Arc::new(Observations::default()));
         let specs = (1..=NODES).map(|node| NodeSpec {
-            proposer: fair_queue::Options {
+            proposer: fair_queue::QueueOptions {
                 max_in_flight: WINDOW,
                 max_batch: WINDOW,
-                ..fair_queue::Options::default()
+                ..fair_queue::QueueOptions::default()
             },
             ..NodeSpec::new(node, NODES, SHARD.0, &rng, &messages, &observations)
         });
@@ -231,7 +231,7 @@ impl HotAuction {
                 .report(format!("T3: at {now} the clock has lost {} ms", real - clock));
         }
         let old = reading.now.since(reading.top);
-        let pace = 2 * clock::Options::default().tick_ms;
+        let pace = 2 * clock::ClockOptions::default().tick_ms;
         if old > pace {
             self.stats.report(format!(
                 "T3: at {now} the newest entry is {old} ms old; the limit is {pace}"
@@ -242,7 +242,7 @@ impl HotAuction {
     fn check_limits(&self) {
         let [baseline, loaded] = *self.stats.max_latency_ms.lock();
         // One round trip for the entry in flight, one for the bid's own entry, and one polling interval.
-        let limit = 2 * ROUND_TRIP_MS + clock::Options::default().poll_ms;
+        let limit = 2 * ROUND_TRIP_MS + clock::ClockOptions::default().poll_ms;
         if loaded > limit {
             let what =
                 format!("T1: a neighbour's bid waited {loaded} ms; the limit is {limit}, and the baseline {baseline}");

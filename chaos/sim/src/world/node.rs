@@ -68,7 +68,7 @@ pub(crate) struct NodeSpec {
     pub(crate) initial_members: u64,
     /// The meta replica id assigned when the node joined. `None` for an initial member.
     pub(crate) joined: Option<ReplicaId>,
-    pub(crate) proposer: fair_queue::Options,
+    pub(crate) proposer: fair_queue::QueueOptions,
     pub(crate) retention: Retention,
     pub(crate) shards: u32,
     /// Maximum number of elections that the node starts per tick.
@@ -95,7 +95,7 @@ impl NodeSpec {
             node,
             initial_members,
             joined: None,
-            proposer: fair_queue::Options::default(),
+            proposer: fair_queue::QueueOptions::default(),
             retention: Retention::default(),
             shards,
             elections_per_tick: 64,

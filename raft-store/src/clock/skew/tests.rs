@@ -71,7 +71,7 @@ impl Simulation {
             sim_clocks: sim_clocks.to_vec(),
             nodes: sim_clocks
                 .iter()
-                .map(|_| SkewDetector::new(Options::default(), 1))
+                .map(|_| SkewDetector::new(SkewOptions::default(), 1))
                 .collect(),
             incarnations: vec![1; sim_clocks.len()],
             origins: vec![0; sim_clocks.len()],
@@ -94,7 +94,7 @@ impl Simulation {
             match disruption {
                 Disruption::Restart => {
                     self.incarnations[node] += 1;
-                    self.nodes[node] = SkewDetector::new(Options::default(), self.incarnations[node]);
+                    self.nodes[node] = SkewDetector::new(SkewOptions::default(), self.incarnations[node]);
                     self.origins[node] += self.now(node).mono;
                 }
                 Disruption::Freeze(ms) => self.frozen[node] = self.t + ms * MS,
@@ -337,7 +337,7 @@ fn echo_bounds_the_error_by_its_round_trip_or_is_discarded() {
         ("from the previous incarnation, held throughout", 1, 4_990, 3_000, None),
         ("from a peer that reports no incarnation", 0, 4_990, 0, None),
     ] {
-        let mut detector = SkewDetector::new(Options::default(), 2);
+        let mut detector = SkewDetector::new(SkewOptions::default(), 2);
         let ms = |mono: u64| ClockPair {
             mono: mono * MS,
             wall: mono * MS,

@@ -43,13 +43,13 @@ impl Fixture {
             epoch: id,
             ..ShardEntry::default()
         });
-        let queue = crate::proposer::fair_queue::Options {
+        let queue = fair_queue::QueueOptions {
             max_in_flight: window,
             max_batch: 4,
-            ..crate::proposer::fair_queue::Options::default()
+            ..fair_queue::QueueOptions::default()
         };
-        let clock = clock::Options::default();
-        let mut leader = LeaderState::start(Options { clock, queue }, id, 0, &shard, 0);
+        let clock = clock::ClockOptions::default();
+        let mut leader = LeaderState::start(LeaderOptions { clock, queue }, id, 0, &shard, 0);
         leader.mutant = mutant;
         Fixture {
             leader,

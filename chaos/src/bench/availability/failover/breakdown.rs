@@ -75,14 +75,14 @@ impl Breakdown {
     fn add_line(&mut self, node: u64, line: &str, wall_ms: f64) {
         let Some(at) = time_of_day(line) else { return };
         let at = (at - wall_ms).rem_euclid(DAY_MS);
-        if line.contains("a node's process has ended") || line.contains("a node is lost") {
+        if line.contains("peer process exited") || line.contains("peer heartbeats timed out") {
             let (first, last) = self.detected.unwrap_or((at, at));
             self.detected = Some((first.min(at), last.max(at)));
             return;
         }
         let Some(shard) = field(line, "shard=") else { return };
-        let is_campaign = line.contains("stands for election") || line.contains("inherits from a leader");
-        let is_new_epoch = line.contains(": in office");
+        let is_campaign = line.contains("starting an election");
+        let is_new_epoch = line.contains(": leader epoch started");
         if !is_campaign && !is_new_epoch {
             return;
         }
@@ -118,13 +118,13 @@ mod tests {
 
     #[test]
     fn parses_phases_from_node_logs() {
-        let lines = "2026-11-22T23:59:59.900000Z  INFO raft_store::pulse: a node's process has ended node=1\n\
-            2026-11-22T23:59:59.912000Z  INFO raft_store::pulse: a node's process has ended node=1\n\
-            2026-11-22T23:59:59.915500Z  INFO raft_store::pulse::rounds: inherits from a leader that has ended shard=7\n\
-            2026-11-23T00:00:00.020000Z  INFO raft_store::pulse::rounds: stands for election shard=7\n\
-            2026-11-23T00:00:00.031000Z  INFO raft_store::clock::proposer::reign: in office shard=7 term=3 turn=0 base=12\n\
-            2026-11-23T00:00:00.040000Z  INFO raft_store::clock::proposer::reign: out of office shard=7 term=3 turn=0\n\
-            2026-11-23T00:00:00.041000Z  INFO raft_store::clock::proposer::reign: in office shard=7 term=4 turn=0 base=12\n\
+        let lines = "2026-11-22T23:59:59.900000Z  INFO raft_store::liveness: peer process exited node=1\n\
+            2026-11-22T23:59:59.912000Z  INFO raft_store::liveness: peer process exited node=1\n\
+            2026-11-22T23:59:59.915500Z  INFO raft_store::liveness::ticker: starting an election at once: the leader's process exited shard=7\n\
+            2026-11-23T00:00:00.020000Z  INFO raft_store::liveness::ticker: starting an election shard=7\n\
+            2026-11-23T00:00:00.031000Z  INFO raft_store::proposer::leader_loop: leader epoch started shard=7 term=3 turn=0 base=12\n\
+            2026-11-23T00:00:00.040000Z  INFO raft_store::proposer::leader_loop: leader epoch ended shard=7 term=3 turn=0\n\
+            2026-11-23T00:00:00.041000Z  INFO raft_store::proposer::leader_loop: leader epoch started shard=7 term=4 turn=0 base=12\n\
             thread 'main' has said something else entirely";
         let mut breakdown = Breakdown::default();
         lines

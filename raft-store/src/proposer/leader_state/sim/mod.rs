@@ -27,7 +27,7 @@ mod faults;
 mod replicas;
 pub(super) mod setup;
 
-use super::{Batch, EpochFlow, LeaderState, Options, ProposalOutcome};
+use super::{Batch, EpochFlow, LeaderState, LeaderOptions, ProposalOutcome};
 use crate::{clock, proposer::fair_queue};
 use auction::{
     Action, Actor, ApplyResult, AuctionId, Command, Currency, DedupResult, Definition, EventKind, Id, Reason,
@@ -94,14 +94,14 @@ const LATENCY: (u64, u64) = (2, 25);
 const LEARN: (u64, u64) = (2, 60);
 const END: u64 = 40_000;
 
-fn options(window: usize) -> Options {
-    let queue = fair_queue::Options {
+fn options(window: usize) -> LeaderOptions {
+    let queue = fair_queue::QueueOptions {
         max_in_flight: window,
         max_batch: 16,
-        ..fair_queue::Options::default()
+        ..fair_queue::QueueOptions::default()
     };
-    Options {
-        clock: clock::Options::default(),
+    LeaderOptions {
+        clock: clock::ClockOptions::default(),
         queue,
     }
 }
@@ -286,7 +286,7 @@ struct Simulation {
     tasks: BinaryHeap<Reverse<Task>>,
     auctions: Vec<AuctionId>,
     nodes: Vec<Node>,
-    options: Options,
+    options: LeaderOptions,
     // The log.
     log: Vec<Arc<ShardEntry>>,
     logged_at: Vec<u64>,

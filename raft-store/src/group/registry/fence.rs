@@ -39,7 +39,7 @@ impl GroupRegistry {
         recent.then(|| FOREIGN_CLUSTER.to_owned())
     }
 
-    pub(super) fn check_fence(&self) -> Result<(), String> {
+    pub(crate) fn check_fence(&self) -> Result<(), String> {
         if !self.fence.armed.load(Ordering::Acquire) {
             return Ok(());
         }

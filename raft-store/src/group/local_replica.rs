@@ -1,0 +1,28 @@
+//! A local replica together with its proposer: the unit that the host opens and closes, and the ticker drives.
+
+use super::Group;
+use crate::proposer::ProposerHandle;
+use placement::NodeId;
+use std::sync::Arc;
+
+/// A local replica and its proposer. Shard 0 has no proposer, because it has no clock.
+pub(crate) struct LocalReplica {
+    pub(crate) group: Arc<Group>,
+    pub(crate) proposer: Option<ProposerHandle>,
+}
+
+impl LocalReplica {
+    /// If this replica leads, transfers leadership to a node that satisfies `fit`, preferably `wished`.
+    pub(crate) async fn transfer_leadership(
+        &self,
+        preferred: Option<NodeId>,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) -> Result<(), String> {
+        let done = self
+            .group
+            .transfer_leadership(self.proposer.as_ref(), preferred, is_eligible)
+            .await;
+        tracing::debug!(shard = self.group.shard.0, ?done, "leadership transfer finished");
+        done
+    }
+}

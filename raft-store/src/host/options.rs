@@ -1,0 +1,66 @@
+//! Configuration of a `Host`: the node's identity, and the options of every layer.
+
+use crate::{clock, config::RaftOptions, health::DiskStallOptions, proposer::fair_queue, rebalance::reconciler::PollIntervals, storage::wal, transport::connector::Connector};
+use auction::RejectionLimits;
+use placement::{Node, NodeId};
+use std::path::PathBuf;
+
+/// The arguments of `Host::open`.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// This node's id.
+    pub node: NodeId,
+    /// The data directory. It is created if missing, and locked against other processes.
+    pub dir: PathBuf,
+    /// Number of auction shards, fixed at bootstrap.
+    pub shards: u32,
+    /// The cluster's initial members. The list is the same on each of them, and empty on a node that joins later.
+    pub initial_members: Vec<Node>,
+    /// The write-ahead log.
+    pub wal: wal::WalOptions,
+    /// Thresholds for detecting a stalled WAL disk.
+    pub disk_stall: DiskStallOptions,
+    /// Elections, heartbeats, compaction.
+    pub raft: RaftOptions,
+    /// The shards' clocks.
+    pub clock: clock::ClockOptions,
+    /// This node's monotonic and wall clocks.
+    pub time: clock::NodeTime,
+    /// Clock skew detection.
+    pub skew: clock::skew::SkewOptions,
+    /// The shards' command queues.
+    pub queue: fair_queue::QueueOptions,
+    /// Limits of the state machine.
+    pub limits: RejectionLimits,
+    /// Limits on replica moves.
+    pub moves: placement::reconciler::MoveLimits,
+    /// The mover's poll intervals.
+    pub reconcile_intervals: PollIntervals,
+    /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
+    pub joined_replica: Option<placement::ReplicaId>,
+    /// The connector for peer connections.
+    pub connector: Connector,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            node: NodeId(1),
+            dir: PathBuf::from("data"),
+            shards: 128,
+            initial_members: Vec::new(),
+            wal: wal::WalOptions::default(),
+            disk_stall: DiskStallOptions::default(),
+            raft: RaftOptions::default(),
+            clock: clock::ClockOptions::default(),
+            time: clock::NodeTime::default(),
+            skew: clock::skew::SkewOptions::default(),
+            queue: fair_queue::QueueOptions::default(),
+            limits: RejectionLimits::default(),
+            moves: placement::reconciler::MoveLimits::default(),
+            reconcile_intervals: PollIntervals::default(),
+            joined_replica: None,
+            connector: Connector::default(),
+        }
+    }
+}
