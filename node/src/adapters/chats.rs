@@ -9,11 +9,9 @@ use super::LeaderCache;
 use crate::grpc::{ChatBackend, PeerPool, ShardBackend};
 use archive::{Archive, Cursor, ListEntry, Outbox, Record};
 use async_trait::async_trait;
-use auction::{
-    Actor, AuctionId, Reason,
-    moderation::{ChatModeration, ModerationResult},
-};
+use auction::{Actor, AuctionId, Reason};
 use futures_util::stream::BoxStream;
+use marketplace::moderation::{ChatModeration, ModerationResult};
 use placement::{ClusterMap, NodeId, ShardId};
 use router::chat::{ChatError, ChatRegistry, SenderRules};
 use router::ports::{ChatCommand, ChatMessage, Chats, PortError};

@@ -5,6 +5,8 @@ use super::backend::ClockReading;
 use archive::{ListEntry, Record};
 use auction::{
     AuctionId, AuctionView, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict,
+};
+use marketplace::{
     account::{Account, AccountError, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
@@ -47,7 +49,7 @@ pub(super) fn decode_reply(frame: pb::ReplyFrame) -> Reply {
     match frame.reply {
         Some(Pb::Verdict(verdict)) => Verdict::from_proto(verdict).map_or_else(
             |error| {
-                tracing::error!(%error, "a peer sent a verdict that can't be read");
+                tracing::error!(%error, "received a malformed verdict from a peer");
                 Reply::Unknown
             },
             Reply::Verdict,

@@ -375,7 +375,7 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn media_urls_are_signed_and_expire_when_configured() {
-    let cluster = Cluster::single_node("[items]\nsign_h = 2").await;
+    let cluster = Cluster::single_node("[items]\nsigned_url_hours = 2").await;
     let (home, seller) = (tempfile::tempdir().unwrap(), seller_with_draft(&cluster).await);
     let photo = generate_media(home.path(), "a.png", &["testsrc=s=700x500", "-frames:v", "1"]);
     let at = seller.create_upload(0, photo.len()).await;

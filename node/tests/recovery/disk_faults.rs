@@ -185,7 +185,7 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
         page.lines()
             .any(|l| l.starts_with(name) && l.contains(label) && l.ends_with(end))
     };
-    assert!(has_metric("rushroom_raft_unfit{", "disk_stalled", " 1"), "{page}");
+    assert!(has_metric("rushroom_raft_degraded{", "disk_stalled", " 1"), "{page}");
     std::fs::remove_file(&hangs).unwrap();
     until("it is ready again", || async {
         get(&cluster.nodes[index].http, "/readyz").await.0 == 200

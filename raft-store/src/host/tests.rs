@@ -3,10 +3,11 @@
 
 use super::{Host, LocalReplica, RecoveryError, RestoreSource, replicas::reconcile_replicas, Options};
 use crate::{config::RaftOptions, error::ReadError, host::{GroupStatus, ReadConsistency}, proposer::ProposerHandle, storage::wal};
-use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule, order};
+use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule};
 use futures_util::FutureExt;
 use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
 use std::{path::{Path, PathBuf}, sync::{Arc, atomic::Ordering}, time::Duration};
+use marketplace::order;
 
 const SHARDS: u32 = 2;
 const ONE: ShardId = ShardId(1);

@@ -25,7 +25,7 @@ pub struct ClockReading {
     pub top: ShardTime,
     /// Whether any timer is pending.
     pub has_timers: bool,
-    /// Flow-control credit: how many commands the shard commits in `lanes.lane_ms`. Edges queue any excess.
+    /// Flow-control credit: how many commands the shard commits in `proposer.queue_ms`. Edges queue any excess.
     pub credit: u32,
 }
 

@@ -17,11 +17,9 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
 };
-use auction::{
-    Id, Reason,
-    account::{Account, AccountOp, LinkOp},
-};
+use auction::{Id, Reason};
 use axum::extract::{Path, State};
+use marketplace::account::{Account, AccountOp, LinkOp};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

@@ -13,13 +13,13 @@
 //! nothing.
 
 use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
-use auction::{
-    Actor, AuctionId, Id, Reason, Rights,
-    item_media::{ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult},
-};
+use auction::{Actor, AuctionId, Id, Reason, Rights};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use goods::{MediaStore, ProcessError};
+use marketplace::item_media::{
+    ItemMedia, JobFilter, JobStatus, MediaAction, MediaCommand, MediaJob, MediaKind, MediaResult,
+};
 use placement::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 use std::{

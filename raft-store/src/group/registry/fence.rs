@@ -18,7 +18,7 @@ use tokio::time::Instant;
 const REPORT_FOR: Duration = Duration::from_secs(10);
 
 const FOREIGN_CLUSTER: &str = "this node is a cluster of its own, but another cluster treats it as a member. If it has lost its \
-    data, stop it, replace cluster.founders by cluster.join in its config, run `rushroom node reset`, and start it again";
+    data, stop it, replace cluster.initial_members by cluster.join in its config, run `rushroom node reset`, and start it again";
 
 #[derive(Default)]
 pub(super) struct Fence {
