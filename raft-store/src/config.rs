@@ -32,8 +32,8 @@ pub struct RaftOptions {
     pub pre_vote: bool,
     /// Timeout for connecting, votes and heartbeats.
     pub rpc_timeout: Duration,
-    /// Timeout for one response to a pipelined append. It includes the follower's fsync, so it must exceed `rpc`, or a
-    /// slow fsync causes the whole window to be resent.
+    /// Timeout for one response to a pipelined append. It includes the follower's fsync, so it must exceed
+    /// `rpc_timeout`, or a slow fsync causes the whole window to be resent.
     pub append_timeout: Duration,
     /// A snapshot transfer fails after this long without progress. The next attempt resumes it.
     pub snapshot_timeout: Duration,

@@ -119,12 +119,16 @@ impl HealthProblem {
     #[must_use]
     pub fn description(self) -> &'static str {
         match self {
-            HealthProblem::DiskLow => "the WAL disk is nearly full: rejecting new auctions and transferring leaderships away",
+            HealthProblem::DiskLow => {
+                "the WAL disk is nearly full: rejecting new auctions and transferring leaderships away"
+            }
             HealthProblem::DiskFull => {
                 "the WAL disk is full and its reserve in use: rejecting bids and transferring leaderships away"
             }
             HealthProblem::DiskStalled => "the WAL disk is stalled: transferring leaderships away",
-            HealthProblem::DiskErrors => "preparing a WAL segment failed with an I/O error: transferring leaderships away",
+            HealthProblem::DiskErrors => {
+                "preparing a WAL segment failed with an I/O error: transferring leaderships away"
+            }
             HealthProblem::ClockRate => {
                 "the monotonic clock runs at a different rate from the peers': transferring leaderships away"
             }

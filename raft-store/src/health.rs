@@ -4,10 +4,10 @@
 //! checks report problems through `NodeHealth::set`, and the consequences follow from that one set:
 //!
 //! ```text
-//!   disk: low, full, stalled, errors --.                .--> heartbeats: peers avoid it, and campaign first
-//!                                      +--> Fitness ----+--> it transfers its leaderships (`host::care`)
-//!   clock: rate, step, wall time ------'                +--> readiness, metrics
-//!                                                       '--> Intake: which commands are admitted (`clock::office`)
+//!   disk: low, full, stalled, errors --.                  .--> heartbeats: peers avoid it, and campaign first
+//!                                      +--> NodeHealth ---+--> it transfers its leaderships (`host::health_monitor`)
+//!   clock: rate, step, wall time ------'                  +--> readiness, metrics
+//!                                                         '--> AdmissionLevel: which commands the proposers admit
 //! ```
 //!
 //! This is a preference, not a fence: if no other node is healthy, an unhealthy one keeps leading. A failed WAL write
@@ -16,7 +16,7 @@
 //! `DiskProbe` is the sans-IO disk probe. It keeps reporting a stall for a while after it ends (hysteresis), or
 //! leaderships would flap with every slow fsync.
 
-use crate::{storage::wal::DiskPressure, error::HealthProblem, metrics};
+use crate::{error::HealthProblem, metrics, storage::wal::DiskPressure};
 use auction::Action;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::Instant};
@@ -103,7 +103,11 @@ impl NodeHealth {
                 metrics::degraded(problem, present);
                 let why = problem.description();
                 if present {
-                    tracing::warn!(reason = problem.code(), why, "this node is unhealthy and avoids leadership");
+                    tracing::warn!(
+                        reason = problem.code(),
+                        why,
+                        "this node is unhealthy and avoids leadership"
+                    );
                 } else {
                     tracing::info!(reason = problem.code(), "a health problem has cleared");
                 }
@@ -160,8 +164,8 @@ impl DiskProbe {
         }
     }
 
-    /// The disk's problems at `now`. `stalled` is the age of the WAL batch in progress. `ailing` is whether preparing a
-    /// segment failed for a reason other than lack of space.
+    /// The disk's problems at `now`. `stalled` is the age of the WAL batch in progress. `has_errors` is whether
+    /// preparing a segment failed for a reason other than lack of space.
     pub(crate) fn check(
         &mut self,
         now: Instant,

@@ -1,17 +1,25 @@
 //! Multi-Raft storage: each shard is a Raft group of three replicas that durably orders bids and the shard's time.
 //!
 //! ```text
-//!   commands --> lanes --> proposer --> state::replicated_log::Log --> group (openraft) --> wal (one per node, fsync)
-//!                            ^  clock      |             |    ^
-//!                            |             |         network / server (tonic) <--> other nodes
-//!                            '-- state <-- state_machine <----'
-//!                                   |          '--> snapshot files
-//!                                   '--> feed --> followers
+//!   commands --> host --> proposer --> group (openraft) --> storage (one WAL per node, snapshots)
+//!                          ^  clock      |    ^
+//!                          |             |    '-- transport / server (tonic) <--> other nodes
+//!                          '-- state <---'
+//!                                '--> feed --> subscribers
 //! ```
 //!
-//! `Host` is the entry point. It owns this node's replicas, and the cluster map in shard 0 (`meta`) determines which
-//! those are. The `auction` crate is the state machine. `clock` timestamps, queues and proposes commands. `wal`,
-//! `log_store`, `state_machine` and openraft make them durable. No openraft type appears in this crate's API.
+//! `Host` is the entry point. It owns this node's replicas, and the cluster map in shard 0 determines which those are.
+//! The `auction` crate is the state machine. No openraft type appears in this crate's API.
+//!
+//! The modules form layers, and each imports only from those above it in this list:
+//!
+//! - `error`, `config`, `metrics`, `types`: shared definitions.
+//! - `codec`, `storage`, `state`: encodings, files, and the replicated state machine.
+//! - `health`, `clock`, `proposer`: timestamping, admission control and batching on a shard's leader.
+//! - `transport`, `group`: connections to peers, and one Raft replica on top of them.
+//! - `liveness`, `server`: heartbeats, elections and quiescence, and the gRPC server for peers.
+//! - `bootstrap`, `rebalance`, `recovery`: creating a cluster, moving replicas, and restoring shards.
+//! - `host`: opens all of these, and serves the API.
 //!
 //! HTTP, WebSockets and routing between nodes are in `router`. Replica placement decisions are in `placement`.
 

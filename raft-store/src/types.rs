@@ -1,12 +1,12 @@
 //! The openraft type configuration: log entry payloads, apply responses and type aliases.
 //!
-//! The proposing leader encodes a payload once, and the same bytes go to its own WAL and to every follower. `EncodedPayload`
-//! carries the value and its bytes together. openraft's own serialization is never used.
+//! The proposing leader encodes a payload once, and the same bytes go to its own WAL and to every follower.
+//! `EncodedPayload` carries the value and its bytes together. openraft's own serialization is never used.
 //!
 //! A Raft node id is a replica id, distinct from the id of the node that hosts it. Each placement of a shard gets a new
 //! one and ids are never reused, because a wiped replica that returned under its old id could vote twice in a term.
 //!
-//! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
+//! `codec` converts domain types to protobuf, and `codec::raft_proto` converts openraft's types.
 
 use auction::{ApplyResult, ShardEntry};
 use bytes::Bytes;

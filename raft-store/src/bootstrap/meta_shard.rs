@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   each initial member: same member list --> derives the same membership of shard 0
-//!   its leader:          no map yet? --> placement::place(founders) --> StoreMap{expected: 0} --> log
+//!   its leader:          no map yet? --> placement::place(members) --> StoreMap{expected: 0} --> log
 //!   each node:           applies the map --> opens the replicas assigned to it
 //!   preferred replica of each shard: initializes its group, and so becomes its first leader
 //! ```
@@ -11,9 +11,9 @@
 //! leaders try, the compare-and-set on the epoch picks one.
 //!
 //! All initial members vote in shard 0, and startup rejects more than `VOTERS_MAX` of them. A node that joins later is
-//! a learner of shard 0, so every node has the map. The mover may promote it.
+//! a learner of shard 0, so every node has the map. The reconciler may promote it.
 //!
-//! Later changes to the map are made by `mover` and `host::steer`.
+//! Later changes to the map are made by `rebalance::reconciler` and `host::admin`.
 
 use crate::{
     group::Group,
@@ -71,7 +71,9 @@ pub(crate) async fn store_initial_map(meta: Arc<Group>, initial_members: Vec<Nod
                 map: first,
             };
             match meta.write_with_timeout(known.term, Payload::Meta(command)).await {
-                Ok(ApplyResponse::Meta { epoch, stored: true }) => tracing::info!(epoch, shards, "cluster bootstrapped"),
+                Ok(ApplyResponse::Meta { epoch, stored: true }) => {
+                    tracing::info!(epoch, shards, "cluster bootstrapped")
+                }
                 Ok(_) => {}
                 Err(error) => tracing::debug!(%error, "the first map was not stored"),
             }

@@ -2,7 +2,8 @@
 //!
 //! Raft assumes that a replica never forgets a vote or an acknowledged entry. The initial members derive their first
 //! replica ids from the config, so a member that has lost its disk would reuse them and break that assumption. To rule
-//! that out, each empty directory gets a random *disk id*, and only the disks in the bootstrap *roster* use the first ids.
+//! that out, each empty directory gets a random *disk id*, and only the disks in the bootstrap *roster* use the first
+//! ids.
 //!
 //! ```text
 //!   poll all peers --> a peer's roster has this disk id              --> bootstrap
@@ -11,9 +12,9 @@
 //!                  --> otherwise                                     --> wait
 //! ```
 //!
-//! A poll is not atomic: a peer may bootstrap right after it replies. Two identical polls prove that there was one instant
-//! at which all of these disks were empty (a double collect). A majority of empty disks is not enough, because the
-//! unreachable member may hold writes that it committed together with a disk that has since been lost.
+//! A poll is not atomic: a peer may bootstrap right after it replies. Two identical polls prove that there was one
+//! instant at which all of these disks were empty (a double collect). A majority of empty disks is not enough, because
+//! the unreachable member may hold writes that it committed together with a disk that has since been lost.
 
 pub(crate) mod meta_shard;
 
@@ -96,7 +97,8 @@ impl Bootstrap {
     }
 }
 
-/// Returns the id of an empty directory. It is durable, because a peer may put it in the roster before this node restarts.
+/// Returns the id of an empty directory. It is durable, because a peer may put it in the roster before this node
+/// restarts.
 pub(crate) fn load_or_create_disk_id(disk: &impl Disk, dir: &Path) -> io::Result<u64> {
     if let Some(disk_id) = read_text(disk, &dir.join(DISK_ID_FILE))?.and_then(|text| text.trim().parse().ok()) {
         return Ok(disk_id);

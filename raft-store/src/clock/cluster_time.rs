@@ -1,28 +1,34 @@
 //! Cluster time: exchanges clock samples with peers, provides the median wall time, and reports clock faults.
 //!
 //! ```text
-//!   heartbeat out: word(node) --------> {mono, wall, echo}                Host::clock()  <-- status
-//!   heartbeat in:  hear(node, word) --> compare
-//!   each tick:     look() ------------> faulty clocks --> Fitness, peers to avoid, metrics
+//!   heartbeat out: sample_for(node) --> {mono, wall, echo}
+//!   heartbeat in:  record_sample() ---> SkewDetector
+//!   each tick:     update() ----------> faulty clocks --> NodeHealth, peers to avoid, metrics
 //!                                       median --> wall(): scheduled starts, here and in every proposer
 //! ```
 //!
 //! **A node with a faulty clock** transfers its leaderships to healthy nodes, receives none, and campaigns after all
 //! healthy nodes. It still campaigns, because it may have a shard's only complete replica, and the bounded clock
-//! (`reading`) limits the harm. It is healthy again after one full window without a fault.
+//! (`leader_clock`) limits the harm. It is healthy again after one full window without a fault.
 //!
 //! **Between samples** wall time advances by the smaller of the elapsed times on the two local clocks. Either may jump,
 //! and a scheduled start that is one heartbeat late is better than one that is an hour early.
 //!
-//! `compare` has the arithmetic, and `host::care` transfers the leaderships.
+//! `skew` has the arithmetic, and `host::health_monitor` transfers the leaderships.
 
-use super::{skew::{ClockFault, ClockPair, ClockSample, SkewOptions, SampleEcho, SkewDetector}, source::NodeTime};
-use crate::{health::NodeHealth, metrics, error::HealthProblem};
+use super::{
+    skew::{ClockFault, ClockPair, ClockSample, SampleEcho, SkewDetector, SkewOptions},
+    source::NodeTime,
+};
+use crate::{error::HealthProblem, health::NodeHealth, metrics};
 use auction::WallTime;
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
-use std::{collections::{BTreeMap, BTreeSet}, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// A node's clock status, for operators.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -7,7 +7,7 @@
 //! file computes the leader's *reading*, which becomes the timestamp of the next command or entry.
 //!
 //! ```text
-//!                            <= hold_ms
+//!                          <= max_lead_ms
 //!            top             reading          real time
 //!   ----------|-----------------|-----------------|------->  ms
 //!   committed ^                 ^ bids get this   ^ the leader's
@@ -21,29 +21,30 @@
 //! **It never goes back.** Steps within a leader epoch are non-negative. A new epoch starts at `base`, the value of
 //! `top` once its marker entry is applied, which is at least every committed timestamp.
 //!
-//! **An outage consumes at most `max_lead_ms`.** The reading never leads the latest *applied* timestamp by more. A leader
-//! without a quorum advances for `max_lead_ms` and then stalls. When the quorum returns the clock resumes from there, so
-//! the remainder of the outage costs no bidding time.
+//! **An outage consumes at most `max_lead_ms`.** The reading never leads the latest *applied* timestamp by more. A
+//! leader without a quorum advances for `max_lead_ms` and then stalls. When the quorum returns the clock resumes from
+//! there, so the remainder of the outage costs no bidding time.
 //!
-//! **A process freeze consumes at most `max_step_ms`.** One read advances the clock by at most that much. *Every* read must
-//! take this bounded step, under one lock, whether it timestamps a bid or a batch. If only the proposer's reads were
-//! bounded, the first bid after a one-second freeze would be timestamped a second late (`ClockMutant::UnboundedAdmissionRead`).
+//! **A process freeze consumes at most `max_step_ms`.** One read advances the clock by at most that much. *Every* read
+//! must take this bounded step, under one lock, whether it timestamps a bid or a batch. If only the proposer's reads
+//! were bounded, the first bid after a one-second freeze would be timestamped a second late
+//! (`ClockMutant::UnboundedAdmissionRead`).
 //!
 //! **At a bound, the clock re-anchors.** It discards the time that it may not count. The obvious formula, `min(base +
-//! elapsed, top + hold_ms)`, keeps that time. Once `top` advances, it jumps by up to `hold_ms` per entry until it has
-//! consumed the whole outage (`ClockMutant::Clamp`).
+//! elapsed, top + max_lead_ms)`, keeps that time. Once `top` advances, it jumps by up to `max_lead_ms` per entry until
+//! it has consumed the whole outage (`ClockMutant::Clamp`).
 //!
 //! **A leader change consumes nothing.** For the first `grace_ms` of an epoch the clock stays at `base`, while edges
 //! retry commands that got no response. Those commands execute at `base`, as if there had been no failover. Real time
 //! counts from the *end* of the grace period, or the clock would jump when it ends (`ClockMutant::ElapsedInGrace`).
 //!
-//! **Stalls are logged.** Discarded time is accumulated, and logged as a `ClockStall` once it exceeds `stall_threshold_ms` and the
-//! clock advances again. It must be accumulated because a slow quorum loses a few milliseconds on every read, each
-//! below the threshold (`ClockMutant::StallsNotSummed`). It counts only while a timer is pending or a command is in flight, as
-//! reported by the caller.
+//! **Stalls are logged.** Discarded time is accumulated, and logged as a `ClockStall` once it exceeds
+//! `stall_threshold_ms` and the clock advances again. It must be accumulated because a slow quorum loses a few
+//! milliseconds on every read, each below the threshold (`ClockMutant::StallsNotSummed`). It counts only while a timer
+//! is pending or a command is in flight, as reported by the caller.
 //!
 //! The remaining assumption is that one machine's monotonic clock is roughly right over the tens of milliseconds
-//! between entries. `compare` checks that.
+//! between entries. `skew` checks that.
 //!
 //! This module reads no clock. Callers pass monotonic milliseconds from any origin, so tests run in virtual time.
 
@@ -60,7 +61,8 @@ pub struct ClockOptions {
     pub grace_ms: u64,
     /// Maximum interval between entries while a timer is pending. Tick entries fill the gaps.
     pub tick_ms: u64,
-    /// Replaces `tick_ms` while commits take longer than `slow_commit_ms`, so that the reading rarely reaches `max_lead_ms`.
+    /// Replaces `tick_ms` while commits take longer than `slow_commit_ms`, so that the reading rarely reaches
+    /// `max_lead_ms`.
     pub slow_tick_ms: u64,
     /// Commit latency above which `slow_tick_ms` applies.
     pub slow_commit_ms: u64,
@@ -117,7 +119,7 @@ pub struct LeaderClock {
 /// Tracks the share of time that the clock was stalled, in fixed windows.
 #[derive(Clone, Copy, Debug)]
 struct StallRatio {
-    /// Monotonic start of the current window. `held` is the total stall time at that point.
+    /// Monotonic start of the current window. `stalled_before` is the total stall time at that point.
     since: u64,
     stalled_before: u64,
     /// Whether the previous window exceeded the limit.
@@ -142,7 +144,7 @@ const STALLS_MAX: usize = 64;
 #[cfg(test)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ClockMutant {
-    /// `min(base + elapsed, top + hold_ms)` instead of re-anchoring.
+    /// `min(base + elapsed, top + max_lead_ms)` instead of re-anchoring.
     Clamp,
     /// Reads at admission are not bounded by `max_step_ms`.
     UnboundedAdmissionRead,
@@ -186,7 +188,7 @@ impl LeaderClock {
         }
     }
 
-    /// Advances the clock by one bounded step and returns it. `top` is the latest applied timestamp. `counts` is
+    /// Advances the clock by one bounded step and returns it. `top` is the latest applied timestamp. `stall_matters` is
     /// whether a stall matters now, because a timer is pending or a command is in flight.
     pub fn read(&mut self, mono: u64, top: ShardTime, stall_matters: bool) -> ShardTime {
         self.advance(mono, top, stall_matters, self.options.max_step_ms)
@@ -290,7 +292,8 @@ impl LeaderClock {
         self.reading
     }
 
-    /// Whether the stall ratio exceeded the limit in the last full `stall_window_ms` window. If so, leadership should move.
+    /// Whether the stall ratio exceeded the limit in the last full `stall_window_ms` window. If so, leadership should
+    /// move.
     #[must_use]
     pub fn stalls_too_often(&self) -> bool {
         self.stall_ratio.exceeded

@@ -2,7 +2,8 @@
 //!
 //! Within a shard the log is the clock. That leaves two assumptions: the leader's monotonic clock runs at the right
 //! *rate*, and scheduled starts have a correct wall time. A node cannot check either alone. So each heartbeat carries a
-//! sample (`ClockSample`): the sender's clocks, and an echo of the receiver's latest sample, which completes a round trip.
+//! sample (`ClockSample`): the sender's clocks, and an echo of the receiver's latest sample, which completes a round
+//! trip.
 //!
 //! ```text
 //!      A ----{mono 7}----------------------------------> B       by A's clock: sent 7, back at 29, B held it 10
@@ -27,7 +28,7 @@
 //! Offsets are relative to the local monotonic clock, so setting the wall clock does not look like drift. A restart of
 //! either node discards the samples. An echo from a previous incarnation has another origin, and is ignored.
 //!
-//! Times are in microseconds unless a name says otherwise. `fleet` acts on the results.
+//! Times are in microseconds unless a name says otherwise. `cluster_time` acts on the results.
 
 use placement::NodeId;
 use std::collections::{BTreeMap, VecDeque};
@@ -166,7 +167,7 @@ pub struct SkewDetector {
 }
 
 impl SkewDetector {
-    /// Creates an empty detector for incarnation `life` of this process.
+    /// Creates an empty detector for this incarnation of the process.
     #[must_use]
     pub fn new(options: SkewOptions, incarnation: u64) -> Self {
         Self {
@@ -188,7 +189,7 @@ impl SkewDetector {
         })
     }
 
-    /// Records a sample from incarnation `life` of a peer.
+    /// Records a sample from one incarnation of a peer.
     pub fn record_sample(&mut self, node: NodeId, incarnation: u64, now: ClockPair, sample: ClockSample) {
         let latest = (sample.clocks.mono, now.mono);
         let fresh = || PeerSamples {

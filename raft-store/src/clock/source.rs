@@ -1,7 +1,7 @@
 //! A node's monotonic and wall clocks, behind a trait so that tests can make them drift, jump or stop.
 //!
 //! Timers for elections and polling use the runtime's clock. A node with a faulty clock therefore keeps running, and
-//! its peers must detect the fault (`compare`).
+//! its peers must detect the fault (`skew`).
 
 use std::{
     fmt,

@@ -8,8 +8,15 @@
 //! quorum the proposal is rejected, and the client retries.
 
 use super::{Proposal, RaftHandle};
-use crate::{group::quiescence::Quiescence, metrics, state::cluster_version::ClusterVersion, types::{EncodedPayload, LeaderId}};
-use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver, impls::ProgressResponder, vote::RaftLeaderId};
+use crate::{
+    group::quiescence::Quiescence,
+    metrics,
+    state::cluster_version::ClusterVersion,
+    types::{EncodedPayload, LeaderId},
+};
+use openraft::{
+    Instant as _, ServerState, async_runtime::watch::WatchReceiver, impls::ProgressResponder, vote::RaftLeaderId,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 

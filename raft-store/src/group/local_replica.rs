@@ -12,7 +12,7 @@ pub(crate) struct LocalReplica {
 }
 
 impl LocalReplica {
-    /// If this replica leads, transfers leadership to a node that satisfies `fit`, preferably `wished`.
+    /// If this replica leads, transfers leadership to an eligible node, if possible to `preferred`.
     pub(crate) async fn transfer_leadership(
         &self,
         preferred: Option<NodeId>,

@@ -1,7 +1,7 @@
-//! Raft membership changes and leadership transfer, which a group's leader performs for `mover`.
+//! Raft membership changes and leadership transfer, which a group's leader performs for the reconciler.
 //!
 //! Each change is conditional on the log id of the membership that it was planned against. That rejects stale changes,
-//! whether a repeated step or one from a deposed mover.
+//! whether a repeated step or one from a deposed reconciler.
 //!
 //! Leadership is transferred before a leader is demoted. A transfer takes milliseconds, and an election hundreds.
 //!
@@ -21,7 +21,7 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Timeout of a membership change. The change may still commit, so the mover checks again.
+/// Timeout of a membership change. The change may still commit, so the reconciler checks again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a leadership transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
@@ -94,7 +94,7 @@ impl Group {
             .collect()
     }
 
-    /// Changes the membership, provided that its log id is still `seen`.
+    /// Changes the membership, provided that its log id is still `expected_membership`.
     pub(crate) async fn change_membership(
         &self,
         work: GroupOp,
@@ -138,7 +138,7 @@ impl Group {
         }
     }
 
-    /// Transfers leadership to a caught-up voter on a node that satisfies `fit`, preferably `wished`. Admission pauses
+    /// Transfers leadership to a caught-up voter on an eligible node, if possible to `preferred`. Admission pauses
     /// during the transfer, and resumes if it fails.
     pub(crate) async fn transfer_leadership(
         &self,
@@ -260,7 +260,7 @@ impl Group {
         timed_out
     }
 
-    /// Whether another voter, caught up or not, is on a node that satisfies `fit`.
+    /// Whether another voter, caught up or not, is on an eligible node.
     pub(crate) fn has_eligible_voter(&self, is_eligible: impl Fn(NodeId) -> bool) -> bool {
         let mut others = self
             .voters()
@@ -281,7 +281,7 @@ impl Group {
         sets.map(|set| set.iter().filter_map(with_node).collect()).collect()
     }
 
-    /// A fully caught-up voter that satisfies `fit`.
+    /// An eligible voter that is fully caught up.
     fn caught_up_voter(&self, is_eligible: impl Fn(u64, NodeId) -> bool) -> Option<u64> {
         let lag = lag(&self.raft.metrics().borrow_watched());
         let is_caught_up = |voter: u64| voter != self.id && lag.get(&ReplicaId(voter)) == Some(&0);

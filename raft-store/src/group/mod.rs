@@ -20,7 +20,7 @@
 //!
 //! A quiesced leader's openraft lease has expired, so the forwarder renews it with a heartbeat before it proposes.
 //!
-//! Lease reads are not used, and `pulse` replaces openraft's own ticks.
+//! Lease reads are not used, and `liveness` replaces openraft's own ticks.
 
 pub(crate) mod compaction;
 mod forwarder;
@@ -35,20 +35,51 @@ mod vote_log_hints;
 pub(crate) use local_replica::LocalReplica;
 pub(crate) use registry::GroupRegistry;
 
-use crate::{config::RaftOptions, error::ReadError, group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints}, state::{ReplicatedState, cluster_version::ClusterVersion, machine::{AppliedReplica, StateMachine, run_blocking}, replicated_log::{Leadership, ProposeError, ReplicatedLog}}, storage::{cold::{ColdDir, ColdStore}, disk::Disk, log_store::{LogStore, RecoveredLog}, snapshot::{SnapshotDir, SnapshotFile}, wal::Wal}, transport::peers::PeerConnections, types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig}};
+use crate::{
+    config::RaftOptions,
+    error::ReadError,
+    group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
+    state::{
+        ReplicatedState,
+        cluster_version::ClusterVersion,
+        machine::{AppliedReplica, StateMachine, run_blocking},
+        replicated_log::{Leadership, ProposeError, ReplicatedLog},
+    },
+    storage::{
+        cold::{ColdDir, ColdStore},
+        disk::Disk,
+        log_store::{LogStore, RecoveredLog},
+        snapshot::{SnapshotDir, SnapshotFile},
+        wal::Wal,
+    },
+    transport::peers::PeerConnections,
+    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
+};
 use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
 use forwarder::{LeaseKeeper, forward_proposals};
 use futures_util::future::BoxFuture;
-use openraft::{Config, ServerState, SnapshotPolicy, async_runtime::watch::WatchReceiver, errors::ClientWriteError, metrics::RaftServerMetrics, raft::{ClientWriteResult, ReadPolicy}, type_config::alias::OneshotReceiverOf};
+use openraft::{
+    Config, ServerState, SnapshotPolicy,
+    async_runtime::watch::WatchReceiver,
+    errors::ClientWriteError,
+    metrics::RaftServerMetrics,
+    raft::{ClientWriteResult, ReadPolicy},
+    type_config::alias::OneshotReceiverOf,
+};
 use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, ShardId};
-use std::{collections::BTreeMap, io, sync::Arc, time::{Duration, Instant}};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.
 const PROPOSALS_MAX: usize = 1024;
-/// Commit timeout of `decree`. It is shorter than a remote caller's RPC timeout.
+/// Commit timeout of `write_with_timeout`. It is shorter than a remote caller's RPC timeout.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A group's openraft handle.
@@ -108,7 +139,8 @@ pub(crate) struct Group {
     pub(crate) transfer: Mutex<Option<LeaderTransfer>>,
     /// Log positions from granted votes.
     vote_hints: Arc<VoteLogHints>,
-    /// Cancelled by a deliberate shutdown. openraft logs an error for each request to a stopped group, so callers check it.
+    /// Cancelled by a deliberate shutdown. openraft logs an error for each request to a stopped group, so callers check
+    /// it.
     pub(crate) stopping: CancellationToken,
     failed: watch::Sender<Option<String>>,
 }
@@ -250,7 +282,7 @@ impl Group {
         self.lease_keeper.renew().await;
     }
 
-    /// Proposes one payload; see `port::ReplicatedLog::propose`.
+    /// Proposes one payload; see `ReplicatedLog::propose`.
     pub(crate) fn write(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
         let (accepted, outcome) = oneshot::channel();
         if self
@@ -438,7 +470,8 @@ async fn check_snapshot(
         adopt_staged_snapshot(&place.snapshots, shard, id)?;
         let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
         if last.is_some() {
-            // The previous process may have died between the rename and its fsync. The log is about to be purged up to here.
+            // The previous process may have died between the rename and its fsync. The log is about to be purged up to
+            // here.
             place.snapshots.disk.sync_dir(&place.snapshots.dir)?;
         }
         Ok(last)
@@ -469,7 +502,7 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = Config {
         cluster_name: "rushroom".into(),
-        // `pulse` ticks all groups together, and triggers heartbeats and elections.
+        // `liveness` ticks all groups together, and triggers heartbeats and elections.
         enable_tick: false,
         // Without ticks this is only the heartbeat RPC deadline, which must fit in the lease. A deadline as short as
         // the heartbeat period makes every response late on a busy machine, and the leader loses its lease.
@@ -481,7 +514,7 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
         enable_pre_vote: Some(options.pre_vote),
         enable_leader_restore: Some(false),
         max_payload_entries: options.append_entries_max,
-        // `janitor` triggers snapshots and purges by size in bytes.
+        // `compaction` triggers snapshots and purges by size in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX / 2,
         // Any excess waits in the bounded queue in front of the group.
@@ -545,7 +578,7 @@ async fn publish_leadership(
 /// Derives `Leadership` from openraft's metrics.
 ///
 /// A new leader's first entry is a no-op. Until it is applied, the state may lack entries from earlier terms. The
-/// leader may already propose, because its entries are ordered after them (`wake` checks that a quorum responds).
+/// leader may already propose, because its entries are ordered after them (`forwarder` checks that a quorum responds).
 fn leadership(metrics: &RaftServerMetrics<TypeConfig>, applied: Option<LogId>, me: u64) -> Leadership {
     let vote = metrics.vote;
     let node = |replica| metrics.membership_config.get_node(&replica).map(|member| member.node());

@@ -1,15 +1,17 @@
-//! openraft's network layer: the Raft RPC client, on top of the shared streams in `peers` and the encoding in `wire`.
+//! openraft's network layer: the Raft RPC client, on top of the shared streams in `transport::peers` and the encoding
+//! in `codec::raft_proto`.
 //!
 //! Appends are pipelined, with up to `append_window` in flight. Responses arrive in request order, because one stream
 //! carries them and the follower's `stream_append` keeps the order. Each pipeline is a numbered *session*, so that the
 //! follower does not mix in late requests of an older one.
 //!
 //! openraft announces each commit at once in an empty append. Under load the next entry follows closely with the same
-//! commit index. So an empty append is delayed by `COMMIT_NOTIFY_DELAY`, and dropped if an entry comes first. That halves the
-//! requests, responses and group wake-ups on three nodes.
+//! commit index. So an empty append is delayed by `COMMIT_NOTIFY_DELAY`, and dropped if an entry comes first. That
+//! halves the requests, responses and group wake-ups on three nodes.
 //!
-//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit (`snapshot::snapshot_limiter`).
-//! The sender first queries how much the peer already has, so an interrupted transfer resumes.
+//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit
+//! (`snapshot::rate_limit`). The sender first queries how much the peer already has, so an interrupted transfer
+//! resumes.
 //!
 //! Every transport error maps to `Unreachable`, which makes openraft back off. In particular, a pre-vote that cannot be
 //! delivered is not granted.
@@ -601,7 +603,10 @@ mod tests {
         assert_eq!(delayed.until(), None);
         assert!(delayed.offer(request(4, None), ms(5)).is_none());
         assert_eq!(delayed.offer(request(5, Some(2)), ms(6)).and_then(commit), Some(5));
-        assert!(delayed.flush().is_none(), "the entry superseded the delayed notification");
+        assert!(
+            delayed.flush().is_none(),
+            "the entry superseded the delayed notification"
+        );
     }
 
     /// openraft's default grants a pre-vote without sending it. A partitioned node would then campaign repeatedly, and

@@ -1,26 +1,26 @@
 //! Per-replica quiescence state: whether the replica is quiesced, and what wakes it.
 //!
-//! An idle shard needs no Raft heartbeats. Its replicas *quiesce*, and the lease of the leader's node (`pulse`)
+//! An idle shard needs no Raft heartbeats. Its replicas *quiesce*, and the lease of the leader's node (`liveness`)
 //! replaces the leader's lease. Each replica has one flag, which every proposal and every incoming or outgoing message
 //! clears. Any traffic therefore wakes both ends.
 //!
 //! ```text
-//!            .--------- rest(seen): only if there was no activity since `seen` ---.
-//!            v                                                                    |
-//!         quiesced ------ stir: a message in or out, a proposal, pulse -------> active
+//!            .------ try_quiesce(seen): only if there was no activity since `seen` ------.
+//!            v                                                                           |
+//!         quiesced ------ wake: a message in or out, a proposal, the ticker ------> active
 //! ```
 //!
-//! The race between the two is resolved as in Dekker's algorithm. `stir` increments the counter and then reads the
-//! flag; `rest` sets the flag and then reads the counter. At least one sees the other's write.
+//! The race between the two is resolved as in Dekker's algorithm. `wake` increments the counter and then reads the
+//! flag; `try_quiesce` sets the flag and then reads the counter. At least one sees the other's write.
 //!
-//! **Leader stickiness (the shield).** A replica woken by a vote request would grant it, because openraft's leader
+//! **Leader stickiness.** A replica woken by a vote request would grant it, because openraft's leader
 //! lease expired during quiescence. If the leader's node is alive, the replica instead rejects votes for one lease, and
 //! the leader is prompted to send a heartbeat.
 //!
 //! **Log comparison.** Rejected votes reveal which log is longer, and this is stored until the next leader message. A
 //! replica with a shorter log cannot win, so it campaigns last. One with a longer log campaigns at once.
 //!
-//! `pulse` decides when to quiesce. openraft is unaware of quiescence.
+//! `liveness` decides when to quiesce. openraft is unaware of quiescence.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::SeqCst},
@@ -89,7 +89,7 @@ impl Quiescence {
         self.quiesced.load(SeqCst)
     }
 
-    /// The activity counter, to pass to `rest`.
+    /// The activity counter, to pass to `try_quiesce`.
     pub(crate) fn activity_count(&self) -> u64 {
         self.activity_count.load(SeqCst)
     }
@@ -105,7 +105,7 @@ impl Quiescence {
         was_quiesced
     }
 
-    /// Like `stir`, when the leader is known to be alive. It also resets the election timer of a quiesced replica,
+    /// Like `wake`, when the leader is known to be alive. It also resets the election timer of a quiesced replica,
     /// which would otherwise campaign at once, even against the target of a leadership transfer.
     pub(crate) fn wake_with_live_leader(&self) -> bool {
         // Reset before clearing the flag, because the ticker checks the timer from then on.
@@ -228,7 +228,7 @@ mod tests {
         }
     }
 
-    /// Races `rest` against `stir` on two threads. The wake-up must never be lost.
+    /// Races `try_quiesce` against `wake` on two threads. The wake-up must never be lost.
     #[test]
     fn concurrent_wake_is_never_lost() {
         for _ in 0..2_000 {
@@ -238,7 +238,7 @@ mod tests {
                 scope.spawn(|| quiescence.try_quiesce(seen, u64::MAX));
                 scope.spawn(|| quiescence.wake());
             });
-            // In either order, `stir` woke the replica or `rest` saw the counter change.
+            // In either order, `wake` woke the replica or `try_quiesce` saw the counter change.
             assert!(!quiescence.is_quiesced());
         }
     }

@@ -43,7 +43,12 @@ impl GroupRegistry {
 
     /// Checks that the peer hosts the replica named in `vote`. A replica that neither the membership nor the map knows
     /// is accepted: both may be stale, and the peer is at least a member of this cluster.
-    pub(crate) fn authorize(&self, peer: Option<PeerIdentity>, group: &Group, vote: Option<&pb::Vote>) -> Result<(), String> {
+    pub(crate) fn authorize(
+        &self,
+        peer: Option<PeerIdentity>,
+        group: &Group,
+        vote: Option<&pb::Vote>,
+    ) -> Result<(), String> {
         let (Some(PeerIdentity(node)), Some(vote)) = (peer, vote) else {
             return Ok(());
         };
@@ -78,7 +83,10 @@ impl GroupRegistry {
         self.check_fence()?;
         match self.get(group) {
             Some(local) if local.id == replica => Ok(local),
-            Some(local) => Err(format!("group {group}: this node has replica {}, not {replica}", local.id)),
+            Some(local) => Err(format!(
+                "group {group}: this node has replica {}, not {replica}",
+                local.id
+            )),
             None => Err(format!("this node has no replica of group {group}")),
         }
     }

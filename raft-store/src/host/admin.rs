@@ -75,7 +75,7 @@ pub enum ChangeError {
 }
 
 impl Host {
-    /// The gRPC service for other nodes' movers. Mount it next to `raft_service`.
+    /// The gRPC service for other nodes' reconcilers. Mount it next to `raft_service`.
     #[must_use]
     pub fn moves_service(&self) -> MovesServer<MovesService> {
         let here = Arc::new(HostHandle(Arc::downgrade(&self.inner)));

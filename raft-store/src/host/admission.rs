@@ -1,6 +1,7 @@
 //! Admits this node to the cluster when its data directory is empty, and serves the same protocol to peers.
 //!
-//! Until it is admitted, the node runs no replica, so it neither votes nor acknowledges. `bootstrap` makes the decisions.
+//! Until it is admitted, the node runs no replica, so it neither votes nor acknowledges. `bootstrap` makes the
+//! decisions.
 
 use super::{ChangeError, ChangeRequest, Host, HostInner, replicas::HostHandle};
 use crate::{
@@ -23,8 +24,8 @@ const REJOIN_BACKOFF: Duration = Duration::from_millis(250);
 /// This node's progress through the admission protocol.
 pub(super) struct AdmissionState {
     disk: DiskState,
-    /// The last node that polled this one as a member of its cluster. It may be the only peer that is left, if the other
-    /// initial members have been replaced.
+    /// The last node that polled this one as a member of its cluster. It may be the only peer that is left, if the
+    /// other initial members have been replaced.
     last_caller: Option<NodeId>,
     /// Why the node is not admitted yet.
     waiting_for: Option<String>,

@@ -47,7 +47,7 @@ impl Host {
         local.group.replica.order(auction).await
     }
 
-    /// The auctions to catch up on for a caller that has processed the first `settled` cold auctions of feed epoch
+    /// The auctions to catch up on for a caller that has processed the first `cold_count` cold auctions of feed epoch
     /// `epoch`, and all orders as of wall time `at_ms`.
     ///
     /// # Errors

@@ -1,8 +1,8 @@
 //! Health loop: an unhealthy node sheds its leaderships and restricts which commands its shards admit.
 //!
 //! ```text
-//!   every 50 ms: disk --> Checkup --> Fitness --> admission level of every proposer
-//!                                        '--unhealthy--> transfer each shard led here to a healthy voter
+//!   every 50 ms: disk --> DiskProbe --> NodeHealth --> admission level of every proposer
+//!                                             '--unhealthy--> transfer each shard led here to a healthy voter
 //! ```
 //!
 //! A healthy node whose shards are all quiesced neither writes nor admits commands. It polls once a second, and
@@ -11,14 +11,22 @@
 //! A leadership transfer pauses admission for up to 50 ms. So transfers start only if there is a candidate, run a few
 //! at a time, and back off after a failure. A stalled disk blocks every commit, so in that case they run in bulk.
 //!
-//! `fitness` decides whether the node is healthy. `pulse::balance` brings the leaderships back once it has been healthy
-//! for long enough.
+//! `health` decides whether the node is healthy. `liveness::leader_balancer` brings the leaderships back once it has
+//! been healthy for long enough.
 
 use super::{HostInner, LocalReplica};
-use crate::{health::{AdmissionLevel, DiskProbe}, metrics, error::HealthProblem};
+use crate::{
+    error::HealthProblem,
+    health::{AdmissionLevel, DiskProbe},
+    metrics,
+};
 use futures_util::future::join_all;
 use placement::ShardId;
-use std::{collections::{BTreeMap, BTreeSet}, sync::{Arc, Weak}, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::time::Instant;
 
 /// Poll interval.
@@ -103,7 +111,11 @@ async fn shed_leaderships(
         let done = local.transfer_leadership(None, is_eligible).await;
         metrics::degraded_transfer(done.is_ok());
         if let Err(why) = done {
-            tracing::debug!(shard = local.group.shard.0, why, "failed to transfer leadership away from this unhealthy node");
+            tracing::debug!(
+                shard = local.group.shard.0,
+                why,
+                "failed to transfer leadership away from this unhealthy node"
+            );
         }
     });
     join_all(transfers).await;

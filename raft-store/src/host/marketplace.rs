@@ -92,7 +92,7 @@ impl Host {
     /// Executes a chat moderation action.
     ///
     /// # Errors
-    /// As `person`.
+    /// As for `execute_account_op`.
     pub async fn moderate_chat(
         &self,
         shard: ShardId,
@@ -114,10 +114,10 @@ impl Host {
         }
     }
 
-    /// Returns a sale's order after applying the command `ask`. Without a command, this is a linearizable read.
+    /// Returns a sale's order after applying `command`. Without one, this is a linearizable read.
     ///
     /// # Errors
-    /// As for `person`. An inner `NotFound` means that the auction did not sell.
+    /// As for `execute_account_op`. An inner `NotFound` means that the auction did not sell.
     pub async fn execute_order_command(
         &self,
         shard: ShardId,
@@ -156,10 +156,10 @@ impl Host {
         all
     }
 
-    /// Returns an item's media after applying the command `ask`. Without a command, this is a local read.
+    /// Returns an item's media after applying `command`. Without one, this is a local read.
     ///
     /// # Errors
-    /// As for `person`. An inner `NotFound` means that the item has no media.
+    /// As for `execute_account_op`. An inner `NotFound` means that the item has no media.
     pub async fn execute_media_command(
         &self,
         shard: ShardId,
@@ -241,7 +241,7 @@ impl Host {
         })
     }
 
-    /// Rejects a payload below cluster version `since`, because older builds cannot decode it and would stop.
+    /// Rejects a payload below cluster version `min_version`, because older builds cannot decode it and would stop.
     fn check_cluster_version(&self, min_version: u32, payload: &Payload) -> Result<(), ReadError> {
         let version = self.inner.map.borrow().cluster_version();
         if version >= min_version {
@@ -253,7 +253,12 @@ impl Host {
             Payload::Moderation(_) => "chat moderation",
             _ => "accounts",
         };
-        tracing::warn!(version, needs = min_version, what, "request rejected: the feature needs a newer cluster version; run `rushroom admin cluster upgrade`");
+        tracing::warn!(
+            version,
+            needs = min_version,
+            what,
+            "request rejected: the feature needs a newer cluster version; run `rushroom admin cluster upgrade`"
+        );
         Err(ReadError::Unavailable)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   open: lock the directory --> recover the WAL --> start shard 0 --> (map) --> start the assigned shards
-//!   new map: close and open replicas (`seats`); the leader of shard 0 moves replicas (`mover`)
+//!   new map: close and open replicas (`replicas`); the leader of shard 0 moves replicas (`rebalance`)
 //!   shutdown: transfer leaderships --> stop proposers --> stop groups --> close the WAL
 //! ```
 //!
@@ -28,14 +28,33 @@ pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
 pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
-use crate::{clock::ClockStatus, error::{OpenError, ReadError, HealthProblem}, group::{Group, GroupContext, LocalReplica, GroupRegistry}, health::NodeHealth, liveness::NodeLiveness, proposer::ProposerHandle, server::RaftService, state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog}, storage::{env::IoEnv, log_store::RecoveredLog, wal}, transport::peers::MESSAGE_MAX};
+use crate::{
+    clock::ClockStatus,
+    error::{HealthProblem, OpenError, ReadError},
+    group::{Group, GroupContext, GroupRegistry, LocalReplica},
+    health::NodeHealth,
+    liveness::NodeLiveness,
+    proposer::ProposerHandle,
+    server::RaftService,
+    state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog},
+    storage::{env::IoEnv, log_store::RecoveredLog, wal},
+    transport::peers::MESSAGE_MAX,
+};
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
-use futures_util::{future::{BoxFuture, join_all}, stream::BoxStream};
+use futures_util::{
+    future::{BoxFuture, join_all},
+    stream::BoxStream,
+};
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::raft::v1::raft_server::RaftServer;
-use std::{collections::{BTreeMap, BTreeSet, HashMap}, fs::File, sync::{Arc, atomic::AtomicU64}, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fs::File,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
 use tokio::{sync::watch, task::JoinSet};
 
 /// How long a read waits for a quorum, or for the requested version.
@@ -60,7 +79,7 @@ struct HostInner {
     liveness: Arc<NodeLiveness>,
     health: Arc<NodeHealth>,
     map: watch::Sender<Arc<ClusterMap>>,
-    /// The map version that `seats` reflects, or `u64::MAX` before the first map.
+    /// The map version that `replicas` reflects, or `u64::MAX` before the first map.
     reconciled_version: AtomicU64,
     /// What blocks each shard move. Filled only while this node leads shard 0.
     move_blockers: watch::Sender<BTreeMap<ShardId, String>>,

@@ -10,12 +10,54 @@
 //!   DIR/cold/            see `cold`
 //! ```
 
-use super::{Host, HostInner, admission::{self, AdmissionState}, health_monitor, replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas}, Options};
-use crate::{bootstrap::{self, DiskState, meta_shard}, clock::{cluster_time::ClusterTime, skew}, error::OpenError, group::{Group, GroupContext, GroupOpenError, compaction, pager, LocalReplica, GroupRegistry}, health::NodeHealth, liveness::{self, NodeLiveness}, proposer::{Proposer, WallClock, leader_state}, rebalance::{reconciler, rpc::MoveClient}, state::{cluster_version::{self, ClusterVersion}, machine::run_blocking, replicated_log::ReplicatedLog}, storage::{cold::{self, ColdDir}, disk::AnyDisk, env::IoEnv, log_store::RecoveredLog, snapshot::SnapshotDir, wal::{self, RecordVisitor, Wal, WalError}}, transport::peers::PeerConnections, types::ReplicaNode};
+use super::{
+    Host, HostInner, Options,
+    admission::{self, AdmissionState},
+    health_monitor,
+    replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
+};
+use crate::{
+    bootstrap::{self, DiskState, meta_shard},
+    clock::{cluster_time::ClusterTime, skew},
+    error::OpenError,
+    group::{Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica, compaction, pager},
+    health::NodeHealth,
+    liveness::{self, NodeLiveness},
+    proposer::{Proposer, WallClock, leader_state},
+    rebalance::{reconciler, rpc::MoveClient},
+    state::{
+        cluster_version::{self, ClusterVersion},
+        machine::run_blocking,
+        replicated_log::ReplicatedLog,
+    },
+    storage::{
+        cold::{self, ColdDir},
+        disk::AnyDisk,
+        env::IoEnv,
+        log_store::RecoveredLog,
+        snapshot::SnapshotDir,
+        wal::{self, RecordVisitor, Wal, WalError},
+    },
+    transport::peers::PeerConnections,
+    types::ReplicaNode,
+};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
-use std::{collections::{BTreeMap, BTreeSet, HashMap}, fs::{File, TryLockError}, io, path::Path, sync::{Arc, Weak, atomic::{AtomicU64, Ordering}}, time::Duration};
-use tokio::{sync::watch, task::{JoinSet, spawn_blocking}};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fs::{File, TryLockError},
+    io,
+    path::Path,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    task::{JoinSet, spawn_blocking},
+};
 
 /// Delay per rank before a replica other than the preferred leader initializes a new group itself.
 const INITIALIZE_AFTER: Duration = Duration::from_secs(2);
@@ -178,7 +220,8 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
     let (wal, recovered) = recover_wal(|visit| Wal::open(&dir.join("wal"), options.wal, visit))?;
     if !wal_marker.exists() {
         let made = File::create(&wal_marker).and_then(|file| file.sync_all());
-        made.and_then(|()| File::open(dir)?.sync_all()).map_err(io("writing the log-begun marker in"))?;
+        made.and_then(|()| File::open(dir)?.sync_all())
+            .map_err(io("writing the log-begun marker in"))?;
     }
     Ok((lock, wal, recovered))
 }
@@ -288,7 +331,9 @@ async fn admit_and_start_meta(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     let me = options.initial_members.iter().find(|node| node.id == options.node);
     let disk = inner.admission.lock().disk().clone();
     let (Some(me), DiskState::Empty(disk_id)) = (me, disk) else {
-        return Err(OpenError::Options("this node is not an initial member and has not joined a cluster".into()));
+        return Err(OpenError::Options(
+            "this node is not an initial member and has not joined a cluster".into(),
+        ));
     };
     let fresh = admission::admit(inner, me, disk_id).await;
     start_meta(inner, fresh.map_err(|source| bootstrap_error(inner, source))?).await
@@ -301,7 +346,8 @@ async fn start_meta(inner: &Arc<HostInner>, replica: Option<ReplicaId>) -> Resul
     let initial = members.iter().find(|(_, member)| member.node() == options.node);
     let initial = initial.map(|(id, _)| *id);
     let me = replica.map(|replica| replica.0).or(initial);
-    let me = me.ok_or_else(|| OpenError::Options("this node is not an initial member and has not joined a cluster".into()))?;
+    let me =
+        me.ok_or_else(|| OpenError::Options("this node is not an initial member and has not joined a cluster".into()))?;
     if Some(me) != initial {
         members.clear();
     } else if members.len() == 1 {

@@ -1,6 +1,9 @@
 //! Configuration of a `Host`: the node's identity, and the options of every layer.
 
-use crate::{clock, config::RaftOptions, health::DiskStallOptions, proposer::fair_queue, rebalance::reconciler::PollIntervals, storage::wal, transport::connector::Connector};
+use crate::{
+    clock, config::RaftOptions, health::DiskStallOptions, proposer::fair_queue, rebalance::reconciler::PollIntervals,
+    storage::wal, transport::connector::Connector,
+};
 use auction::RejectionLimits;
 use placement::{Node, NodeId};
 use std::path::PathBuf;
@@ -34,7 +37,7 @@ pub struct Options {
     pub limits: RejectionLimits,
     /// Limits on replica moves.
     pub moves: placement::reconciler::MoveLimits,
-    /// The mover's poll intervals.
+    /// The reconciler's poll intervals.
     pub reconcile_intervals: PollIntervals,
     /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
     pub joined_replica: Option<placement::ReplicaId>,

@@ -1,4 +1,4 @@
-//! Opens and removes local replicas to match the cluster map, and handles the mover's requests to this node.
+//! Opens and removes local replicas to match the cluster map, and handles the reconciler's requests to this node.
 //!
 //! ```text
 //!   new map --> replicas no longer assigned here: stop them, end their feeds, delete their data
@@ -34,7 +34,10 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
     for local in open {
         let shard = local.group.shard;
         if map.is_fenced(shard) {
-            tracing::warn!(shard = shard.0, "[shard_sealed] the shard is offline until its restore or recovery completes");
+            tracing::warn!(
+                shard = shard.0,
+                "[shard_sealed] the shard is offline until its restore or recovery completes"
+            );
             close_replica(inner, &local).await;
             continue;
         }
@@ -56,7 +59,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             continue;
         }
         if inner.predates_data_dir(shard, replica) {
-            // The mover sees that it stays closed, and replaces it.
+            // The reconciler sees that it stays closed, and replaces it.
             continue;
         }
         let corruption = inner.wal_corruption(shard, replica);
@@ -146,11 +149,15 @@ async fn remove_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<
     let group = &local.group;
     stop_replica(inner, local).await;
     delete_replica_data(inner, group.shard).await?;
-    tracing::info!(shard = group.shard.0, replica = group.id, "deleted a replica that moved to another node");
+    tracing::info!(
+        shard = group.shard.0,
+        replica = group.id,
+        "deleted a replica that moved to another node"
+    );
     Ok(())
 }
 
-/// The local handler for the mover's requests.
+/// The local handler for the reconciler's requests.
 pub(super) struct HostHandle(pub(super) Weak<HostInner>);
 
 impl MoveHandler for HostHandle {
@@ -213,10 +220,11 @@ impl HostInner {
         closed_log.get(&shard.0)?.corruption(replica.0).map(str::to_owned)
     }
 
-    /// Whether a replica belongs to a previous data directory of this node, and so may have voted or acknowledged there.
+    /// Whether a replica belongs to a previous data directory of this node, and so may have voted or acknowledged
+    /// there.
     ///
-    /// Replica ids only increase, and a directory gets its meta replica first. So any lower id without a log here is older
-    /// than the directory.
+    /// Replica ids only increase, and a directory gets its meta replica first. So any lower id without a log here is
+    /// older than the directory.
     fn predates_data_dir(&self, shard: ShardId, replica: ReplicaId) -> bool {
         let older = |meta: Arc<LocalReplica>| replica.0 < meta.group.id;
         self.closed_replica_id(shard) != Some(replica) && self.replica(ShardId::META).is_none_or(older)
@@ -250,7 +258,7 @@ impl HostInner {
 
     fn node_report(&self) -> NodeReport {
         let me = self.options.node;
-        // Read before the seats: the mover takes a replica that is missing at the current version for lost.
+        // Read before the replicas: the reconciler takes a replica that is missing at the current version for lost.
         let version = self.reconciled_version.load(Ordering::Acquire);
         let locals = self.replicas();
         let led = locals.iter().filter_map(|local| {

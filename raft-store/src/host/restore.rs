@@ -3,12 +3,13 @@
 //! Both rebuild the shard as a one-voter group on this node, like etcd's `--force-new-cluster`.
 //!
 //! ```text
-//!   checks --> Seal: fence the shard in the map (new replica id, audit entry) --> every reachable node closes it
-//!     --> force_new_group::plant: write the replica --> Found: make it the only one --> it leads; the mover adds more
+//!   checks --> fence the shard in the map (new replica id, audit entry) --> every reachable node closes it
+//!     --> write the new replica --> finish: the map makes it the only one --> it leads; the reconciler adds more
 //! ```
 //!
 //! A crash in between leaves the shard fenced. No node opens it, `[shard_sealed]` reports that, and repeating the call
-//! resumes the recovery. The fence comes first and deletions come last, so no existing data is lost before `RecoveredLog`.
+//! resumes the recovery. The fence comes first and deletions come last, so no existing data is lost before the last
+//! step.
 //!
 //! **Shard 0** cannot be fenced, because the map cannot change without its quorum. This node recovers it alone. The new
 //! map names the new replica, has the next version, and holds the audit entry. Other nodes follow shard 0 through
@@ -18,7 +19,8 @@
 //! receives the new map. Only the operator can assert that the other nodes are gone, which is why a reason is required.
 //!
 //! **A partly corrupt survivor.** Unreadable cold auctions are listed before anything is closed. Recovery drops them
-//! only on explicit request (`RestoreSource::PartialSurvivor`). The new state records them in `state::LostAuctions`, so they read as lost.
+//! only on explicit request (`RestoreSource::PartialSurvivor`). The new state records them in `state::LostAuctions`, so
+//! they read as lost.
 //!
 //! Backups are taken by `node::backup`.
 
@@ -133,7 +135,9 @@ pub enum RecoveryError {
         belongs: ShardId,
     },
     /// Some of the survivor's cold auctions are unreadable.
-    #[error("[unreadable] {0} cannot be read on this node and would be lost: recovery proceeds only if that loss is accepted explicitly")]
+    #[error(
+        "[unreadable] {0} cannot be read on this node and would be lost: recovery proceeds only if that loss is accepted explicitly"
+    )]
     Unreadable(LostAuctions),
     /// There is no data to recover from.
     #[error("[nothing_here] {0}")]
@@ -203,10 +207,10 @@ impl Host {
         self.execute_recovery(shard, plan, who, why).await
     }
 
-    /// Like `refound`, but executes a plan from `weigh` without reading or verifying the source again.
+    /// Like `recover_shard`, but executes a plan from `plan_recovery` without reading or verifying the source again.
     ///
     /// # Errors
-    /// See `refound`.
+    /// See `recover_shard`.
     pub async fn execute_recovery(
         &self,
         shard: ShardId,
@@ -216,7 +220,9 @@ impl Host {
     ) -> Result<RecoveryOutcome, RecoveryError> {
         let inner = &self.inner;
         let Ok(_exclusive) = inner.recovery_lock.try_lock() else {
-            return Err(RecoveryError::Unavailable("another restore or recovery is running on this node".into()));
+            return Err(RecoveryError::Unavailable(
+                "another restore or recovery is running on this node".into(),
+            ));
         };
         if shard == ShardId::META {
             return self.recover_meta(who, why.unwrap_or_default()).await;
@@ -281,7 +287,7 @@ impl Host {
     /// Dry run: checks the preconditions and validates the source, without changing anything.
     ///
     /// # Errors
-    /// Those errors of `refound` that can be detected in advance.
+    /// Those errors of `recover_shard` that can be detected in advance.
     pub async fn plan_recovery(
         &self,
         shard: ShardId,
@@ -485,7 +491,10 @@ impl Host {
                 });
             }
             if Instant::now() > until {
-                return Err(RecoveryError::Unavailable(format!("shard {} has no leader yet", shard.0)));
+                return Err(RecoveryError::Unavailable(format!(
+                    "shard {} has no leader yet",
+                    shard.0
+                )));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

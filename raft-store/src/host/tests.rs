@@ -1,13 +1,23 @@
 //! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
 #![allow(clippy::unwrap_used)]
 
-use super::{Host, LocalReplica, RecoveryError, RestoreSource, replicas::reconcile_replicas, Options};
-use crate::{config::RaftOptions, error::ReadError, host::{GroupStatus, ReadConsistency}, proposer::ProposerHandle, storage::wal};
+use super::{Host, LocalReplica, Options, RecoveryError, RestoreSource, replicas::reconcile_replicas};
+use crate::{
+    config::RaftOptions,
+    error::ReadError,
+    host::{GroupStatus, ReadConsistency},
+    proposer::ProposerHandle,
+    storage::wal,
+};
 use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule};
 use futures_util::FutureExt;
-use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
-use std::{path::{Path, PathBuf}, sync::{Arc, atomic::Ordering}, time::Duration};
 use marketplace::order;
+use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 const SHARDS: u32 = 2;
 const ONE: ShardId = ShardId(1);
@@ -253,7 +263,11 @@ async fn read_past_the_end_of_a_cold_auction_fails_after_one_disk_read() {
         }
     };
     let (result, ()) = tokio::join!(waits, bids);
-    assert_eq!((result, cold_reads()), (Err(ReadError::Behind), before + 2), "one disk read");
+    assert_eq!(
+        (result, cold_reads()),
+        (Err(ReadError::Behind), before + 2),
+        "one disk read"
+    );
     close(host).await;
 }
 

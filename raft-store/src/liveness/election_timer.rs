@@ -2,20 +2,21 @@
 //!
 //! It replaces openraft's timers, so that ticking all replicas of a node costs about as much as one group's timer.
 //!
-//! **A leader** sends a heartbeat when the last acknowledgement of its slowest live follower is `fresh` old. A shard
-//! with a live auction commits ten tick entries a second and needs none. After `quiesce_after_ms` of idleness, with all live
-//! followers caught up, the leader sends a quiesce request *instead of* a heartbeat. It quiesces once all have agreed,
-//! unless something happened in between. Otherwise its next heartbeat wakes the followers that already quiesced.
+//! **A leader** sends a heartbeat when the last acknowledgement of its slowest live follower is `fresh_ack_ms` old. A
+//! shard with a live auction commits ten tick entries a second and needs none. After `quiesce_after_ms` of idleness,
+//! with all live followers caught up, the leader sends a quiesce request *instead of* a heartbeat. It quiesces once all
+//! have agreed, unless something happened in between. Otherwise its next heartbeat wakes the followers that already
+//! quiesced.
 //!
-//! **A follower** campaigns when its leader is gone. Followers go in succession order, one `step` apart, to avoid split
-//! votes. The timeout depends on the evidence (`silence` is the leader's lease):
+//! **A follower** campaigns when its leader is gone. Followers go in succession order, one step (`stagger_ms`) apart,
+//! to avoid split votes. The timeout depends on the evidence:
 //!
 //! ```text
-//!   leader's process exited (`lives`)    none, and voters ignore the lease. Tried once, as it works only if the log
+//!   leader's process exited              none, and voters ignore the lease. Tried once, as it works only if the log
 //!                                        matches that leader's; after that, as in the next row
-//!   leader's node lost or restarted      `silence` since the leader's last message, and not before the detection
-//!   no known leader (election failed)    `silence` since any message; after a forced campaign, a step plus jitter
-//!   node alive, but its replica silent   3 x `silence`, because the node may only be busy
+//!   leader's node lost or restarted      one lease since the leader's last message, and not before the detection
+//!   no known leader (election failed)    one lease since any message; after a forced campaign, a step plus jitter
+//!   node alive, but its replica silent   three leases, because the node may only be busy
 //! ```
 //!
 //! Rejected votes reveal which log is longer. A replica with a longer log campaigns at once, and one with a shorter log
@@ -148,7 +149,7 @@ impl ElectionTimer {
         }
     }
 
-    /// A leader's next action. `still` is called lazily, and returns whether the shard has no commands, timers or
+    /// A leader's next action. `is_idle` is called lazily, and returns whether the shard has no commands, timers or
     /// imminent starts.
     pub(crate) fn tick_leader(
         &mut self,
@@ -279,7 +280,10 @@ mod tests {
 
     #[test]
     fn leader_sends_heartbeats_only_when_acks_are_stale() {
-        assert!(heartbeat_times(|now| Some(now - 100)).is_empty(), "tick entries replace heartbeats");
+        assert!(
+            heartbeat_times(|now| Some(now - 100)).is_empty(),
+            "tick entries replace heartbeats"
+        );
         assert_eq!(
             heartbeat_times(|_| None).first(),
             Some(&10_000),
@@ -290,7 +294,7 @@ mod tests {
             (10_050..10_401).step_by(50).collect::<Vec<_>>(),
             "one that stopped"
         );
-        // A follower that acknowledges each heartbeat gets one every `fresh`.
+        // A follower that acknowledges each heartbeat gets one every `fresh_ack_ms`.
         let mut timer = ElectionTimer::new(0);
         let (mut acked, mut heartbeats) = (9_900, 0);
         for now in (10_000..13_000).step_by(25) {

@@ -1,6 +1,6 @@
 //! Lease-based failure detector: one lease per peer node, shared by all groups.
 //!
-//! A peer is lost after `silence` without a heartbeat. Each heartbeat carries the process's incarnation (`life`). A new
+//! A peer is lost after `lease_ms` without a heartbeat. Each heartbeat carries the process's incarnation. A new
 //! incarnation means that the peer restarted and no longer leads any group.
 //!
 //! ```text
@@ -15,16 +15,16 @@
 //!
 //! **A killed process is detected without a timeout.** Its heartbeat streams close and its port refuses connections.
 //! Either alone is inconclusive (a broken connection, a stuck listener). Both together, with no heartbeat since, prove
-//! the exit, and the peer is *surely* lost at once. Power loss gives neither signal and needs the timeout.
+//! the exit, and the peer is lost at once. Power loss gives neither signal and needs the timeout.
 //!
 //! **Local pauses are discounted.** After this process is frozen, every peer looks silent. So a late tick extends all
 //! leases by the length of the gap.
 //!
 //! This module is sans-IO: time is an argument, in milliseconds.
 
+use crate::config::{MAX_INTERVAL_LEASES, QUIESCED_MISSED_INTERVALS};
 use placement::NodeId;
 use std::collections::BTreeMap;
-use crate::config::{MAX_INTERVAL_LEASES, QUIESCED_MISSED_INTERVALS};
 
 /// A gap between ticks of more than this many heartbeat intervals means that this process was frozen.
 const FREEZE_INTERVALS: u64 = 4;
@@ -107,7 +107,7 @@ pub(crate) struct HeartbeatEffect {
 }
 
 impl FailureDetector {
-    /// Starts with no known peers. `pace` is the heartbeat interval and `silence` the lease duration, in milliseconds.
+    /// Starts with no known peers. `interval_ms` is the heartbeat interval.
     pub(crate) fn new(interval_ms: u64, lease_ms: u64, now: u64) -> FailureDetector {
         FailureDetector {
             interval_ms,
@@ -207,7 +207,7 @@ impl FailureDetector {
     }
 
     /// Expires leases and returns the newly lost peers. `paused` is how long this node deliberately slept since the
-    /// last tick. `awake` is whether any local replica is active.
+    /// last tick. `active` is whether any local replica is active.
     pub(crate) fn tick(&mut self, now: u64, paused: u64, active: bool) -> Vec<NodeId> {
         let gap = now.saturating_sub(self.last_tick);
         self.last_tick = now;

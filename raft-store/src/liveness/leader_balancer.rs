@@ -2,8 +2,8 @@
 //!
 //! The map spreads preferred leaders evenly over the nodes, but a failover leaves leaders elsewhere. A leadership
 //! returns once the preferred node has been alive for a while and its replica has caught up. Idle shards return first.
-//! A shard with a live auction waits longer and avoids the time just before a timer, for at most `BalancerOptions::max_deferral`.
-//! Each shard has a cooldown between transfers.
+//! A shard with a live auction waits longer and avoids the time just before a timer, for at most
+//! `BalancerOptions::max_deferral`. Each shard has a cooldown between transfers.
 //!
 //! This module is sans-IO; the caller performs the transfer.
 
@@ -23,7 +23,8 @@ pub(crate) struct BalancerOptions {
     pub(crate) max_deferral: u64,
     /// Minimum interval between transfers from this node.
     pub(crate) min_interval: u64,
-    /// Cooldown between transfers of one shard. A failed transfer (same leader and term) is retried after `settled`.
+    /// Cooldown between transfers of one shard. A failed transfer (same leader and term) is retried after
+    /// `min_uptime_idle`.
     pub(crate) cooldown: u64,
 }
 
@@ -188,7 +189,10 @@ mod tests {
         assert!(transferred(10_100, 2, 7));
         assert!(!transferred(19_999, 2, 7), "a failed transfer is retried after a delay");
         assert!(transferred(20_100, 2, 7));
-        assert!(!transferred(309_999, 1, 9), "it moved and came back, so the cooldown applies");
+        assert!(
+            !transferred(309_999, 1, 9),
+            "it moved and came back, so the cooldown applies"
+        );
         assert!(transferred(310_000, 1, 9));
         balancer.clear_cooldowns();
         assert!(

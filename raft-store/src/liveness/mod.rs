@@ -1,13 +1,13 @@
-//! Coalesced node heartbeats (pulses), and the shared ticker that replaces per-group Raft timers.
+//! Coalesced node heartbeats, and the shared ticker that replaces per-group Raft timers.
 //!
 //! With openraft's timers, each idle replica costs a tick every 10 ms and a heartbeat every 50 ms, so they are
 //! disabled. Instead each node sends one heartbeat to every other node. One task ticks all local replicas, twice per
-//! heartbeat, and performs the actions that `watch` returns.
+//! heartbeat, and performs the actions that `election_timer` returns.
 //!
 //! ```text
 //!   node A                                   node B
-//!   tick --Pulse{life, asks, wake}---------> renews A's lease; handles its quiesce requests
-//!     |  <-------Pulse{life, answers}------- tick
+//!   tick --heartbeat, quiesce requests-----> renews A's lease; handles its quiesce requests
+//!     |  <---heartbeat, quiesce responses--- tick
 //!     '--> Raft heartbeats of all groups that need one, batched into one frame per peer
 //! ```
 //!
@@ -15,7 +15,7 @@
 //! leader's exact vote and last index, has applied everything, and has no pending timer. Once all agree, the leader
 //! quiesces too. The group then sends nothing, and a tick only checks one flag. It wakes:
 //!
-//! - on any proposal, or any message of the group except those sent to a dead node (`rest`);
+//! - on any proposal, or any message of the group except those sent to a dead node (`group::quiescence`);
 //! - at each follower, when the leader's node dies or restarts. The followers then campaign in succession order;
 //! - at the leader, when a follower's node returns, so that the follower learns the leader before it campaigns;
 //! - at every replica, five seconds before a scheduled start, by cluster wall time.
@@ -24,12 +24,12 @@
 //! votes, and a vote request is a message, which wakes the group. So either that node is alive in the same incarnation,
 //! and the leader with it, or the follower campaigns. A live auction's timer prevents quiescence.
 //!
-//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::fleet`). A node with a faulty clock
-//! or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
+//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::cluster_time`). A node with a
+//! faulty clock or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
 //!
 //! Elections and wake-ups are limited per tick, which avoids a thundering herd when a node fails or returns.
 //!
-//! Sans-IO modules decide: `lives` (failure detector), `watch` (election timer) and `balance` (leader rebalancing).
+//! Sans-IO modules decide: `failure_detector`, `election_timer` and `leader_balancer`.
 
 pub(crate) mod election_timer;
 pub(crate) mod failure_detector;
@@ -37,12 +37,27 @@ mod leader_balancer;
 mod replica_status;
 mod ticker;
 
-use crate::{clock::cluster_time::ClusterTime, codec::raft_proto, config::RaftOptions, group::{Group, GroupContext, LocalReplica, GroupRegistry}, metrics, proposer::ProposerHandle, state::cluster_version::{self, ClusterVersion}, transport::peers::PeerConnections};
+use crate::{
+    clock::cluster_time::ClusterTime,
+    codec::raft_proto,
+    config::RaftOptions,
+    group::{Group, GroupContext, GroupRegistry, LocalReplica},
+    metrics,
+    proposer::ProposerHandle,
+    state::cluster_version::{self, ClusterVersion},
+    transport::peers::PeerConnections,
+};
 use failure_detector::FailureDetector;
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
-use std::{collections::{BTreeMap, BTreeSet}, sync::{Arc, atomic::{AtomicBool, AtomicU32, Ordering}}};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
+};
 use tokio::{sync::watch as news, time::Instant};
 
 pub(crate) use ticker::{HostView, run};

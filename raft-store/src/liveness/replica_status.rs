@@ -1,4 +1,5 @@
-//! Builds the inputs of `watch` from openraft's metrics, the membership and the failure detector. Nothing here awaits.
+//! Builds the inputs of `ElectionTimer` from openraft's metrics, the membership and the failure detector. Nothing here
+//! awaits.
 
 use super::{
     election_timer::{FollowerStatus, LeaderStatus},
@@ -12,7 +13,7 @@ use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver};
 use placement::{ClusterMap, NodeId};
 use proto::raft::v1 as pb;
 
-/// A replica's role, as input for `Watch`.
+/// A replica's role, as input for `ElectionTimer`.
 pub(super) enum ReplicaRole {
     /// The leader.
     Leader(LeaderStatus),

@@ -2,28 +2,45 @@
 //!
 //! ```text
 //!   tick: expire leases --> take quiesce responses --> send Raft heartbeats to returning nodes
-//!         --> each replica: watch --> heartbeat, quiesce, campaign or rebalance
+//!         --> each replica: election timer --> heartbeat, quiesce, campaign or rebalance
 //!   a peer's process exits: tick at once
-//!   every second tick (every tick on a calm node): a heartbeat to each peer, with its quiesce requests
+//!   every second tick (every tick on a quiesced node): a heartbeat to each peer, with its quiesce requests
 //! ```
 //!
 //! A quiesced replica costs one flag check per tick. It gets a full check when a peer's state changes, and once a
-//! second for scheduled starts. While *all* replicas are quiesced the node is *calm*: it skips the replicas and sends
-//! heartbeats at half rate. After three of those, and while all peers are calm too, it drops to a tenth of the rate. A
-//! replica that wakes ends this and triggers an immediate heartbeat, so the peers speed up too.
+//! second for scheduled starts. While *all* replicas are quiesced the node counts as quiesced: it skips the replicas
+//! and sends heartbeats at half rate. After three of those, and while all peers are quiesced too, it drops to a tenth
+//! of the rate. A replica that wakes ends this and triggers an immediate heartbeat, so the peers speed up too.
 //!
-//! `pulse` handles incoming heartbeats. The decisions are made in `lives`, `watch` and `balance`.
+//! `NodeLiveness` handles incoming heartbeats. The decisions are made in `failure_detector`, `election_timer` and
+//! `leader_balancer`.
 
-use super::{NodeLiveness, Outbox, election_timer::{ElectionTimer, TimerAction}, failure_detector, leader_balancer::{LeaderBalancer, MisplacedLeader}, replica_status::{self, ReplicaRole}};
-use crate::{codec::raft_proto, group::{Group, LocalReplica}, metrics, proposer::ProposerHandle, types::Vote, config::QUIESCED_MULTIPLIER};
+use super::{
+    NodeLiveness, Outbox,
+    election_timer::{ElectionTimer, TimerAction},
+    failure_detector,
+    leader_balancer::{LeaderBalancer, MisplacedLeader},
+    replica_status::{self, ReplicaRole},
+};
+use crate::{
+    codec::raft_proto,
+    config::QUIESCED_MULTIPLIER,
+    group::{Group, LocalReplica},
+    metrics,
+    proposer::ProposerHandle,
+    types::Vote,
+};
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
 use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use proto::raft::v1 as pb;
-use std::{collections::{BTreeMap, BTreeSet, VecDeque}, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 /// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
 const FULL_SCAN_MS: u64 = 1_000;
-/// Heartbeat interval multiplier of a node that just became calm, while it announces the slower rate.
+/// Heartbeat interval multiplier of a node that just quiesced, while it announces the slower rate.
 const ANNOUNCING_MULTIPLIER: u32 = 2;
 /// Number of heartbeats that make that announcement.
 const ANNOUNCING_TICKS: u32 = 3;
@@ -34,7 +51,7 @@ const STALL_TRANSFER_BACKOFF_MS: u64 = 60_000;
 struct TrackedReplica {
     local: Arc<LocalReplica>,
     timer: ElectionTimer,
-    /// The time of the outstanding quiesce request, and the replica's `stirs` count then.
+    /// The time of the outstanding quiesce request, and the replica's activity count then.
     quiesce_requested: Option<(u64, u64)>,
     /// Index of the latest state digest sent to the followers.
     digest_index: u64,
@@ -48,14 +65,14 @@ struct TrackedReplica {
 struct Ticker {
     liveness: Arc<NodeLiveness>,
     replicas: BTreeMap<ShardId, TrackedReplica>,
-    /// Time of the last full check, in milliseconds. `spoke` is that of the last heartbeat.
+    /// Time of the last full check, in milliseconds. `last_heartbeat` is that of the last heartbeat.
     last_full_scan: u64,
     last_heartbeat: u64,
     /// Whether this tick also checks quiesced groups.
     full_scan: bool,
     /// All replicas are quiesced, and no Raft heartbeat is queued.
     quiesced: bool,
-    /// Ticks since the node became calm.
+    /// Ticks since the node quiesced.
     quiesced_ticks: u32,
     /// The failure detector's change count at the last full check.
     seen_changes: u64,
@@ -360,8 +377,8 @@ impl Ticker {
         }
     }
 
-    /// Transfers the leadership of shards whose clock stalls too often (see `clock::ClockOptions`). `host::care` handles
-    /// problems of the whole node.
+    /// Transfers the leadership of shards whose clock stalls too often (see `clock::ClockOptions`).
+    /// `host::health_monitor` handles problems of the whole node.
     fn transfer_stalling_shards(&mut self, now: u64) {
         for tracked in self.replicas.values_mut() {
             let stalling = tracked
@@ -398,7 +415,10 @@ impl Ticker {
         let Some(tracked) = self.replicas.get(&shard) else {
             return;
         };
-        tracing::info!(shard = shard.0, "leadership transfer timed out; choosing another target");
+        tracing::info!(
+            shard = shard.0,
+            "leadership transfer timed out; choosing another target"
+        );
         let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
         tokio::spawn(async move {
             let any_healthy = local.group.has_eligible_voter(|node| liveness.can_lead(node));
@@ -535,7 +555,10 @@ async fn campaign(group: &Group, pre_vote: bool) {
 async fn force_campaign(group: &Group, vote: Vote) {
     metrics::campaign();
     let last = group.raft.data_metrics().borrow_watched().last_log;
-    tracing::info!(shard = group.shard.0, "starting an election at once: the leader's process exited");
+    tracing::info!(
+        shard = group.shard.0,
+        "starting an election at once: the leader's process exited"
+    );
     // An error means that the group has stopped, or that there is a newer leader.
     let _ = group
         .raft
@@ -593,7 +616,7 @@ mod tests {
         send_payload(group, term, fits, LogPayload::Blank).await
     }
 
-    /// Like `hear`, with this payload.
+    /// Like `send_append`, with this payload.
     async fn send_payload(group: &Group, term: u64, fits: bool, payload: LogPayload) -> Vote {
         let vote = Vote::new_committed(term, group.id + 1);
         let last = |state: &RaftState<_>| state.log_ids.last().copied();
@@ -659,7 +682,8 @@ mod tests {
         host.halt().await;
     }
 
-    /// The predicate of `has_eligible_voter` may block, so no metrics borrow may be held then: it would block openraft's writes.
+    /// The predicate of `has_eligible_voter` may block, so no metrics borrow may be held then: it would block
+    /// openraft's writes.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn voter_search_does_not_block_the_group() {
         let dir = tempfile::tempdir().unwrap();
@@ -688,7 +712,8 @@ mod tests {
         host.halt().await;
     }
 
-    /// openraft accepts a transfer only if the log matches that leader's. So `watch` forces a campaign only once.
+    /// openraft accepts a transfer only if the log matches that leader's. So `ElectionTimer` forces a campaign only
+    /// once.
     #[tokio::test]
     async fn forced_campaign_is_ignored_if_the_log_never_matched() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
-//! Per-auction fair queues (lanes), which hold timestamped commands until they are proposed.
+//! Per-auction fair queues, which hold timestamped commands until they are proposed.
 //!
 //! A command's timestamp decides its outcome, so it is assigned at admission, before any queueing. Within an auction,
-//! queue order must equal timestamp order, or a close could overtake a bid. So `Office::submit` calls `room`, reads the
-//! clock and calls `push` as *one step*, under one lock.
+//! queue order must equal timestamp order, or a close could overtake a bid. So `LeaderState::submit` calls
+//! `has_capacity`, reads the clock and calls `push` as *one step*, under one lock.
 //!
 //! ```text
 //!   auction a (hot)   [||||||||||||||||  <- bids        order:  queues with a due timer first, earliest first,
@@ -116,7 +116,7 @@ impl FairQueue {
         self.queues.get(auction).map_or(ShardTime(0), |queue| queue.newest)
     }
 
-    /// How many commands the shard commits in `queue_ms` at commit latency `commit_latency_ms`. This is both the budget of all
+    /// How many commands the shard commits in `queue_ms` at this commit latency. This is both the budget of all
     /// queues together and the flow-control credit of all edges together.
     #[must_use]
     pub fn credit(&self, commit_latency_ms: u64) -> usize {
@@ -126,7 +126,7 @@ impl FairQueue {
             .clamp(2, self.options.max_queued.max(2))
     }
 
-    /// Whether an auction's queue can admit another command at commit latency `commit_latency_ms`.
+    /// Whether an auction's queue can admit another command at this commit latency.
     #[must_use]
     pub fn has_capacity(&self, auction: &AuctionId, commit_latency_ms: u64) -> bool {
         #[cfg(feature = "sim")]

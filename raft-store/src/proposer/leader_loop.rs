@@ -2,7 +2,7 @@
 //! epoch ends.
 //!
 //! ```text
-//!   not leading --elected--> marker --applied--> poll, propose, settle, poll ... --+--> deposed: not leading
+//!   not leading --elected--> marker --applied--> poll, propose, complete, poll ... +--> deposed: not leading
 //!                              ^                                                   |
 //!                              '------------------ next epoch -- a proposal failed-'
 //! ```

@@ -1,16 +1,16 @@
 //! Sans-IO leader state for one leader epoch (`LeaderState`): admits, timestamps, queues and batches commands.
 //!
-//! A leader epoch is (Raft term, turn). It starts when its marker, a no-op entry, is applied. Its entries are numbered
-//! 1, 2, 3 and so on, and replicas void any entry that is out of sequence. One rejected proposal therefore voids
-//! everything pipelined behind it, and no timestamp outlives its epoch. The same replica then starts the next turn,
-//! with a new base time and grace period.
+//! A leader epoch is (Raft term, sub-epoch). It starts when its marker, a no-op entry, is applied. Its entries are
+//! numbered 1, 2, 3 and so on, and replicas void any entry that is out of sequence. One rejected proposal therefore
+//! voids everything pipelined behind it, and no timestamp outlives its epoch. The same replica then starts the next
+//! epoch, with a new base time and grace period.
 //!
 //! ```text
 //!   sockets --submit--> admit, timestamp, queue ---.
 //!                                                  |  next_entry --> Entry --> Log::propose
 //!   runtime --poll every few ms ------------------>|
-//!                                                  |  settle     <-- applied | void | not logged | unknown
-//!   waiters <--(W, Reply)--------------------------'  lose       <-- leadership lost, or a proposal failed
+//!                                                  |  complete   <-- applied | void | not logged | unknown
+//!   waiters <--(W, Reply)--------------------------'  end_epoch  <-- leadership lost, or a proposal failed
 //! ```
 //!
 //! Methods take the monotonic time and the applied shard, and return what to do. `proposer` owns the lock, the task and
@@ -80,7 +80,7 @@ pub enum ProposalOutcome<'a> {
 pub enum EpochFlow {
     /// The epoch continues.
     Continue,
-    /// The epoch has ended: call `lose`, then start the next turn.
+    /// The epoch has ended: call `end_epoch`, then start the next epoch.
     End,
 }
 
@@ -118,7 +118,7 @@ pub struct LeaderState<W> {
     queue: FairQueue,
     pending: PendingCommands<W>,
     in_flight_entries: VecDeque<InFlightEntry>,
-    /// Commands in `flights`.
+    /// Commands in `in_flight_entries`.
     in_flight: usize,
     /// Smoothed commit latency in milliseconds, scaled by 8 like TCP's SRTT.
     commit_latency_x8: u64,
@@ -145,7 +145,7 @@ pub struct LeaderState<W> {
 }
 
 impl<W> LeaderState<W> {
-    /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `heard_ago_ms` is the time
+    /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `top_age_ms` is the time
     /// since this replica received the entry that set the shard's `top`.
     #[must_use]
     pub fn start(options: LeaderOptions, id: auction::LeaderEpoch, mono: u64, shard: &Shard, top_age_ms: u64) -> Self {
@@ -598,8 +598,8 @@ impl<W> LeaderState<W> {
         }
     }
 
-    /// Ends the epoch and fails all pending commands. Queued ones were never proposed and get `unproposed` (`NotExecuted`
-    /// or a leader hint). Those in flight may still be applied and get `Unknown`.
+    /// Ends the epoch and fails all pending commands. Queued ones were never proposed and get `unproposed`
+    /// (`NotExecuted` or a leader hint). Those in flight may still be applied and get `Unknown`.
     pub fn end_epoch(&mut self, unproposed: &Reply, out: &mut Vec<(W, Reply)>) {
         for waiting in self.queue.drain() {
             for waiter in waiting

@@ -1,20 +1,20 @@
 //! The proposer: the task that turns a shard's commands into log entries while its replica leads.
 //!
-//! `LeaderState` makes the decisions. This module supplies the I/O: the lock that makes admission, timestamping and queueing
-//! atomic, the task that polls the clock, and the futures of in-flight entries.
+//! `LeaderState` makes the decisions. This module supplies the I/O: the lock that makes admission, timestamping and
+//! queueing atomic, the task that polls the clock, and the futures of in-flight entries.
 //!
 //! ```text
-//!   submit (any task) --- state.read, office.lock: deduplicate, admit, timestamp, enqueue ---> wakes the task
+//!   submit (any task) --- state.read, leader.lock: deduplicate, admit, timestamp, enqueue ---> wakes the task
 //!                                                                                               |
-//!   task: poll -> batch -> Log::propose ... up to `window` commands in flight ... -> settle -> Reply to each sender
-//!           ^--- every look_ms while there are timers or commands, and never otherwise
+//!   task: poll -> batch -> propose ... up to `max_in_flight` commands in flight ... -> complete -> Reply to each sender
+//!           ^--- every poll_ms while there are timers or commands, and never otherwise
 //! ```
 //!
 //! There is one lock per shard. Admission holds it for 2-4 µs (measured on a busy machine, including the shard's
 //! lookups), so 50,000 commands a second occupy it an eighth of the time. Per-queue locks would still need a shard lock
 //! for the clock and the shared budget.
 //!
-//! The lock order is state, then office, and neither is held across an await. `apply` takes only the state lock and
+//! The lock order is state, then leader, and neither is held across an await. `apply` takes only the state lock and
 //! never replies to senders; its output returns as the result of the proposal.
 //!
 //! On election the task commits an epoch marker, calls `LeaderState::take`, and polls until the leader epoch ends. If
@@ -32,7 +32,7 @@ use crate::{
     clock::source::NodeTime,
     health::AdmissionLevel,
     metrics,
-    proposer::leader_state::{LeaderState, LeaderOptions},
+    proposer::leader_state::{LeaderOptions, LeaderState},
     state::replicated_log::{Leadership, ReplicatedLog},
 };
 use auction::{Command, Reply, ShardTime};

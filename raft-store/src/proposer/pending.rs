@@ -1,8 +1,8 @@
 //! Deduplicates queued and in-flight commands (single flight), and tracks the senders waiting for each verdict.
 //!
 //! A retry of a pending command must not execute twice, so it *joins* the original and gets the same reply. The key is
-//! (auction, actor, id), bound to a hash of the body. A different body under a pending key gets `NotJudged`, because it
-//! is not yet known which body will be committed. Replying `dup_body` would be wrong if the original were then lost
+//! (auction, actor, id), bound to a hash of the body. A different body under a pending key gets `NotExecuted`, because
+//! it is not yet known which body will be committed. Replying `dup_body` would be wrong if the original were then lost
 //! (the model's injected bug `pending_dup_body`).
 //!
 //! ```text
@@ -42,7 +42,7 @@ pub enum JoinResult<W> {
     Joined,
     /// The key is not pending. Returns the waiter.
     New(W),
-    /// The key is pending with a different body, or has too many waiters. Reply with `NotJudged`.
+    /// The key is pending with a different body, or has too many waiters. Reply with `NotExecuted`.
     Refused(W),
 }
 

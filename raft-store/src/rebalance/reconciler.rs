@@ -1,18 +1,18 @@
-//! The placement reconciler (mover), which runs on the leader of shard 0: observes, decides, stores the map, then acts.
+//! The placement reconciler, which runs on the leader of shard 0: observes, decides, stores the map, then acts.
 //!
 //! ```text
 //!   poll every node --> placement::reconciler::decide --> store the map (compare-and-set, this term) --> run steps
 //!        ^------------------------------- sleep, briefly while moves are in progress -----------------------'
 //! ```
 //!
-//! Its only state is `Timers`, which a new leader restarts from zero: a grace period that is too long is safer than replacing
-//! a node that only the previous leader could not reach.
+//! Its only state is `Timers`, which a new leader restarts from zero: a grace period that is too long is safer than
+//! replacing a node that only the previous leader could not reach.
 //!
 //! A partitioned or frozen leader of shard 0 may return still believing that it leads. It would compare its stale map
 //! with fresh node reports, and remove every replica added since. So it acts only after a quorum confirms, *after* the
 //! poll, that it leads and that its map is current. Writing the map proves that; without a write it uses `ReadIndex`.
 //!
-//! `placement::reconciler` makes the decisions, and `membership` executes the steps.
+//! `placement::reconciler` makes the decisions, and `group::membership` executes the steps.
 
 use crate::{
     group::Group,
@@ -33,7 +33,7 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// The mover's poll intervals.
+/// The reconciler's poll intervals.
 #[derive(Clone, Copy, Debug)]
 pub struct PollIntervals {
     /// While moves are pending or in progress.
@@ -57,7 +57,7 @@ pub(crate) type MoveBlockers = BTreeMap<ShardId, String>;
 /// Timeout for confirming the leadership of shard 0 with a quorum.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the mover measures across polls while it leads.
+/// What the reconciler measures across polls while it leads.
 #[derive(Default)]
 struct Timers {
     /// When each node last responded.

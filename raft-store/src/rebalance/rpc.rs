@@ -1,7 +1,7 @@
 //! Client and server of the `Moves` gRPC service: node status, membership steps and cluster map writes.
 //!
 //! ```text
-//!   mover (leader of shard 0) --Look--> every node:         its open replicas, and the groups that it leads
+//!   reconciler (on shard 0)   --Look--> every node:         its open replicas, and the groups that it leads
 //!                             --Do----> a group's leader:   one membership change or leadership transfer
 //!   an operator's node        --Store-> leader of shard 0:  a new map, by compare-and-set
 //! ```

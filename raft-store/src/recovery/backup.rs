@@ -1,4 +1,4 @@
-//! Shard backups (`image`): the complete state of one shard at one applied index.
+//! Shard backups: the complete state of one shard at one applied index.
 //!
 //! ```text
 //!   leader: ReadIndex (linearizable read) --> state with cold auctions, encoded as a snapshot body --> bytes
@@ -49,7 +49,7 @@ pub fn verify_backup(body: Bytes) -> io::Result<VerifiedBackup> {
     decode_backup(body).map(|(verified, _)| verified)
 }
 
-/// Like `prove`, but also returns the decoded state.
+/// Like `verify_backup`, but also returns the decoded state.
 pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, ReplicatedState)> {
     let state = snapshot::decode(body, auction::RejectionLimits::default())?;
     if state.shard.cold().count > 0 {

@@ -8,19 +8,33 @@
 //! ```
 //!
 //! A recovery fence (`placement::Seal`) keeps the shard closed meanwhile, so the replica sends nothing until all of
-//! this is durable. After a crash between any two steps, running `plant` again completes the rest.
+//! this is durable. After a crash between any two steps, running `write_single_voter_replica` again completes the rest.
 //!
 //! Unsafe recovery applies the survivor's *entire* log, committed or not. An acknowledged bid is on a majority of
 //! disks, and this may be the only one left. An entry that never reached a majority is committed now, as it would be by
 //! a newly elected leader that had it.
 //!
-//! `host::refound` and the operator decide whether a recovery is appropriate.
+//! `host::restore` and the operator decide whether a recovery is appropriate.
 
-use crate::{group::{GroupContext, adopt_staged_snapshot}, state::{LostAuctions, ReplicatedState, machine::run_blocking}, storage::{cold::salvage::{UnreadableAuction, salvage}, log_store::{LogStore, RecoveredLog}, snapshot::{self, SnapshotFile, StateSnapshot}}, types::{LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote}};
+use crate::{
+    group::{GroupContext, adopt_staged_snapshot},
+    state::{LostAuctions, ReplicatedState, machine::run_blocking},
+    storage::{
+        cold::salvage::{UnreadableAuction, salvage},
+        log_store::{LogStore, RecoveredLog},
+        snapshot::{self, SnapshotFile, StateSnapshot},
+    },
+    types::{
+        LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote,
+    },
+};
 use auction::{ColdSummary, FinalizedAuction, ShardEntry};
 use openraft::vote::RaftLeaderId;
 use placement::{NodeId, ReplicaId, ShardId};
-use std::{collections::{BTreeMap, BTreeSet}, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
 /// Rebuilds the state of a closed replica from its snapshot, its readable cold records and its entire log. Unreadable
 /// auctions are added to the state's `LostAuctions` and also returned. Changes nothing on disk.

@@ -1,30 +1,40 @@
-//! The Raft gRPC server: routes peers' requests to the local replicas. `peers` is the client side.
+//! The Raft gRPC server: routes peers' requests to the local replicas. `transport::peers` is the client side.
 //!
 //! ```text
 //!   Control stream --> one task per request, with bounded concurrency ------.
 //!   Append stream  --> per group and session, in order, to stream_append ---+--> responses, batched into messages
-//!   Snapshot       --> received in chunks, verified, then installed (`arrive`)
-//!   Pulse stream   --> node heartbeats, in order, to `pulse`
+//!   Snapshot       --> received in chunks, verified, then installed (`snapshot_receiver`)
+//!   Pulse stream   --> node heartbeats, in order, to `liveness`
 //! ```
 //!
-//! Any request wakes a quiesced replica. A vote request is rejected for it if its leader's node is alive (see `pulse`).
+//! Any request wakes a quiesced replica. A vote request is rejected for it if its leader's node is alive (see
+//! `liveness`).
 //!
 //! A request names its target replica. A node with a different replica of that group, for example after a disk
 //! replacement, rejects it. A vote cast under another replica's id could count twice.
 //!
-//! If the listener supplies the peer's identity (`dial::PeerIdentity`), a replica's messages are accepted only from the node
+//! If the listener supplies the peer's identity (`PeerIdentity`), a replica's messages are accepted only from the node
 //! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
 //! who may connect.
 
 mod snapshot_receiver;
 
-use crate::{codec::raft_proto, group::{Group, quiescence::LogComparison, GroupRegistry}, liveness::NodeLiveness, transport::connector::PeerIdentity, types::TypeConfig};
+use crate::{
+    codec::raft_proto,
+    group::{Group, GroupRegistry, quiescence::LogComparison},
+    liveness::NodeLiveness,
+    transport::connector::PeerIdentity,
+    types::TypeConfig,
+};
 use futures_util::{StreamExt, stream::BoxStream};
-use openraft::{raft::{StreamAppendError, StreamAppendResult}};
+use openraft::raft::{StreamAppendError, StreamAppendResult};
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1::{self as pb, raft_server::Raft, request, response};
-use std::{collections::{HashMap, VecDeque}, sync::Arc};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -97,7 +107,9 @@ impl Raft for RaftService {
             while let Some(pulse) = heartbeats.message().await? {
                 let node = NodeId(pulse.node);
                 if peer.is_some_and(|PeerIdentity(node)| node.0 != pulse.node) {
-                    return Err(Status::permission_denied("[not_yours] a node can only send its own heartbeats"));
+                    return Err(Status::permission_denied(
+                        "[not_yours] a node can only send its own heartbeats",
+                    ));
                 }
                 self.groups.check_fence().map_err(Status::failed_precondition)?;
                 self.liveness.handle_heartbeat(pulse);

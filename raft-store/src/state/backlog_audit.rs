@@ -2,9 +2,9 @@
 //!
 //! A timestamp is a reading of the shard's clock, with one exception. During a new leader epoch's grace period the
 //! clock reads `base`. An auction that had a backlog when the previous epoch ended has a watermark below `base`, and
-//! retried commands get that watermark as their timestamp (see `clock::epoch`). In the history they look like bids
-//! that the previous epoch timestamped. So when a replica applies an epoch marker, it records each such auction with
-//! its watermark and version:
+//! retried commands get that watermark as their timestamp (see `proposer::leader_state`). In the history they look like
+//! bids that the previous epoch timestamped. So when a replica applies an epoch marker, it records each such auction
+//! with its watermark and version:
 //!
 //! ```text
 //!   ... version 7 of a, timestamp 700 | marker: base 1000, a behind at 750 | version 8 of a, timestamp 760

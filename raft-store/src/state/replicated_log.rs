@@ -1,8 +1,8 @@
 //! The interface between a shard's proposer, which builds entries, and its Raft group, which replicates them.
 //!
 //! ```text
-//!   lanes --> Proposer --propose(term, payload)--> Log (a Raft group) --> applied on every replica
-//!                ^---- state, leadership, heard_top ----'
+//!   Proposer --propose(term, payload)--> ReplicatedLog (a Raft group) --> applied on every replica
+//!      ^---- state, leadership, top_received_at ----'
 //! ```
 //!
 //! The interface has no openraft types, so simulations run the proposer on an in-memory log. Entries are logged in call

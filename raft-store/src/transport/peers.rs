@@ -8,15 +8,15 @@
 //!
 //! A link connects on its first call. While it is down, calls fail fast as unreachable and openraft backs off, so
 //! nothing accumulates for a dead peer. Queued calls are batched into one message, so all groups' heartbeats to a node
-//! cost about one frame. The append link closes after `link_idle_timeout` without traffic, because its keepalives would be a
-//! third of a quiesced cluster's network cost.
+//! cost about one frame. The append link closes after `link_idle_timeout` without traffic, because its keepalives would
+//! be a third of a quiesced cluster's network cost.
 //!
-//! Node heartbeats (`pulse`) use a separate one-way stream. They are dropped if they cannot be sent, because only the
-//! latest matters. When that stream ends it reconnects at once and then with a short backoff: a killed process closes
-//! its sockets one by one, so the first attempt may still reach its listener. A refused connection is reported to the
-//! failure detector.
+//! Node heartbeats (`liveness`) use a separate one-way stream. They are dropped if they cannot be sent, because only
+//! the latest matters. When that stream ends it reconnects at once and then with a short backoff: a killed process
+//! closes its sockets one by one, so the first attempt may still reach its listener. A refused connection is reported
+//! to the failure detector.
 //!
-//! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `dial` the
+//! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `connector` the
 //! encryption.
 
 use crate::{config::RaftOptions, storage::snapshot::rate_limit::SnapshotRateLimiter, transport::connector::Connector};
@@ -419,7 +419,7 @@ const FOREVER: Duration = Duration::from_secs(24 * 3600);
 /// Maximum calls per message.
 const FRAME_CALLS: usize = 64;
 
-/// Runs a link until its stream ends, and returns the error. Returns `None` after the idle timeout `rests`.
+/// Runs a link until its stream ends, and returns the error. Returns `None` after `idle_timeout` without traffic.
 async fn run_stream(
     mut stream: LinkStream,
     first: Request,

@@ -253,7 +253,11 @@ fn fault_is_attributed_to_the_minority() {
     assert!(matches!(sim.fault(0), Some(ClockFault::Rate { ppm }) if (40_000..60_000).contains(&ppm)));
     assert_eq!((sim.fault(1), sim.fault(2)), (None, None));
     assert_eq!((sim.faulty_peers(1), sim.faulty_peers(2)), (vec![0], vec![0]));
-    assert_eq!(sim.faulty_peers(0), [] as [u64; 0], "the faulty node does not blame the majority");
+    assert_eq!(
+        sim.faulty_peers(0),
+        [] as [u64; 0],
+        "the faulty node does not blame the majority"
+    );
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Keeps a cluster's only initial member from acting as its former self after it has lost its disk.
 //!
 //! Such a node has no peer in its config, so it cannot tell a lost disk from a first start. It bootstraps a new cluster
-//! with the same replica ids as before. If the old cluster had grown, its other nodes still address those ids. A cluster
-//! of one node has no peers, so any Raft message that arrives must come from another cluster, and is refused.
+//! with the same replica ids as before. If the old cluster had grown, its other nodes still address those ids. A
+//! cluster of one node has no peers, so any Raft message that arrives must come from another cluster, and is refused.
 
 use super::GroupRegistry;
 use openraft::async_runtime::watch::WatchReceiver;

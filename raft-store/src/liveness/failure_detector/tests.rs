@@ -31,7 +31,11 @@ fn liveness_follows_heartbeats() {
     for (name, steps, expected) in [
         ("no heartbeat yet", vec![(1_100, Tick)], PeerLiveness::Unknown),
         ("no heartbeat long after startup", vec![(1_900, Tick)], lost(1_000)),
-        ("one heartbeat", vec![(1_050, Heartbeat(7)), (1_100, Tick)], alive(1_050)),
+        (
+            "one heartbeat",
+            vec![(1_050, Heartbeat(7)), (1_100, Tick)],
+            alive(1_050),
+        ),
         (
             "silent, not yet lost",
             vec![(1_050, Heartbeat(7)), (1_150, Tick), (1_250, Tick), (1_349, Tick)],
@@ -199,7 +203,11 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
         local.is_fresh(1_749, A, 150) && !local.is_fresh(1_750, A, 150),
         "fresh for its announced interval"
     );
-    assert_eq!(local.tick(1_700, 0, true), [], "the timeout counts from this node's wake-up");
+    assert_eq!(
+        local.tick(1_700, 0, true),
+        [],
+        "the timeout counts from this node's wake-up"
+    );
     assert!(!local.all_quiesced());
     assert_eq!(
         local.record_heartbeat(1_701, B, quiesced(500)),
@@ -210,8 +218,16 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
     );
     assert_eq!(local.tick(1_850, 0, true), []);
     assert_eq!(local.tick(1_999, 0, true), []);
-    assert_eq!(local.tick(2_000, 0, true), [A], "a live peer would have responded to the wake-up");
-    assert_eq!(local.tick(2_001, 0, true), [B], "the announced interval no longer applies to B either");
+    assert_eq!(
+        local.tick(2_000, 0, true),
+        [A],
+        "a live peer would have responded to the wake-up"
+    );
+    assert_eq!(
+        local.tick(2_001, 0, true),
+        [B],
+        "the announced interval no longer applies to B either"
+    );
 
     let mut frozen = all_quiesced();
     assert_eq!(frozen.tick(1_700, 0, true), []);
@@ -239,7 +255,11 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
     );
     assert!(!peer.all_quiesced() && peer.is_fresh(1_749, A, 150));
     assert!(!peer.is_fresh(2_000, A, 150), "A should have sped up too");
-    assert_eq!(peer.tick(1_800, 500, false), [], "this node is quiesced, and A may only be unable to reach B");
+    assert_eq!(
+        peer.tick(1_800, 500, false),
+        [],
+        "this node is quiesced, and A may only be unable to reach B"
+    );
     assert_eq!(peer.tick(2_100, 500, false), [B]);
     assert!(peer.all_quiesced(), "a lost peer does not count as active");
     peer.record_heartbeat(2_200, B, quiesced(500));

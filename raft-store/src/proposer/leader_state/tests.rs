@@ -273,7 +273,8 @@ fn deduplication_precedes_refusal_and_admission_control() {
     );
 }
 
-/// Intervals between an idle leader's entries at commit latency `trip` ms, after the latency estimate has converged.
+/// Intervals between an idle leader's entries at a commit latency of `latency` ms, after the latency estimate has
+/// converged.
 fn gaps(latency: u64) -> Vec<u64> {
     let mut fixture = Fixture::open(None, 6);
     let (mut sent, mut gaps, mut last) = (VecDeque::new(), Vec::new(), None);
@@ -297,7 +298,8 @@ fn gaps(latency: u64) -> Vec<u64> {
     gaps.split_off(gaps.len() / 2)
 }
 
-/// Tick entries come every 100 ms, or every 50 if commits take over 60 ms, so that the clock rarely reaches `max_lead_ms`.
+/// Tick entries come every 100 ms, or every 50 if commits take over 60 ms, so that the clock rarely reaches
+/// `max_lead_ms`.
 #[test]
 fn slow_commits_shorten_the_tick_interval() {
     for (latency, expected) in [(5, 100), (55, 100), (70, 50), (120, 50)] {

@@ -149,7 +149,10 @@ impl Simulation {
                 self.options.clock.max_lead_ms
             };
             if consumed > bound {
-                self.violation("eaten", format!("{fault:?} of {} ms consumed {consumed}", self.t - since));
+                self.violation(
+                    "eaten",
+                    format!("{fault:?} of {} ms consumed {consumed}", self.t - since),
+                );
             }
             self.outages.pop();
         }

@@ -1,11 +1,11 @@
-//! Deterministic simulation of the leader: runs the real `LeaderState`, `Clock`, `FairQueue`, `Pending` and `Shard` in virtual
-//! milliseconds, on an in-memory log with Raft's failure modes.
+//! Deterministic simulation of the leader: runs the real `LeaderState`, `LeaderClock`, `FairQueue`, `PendingCommands`
+//! and `Shard` in virtual milliseconds, on an in-memory log with Raft's failure modes.
 //!
 //! ```text
 //!   edges (`edges`): send, time out, retry, duplicate an id, reuse an id with another body
 //!      |  ^ replies
 //!      v  |
-//!   three nodes: Shard + Office --propose--> queue --commit in order--> log --apply--> three nodes
+//!   three nodes: Shard + LeaderState --propose--> queue --commit in order--> log --apply--> three nodes
 //!                                  ^ terms, rejections, unknown outcomes; in-flight entries may survive an election
 //!   faults: crash, freeze, partition, quorum loss, slow commits, election, rejection, unknown outcome
 //! ```
@@ -14,10 +14,10 @@
 //! (`clock_model.py` in the tests of `auction`): `agree`, `repack`, `monotone`, `fast`, `in_time`, `interregnum`,
 //! `eaten`, `given`, `late`, `once`, `hang` and `declared`.
 //!
-//! The checks are mutation-tested. `LeaderMutant` injects each of the model's leader bugs, and a test shows that each is
-//! caught. The `auction` crate's tests inject the bugs in `apply`.
+//! The checks are mutation-tested. `LeaderMutant` injects each of the model's leader bugs, and a test shows that each
+//! is caught. The `auction` crate's tests inject the bugs in `apply`.
 //!
-//! `tests/clock_proposer.rs` covers the proposer task, and the host's tests cover sockets and disks.
+//! `tests/in_memory/proposer.rs` covers the proposer task, and the host's tests cover sockets and disks.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -27,7 +27,7 @@ mod faults;
 mod replicas;
 pub(super) mod setup;
 
-use super::{Batch, EpochFlow, LeaderState, LeaderOptions, ProposalOutcome};
+use super::{Batch, EpochFlow, LeaderOptions, LeaderState, ProposalOutcome};
 use crate::{clock, proposer::fair_queue};
 use auction::{
     Action, Actor, ApplyResult, AuctionId, Command, Currency, DedupResult, Definition, EventKind, Id, Reason,
@@ -68,7 +68,7 @@ pub(crate) enum LeaderMutant {
     QueuesScannedFirst,
     /// A new epoch measures the stall from applying the entry that set `top`, instead of from receiving it.
     StallFromApply,
-    /// The client treats `Busy` and `NotJudged` as final.
+    /// The client treats `Busy` and `NotExecuted` as final.
     BusyVerdict,
 }
 
@@ -231,7 +231,7 @@ struct Node {
     shard: Shard,
     applied: usize,
     state: Option<LeaderState<Waiter>>,
-    /// The index of `office` in `Simulation::epochs`.
+    /// The index of the current epoch in `Simulation::epochs`.
     epoch_index: usize,
     up: bool,
     partitioned: bool,
