@@ -15,7 +15,7 @@
 
 use crate::{
     ClusterMap, NodeId, NodeState, Placement, ShardId,
-    overrides::{ActiveConstraints, active_constraints},
+    map::overrides::{ActiveConstraints, active_constraints},
     rank::rank_shard,
 };
 use std::collections::{BTreeMap, BTreeSet};

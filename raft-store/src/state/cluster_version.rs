@@ -69,7 +69,7 @@ fn rules_of(version: u32) -> u32 {
     match version {
         0..2 => 1,
         2..4 => 2,
-        4 => auction::rules::terms::RULES_V3,
+        4 => auction::rules::RULES_V3,
         5.. => auction::RULES_VERSION,
     }
 }

@@ -20,41 +20,8 @@
 //! machine is deterministic. Amount and salt are revealed when the auction closes sold or unsold. After a cancellation
 //! they stay hidden: they decided nothing, and a relisting may use the same reserve.
 
-use crate::{
-    Definition, Id, Money, Terms,
-    event_log::chain::{CanonicalText, Hash},
-    rules::terms::RULES_V3,
-};
+use crate::{Definition, Id, Money, Terms, hash::canonical_text::{CanonicalText, Hash}, rules::RULES_V3};
 use sha2::{Digest, Sha256};
-
-/// A hidden reserve price and the salt for its commitment.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Reserve {
-    /// The lowest price at which the item sells.
-    pub amount: Money,
-    /// 32 random bytes.
-    pub salt: [u8; 32],
-}
-
-/// Keeps the amount and salt out of logs.
-impl core::fmt::Debug for Reserve {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("Reserve(hidden)")
-    }
-}
-
-impl Reserve {
-    /// The commitment that is published while the reserve is hidden.
-    #[must_use]
-    pub fn commitment(&self, auction: &str) -> Hash {
-        let mut text = CanonicalText::new();
-        text.text("rushroom-reserve/1");
-        text.field(auction);
-        text.number_field(self.amount);
-        text.hash_field(Some(&self.salt));
-        text.finish()
-    }
-}
 
 /// A proxy bid's hidden maximum. It is revealed at the close, so that anyone can check it against the commitment
 /// in the log and recompute the prices.

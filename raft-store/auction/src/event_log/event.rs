@@ -1,9 +1,7 @@
 //! Auction events. Each auction's events form a hash-chained log, numbered from 1.
 
-use crate::{
-    AuctionId, Id, Money, ShardTime,
-    event_log::{chain::Hash, commitment::OpenPayload},
-};
+use super::{chain::Hash, commitment::OpenPayload};
+use crate::{AuctionId, Id, Money, Outcome, ShardTime};
 use alloc::boxed::Box;
 
 /// One accepted change of one auction.
@@ -106,36 +104,5 @@ impl EventKind {
             EventKind::Close { .. } => "close",
             EventKind::Stream { .. } => "stream",
         }
-    }
-}
-
-/// How an auction ended.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Outcome {
-    /// Sold to the leading bidder at the visible price.
-    Sold,
-    /// No bid, or below the reserve.
-    Unsold,
-    /// Cancelled by the seller or an operator.
-    Cancelled,
-}
-
-impl Outcome {
-    /// The outcome's name in the API.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Outcome::Sold => "sold",
-            Outcome::Unsold => "unsold",
-            Outcome::Cancelled => "cancelled",
-        }
-    }
-
-    /// The inverse of `word`.
-    #[must_use]
-    pub fn parse(name: &str) -> Option<Outcome> {
-        [Outcome::Sold, Outcome::Unsold, Outcome::Cancelled]
-            .into_iter()
-            .find(|outcome| outcome.as_str() == name)
     }
 }

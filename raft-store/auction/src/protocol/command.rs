@@ -1,6 +1,6 @@
 //! The state machine's input: commands, and the log entries that carry them.
 
-use crate::{ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime, rules::terms::Definition};
+use crate::{ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime, rules::{RULES_V3, phase::CommandKind, terms::Definition}};
 use alloc::{boxed::Box, string::String, vec::Vec};
 
 /// One actor's request to change one auction.
@@ -152,12 +152,34 @@ pub enum Action {
 }
 
 impl Action {
+    /// The command kind, regardless of the actor.
+    #[must_use]
+    pub fn kind(&self) -> CommandKind {
+        match self {
+            Action::Create(_) => CommandKind::Create,
+            Action::Edit { .. } => CommandKind::Edit,
+            Action::Schedule { .. } => CommandKind::Schedule,
+            Action::Start { .. } => CommandKind::Start,
+            Action::Bid { .. } => CommandKind::Bid,
+            Action::MaxBid { .. } => CommandKind::MaxBid,
+            Action::Pause { .. } => CommandKind::Pause,
+            Action::Resume => CommandKind::Resume,
+            Action::Extend { .. } => CommandKind::Extend,
+            Action::Cancel { .. } => CommandKind::Cancel,
+            Action::StreamUp { .. } => CommandKind::StreamUp,
+            Action::StreamDown { .. } => CommandKind::StreamDown,
+            Action::RequestApproval => CommandKind::RequestApproval,
+            Action::SetApproval { .. } => CommandKind::SetApproval,
+            Action::Delete { .. } => CommandKind::Delete,
+        }
+    }
+
     /// The lowest rules version that supports this action and its arguments.
     #[must_use]
     pub fn min_rules_version(&self) -> u32 {
         match self {
             Action::Create(definition) | Action::Edit { definition, .. } => definition.terms.min_rules_version(),
-            Action::RequestApproval | Action::SetApproval { .. } => crate::rules::terms::RULES_V3,
+            Action::RequestApproval | Action::SetApproval { .. } => RULES_V3,
             _ => 1,
         }
     }

@@ -3,36 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::{ApprovalStatus, AuctionId, Definition, Id, Money, Outcome, ProxyBid, ShardTime};
-
-/// An auction's lifecycle phase.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Phase {
-    /// Being edited, and not public yet.
-    Draft,
-    /// Starts at a wall time.
-    Scheduled,
-    /// Counting down.
-    Live,
-    /// The countdown is stopped.
-    Paused,
-    /// Ended, with this outcome.
-    Closed(Outcome),
-}
-
-impl Phase {
-    /// The phase's name in the API.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Phase::Draft => "draft",
-            Phase::Scheduled => "scheduled",
-            Phase::Live => "live",
-            Phase::Paused => "paused",
-            Phase::Closed(_) => "closed",
-        }
-    }
-}
+use crate::{ApprovalStatus, AuctionId, Definition, Id, Money, Outcome, Phase, ProxyBid, ShardTime};
 
 /// One version of an auction. The reserve and the proxy maxima are included only after it closed sold or unsold. Until
 /// then only `reserve_met` is visible.

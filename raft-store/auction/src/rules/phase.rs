@@ -14,7 +14,67 @@
 //! before the start and stay on after the close. That emits an event only while the auction is live or paused. From
 //! rules version 2, a closed auction accepts no new stream, so that it can be finalized (`cold`).
 
-use crate::{Action, Phase, Reason};
+use crate::Reason;
+
+/// An auction's lifecycle phase.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Phase {
+    /// Being edited, and not public yet.
+    Draft,
+    /// Starts at a wall time.
+    Scheduled,
+    /// Counting down.
+    Live,
+    /// The countdown is stopped.
+    Paused,
+    /// Ended, with this outcome.
+    Closed(Outcome),
+}
+
+impl Phase {
+    /// The phase's name in the API.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Phase::Draft => "draft",
+            Phase::Scheduled => "scheduled",
+            Phase::Live => "live",
+            Phase::Paused => "paused",
+            Phase::Closed(_) => "closed",
+        }
+    }
+}
+
+/// How an auction ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Outcome {
+    /// Sold to the leading bidder at the visible price.
+    Sold,
+    /// No bid, or below the reserve.
+    Unsold,
+    /// Cancelled by the seller or an operator.
+    Cancelled,
+}
+
+impl Outcome {
+    /// The outcome's name in the API.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Outcome::Sold => "sold",
+            Outcome::Unsold => "unsold",
+            Outcome::Cancelled => "cancelled",
+        }
+    }
+
+    /// The inverse of `word`.
+    #[must_use]
+    pub fn parse(name: &str) -> Option<Outcome> {
+        [Outcome::Sold, Outcome::Unsold, Outcome::Cancelled]
+            .into_iter()
+            .find(|outcome| outcome.as_str() == name)
+    }
+}
 
 /// The kind of a command, without its arguments.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,30 +119,6 @@ impl CommandKind {
         CommandKind::Freeze,
         CommandKind::Delete,
     ];
-}
-
-impl Action {
-    /// The command kind, regardless of the actor.
-    #[must_use]
-    pub fn kind(&self) -> CommandKind {
-        match self {
-            Action::Create(_) => CommandKind::Create,
-            Action::Edit { .. } => CommandKind::Edit,
-            Action::Schedule { .. } => CommandKind::Schedule,
-            Action::Start { .. } => CommandKind::Start,
-            Action::Bid { .. } => CommandKind::Bid,
-            Action::MaxBid { .. } => CommandKind::MaxBid,
-            Action::Pause { .. } => CommandKind::Pause,
-            Action::Resume => CommandKind::Resume,
-            Action::Extend { .. } => CommandKind::Extend,
-            Action::Cancel { .. } => CommandKind::Cancel,
-            Action::StreamUp { .. } => CommandKind::StreamUp,
-            Action::StreamDown { .. } => CommandKind::StreamDown,
-            Action::RequestApproval => CommandKind::RequestApproval,
-            Action::SetApproval { .. } => CommandKind::SetApproval,
-            Action::Delete { .. } => CommandKind::Delete,
-        }
-    }
 }
 
 /// Allowed.

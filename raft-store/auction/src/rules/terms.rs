@@ -3,10 +3,8 @@
 //! `validate` holds the bounds of every field and reports the first invalid one. The edge calls it before sending a
 //! command, and `apply` calls it again because it cannot assume that log entries are valid.
 
-use crate::{
-    event_log::commitment::Reserve,
-    money::{Currency, MONEY_MAX, Money},
-};
+use super::{RULES_V3, reserve::Reserve};
+use crate::money::{Currency, MONEY_MAX, Money};
 use alloc::{string::String, vec::Vec};
 
 /// The item, its seller and the terms. Editable only before the auction goes live.
@@ -90,8 +88,6 @@ pub struct ValidationError {
     pub constraint: &'static str,
 }
 
-/// The rules version that introduced buy-now, bidder approval and commitments to proxy bids.
-pub const RULES_V3: u32 = 3;
 /// Maximum length of a title, in characters.
 pub const TITLE_MAX: usize = 120;
 /// Maximum length of a description, in characters.

@@ -9,7 +9,7 @@
 
 use crate::{
     Id, Phase, Shard,
-    shard::finalized::{self, DigestSum},
+    DigestSum, rules::RULES_V2,
     state::{auction::Auction, idempotency::phase_number},
 };
 use sha2::{Digest, Sha256};
@@ -99,7 +99,7 @@ impl Shard {
     pub fn digest(&self) -> [u8; 32] {
         let mut hasher = StateHasher(Sha256::new());
         self.hash_scalars(&mut hasher);
-        if self.rules() >= finalized::RULES_V2 {
+        if self.rules() >= RULES_V2 {
             hasher.number(self.auctions.len() as u64 + self.finalized.len());
             hasher.0.update(self.auctions_sum().0);
         } else {

@@ -18,10 +18,7 @@
 
 use crate::{
     Action, AuctionId, AuctionView, Command, Event, InvalidSnapshot, Phase, Reason, Shard, ShardTime, Verdict,
-    hash::{
-        stable::body_hash,
-        table::{PrehashedTable, hash_str},
-    },
+    DigestSum, body_hash, hash::table::{PrehashedTable, hash_str},
     shard::{
         dedup_result,
         snapshot::{AuctionSnapshot, restore_auction, snapshot_auction},
@@ -29,37 +26,6 @@ use crate::{
     state::{auction::Auction, idempotency::HashedKey},
 };
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
-
-/// The rules version that introduced finalization.
-pub(crate) const RULES_V2: u32 = 2;
-
-/// A sum of digests, modulo 2^256, little-endian.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct DigestSum(pub [u8; 32]);
-
-impl DigestSum {
-    /// Subtracts a digest that is part of the sum.
-    #[must_use]
-    pub fn minus(self, digest: &[u8; 32]) -> DigestSum {
-        // Two's complement negation.
-        let mut one = [0; 32];
-        one[0] = 1;
-        self.plus(&digest.map(|byte| !byte)).plus(&one)
-    }
-
-    /// Adds a digest.
-    #[must_use]
-    pub fn plus(self, digest: &[u8; 32]) -> DigestSum {
-        let mut sum = self.0;
-        let mut carry = 0;
-        for (byte, more) in sum.iter_mut().zip(digest) {
-            let total = u16::from(*byte) + u16::from(*more) + carry;
-            *byte = (total & 0xff) as u8;
-            carry = total >> 8;
-        }
-        DigestSum(sum)
-    }
-}
 
 /// The finalized auctions that are paged out: those numbered below `count`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

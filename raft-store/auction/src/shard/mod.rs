@@ -25,29 +25,9 @@ pub(crate) mod stalls;
 
 pub use sale::Sale;
 
-use crate::{
-    Action, Actor, AuctionId, Command, Event, Id, LeaderEpoch, Reason, Rights, ShardEntry, ShardTime, TimedCommand,
-    Verdict,
-    hash::{
-        stable::body_hash,
-        table::{PrehashedTable, hash_str},
-    },
-    mutant::{Mutant, Mutants},
-    protocol::view::Phase,
-    rules::terms,
-    shard::{finalized::FinalizedIndex, stalls::PendingStalls},
-    state::{
-        auction::{Auction, Effects},
-        idempotency::{HashedKey, StoredResult},
-    },
-};
+use crate::{Action, Actor, AuctionId, BodyHash, Command, Event, Id, LeaderEpoch, Phase, RULES_VERSION, Reason, Rights, ShardEntry, ShardTime, TimedCommand, Verdict, body_hash, event_log::chain, hash::table::{PrehashedTable, hash_str}, mutant::{Mutant, Mutants}, rules::{RULES_V2, RULES_V3}, state::{auction::{Auction, Effects}, idempotency::{HashedKey, StoredResult}, pending_stalls::PendingStalls}};
+use finalized::FinalizedIndex;
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
-
-/// The newest rules version that this build supports. An entry or snapshot with a newer one stops the replica.
-///
-/// A shard uses the version set in its log, so replicas on different builds reach the same verdicts. The `next` feature
-/// adds a version for testing rule upgrades. It rejects a bid of more than a thousand times the minimum next bid.
-pub const RULES_VERSION: u32 = if cfg!(feature = "next") { 4 } else { 3 };
 
 /// Limits on the rejections kept for idempotency.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,9 +85,6 @@ pub enum DedupResult {
     /// The id was used with a different body: a `dup_body` rejection at the current version.
     BodyMismatch(Verdict),
 }
-
-/// A stable hash of a command's action, used to detect an id that is reused with a different body.
-pub type BodyHash = u64;
 
 /// The state that one Raft group replicates: its auctions with their timers and event logs.
 #[derive(Clone, Debug, Default)]
@@ -252,7 +229,7 @@ impl Shard {
             phase: Phase::Draft,
             shard_time: arrived,
             ends_at: None,
-            hash: crate::event_log::chain::genesis(),
+            hash: chain::genesis(),
             duplicate: false,
         };
         let Action::Create(definition) = &command.action else {
@@ -271,7 +248,7 @@ impl Shard {
         // A new auction has no earlier watermark to respect, so its watermark can start below `top`.
         (auction.watermark, auction.lagging) = (arrived, true);
         // Before rules version 3, a draft keeps version 1 until its next command.
-        if self.rules() >= terms::RULES_V3 {
+        if self.rules() >= RULES_V3 {
             auction.rules = self.rules();
         }
         auction.next_stall = self.stalls.first;
@@ -298,7 +275,7 @@ impl Shard {
             auction.rules = rules;
         }
         let (actor, action) = (&command.actor, &command.action);
-        let closed_rejection = (rules >= finalized::RULES_V2)
+        let closed_rejection = (rules >= RULES_V2)
             .then(|| auction.closed_rejection(action))
             .flatten();
         let Some(id) = &command.id else {
@@ -482,7 +459,7 @@ impl Shard {
 
     /// Marks the closed auctions among `slots` as candidates for finalization.
     fn mark_for_finalization(&mut self, slots: &[usize]) {
-        if self.rules() >= finalized::RULES_V2 {
+        if self.rules() >= RULES_V2 {
             let Shard {
                 auctions,
                 finalize_slots,

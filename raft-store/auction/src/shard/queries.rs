@@ -6,9 +6,9 @@
 use crate::{
     AuctionId, AuctionView, BodyHash, Command, DedupResult, Event, Id, LeaderEpoch, Phase, Reason, Shard, ShardTime,
     Verdict,
-    hash::stable::body_hash,
-    rules::phase::{Access, check_access},
-    shard::{dedup_result, finalized},
+    body_hash,
+    rules::{RULES_V2, phase::{Access, check_access}},
+    shard::dedup_result,
     state::{auction::Auction, idempotency::HashedKey},
 };
 use alloc::{sync::Arc, vec::Vec};
@@ -106,7 +106,7 @@ impl Shard {
     fn permanent_rejection(&self, auction: &Auction, command: &Command) -> Option<Reason> {
         // Use the auction's watermark, not `top`: its queued commands can have any time from the watermark on.
         let too_old = || self.may_have_expired(command, self.watermark(&command.auction));
-        let closed = (self.rules() >= finalized::RULES_V2).then(|| auction.closed_rejection(&command.action));
+        let closed = (self.rules() >= RULES_V2).then(|| auction.closed_rejection(&command.action));
         let hopeless = || auction.permanent_bid_rejection(&command.actor, &command.action);
         closed
             .flatten()

@@ -7,14 +7,13 @@ use crate::{
     ApprovalStatus, AuctionId, BodyHash, ClockStall, ColdSummary, Definition, Event, Id, LeaderEpoch, Money, Phase,
     RULES_VERSION, Reason, RejectionLimits, Shard, ShardTime,
     event_log::commitment::ProxyBid,
-    hash::stable::definition_hash,
+    protocol::body_hash::definition_hash,
     rules::bidders::BidderApprovals,
     shard::{
         finalized::{FinalizedAuction, FinalizedIndex},
-        stalls::PendingStalls,
     },
     state::{
-        auction::Auction,
+        auction::Auction, pending_stalls::PendingStalls,
         idempotency::{IdempotencyEntry, IdempotencyTable, StoredResult},
     },
 };

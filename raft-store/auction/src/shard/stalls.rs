@@ -6,23 +6,7 @@
 //! auction tracks its progress with one cursor. A stall is dropped once every auction has passed it.
 
 use crate::{ClockStall, Shard, ShardEntry, ShardTime, state::auction::Effects};
-use alloc::{collections::VecDeque, vec::Vec};
-
-/// Stalls that some auction's watermark has not passed yet, oldest first, numbered over the shard's lifetime.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct PendingStalls {
-    pub(crate) first: u64,
-    pub(crate) queue: VecDeque<ClockStall>,
-}
-
-impl PendingStalls {
-    /// The first pending stall whose number is at least `number`.
-    pub(crate) fn first_from(&self, number: u64) -> Option<(u64, ClockStall)> {
-        let skip = number.saturating_sub(self.first);
-        let stall = self.queue.get(usize::try_from(skip).ok()?)?;
-        Some((self.first + skip, *stall))
-    }
-}
+use alloc::vec::Vec;
 
 impl Shard {
     /// Queues the entry's stalls, clamped so that none is in any auction's past. Returns whether there were any.

@@ -12,15 +12,8 @@
 //!
 //! Watermarks and entry sequencing are in `shard`.
 
-use crate::{
-    AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, ShardTime, Verdict,
-    event_log::{chain, commitment::ProxyBid},
-    hash::stable::definition_hash,
-    mutant::{Mutant, Mutants},
-    rules::bidders::BidderApprovals,
-    shard::stalls::PendingStalls,
-    state::idempotency::{IdempotencyTable, StoredResult},
-};
+use super::{idempotency::{IdempotencyTable, StoredResult}, pending_stalls::PendingStalls};
+use crate::{AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, ShardTime, Verdict, event_log::{chain, commitment::ProxyBid}, mutant::{Mutant, Mutants}, protocol::body_hash::definition_hash, rules::bidders::BidderApprovals};
 use alloc::boxed::Box;
 use alloc::{sync::Arc, vec::Vec};
 

@@ -19,13 +19,14 @@ use crate::{
         chain::Hash,
         commitment::{OpenPayload, ProxyBid},
     },
-    hash::stable::definition_hash,
+    protocol::body_hash::definition_hash,
     money::MONEY_MAX,
     rules::{
+RULES_V3,
         bidders::BidderApprovals,
         deadline::deadline_after_bid,
         phase::{CommandKind, check_command},
-        terms::{EXTEND_MS_MAX, PAUSE_MS, RULES_V3, is_valid_cancel_reason},
+        terms::{EXTEND_MS_MAX, PAUSE_MS, is_valid_cancel_reason},
     },
     state::auction::{Auction, Effects, EventCause},
 };

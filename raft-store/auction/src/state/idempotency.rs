@@ -14,12 +14,11 @@
 //! Records omit the verdict's leading bidder, hash and deadline, which can be read from the auction's log.
 
 use crate::{
-    Id, Money, Phase, Reason, ShardTime,
+    BodyHash, Id, Money, Phase, Reason, ShardTime,
     hash::{
         stable::StableHasher,
         table::{PrehashedTable, hash_pair, hash_str},
     },
-    shard::BodyHash,
 };
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 

@@ -49,7 +49,7 @@ fn scenario_terms(seed: u64, rng: &mut Rng) -> Terms {
     };
     terms.time.soft_close = rng.one_in(2).then_some(soft);
     terms.pause_without_stream = rng.one_in(2);
-    if rules_of(seed) >= terms::RULES_V3 {
+    if rules_of(seed) >= RULES_V3 {
         terms.buy_now = rng.one_in(2).then(|| 130 + rng.below(40));
         terms.reserve = rng.one_in(2).then(|| reserve_of(110 + rng.below(20)));
         terms.approval = rng.one_in(4);

@@ -4,7 +4,7 @@ use super::{bidding::check_with_rules, *};
 use crate::verify::{ExportHeader, ExportedEvent, chain_line, verify};
 
 fn check(terms: Terms, table: &str) -> TestShard {
-    let fixture = check_with_rules(terms::RULES_V3, terms, table);
+    let fixture = check_with_rules(RULES_V3, terms, table);
     let (header, lines) = export(&fixture);
     verify(&header, lines).unwrap_or_else(|error| panic!("{error:?}"));
     fixture

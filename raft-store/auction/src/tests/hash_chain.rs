@@ -195,7 +195,7 @@ fn committed_terms_hash_their_canonical_text() {
             ..plain.clone()
         };
         let newer = commitment::CommittedTerms {
-            rules: terms::RULES_V3,
+            rules: RULES_V3,
             terms: &terms,
             ..bare
         };

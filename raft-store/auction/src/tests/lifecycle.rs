@@ -14,7 +14,7 @@ fn rules_of(kind: CommandKind) -> u32 {
         kind,
         CommandKind::RequestApproval | CommandKind::SetApproval | CommandKind::Freeze
     ) {
-        terms::RULES_V3
+        RULES_V3
     } else {
         1
     }
@@ -312,7 +312,7 @@ fn a_cancel_before_the_start_is_the_only_event() {
 /// A retried delete succeeds, any other delete gets `not_found`, and the id cannot be reused.
 #[test]
 fn deleted_draft_leaves_a_tombstone() {
-    let mut fixture = in_phase_with_rules(terms::RULES_V3, Phase::Draft);
+    let mut fixture = in_phase_with_rules(RULES_V3, Phase::Draft);
     // at | actor | command id | version seen | outcome
     for (at, who, key, version, want) in [
         (1, "ann", "k", None, "auth"),
@@ -422,7 +422,7 @@ fn every_bound_of_a_definition() {
         );
         let since = changed.terms.min_rules_version();
         let create = command("a", "seller", None, Action::Create(Box::new(changed)));
-        for rules in [1, terms::RULES_V3] {
+        for rules in [1, RULES_V3] {
             let mut fixture = TestShard::new();
             fixture.shard.raise_rules(rules);
             let fits = field.is_empty() && since <= rules;

@@ -236,12 +236,12 @@ fn shard_matches_the_naive_model() {
         let rng = &mut Rng(seed);
         let rules = 1 + (seed % 3) as u32;
         let mut terms = terms(rng);
-        if rules >= crate::rules::terms::RULES_V3 && terms.reserve.is_none() {
+        if rules >= RULES_V3 && terms.reserve.is_none() {
             terms.buy_now = rng.one_in(2).then(|| terms.start_price + 1 + rng.below(400));
         }
         let mut fixture = TestShard::live_with_rules(rules, terms.clone());
         let mut naive = NaiveAuction {
-            raises_to_reserve: rules >= crate::rules::terms::RULES_V3,
+            raises_to_reserve: rules >= RULES_V3,
             live: true,
             ends_at: terms.duration_ms.into(),
             ..NaiveAuction::default()

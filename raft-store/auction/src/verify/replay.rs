@@ -9,8 +9,9 @@ use crate::{
     Money, ShardTime,
     event_log::chain::{self, Hash},
     rules::{
+RULES_V3,
         deadline::deadline_after_bid,
-        terms::{EXTEND_MS_MAX, PAUSE_MS, RULES_V3},
+        terms::{EXTEND_MS_MAX, PAUSE_MS},
     },
 };
 use alloc::{format, string::String};

@@ -15,7 +15,7 @@ mod recovery;
 
 use crate::{
     ChangeRejection, ClusterMap, Constraint, MapChange, MoveStep, Node, NodeId, NodeState, Override, PlacementRules,
-    ReplicaId, ShardId, TEXT_MAX, WEIGHT_MAX, overrides::OVERRIDES_MAX, place::target_placement, rank::rank,
+    ReplicaId, ShardId, TEXT_MAX, WEIGHT_MAX, map::overrides::OVERRIDES_MAX, place::target_placement, rank::rank,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
