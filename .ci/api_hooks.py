@@ -30,13 +30,13 @@ NEVER = {
     "POST /api/v1/admin/shards/{id}/leader": "one node has nobody to hand over to",
     "POST /api/v1/admin/shards/{id}/restore": "needs a shard that was lost (node/tests/backup.rs)",
     "POST /api/v1/admin/shards/{id}/unsafe-recover": "needs a shard that lost its majority (node/tests/recover.rs)",
-    "POST /api/v1/admin/work/{id}/{good}/retry": "needs work that was given up (router/tests/edge/media_jobs.rs)",
-    "GET /goods/{id}/{good}/until/{seal}/{file}": "needs addresses that end (node/tests/goods.rs)",
+    "POST /api/v1/admin/media-jobs/{id}/{media}/retry": "needs work that was given up (router/tests/edge/media_jobs.rs)",
+    "GET /item-media/{id}/{media}/until/{signature}/{file}": "needs addresses that end (node/tests/goods.rs)",
     "PUT /api/v1/me/push": "needs a browser's subscription (router/web/tests/push.test.mjs)",
     "GET /auth/{provider}/callback": "needs a browser's cookie (node/tests/refusals.rs)",
 }
 # Sessions, and what they record, need a peer that sends (sfu/tests, router/web/tests).
-MEDIA = ("/media/", "/whip/", "/whep/", "/api/v1/auctions/{id}/recordings", "/api/v1/auctions/{id}/receipt")
+MEDIA = (" /media/", "/whip/", "/whep/", "/api/v1/auctions/{id}/recordings", "/api/v1/auctions/{id}/receipt")
 
 
 class Comes(requests.auth.AuthBase):
@@ -130,7 +130,7 @@ class House:
     def upload(self, lot, size):
         """Where a file that is about to come is to be sent."""
         headers = {"Tus-Resumable": "1.0.0", "Upload-Length": str(size)}
-        answer = self.send(self.me, "POST", f"/api/v1/auctions/{lot}/goods", headers=headers)
+        answer = self.send(self.me, "POST", f"/api/v1/auctions/{lot}/media", headers=headers)
         return answer.headers["Location"].rsplit("/", 1)[1]
 
     def good(self):
@@ -140,9 +140,9 @@ class House:
         headers = {"Tus-Resumable": "1.0.0", "Upload-Offset": "0", "Content-Type": "application/offset+octet-stream"}
         self.send(self.me, "PATCH", f"/api/v1/uploads/{upload}", data=body, headers=headers)
         while True:
-            (good,) = self.ask(self.me, "GET", f"/api/v1/auctions/{lot}/goods")["items"]
+            (good,) = self.ask(self.me, "GET", f"/api/v1/auctions/{lot}/media")["items"]
             if good["work"] == "ready":
-                return {"id": lot, "good": good["id"], "file": f"w{good['shown']['sizes'][0]}.webp"}
+                return {"id": lot, "media": good["id"], "file": f"w{good['shown']['sizes'][0]}.webp"}
             time.sleep(0.05)
 
     @functools.cached_property
@@ -197,28 +197,28 @@ FITTING = {
     "POST /api/v1/auctions/{id}/bidders": lambda house: {"id": house.lot(house.guest, approval=True)},
     "GET /api/v1/auctions/{id}/order": sale,
     "POST /api/v1/auctions/{id}/order": sale,
-    "POST /api/v1/auctions/{id}/goods": lambda house: {"id": house.lot(live=False)},
-    "DELETE /api/v1/auctions/{id}/goods/{good}": lambda house: house.good(),
-    "GET /api/v1/admin/people/{id}": lambda house: {"id": house.erin},
-    "PUT /api/v1/admin/people/{id}": lambda house: {"id": house.erin},
+    "POST /api/v1/auctions/{id}/media": lambda house: {"id": house.lot(live=False)},
+    "DELETE /api/v1/auctions/{id}/media/{media}": lambda house: house.good(),
+    "GET /api/v1/admin/users/{id}": lambda house: {"id": house.erin},
+    "PUT /api/v1/admin/users/{id}": lambda house: {"id": house.erin},
     "GET /api/v1/admin/shards/{id}": lambda house: {"id": next(house.turns) % 8},
-    "GET /api/v1/admin/shards/{id}/image": lambda house: {"id": next(house.turns) % 8},
+    "GET /api/v1/admin/shards/{id}/backup": lambda house: {"id": next(house.turns) % 8},
     "DELETE /api/v1/me/identities/{id}": linked,
     "GET /api/v1/handles/{id}": lambda house: {"id": "bob"},
     "GET /auth/{provider}": lambda house: {"provider": "oidc"},
-    "GET /goods/{id}/cover": lambda house: {"id": house.shown["id"]},
-    "GET /goods/{id}/{good}/{file}": lambda house: house.shown,
+    "GET /item-media/{id}/cover": lambda house: {"id": house.shown["id"]},
+    "GET /item-media/{id}/{media}/{file}": lambda house: house.shown,
     "HEAD /api/v1/uploads/{upload}": waiting,
     "PATCH /api/v1/uploads/{upload}": waiting,
     "DELETE /api/v1/uploads/{upload}": waiting,
     "POST /api/v1/uploads/{upload}": waiting,
-    "POST /api/v1/uploads/{upload}/door": waiting,
+    "POST /api/v1/uploads/{upload}/presign": waiting,
 }
 # Headers that go with them.
 HEADERS = {
     "PUT /api/v1/auctions/{id}": {"If-Match": '"1"'},
     "PATCH /api/v1/uploads/{upload}": {"upload-offset": "0"},
-    "POST /api/v1/auctions/{id}/goods": {"upload-length": "1000"},
+    "POST /api/v1/auctions/{id}/media": {"upload-length": "1000"},
 }
 # Bodies that only somebody who was told something can write.
 BODIES = {
@@ -264,7 +264,7 @@ def spare(name, case, kwargs):
     """Whoever asks, and the node, are needed for the rest."""
     if name == "DELETE /api/v1/me":
         kwargs["auth"] = stand_in
-    if name == "PUT /api/v1/admin/people/{id}" and case.path_parameters.get("id") in HOUSE.needed:
+    if name == "PUT /api/v1/admin/users/{id}" and case.path_parameters.get("id") in HOUSE.needed:
         case.path_parameters["id"] = HOUSE.erin
     if name == "POST /api/v1/admin/nodes/{id}/stop" and str(case.path_parameters.get("id")) == "1":
         case.path_parameters["id"] = 2

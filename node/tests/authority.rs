@@ -51,16 +51,16 @@ const CELLS: &[(&str, &str, &str, &str)] = &[
     ("get /api/v1/admin/events", "", "{}", "133333++3"),
     ("post /api/v1/admin/nodes/{id}/stop", "", "{}", "333333333"),
     ("get /api/v1/admin/overview", "", "{}", "133333++3"),
-    ("get /api/v1/admin/people/{id}", "", "{}", "133333443"),
-    ("put /api/v1/admin/people/{id}", "", r#"{"blocked":""}"#, "133333433"),
+    ("get /api/v1/admin/users/{id}", "", "{}", "133333443"),
+    ("put /api/v1/admin/users/{id}", "", r#"{"blocked":""}"#, "133333433"),
     ("get /api/v1/admin/shards/{id}", "", "{}", "133333++3"),
-    ("get /api/v1/admin/shards/{id}/image", "", "{}", "133333+33"),
+    ("get /api/v1/admin/shards/{id}/backup", "", "{}", "133333+33"),
     ("post /api/v1/admin/shards/{id}/leader", "", r#"{"dry_run":true}"#, "133333+33"),
     ("post /api/v1/admin/shards/{id}/restore", "", "{}", "133333+33"),
     ("post /api/v1/admin/shards/{id}/unsafe-recover", "", r#"{"dry_run":true}"#, "133333+33"),
     ("get /api/v1/admin/versions", "", "{}", "133333++3"),
-    ("get /api/v1/admin/work", "", "{}", "133333++3"),
-    ("post /api/v1/admin/work/{id}/{good}/retry", "", "{}", "133333433"),
+    ("get /api/v1/admin/media-jobs", "", "{}", "133333++3"),
+    ("post /api/v1/admin/media-jobs/{id}/{media}/retry", "", "{}", "133333433"),
     ("get /api/v1/auctions", "", "{}", "+++++++++"),
     ("post /api/v1/auctions", "", LOT, "13++++++3"),
     ("get /api/v1/auctions/{id}", "live", "{}", "+++++++++"),
@@ -77,30 +77,30 @@ const CELLS: &[(&str, &str, &str, &str)] = &[
     ("get /api/v1/auctions/{id}/chat", "draft", "{}", "---+--+--"),
     ("get /api/v1/auctions/{id}/chat/history", "live", "{}", "+++++++++"),
     ("get /api/v1/auctions/{id}/chat/history", "draft", "{}", "---+--+--"),
-    ("get /api/v1/auctions/{id}/chat/deeds", "live", "{}", "133+3+++3"),
-    ("get /api/v1/auctions/{id}/chat/deeds", "draft", "{}", "1--+--+--"),
-    ("get /api/v1/auctions/{id}/chat/orders", "live", "{}", "133+3++33"),
-    ("get /api/v1/auctions/{id}/chat/orders", "draft", "{}", "1--+--+--"),
-    ("post /api/v1/auctions/{id}/chat/orders", "live", r#"{"kind":"slow","s":5}"#, "133+3++33"),
+    ("get /api/v1/auctions/{id}/chat/moderation-log", "live", "{}", "133+3+++3"),
+    ("get /api/v1/auctions/{id}/chat/moderation-log", "draft", "{}", "1--+--+--"),
+    ("get /api/v1/auctions/{id}/chat/moderation", "live", "{}", "133+3++33"),
+    ("get /api/v1/auctions/{id}/chat/moderation", "draft", "{}", "1--+--+--"),
+    ("post /api/v1/auctions/{id}/chat/moderation", "live", r#"{"kind":"slow","s":5}"#, "133+3++33"),
     ("get /api/v1/auctions/{id}/events", "live", "{}", "+++++++++"),
     ("get /api/v1/auctions/{id}/events", "draft", "{}", "---+--+--"),
     ("get /api/v1/auctions/{id}/export", "live", "{}", "+++++++++"),
     ("get /api/v1/auctions/{id}/export", "draft", "{}", "---+--+--"),
     ("post /api/v1/auctions/{id}/extend", "live", r#"{"ms":1000}"#, "133+33+33"),
-    ("get /api/v1/auctions/{id}/goods", "live", "{}", "+++++++++"),
-    ("get /api/v1/auctions/{id}/goods", "draft", "{}", "---+--+--"),
-    ("put /api/v1/auctions/{id}/goods", "live", r#"{"ids":[]}"#, "133+33333"),
-    ("post /api/v1/auctions/{id}/goods", "live", "{}", "133+33333"),
-    ("delete /api/v1/auctions/{id}/goods/{good}", "live", "{}", "133+3++33"),
-    ("get /goods/{id}/cover", "live", "{}", "+++++++++"),
-    ("get /goods/{id}/cover", "draft", "{}", "---------"),
-    ("get /goods/{id}/{good}/until/{seal}/{file}", "live", "{}", "333333333"),
-    ("get /goods/{id}/{good}/{file}", "live", "{}", "+++++++++"),
+    ("get /api/v1/auctions/{id}/media", "live", "{}", "+++++++++"),
+    ("get /api/v1/auctions/{id}/media", "draft", "{}", "---+--+--"),
+    ("put /api/v1/auctions/{id}/media", "live", r#"{"ids":[]}"#, "133+33333"),
+    ("post /api/v1/auctions/{id}/media", "live", "{}", "133+33333"),
+    ("delete /api/v1/auctions/{id}/media/{media}", "live", "{}", "133+3++33"),
+    ("get /item-media/{id}/cover", "live", "{}", "+++++++++"),
+    ("get /item-media/{id}/cover", "draft", "{}", "---------"),
+    ("get /item-media/{id}/{media}/until/{signature}/{file}", "live", "{}", "333333333"),
+    ("get /item-media/{id}/{media}/{file}", "live", "{}", "+++++++++"),
     ("head /api/v1/uploads/{upload}", "live", "{}", "144+44444"),
     ("patch /api/v1/uploads/{upload}", "live", "{}", "144+44444"),
     ("delete /api/v1/uploads/{upload}", "live", "{}", "144+44444"),
     ("post /api/v1/uploads/{upload}", "live", "{}", "144+44444"),
-    ("post /api/v1/uploads/{upload}/door", "live", r#"{"offset":0}"#, "144+44444"),
+    ("post /api/v1/uploads/{upload}/presign", "live", r#"{"offset":0}"#, "144+44444"),
     ("get /api/v1/auctions/{id}/order", "sold", "{}", "1+4+44+44"),
     ("post /api/v1/auctions/{id}/order", "sold", r#"{"step":"release"}"#, "134+44+44"),
     ("post /api/v1/auctions/{id}/pause", "live", "{}", "133+33+33"),
@@ -135,7 +135,7 @@ const CELLS: &[(&str, &str, &str, &str)] = &[
     ("post /api/v1/me/identities", "", r#"{"proof":"none"}"#, "133343334"),
     ("post /api/v1/me/identities/ticket", "", "{}", "133343334"),
     ("delete /api/v1/me/identities/{id}", "", "{}", "133343334"),
-    ("get /api/v1/people", "", "{}", "+++++++++"),
+    ("get /api/v1/users", "", "{}", "+++++++++"),
     ("get /api/v1/problems", "", "{}", "+++++++++"),
     ("get /auth/{provider}", "", "{}", "444444444"),
     ("get /auth/{provider}/callback", "", "{}", "444444444"),
@@ -235,7 +235,7 @@ impl Scene {
 
     /// Starts an image upload for an auction and returns the upload id.
     async fn upload(&self, lot: &str) -> String {
-        let begun = self.http.post(format!("{}/api/v1/auctions/{lot}/goods", self.url));
+        let begun = self.http.post(format!("{}/api/v1/auctions/{lot}/media", self.url));
         let begun = begun.bearer_auth(self.token(ITS_SELLER, lot));
         let bytes = STANDARD.decode(PHOTO).unwrap().len();
         let answer = begun.header("upload-length", bytes).send().await.unwrap();
@@ -251,7 +251,7 @@ impl Scene {
         let sent = sent.header("content-type", "application/offset+octet-stream");
         let answer = sent.body(STANDARD.decode(PHOTO).unwrap()).send().await.unwrap();
         assert_eq!(answer.status().as_u16(), 204, "{:?}", answer.text().await);
-        let list = format!("{}/api/v1/auctions/{lot}/goods", self.url);
+        let list = format!("{}/api/v1/auctions/{lot}/media", self.url);
         let until = Instant::now() + PATIENCE;
         loop {
             let shown: Value = self.http.get(&list).send().await.unwrap().json().await.unwrap();
@@ -267,6 +267,7 @@ impl Scene {
     async fn at(&self, path: &str, lot: &str) -> String {
         let is_admins = path.contains("/admin/");
         let mut at = path
+            .replace("{media}", "{good}")
             .replace("{id}", if is_admins { "1" } else { lot })
             .replace("{who}", "guest-ann-1")
             .replace("{stream}", "s");
@@ -351,6 +352,21 @@ impl Scene {
     }
 }
 
+/// The matrix, with each row repeated for the operation's deprecated path, if it has one.
+fn with_deprecated_routes(api: &Value) -> Vec<(String, &'static str, &'static str, &'static str)> {
+    let mut rows = Vec::new();
+    for &(operation, phase, body, expected) in CELLS {
+        rows.push((operation.to_owned(), phase, body, expected));
+        let (method, path) = operation.split_once(' ').unwrap();
+        for (listed, item) in api["paths"].as_object().unwrap() {
+            if item[method]["x-replaced-by"] == path {
+                rows.push((format!("{method} {listed}"), phase, body, expected));
+            }
+        }
+    }
+    rows
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everybody_may_what_they_may_and_nothing_else() {
     let cluster = Cluster::alone("[admin]\nhttp = true\n").await;
@@ -371,11 +387,12 @@ async fn everybody_may_what_they_may_and_nothing_else() {
             .keys()
             .map(move |method| format!("{method} {path}"))
     });
-    let told: BTreeSet<String> = CELLS.iter().map(|(operation, ..)| (*operation).to_owned()).collect();
+    let rows = with_deprecated_routes(&api);
+    let told: BTreeSet<String> = rows.iter().map(|(operation, ..)| operation.clone()).collect();
     assert_eq!(all.collect::<BTreeSet<_>>(), told, "each operation has its row");
 
     let (mut lot, mut wrong) = (0, Vec::new());
-    for (operation, phase, body, expected) in CELLS {
+    for (operation, phase, body, expected) in &rows {
         let row = scene.row(&mut lot, operation, phase, body).await;
         if row != *expected {
             wrong.push(format!("{operation}, {phase}: {row}, not {expected}"));
@@ -406,7 +423,7 @@ async fn who_may_neither_bid_nor_sell_is_a_viewer_until_operators_say_otherwise(
     let mut vic = refresh(node, &key(&Browser::new().arrive(node, "vic").await)).await.1;
     let as_vic = |session: &Value| api.with_token(session["token"].as_str().unwrap());
     as_vic(&vic).create(&auction("vics", 600_000)).await.unwrap();
-    let account = format!("/api/v1/admin/people/{}", vic["user"]["id"].as_str().unwrap());
+    let account = format!("/api/v1/admin/users/{}", vic["user"]["id"].as_str().unwrap());
     let judge = async |roles: &Value| ask(node, "PUT", &account, &olga, json!({ "roles": roles })).await;
     // roles | may bid | may sell
     for (roles, bids, sells) in [

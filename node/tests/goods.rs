@@ -212,6 +212,7 @@ async fn a_photo_goes_on_at_another_node_and_a_film_outlives_its_node() {
     let seller = Seller { cluster: &cluster, who };
     let gallery = seller.gallery(1, |items| work(items, 1) == Some("ready")).await;
     assert_eq!(gallery[1]["shown"]["film_ms"], 20_000);
+    assert_eq!(gallery[1]["shown"]["duration_ms"], 20_000);
     let at = gallery[1]["at"].as_str().unwrap();
     is_served(&seller, at.strip_prefix(CDN).expect("pages load it from there")).await;
     let film = is_arranged(&seller, &gallery).await;

@@ -64,6 +64,7 @@ async fn somebody_signs_in_stays_and_leaves() {
     // Reusing a refresh token from two rotations ago indicates theft and revokes the whole session.
     let (status, told) = refresh(&nodes[2], &first).await;
     assert_eq!((status, &told["code"]), (401, &json!("session_ended")));
+    assert_eq!(again["refresh_token"], again["key"]);
     assert_eq!(refresh(&nodes[1], next["key"].as_str().unwrap()).await.0, 401);
     let body = json!({"key": again["key"], "everywhere": true});
     assert_eq!(post(&nodes[1], "/api/v1/auth/sign-out", &body).await.0, 204);

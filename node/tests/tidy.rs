@@ -27,7 +27,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("placement", &[]),
     ("forward", &[]),
     ("proto", &[]),
-    ("client", &[]),
+    ("api", &[]),
+    ("client", &["api"]),
     ("archive", &[]),
     ("goods", &[]),
     ("emulator", &[]),
@@ -35,7 +36,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("testkit", &[]),
     ("raft-store", &["auction", "placement", "proto"]),
     ("sfu", &["forward", "placement", "proto"]),
-    ("router", &["archive", "auction", "goods", "placement", "proto"]),
+    ("router", &["api", "archive", "auction", "goods", "placement", "proto"]),
     (
         "chaos",
         &["archive", "auction", "placement", "proto", "client", "judge"],

@@ -1,8 +1,8 @@
-//! JSON types of the public API (`docs/openapi.json`) and their conversions from domain types.
+//! Conversions from domain types to the JSON types of the `api` crate, and the JSON types that only the server uses.
 //!
 //! The domain types deliberately do not derive serde, so that a change to them cannot alter the wire format.
 
-use crate::ports::ChatLine;
+use crate::{ports::ChatLine, util::renamed_fields::with_standard_names};
 use auction::{
     AuctionView, Definition, Event, EventKind, Outcome, Phase, Stamp, Verdict, chain,
     house::House,
@@ -58,104 +58,14 @@ impl<'de> Deserialize<'de> for Amount {
     }
 }
 
-/// Rush rule: each bid shortens the countdown in proportion to its raise.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct RushBody {
-    #[schema(maximum = 900_000)]
-    pub(crate) cut_ppm_max: u64,
-    #[schema(maximum = 1_000_000_000)]
-    pub(crate) cut_per_raise_ppm: u64,
-    #[schema(minimum = 3_000, maximum = 86_400_000)]
-    pub(crate) floor_ms: u64,
-}
-
-/// Soft-close rule: a bid near the deadline extends the auction.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct SoftCloseBody {
-    #[schema(minimum = 1_000, maximum = 3_600_000)]
-    pub(crate) window_ms: u64,
-    /// At least `window_ms`.
-    #[schema(minimum = 1_000, maximum = 3_600_000)]
-    pub(crate) reset_to_ms: u64,
-    #[schema(minimum = 1, maximum = 10_000)]
-    pub(crate) extensions_max: u32,
-}
-
-/// The reserve price, revealed after the close.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub(crate) struct ReserveBody {
-    pub(crate) amount: u64,
-    /// 64 hex digits. Salt and amount reproduce the commitment (`seal`) in the `open` event.
-    pub(crate) salt: String,
-}
-
-/// The seller's live video stream.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub(crate) struct StreamBody {
-    pub(crate) node: u64,
-    pub(crate) id: String,
-}
-
-/// One version of an auction.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Auction)]
-pub(crate) struct AuctionBody {
-    pub(crate) id: String,
-    pub(crate) version: u32,
-    pub(crate) seller: String,
-    pub(crate) title: String,
-    pub(crate) description: String,
-    pub(crate) currency: String,
-    pub(crate) start_price: u64,
-    pub(crate) increments: Vec<(u64, u64)>,
-    pub(crate) duration_ms: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) rush: Option<RushBody>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) soft_close: Option<SoftCloseBody>,
-    pub(crate) guests: bool,
-    pub(crate) pause_without_stream: bool,
-    /// A bid of at least this amount wins immediately, at this price.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) buy_now: Option<u64>,
-    /// Only bidders approved by the seller may bid.
-    pub(crate) approval: bool,
-    /// The earlier auction that this one relists.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) again_of: Option<String>,
-    /// Version of the auction rules that apply.
-    pub(crate) rules: u32,
-    pub(crate) phase: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) outcome: Option<&'static str>,
-    /// The reason given for the cancellation.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) cancel_reason: Option<String>,
-    pub(crate) seq: u64,
-    pub(crate) price: u64,
-    pub(crate) least: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) leader: Option<String>,
-    pub(crate) bids: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reserve_met: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reserve: Option<ReserveBody>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ends_at: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) left_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) start_at_ms: Option<u64>,
-    /// Paused by an operator. Only an operator can resume it.
-    pub(crate) frozen: bool,
-    pub(crate) ct: u64,
-    pub(crate) h: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stream: Option<StreamBody>,
-    pub(crate) shard: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) now: Option<u64>,
+with_standard_names! {
+    /// One version of an auction.
+    #[derive(Clone, Debug)]
+    struct AuctionBody(api::Auction) {
+        min_next_bid: u64 = least,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        relist_of: Option<String> = again_of,
+    }
 }
 
 impl AuctionBody {
@@ -168,7 +78,7 @@ impl AuctionBody {
             terms,
             again_of,
         } = &view.definition;
-        AuctionBody {
+        AuctionBody(api::Auction {
             id: (&view.id).into(),
             version: view.version,
             seller: seller.into(),
@@ -178,12 +88,12 @@ impl AuctionBody {
             start_price: terms.start_price,
             increments: terms.increments.clone(),
             duration_ms: terms.duration_ms,
-            rush: terms.time.rush.map(|r| RushBody {
+            rush: terms.time.rush.map(|r| api::Rush {
                 cut_ppm_max: r.cut_ppm_max,
                 cut_per_raise_ppm: r.cut_per_raise_ppm,
                 floor_ms: r.floor_ms,
             }),
-            soft_close: terms.time.soft_close.map(|s| SoftCloseBody {
+            soft_close: terms.time.soft_close.map(|s| api::SoftClose {
                 window_ms: s.window_ms,
                 reset_to_ms: s.reset_to_ms,
                 extensions_max: s.extensions_max,
@@ -194,9 +104,9 @@ impl AuctionBody {
             approval: terms.approval,
             again_of: again_of.as_ref().map(Into::into),
             rules: view.rules,
-            phase: view.phase.word(),
+            phase: view.phase.word().into(),
             outcome: match view.phase {
-                Phase::Closed(outcome) => Some(outcome_name(outcome)),
+                Phase::Closed(outcome) => Some(outcome_name(outcome).into()),
                 _ => None,
             },
             cancel_reason: view.cancel_reason.as_deref().map(Into::into),
@@ -206,7 +116,7 @@ impl AuctionBody {
             leader: view.leader.as_ref().map(Into::into),
             bids: view.bids,
             reserve_met: view.reserve_met,
-            reserve: terms.reserve.map(|reserve| ReserveBody {
+            reserve: terms.reserve.map(|reserve| api::Reserve {
                 amount: reserve.amount,
                 salt: hex::encode(reserve.salt),
             }),
@@ -216,128 +126,76 @@ impl AuctionBody {
             frozen: view.frozen,
             ct: view.ct.0,
             h: hex::encode(view.hash),
-            stream: view.stream.as_ref().map(|(node, id)| StreamBody {
+            stream: view.stream.as_ref().map(|(node, id)| api::StreamLocation {
                 node: *node,
                 id: id.into(),
             }),
             shard,
             now: now.map(|s| s.0),
-        }
+        })
     }
 }
 
 /// An entry in an auction's event log.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
-#[schema(as = Event)]
-pub(crate) struct EventBody {
-    pub(crate) seq: u64,
-    pub(crate) ty: &'static str,
-    pub(crate) ct: u64,
-    pub(crate) ends_at: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) actor: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) id: Option<String>,
-    pub(crate) price: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) leader: Option<String>,
-    pub(crate) h: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) digest: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) seller: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) seal: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) amount: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) cut_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) extended_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) left_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) until: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) dms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) outcome: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) node: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stream: Option<String>,
-}
+pub(crate) type EventBody = api::Event<&'static str>;
 
-impl From<&Event> for EventBody {
-    fn from(event: &Event) -> EventBody {
-        let mut body = EventBody {
-            seq: event.seq,
-            ty: event.kind.ty(),
-            ct: event.ct.0,
-            ends_at: event.ends_at.0,
-            actor: event.actor.as_ref().map(Into::into),
-            id: event.id.as_ref().map(Into::into),
-            price: event.price,
-            leader: event.leader.as_ref().map(Into::into),
-            h: hex::encode(event.hash),
-            digest: chain::digest(event).map(hex::encode),
-            ..EventBody::default()
-        };
-        match &event.kind {
-            EventKind::Raise { seal } => body.seal = seal.as_deref().map(hex::encode),
-            EventKind::Open(opening) => {
-                body.seller = Some((&opening.seller).into());
-                body.seal = opening.seal.map(hex::encode);
-            }
-            EventKind::Bid {
-                amount,
-                cut_ms,
-                extended_ms,
-                seal,
-            } => {
-                body.seal = seal.as_deref().map(hex::encode);
-                body.amount = Some(*amount);
-                body.cut_ms = Some(*cut_ms);
-                body.extended_ms = Some(*extended_ms);
-            }
-            EventKind::Pause { left_ms, until } => {
-                body.left_ms = Some(*left_ms);
-                body.until = until.map(|s| s.0);
-            }
-            EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => body.dms = Some(*dms),
-            EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
-            EventKind::Stream { node, stream } => {
-                body.node = *node;
-                body.stream = Some(stream.into());
-            }
+/// Converts an event.
+pub(crate) fn event_body(event: &Event) -> EventBody {
+    let mut body = EventBody {
+        seq: event.seq,
+        ty: event.kind.ty(),
+        ct: event.ct.0,
+        ends_at: event.ends_at.0,
+        actor: event.actor.as_ref().map(Into::into),
+        id: event.id.as_ref().map(Into::into),
+        price: event.price,
+        leader: event.leader.as_ref().map(Into::into),
+        h: hex::encode(event.hash),
+        digest: chain::digest(event).map(hex::encode),
+        ..EventBody::default()
+    };
+    match &event.kind {
+        EventKind::Raise { seal } => body.seal = seal.as_deref().map(hex::encode),
+        EventKind::Open(opening) => {
+            body.seller = Some((&opening.seller).into());
+            body.seal = opening.seal.map(hex::encode);
         }
-        body
+        EventKind::Bid {
+            amount,
+            cut_ms,
+            extended_ms,
+            seal,
+        } => {
+            body.seal = seal.as_deref().map(hex::encode);
+            body.amount = Some(*amount);
+            body.cut_ms = Some(*cut_ms);
+            body.extended_ms = Some(*extended_ms);
+        }
+        EventKind::Pause { left_ms, until } => {
+            body.left_ms = Some(*left_ms);
+            body.until = until.map(|s| s.0);
+        }
+        EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => body.dms = Some(*dms),
+        EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
+        EventKind::Stream { node, stream } => {
+            body.node = *node;
+            body.stream = Some(stream.into());
+        }
     }
+    body
 }
 
-/// The final result of a command.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Verdict)]
-pub(crate) struct VerdictBody {
-    pub(crate) ok: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) code: Option<&'static str>,
-    pub(crate) seq: u64,
-    pub(crate) price: u64,
-    pub(crate) least: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) leader: Option<String>,
-    pub(crate) phase: &'static str,
-    pub(crate) ct: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ends_at: Option<u64>,
-    pub(crate) h: String,
-    pub(crate) dup: bool,
+with_standard_names! {
+    /// The final result of a command.
+    #[derive(Clone, Debug)]
+    struct VerdictBody(api::Verdict<&'static str>) {
+        min_next_bid: u64 = least,
+    }
 }
 
 impl From<&Verdict> for VerdictBody {
     fn from(verdict: &Verdict) -> VerdictBody {
-        VerdictBody {
+        VerdictBody(api::Verdict {
             ok: verdict.outcome.is_ok(),
             code: verdict.outcome.err().map(auction::Reason::code),
             seq: verdict.seq,
@@ -349,14 +207,14 @@ impl From<&Verdict> for VerdictBody {
             ends_at: verdict.ends_at.map(|s| s.0),
             h: hex::encode(verdict.hash),
             dup: verdict.dup,
-        }
+        })
     }
 }
 
 /// A chat message.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Chat)]
-pub(crate) struct ChatBody {
+pub(crate) struct ChatFields {
     pub(crate) chat_epoch: u64,
     pub(crate) cseq: u64,
     pub(crate) from: String,
@@ -368,10 +226,19 @@ pub(crate) struct ChatBody {
     pub(crate) loud: bool,
 }
 
+with_standard_names! {
+    /// A chat message.
+    #[derive(Clone, Debug)]
+    struct ChatBody(ChatFields) {
+        #[serde(skip_serializing_if = "crate::util::renamed_fields::is_false")]
+        announcement: bool = loud,
+    }
+}
+
 /// The moderation settings of an auction's chat.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = House)]
-pub(crate) struct ChatSettingsBody {
+#[schema(as = ChatSettings)]
+pub(crate) struct ChatSettingsFields {
     /// Slow mode: minimum seconds between two messages of one user. 0 disables it.
     pub(crate) slow_s: u32,
     /// The chat's moderators, besides the seller.
@@ -383,49 +250,50 @@ pub(crate) struct ChatSettingsBody {
     pub(crate) words: Option<Vec<String>>,
     /// Muted users. Sent to moderators only.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) quiet: Option<Vec<MutedUserBody>>,
+    pub(crate) quiet: Option<Vec<api::MutedUser>>,
 }
 
-/// A muted user.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Silenced)]
-pub(crate) struct MutedUserBody {
-    pub(crate) who: String,
-    /// End of the mute, in Unix milliseconds.
-    pub(crate) until_ms: u64,
+with_standard_names! {
+    /// The moderation settings of an auction's chat.
+    #[derive(Clone, Debug)]
+    struct ChatSettingsBody(ChatSettingsFields) {
+        moderators: Vec<String> = hosts,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        muted: Option<Vec<api::MutedUser>> = quiet,
+    }
 }
 
 impl ChatSettingsBody {
     /// The moderators' view, which includes banned words and the mutes still active at wall time `now_ms`.
     pub(crate) fn for_moderators(house: &House, now_ms: u64) -> ChatSettingsBody {
         let quiet = house.quiet.iter().filter(|(_, until_ms)| **until_ms > now_ms);
-        let quiet = quiet.map(|(who, until_ms)| MutedUserBody {
+        let quiet = quiet.map(|(who, until_ms)| api::MutedUser {
             who: who.into(),
             until_ms: *until_ms,
         });
-        ChatSettingsBody {
+        ChatSettingsBody(ChatSettingsFields {
             words: Some(house.words.iter().cloned().collect()),
             quiet: Some(quiet.collect()),
-            ..ChatSettingsBody::from(house)
-        }
+            ..ChatSettingsBody::from(house).0
+        })
     }
 }
 
 impl From<&House> for ChatSettingsBody {
     fn from(house: &House) -> ChatSettingsBody {
-        ChatSettingsBody {
+        ChatSettingsBody(ChatSettingsFields {
             slow_s: house.slow_s,
             hosts: house.hosts.iter().map(Into::into).collect(),
             pinned: house.pinned.clone(),
             words: None,
             quiet: None,
-        }
+        })
     }
 }
 
 impl From<&ChatLine> for ChatBody {
     fn from(line: &ChatLine) -> ChatBody {
-        ChatBody {
+        ChatBody(ChatFields {
             chat_epoch: line.chat_epoch,
             cseq: line.cseq,
             from: (&line.from).into(),
@@ -433,7 +301,7 @@ impl From<&ChatLine> for ChatBody {
             id: (&line.id).into(),
             text: line.text.clone(),
             loud: line.loud,
-        }
+        })
     }
 }
 
@@ -448,11 +316,12 @@ pub(crate) enum ServerFrame<'a> {
         node: u64,
         region: &'a str,
         #[serde(skip_serializing_if = "Option::is_none")]
-        user: Option<UserBody>,
+        user: Option<api::User>,
         s: f64,
         /// Base URLs of the other nodes, for failover.
         edges: Vec<String>,
         /// Optional client frames that this edge supports.
+        capabilities: &'static [&'static str],
         hears: &'static [&'static str],
     },
     Snap {
@@ -478,6 +347,7 @@ pub(crate) enum ServerFrame<'a> {
     State {
         a: &'a str,
         price: u64,
+        /// Minimum next bid. It has no second name here, because this frame is fanned out after bids.
         least: u64,
         #[serde(skip_serializing_if = "Option::is_none")]
         leader: Option<&'a str>,
@@ -521,6 +391,8 @@ pub(crate) enum ServerFrame<'a> {
         a: &'a str,
         viewers: u64,
         /// Estimated number of unique viewers so far.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        unique_viewers: Option<u64>,
         #[serde(skip_serializing_if = "Option::is_none")]
         came: Option<u64>,
         /// Whether the hidden reserve is met. Absent if there is no reserve.
@@ -570,21 +442,12 @@ pub(crate) struct CaptureBody {
     pub(crate) legs_ms: Vec<f64>,
 }
 
-/// The authenticated user.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = User)]
-pub(crate) struct UserBody {
-    pub(crate) id: String,
-    pub(crate) name: String,
-    pub(crate) roles: Vec<&'static str>,
-}
-
-impl From<&crate::auth::User> for UserBody {
-    fn from(user: &crate::auth::User) -> UserBody {
-        UserBody {
+impl From<&crate::auth::User> for api::User {
+    fn from(user: &crate::auth::User) -> api::User {
+        api::User {
             id: (&user.id).into(),
             name: user.name.clone(),
-            roles: user.roles(),
+            roles: user.roles().into_iter().map(String::from).collect(),
         }
     }
 }

@@ -285,6 +285,7 @@ impl AdminPort {
             .unwrap_or_default();
         let clock = self.shards.clock(shard);
         let any = own.or(reports.get(shard));
+        let backlog = behind(&self.host, shard);
         json!({
             "id": shard.0,
             "leader": self.leader_from(reports, shard).map(|n| n.0),
@@ -295,7 +296,9 @@ impl AdminPort {
             "held_total_ms": any.map(|r| r.held_total_ms),
             "role": own.map(|r| r.role.clone()),
             "applied": own.map(|r| r.applied),
-            "behind": behind(&self.host, shard),
+            "backlog": backlog,
+            // The deprecated name of `backlog`.
+            "behind": backlog,
         })
     }
 }

@@ -4,25 +4,28 @@
 //! (`timeout`, `unavailable`, `busy`), the call is retried on the next node until [`ApiOptions::patience`] runs out. It
 //! then fails with [`ApiError::Unknown`], which means that it may have taken effect.
 //!
-//! [`Api::pinned`] makes single attempts at one node, for a test harness that records each attempt. [`Api::with_key`]
-//! signs in with an account and refreshes its short-lived access tokens.
+//! [`Api::pinned`] makes single attempts at one node, for a test harness that records each attempt.
+//! [`Api::with_refresh_token`] signs in with an account and refreshes its short-lived access tokens.
+//!
+//! Requests use the route and field names of release 0.1.0, which every server understands.
 
-mod house;
 mod lists;
+mod moderation;
 mod orders;
 mod session;
 
+pub use crate::compat::api::*;
 use crate::{
-    bidders::{Bidders, Standing},
+    bidders::{BidderStatus, Bidders},
     dice::Dice,
-    wire::{Auction, ChatLine, Cluster, Event, NewAuction, Page, Problem, User, Verdict},
+    wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
 };
-pub use house::{ChatOrder, House, Silenced};
-pub use lists::{Found, Mine, Search};
-pub use orders::{Order, OrderStep};
+pub use api::{ModerationAction, MutedUser, Order, OrderAction, Session};
+pub use lists::{MyAuction, Search, SearchResult};
+pub use moderation::ChatSettings;
 use parking_lot::Mutex;
 use reqwest::{Method, RequestBuilder, Response};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Serialize, de::DeserializeOwned};
 use std::{
     sync::{
         Arc,
@@ -74,7 +77,7 @@ pub enum ApiError {
     #[error("outcome unknown: {0}")]
     Unknown(String),
     /// The response violates the protocol, or the client is misconfigured.
-    #[error("not understood: {0}")]
+    #[error("invalid response or configuration: {0}")]
     Malformed(String),
 }
 
@@ -97,21 +100,6 @@ pub enum Role {
     Bidder,
     /// May sell.
     Seller,
-}
-
-/// An access token and the user it belongs to.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
-pub struct Session {
-    /// Bearer token. Never log it.
-    pub token: String,
-    /// The signed-in user.
-    pub user: User,
-    /// Expiry of the token in Unix milliseconds.
-    #[serde(default)]
-    pub expires_at_ms: u64,
-    /// Single-use refresh token for [`Api::with_key`]. Guests have none. Never log it.
-    #[serde(default)]
-    pub key: Option<String>,
 }
 
 struct Shared {
@@ -147,7 +135,7 @@ impl Api {
     /// Fails if no node is given or TLS cannot be initialised.
     pub fn new(options: ApiOptions) -> Result<Api, ApiError> {
         if options.nodes.is_empty() {
-            return Err(ApiError::Malformed("no nodes to ask".into()));
+            return Err(ApiError::Malformed("no node URLs are configured".into()));
         }
         let http = crate::tls::http()
             .timeout(options.attempt)
@@ -254,6 +242,14 @@ impl Api {
         self.get(&format!("/api/v1/auctions/{id}")).await
     }
 
+    /// Like [`Api::auction`], but returns every field, including buy-now, approval and the revealed reserve.
+    ///
+    /// # Errors
+    /// See [`ApiError`].
+    pub async fn auction_details(&self, id: &str) -> Result<AuctionDetails, ApiError> {
+        self.get(&format!("/api/v1/auctions/{id}")).await
+    }
+
     /// Reads an auction from any replica that has reached version `seq`.
     ///
     /// # Errors
@@ -319,7 +315,7 @@ impl Api {
     /// # Errors
     /// See [`ApiError`].
     pub async fn bid(&self, id: &str, amount: u64, key: &str) -> Result<Verdict, ApiError> {
-        self.bid_since(id, amount, key, None).await
+        self.retry_bid(id, amount, key, None).await
     }
 
     /// Retries a bid whose key was sent before. `sent` is the value given on the first attempt, or else the latest
@@ -327,7 +323,7 @@ impl Api {
     ///
     /// # Errors
     /// See [`ApiError`].
-    pub async fn bid_since(&self, id: &str, amount: u64, key: &str, sent: Option<u64>) -> Result<Verdict, ApiError> {
+    pub async fn retry_bid(&self, id: &str, amount: u64, key: &str, sent: Option<u64>) -> Result<Verdict, ApiError> {
         let body = match sent {
             Some(sent) => serde_json::json!({ "amount": amount, "sent": sent }),
             None => serde_json::json!({ "amount": amount }),
@@ -373,7 +369,7 @@ impl Api {
     ///
     /// # Errors
     /// See [`ApiError`].
-    pub async fn ask_in(&self, id: &str) -> Result<Bidders, ApiError> {
+    pub async fn request_approval(&self, id: &str) -> Result<Bidders, ApiError> {
         let path = format!("/api/v1/auctions/{id}/bidders");
         self.call(Call {
             method: Method::POST,
@@ -384,13 +380,13 @@ impl Api {
         .await
     }
 
-    /// Sets a bidder's status: [`Standing::Admitted`], [`Standing::Barred`], or [`Standing::None`] to clear it.
+    /// Approves or bans a bidder. [`BidderStatus::None`] clears the status.
     ///
     /// # Errors
     /// See [`ApiError`].
-    pub async fn stand(&self, id: &str, who: &str, standing: &Standing) -> Result<Bidders, ApiError> {
+    pub async fn set_bidder_status(&self, id: &str, who: &str, status: &BidderStatus) -> Result<Bidders, ApiError> {
         let path = format!("/api/v1/auctions/{id}/bidders/{who}");
-        let body = serde_json::to_value(standing).unwrap_or_default();
+        let body = serde_json::to_value(status).unwrap_or_default();
         self.call(Call {
             method: Method::PUT,
             path: &path,
@@ -431,7 +427,7 @@ impl Api {
     ///
     /// # Errors
     /// See [`ApiError`].
-    pub async fn chat(&self, id: &str) -> Result<Page<ChatLine>, ApiError> {
+    pub async fn chat(&self, id: &str) -> Result<Page<ChatMessage>, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}/chat")).await
     }
 
@@ -593,7 +589,7 @@ impl Api {
         let mut bytes = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|e| ApiError::Unknown(e.to_string()))? {
             if bytes.len() + chunk.len() > self.shared.options.answer_max {
-                return Err(ApiError::Malformed("the answer is too large".into()));
+                return Err(ApiError::Malformed("the response exceeds the size limit".into()));
             }
             bytes.extend_from_slice(&chunk);
         }

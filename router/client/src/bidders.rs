@@ -1,11 +1,12 @@
 //! Bidder approval: who may bid in an auction.
 
+pub use crate::compat::bidders::*;
 use serde::{Deserialize, Serialize};
 
 /// A bidder's approval status, set by the seller.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "standing", rename_all = "snake_case")]
-pub enum Standing {
+pub enum BidderStatus {
     /// The bidder has requested approval.
     Asked,
     /// The bidder is approved.
@@ -27,7 +28,7 @@ pub struct Bidder {
     pub who: String,
     /// Approval status.
     #[serde(flatten)]
-    pub standing: Standing,
+    pub standing: BidderStatus,
 }
 
 /// The bidder statuses that the caller may see.

@@ -1,7 +1,7 @@
 //! Seeded bots that bid, chat and watch. They are the demo's audience and the test harness's load.
 //!
 //! ```text
-//!   notices --> Seen (the bot's view of the auction) --> seeded think time --> bid | chat | nothing
+//!   socket --> AuctionTracker (the bot's view of the auction) --> seeded think time --> bid | chat | nothing
 //! ```
 //!
 //! A bot sees only what a user of the web page sees. It estimates the minimum next bid from the published increments
@@ -11,32 +11,33 @@ mod bidder;
 mod chatter;
 mod watcher;
 
+pub use crate::compat::bots::*;
 pub use bidder::{Bidder, BidderOptions, BidderReport};
 pub use chatter::{Chatter, ChatterOptions, ChatterReport};
 pub use watcher::{Watcher, WatcherReport};
 
-use crate::{socket::Notice, wire::Auction};
+use crate::{socket::SocketEvent, wire::Auction};
 
 /// A bot's view of one auction.
 #[derive(Clone, Debug, Default)]
-pub struct Seen {
+pub struct AuctionTracker {
     /// The latest snapshot, updated by the events since.
     pub auction: Option<Auction>,
 }
 
-impl Seen {
-    /// Applies a notice if it concerns auction `id`.
-    pub fn take(&mut self, id: &str, notice: &Notice) {
+impl AuctionTracker {
+    /// Applies a socket event if it concerns auction `id`.
+    pub fn take(&mut self, id: &str, notice: &SocketEvent) {
         match notice {
-            Notice::Snap { a, auction, .. } | Notice::Changed { a, auction } if a == id => {
+            SocketEvent::Snap { a, auction, .. } | SocketEvent::Changed { a, auction } if a == id => {
                 self.auction = Some(auction.as_ref().clone());
             }
-            Notice::State { a, price, least, seq } if a == id => {
+            SocketEvent::State { a, price, least, seq } if a == id => {
                 if let Some(auction) = self.auction.as_mut().filter(|auction| auction.seq < *seq) {
                     (auction.price, auction.least, auction.seq) = (*price, *least, *seq);
                 }
             }
-            Notice::Event { a, event, .. } if a == id => {
+            SocketEvent::Event { a, event, .. } if a == id => {
                 let Some(auction) = self.auction.as_mut().filter(|auction| auction.seq < event.seq) else {
                     return;
                 };
@@ -94,12 +95,12 @@ mod tests {
     use crate::wire::Event;
     use std::time::Instant;
 
-    fn snap(auction: Auction) -> Notice {
+    fn snap(auction: Auction) -> SocketEvent {
         let position = crate::Position {
             epoch: 1,
             offset: auction.seq,
         };
-        Notice::Snap {
+        SocketEvent::Snap {
             a: "a".into(),
             position,
             auction: Box::new(auction),
@@ -108,7 +109,7 @@ mod tests {
         }
     }
 
-    fn event(seq: u64, ty: &str, price: u64) -> Notice {
+    fn event(seq: u64, ty: &str, price: u64) -> SocketEvent {
         let event = Event {
             seq,
             ty: ty.into(),
@@ -116,7 +117,7 @@ mod tests {
             leader: Some("kim".into()),
             ..Event::default()
         };
-        Notice::Event {
+        SocketEvent::Event {
             a: "a".into(),
             event: Box::new(event),
             at: Instant::now(),
@@ -125,7 +126,7 @@ mod tests {
 
     #[test]
     fn the_view_follows_snapshots_and_events() {
-        let mut seen = Seen::default();
+        let mut seen = AuctionTracker::default();
         let increments = vec![[0, 10], [1_000, 50]];
         let auction = Auction {
             seq: 1,
@@ -134,7 +135,7 @@ mod tests {
             increments,
             ..Auction::default()
         };
-        // Notice, then the expected price, minimum bid and closed flag.
+        // The socket event, then the expected price, minimum bid and closed flag.
         for (notice, price, least, closed) in [
             (snap(auction), 500, 0, false),
             (event(2, "bid", 500), 500, 510, false),

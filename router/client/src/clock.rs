@@ -11,6 +11,8 @@
 //! This module reads no clock. Local time is an argument in fractional milliseconds, so tests can simulate any
 //! duration.
 
+pub use crate::compat::clock::*;
+
 /// Size of the sample window, so that a route change or one lucky sample ages out.
 const SAMPLES_MAX: usize = 16;
 
@@ -71,7 +73,7 @@ pub struct Countdown {
 
 /// What a countdown should display.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Shown {
+pub enum CountdownDisplay {
     /// The auction has time left.
     Left {
         /// Milliseconds left.
@@ -88,16 +90,16 @@ pub enum Shown {
 impl Countdown {
     /// What to display at local time `t`. `None` without a deadline or before the first pong.
     #[must_use]
-    pub fn shown(&self, edge: &EdgeClock, t: f64) -> Option<Shown> {
+    pub fn shown(&self, edge: &EdgeClock, t: f64) -> Option<CountdownDisplay> {
         let ends_at = self.ends_at?;
         let (edge_now, err) = edge.edge_time(t)?;
         // Shard time counts ms since the shard was created, so it is far below 2^53 and exact in f64.
         let elapsed = if self.held { 0.0 } else { (edge_now - self.s).max(0.0) };
         let left = ends_at as f64 - (self.now as f64 + elapsed);
         if left <= 0.0 {
-            return Some(Shown::Closing);
+            return Some(CountdownDisplay::Closing);
         }
-        Some(Shown::Left {
+        Some(CountdownDisplay::Left {
             left_ms: left as u64,
             err_ms: err + self.err_ms,
             held: self.held,
@@ -141,7 +143,7 @@ mod tests {
         let held = Countdown { held: true, ..counting };
         // (local time, countdown, expected display)
         let left = |left_ms, held| {
-            Some(Shown::Left {
+            Some(CountdownDisplay::Left {
                 left_ms,
                 err_ms: 2.0,
                 held,
@@ -151,7 +153,7 @@ mod tests {
             (0.0, counting, left(10_000, false)),
             (4_000.0, counting, left(6_000, false)),
             (4_000.0, held, left(10_000, true)),
-            (10_000.0, counting, Some(Shown::Closing)),
+            (10_000.0, counting, Some(CountdownDisplay::Closing)),
             (
                 0.0,
                 Countdown {

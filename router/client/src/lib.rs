@@ -19,6 +19,7 @@ pub mod api;
 pub mod bidders;
 pub mod bots;
 pub mod clock;
+mod compat;
 pub mod dice;
 #[cfg(feature = "media")]
 pub mod media;
@@ -26,7 +27,15 @@ pub mod socket;
 pub mod tls;
 pub mod wire;
 
-pub use api::{Api, ApiError, ApiOptions, ChatOrder, Found, House, Mine, Order, OrderStep, Role, Search, Session};
+pub use self::api::{
+    Api, ApiError, ApiOptions, ChatSettings, ModerationAction, MyAuction, Order, OrderAction, Role, Search,
+    SearchResult, Session,
+};
 pub use clock::{Countdown, EdgeClock};
+#[allow(deprecated)]
+pub use compat::{
+    api::{ChatOrder, Found, House, Mine, OrderStep},
+    socket::{Notice, Notices},
+};
 pub use dice::Dice;
-pub use socket::{BidError, Notice, Notices, Position, Socket, SocketOptions};
+pub use socket::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions};

@@ -1,17 +1,17 @@
 //! A reconnecting WebSocket client. The caller joins auctions, bids and chats through a [`Socket`] handle, and receives
-//! [`Notice`]s. A background task handles reconnection, resumption and retries.
+//! [`SocketEvent`]s. A background task handles reconnection, resumption and retries.
 //!
 //! ```text
 //!   caller            Socket (handle)          task                      edge nodes
 //!     | bid(a, 500, id) |-- Request (bounded) -->|--- {t:"bid"} --------> node 1 (crashes)
 //!     |                 |                        |--- hello, join from (epoch, offset), same bid --> node 2
 //!     | <--- verdict ---|<-------- oneshot ------|<-- {t:"verdict"} -----
-//!     | <=== Notices (bounded) ==================|<-- events, clock, chat
+//!     | <=== SocketEvents (bounded) =============|<-- events, clock, chat
 //! ```
 //!
 //! One task owns all state, so that subscriptions, feed positions and pending bids are re-sent consistently after a
-//! reconnect. The notice channel applies backpressure instead of dropping, which would cause undetected gaps. The edge
-//! handles slow clients itself. A caller that needs no notices drops the receiver.
+//! reconnect. The event channel applies backpressure instead of dropping, which would cause undetected gaps. The edge
+//! handles slow clients itself. A caller that needs no events drops the receiver.
 //!
 //! Events are passed on as received, including duplicates and gaps, so that a test harness can see them. A gap is
 //! reported and triggers a resume.
@@ -20,9 +20,10 @@ mod link;
 mod open;
 mod task;
 
+pub use crate::compat::socket::*;
 use crate::{
     clock::{Countdown, EdgeClock},
-    wire::{Auction, ChatLine, Event, Problem, Verdict},
+    wire::{Auction, ChatMessage, Event, Problem, Verdict},
 };
 use parking_lot::Mutex;
 use std::{
@@ -59,7 +60,7 @@ pub struct SocketOptions {
     pub asks_max: usize,
     /// Maximum number of bids awaiting a verdict.
     pub bids_max: usize,
-    /// Capacity of the notice channel.
+    /// Capacity of the [`SocketEvents`] channel.
     pub notices_max: usize,
     /// RNG seed for jitter.
     pub seed: u64,
@@ -105,7 +106,7 @@ pub enum BidError {
     #[error("outcome unknown")]
     Unknown,
     /// Too many bids are pending on this socket. This one was not sent.
-    #[error("too many bids wait")]
+    #[error("too many bids are pending")]
     Full,
     /// The socket is closed. The outcome of an in-flight bid is unknown.
     #[error("the socket is closed")]
@@ -114,7 +115,7 @@ pub enum BidError {
 
 /// An event from a [`Socket`].
 #[derive(Clone, Debug)]
-pub enum Notice {
+pub enum SocketEvent {
     /// A connection was established.
     Opened {
         /// Node id.
@@ -214,7 +215,7 @@ pub enum Notice {
         /// Auction id.
         a: String,
         /// The message.
-        line: ChatLine,
+        line: ChatMessage,
         /// When the socket observed it.
         at: Instant,
     },
@@ -236,8 +237,8 @@ pub enum Notice {
     },
 }
 
-/// A socket's notices, in order. The socket keeps working if this is dropped.
-pub type Notices = mpsc::Receiver<Notice>;
+/// A socket's events, in order. The socket keeps working if this is dropped.
+pub type SocketEvents = mpsc::Receiver<SocketEvent>;
 
 /// A request from a handle to the task.
 enum Request {
@@ -281,7 +282,7 @@ pub struct Socket {
 impl Socket {
     /// Opens a socket. It connects and reconnects in the background for as long as a handle exists.
     #[must_use]
-    pub fn open(options: SocketOptions) -> (Socket, Notices) {
+    pub fn open(options: SocketOptions) -> (Socket, SocketEvents) {
         let (requests, inbox) = mpsc::channel(options.asks_max.max(1));
         let (notices, receiver) = mpsc::channel(options.notices_max.max(1));
         let (shared, t0) = (Arc::new(Mutex::new(Shared::default())), Instant::now());
@@ -334,7 +335,7 @@ impl Socket {
     }
 
     /// Sends a chat message. It is re-sent with the same id after each reconnect, until it comes back as a
-    /// [`Notice::Chat`].
+    /// [`SocketEvent::Chat`].
     pub async fn chat(&self, auction: &str, id: &str, text: &str) {
         let _ = self
             .requests

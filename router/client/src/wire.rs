@@ -1,197 +1,25 @@
-//! Types of the HTTP and WebSocket protocols described in `docs/api/`.
+//! Types of the HTTP and WebSocket protocols described in `docs/api/`. Those that have the same shape
+//! at the server come from the `api` crate.
 //!
 //! For forward compatibility, unknown fields are ignored and unknown messages parse as [`ServerFrame::Other`]. Hashes
 //! stay strings, because the client only compares them. Amounts are in minor currency units, and "shard time" is
 //! milliseconds on the shard's replicated clock.
 
-mod offer;
-
-pub use offer::NewAuction;
+pub use crate::compat::auction::{Auction, NewAuction};
+pub use crate::compat::wire::*;
+pub use api::{Auction as AuctionDetails, Reserve, Rush, SoftClose, StreamLocation, User};
 use serde::{Deserialize, Serialize};
 
-/// The rush rule: a raise cuts the time left.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Rush {
-    /// Largest cut by one bid, in ppm of the time left.
-    pub cut_ppm_max: u64,
-    /// Cut for a raise of 100%, in ppm of the time left.
-    pub cut_per_raise_ppm: u64,
-    /// A cut never leaves less time than this.
-    pub floor_ms: u64,
-}
-
-/// The soft close rule: a late bid extends the auction.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct SoftClose {
-    /// A bid with at most this much time left extends the auction.
-    pub window_ms: u64,
-    /// Time left after an extension.
-    pub reset_to_ms: u64,
-    /// Maximum number of extensions.
-    pub extensions_max: u32,
-}
-
-/// Where a seller's live stream is published.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
-pub struct StreamAt {
-    /// The origin node.
-    pub node: u64,
-    /// Stream id.
-    pub id: String,
-}
-
-/// An auction's definition and current state.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Auction {
-    /// Auction id.
-    pub id: String,
-    /// Version of the definition.
-    pub version: u32,
-    /// The seller's user id.
-    pub seller: String,
-    /// Single-line title.
-    pub title: String,
-    /// Free-text description.
-    pub description: String,
-    /// ISO 4217 currency code.
-    pub currency: String,
-    /// Minimum first bid.
-    pub start_price: u64,
-    /// Bid increment table, as `[from price, increment]` rows.
-    pub increments: Vec<[u64; 2]>,
-    /// Initial length of the countdown.
-    pub duration_ms: u64,
-    /// The rush rule, if enabled.
-    pub rush: Option<Rush>,
-    /// The soft close rule, if enabled.
-    pub soft_close: Option<SoftClose>,
-    /// Whether guests may bid.
-    pub guests: bool,
-    /// Whether the countdown pauses while the live stream is down.
-    pub pause_without_stream: bool,
-    /// `draft`, `scheduled`, `live`, `paused` or `closed`.
-    pub phase: String,
-    /// `sold`, `unsold` or `cancelled`.
-    pub outcome: Option<String>,
-    /// Sequence number of the latest event, which is the auction's version.
-    pub seq: u64,
-    /// Visible price.
-    pub price: u64,
-    /// Minimum next bid.
-    pub least: u64,
-    /// The leading bidder.
-    pub leader: Option<String>,
-    /// Number of accepted bids.
-    pub bids: u64,
-    /// Whether the reserve is met.
-    pub reserve_met: Option<bool>,
-    /// The deadline in shard time.
-    pub ends_at: Option<u64>,
-    /// Time left while paused.
-    pub left_ms: Option<u64>,
-    /// Scheduled start in Unix milliseconds.
-    pub start_at_ms: Option<u64>,
-    /// Shard time of the latest event.
-    pub ct: u64,
-    /// Hash of the latest event.
-    pub h: String,
-    /// The seller's stream.
-    pub stream: Option<StreamAt>,
-    /// The shard that stores the auction.
-    pub shard: u32,
-    /// Shard time when the edge responded.
-    pub now: Option<u64>,
-}
-
-impl Auction {
-    /// Whether the auction has closed.
-    #[must_use]
-    pub fn is_closed(&self) -> bool {
-        self.phase == "closed"
-    }
-}
-
 /// One hash-chained change to an auction.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default)]
-pub struct Event {
-    /// Sequence number, which is the auction's version after the event.
-    pub seq: u64,
-    /// `open`, `bid`, `raise`, `pause`, `resume`, `extend`, `held`, `close` or `stream`.
-    pub ty: String,
-    /// Shard time of the event.
-    pub ct: u64,
-    /// The deadline after the event.
-    pub ends_at: u64,
-    /// The user whose command caused it.
-    pub actor: Option<String>,
-    /// That command's idempotency key.
-    pub id: Option<String>,
-    /// Visible price after the event.
-    pub price: u64,
-    /// Leading bidder after the event.
-    pub leader: Option<String>,
-    /// The event's hash.
-    pub h: String,
-    /// The `idem` value of the event's export line, if it differs from `id`.
-    pub digest: Option<String>,
-    /// In an `open`, the seller.
-    pub seller: Option<String>,
-    /// In an `open`, the commitment to the hidden reserve.
-    pub seal: Option<String>,
-    /// A bid's amount.
-    pub amount: Option<u64>,
-    /// Time that a bid cut.
-    pub cut_ms: Option<u64>,
-    /// Time that a bid added.
-    pub extended_ms: Option<u64>,
-    /// In a `pause`, the time left.
-    pub left_ms: Option<u64>,
-    /// When a pause ends automatically.
-    pub until: Option<u64>,
-    /// Length in ms of a timed pause, an extension or a clock stall.
-    pub dms: Option<u64>,
-    /// In a `close`, the outcome.
-    pub outcome: Option<String>,
-    /// In a `stream`, the origin node.
-    pub node: Option<u64>,
-    /// In a `stream`, the stream id.
-    pub stream: Option<String>,
-}
+pub type Event = api::Event<String>;
 
 /// The final response to a command.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Verdict {
-    /// Whether the command was accepted.
-    pub ok: bool,
-    /// The error code, if it was rejected.
-    pub code: Option<String>,
-    /// The auction version that the command created, or was rejected at.
-    pub seq: u64,
-    /// Price at that version.
-    pub price: u64,
-    /// Minimum next bid at that version.
-    pub least: u64,
-    /// Leading bidder at that version.
-    pub leader: Option<String>,
-    /// Phase at that version.
-    pub phase: String,
-    /// Shard time at which the command was decided.
-    pub ct: u64,
-    /// Deadline at that version.
-    pub ends_at: Option<u64>,
-    /// Hash at that version.
-    pub h: String,
-    /// Whether this is the stored verdict of an earlier attempt with the same key.
-    pub dup: bool,
-}
+pub type Verdict = api::Verdict<String>;
 
 /// A chat message.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct ChatLine {
+pub struct ChatMessage {
     /// Messages are ordered only within one chat epoch.
     pub chat_epoch: u64,
     /// Sequence number within the epoch.
@@ -248,18 +76,6 @@ impl<T> Page<T> {
     pub fn cursor(&self) -> Option<&str> {
         self.next.as_ref()?.as_str()
     }
-}
-
-/// A signed-in user.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct User {
-    /// User id, as used for `actor` and `leader` in events.
-    pub id: String,
-    /// Display name.
-    pub name: String,
-    /// The user's roles.
-    pub roles: Vec<String>,
 }
 
 /// The cluster as one node sees it.
@@ -329,14 +145,14 @@ pub struct ClusterShard {
     /// The local replica's applied log index.
     pub applied: Option<u64>,
     /// Auctions whose command queues were backlogged at the start of recent leader epochs.
-    pub behind: Vec<ClusterBehind>,
+    pub behind: Vec<ClusterBacklog>,
 }
 
 /// An auction whose command queue was backlogged when a leader epoch began. During that epoch's grace period, its bids
 /// get timestamps earlier than the shard clock.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct ClusterBehind {
+pub struct ClusterBacklog {
     /// Raft term of the leader epoch.
     pub term: u64,
     /// Number of the leader epoch within the term.
@@ -515,7 +331,7 @@ pub enum ServerFrame {
         /// Auction id.
         a: String,
         /// The message.
-        chat: ChatLine,
+        chat: ChatMessage,
     },
     /// The viewer count.
     Counts {

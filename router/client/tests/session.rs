@@ -96,7 +96,7 @@ async fn concurrent_calls_share_one_refresh_and_tokens_renew_before_expiry() {
         nodes,
         ..ApiOptions::default()
     });
-    let api = api.unwrap().with_key("k0").await.unwrap();
+    let api = api.unwrap().with_refresh_token("k0").await.unwrap();
     let mut session = api.session().unwrap();
     // The first token expires early.
     node.lock().oldest_valid = 2;

@@ -4,7 +4,7 @@
 //! for a frame or a notice.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use client::{BidError, Notice, Notices, Position, Socket, SocketOptions};
+use client::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -76,7 +76,7 @@ impl Conn {
     }
 }
 
-fn open(nodes: &[&str], token: Option<&str>) -> (Socket, Notices) {
+fn open(nodes: &[&str], token: Option<&str>) -> (Socket, SocketEvents) {
     Socket::open(SocketOptions {
         nodes: nodes.iter().map(ToString::to_string).collect(),
         token: token.map(String::from),
@@ -87,7 +87,7 @@ fn open(nodes: &[&str], token: Option<&str>) -> (Socket, Notices) {
     })
 }
 
-async fn notice(notices: &mut Notices, wanted: impl Fn(&Notice) -> bool) -> Notice {
+async fn notice(notices: &mut SocketEvents, wanted: impl Fn(&SocketEvent) -> bool) -> SocketEvent {
     loop {
         let notice = notices.recv().await.expect("the socket ended");
         if wanted(&notice) {
@@ -132,7 +132,7 @@ async fn a_retried_bid_keeps_its_sent_time() {
         conn.send_frame(clock(now, held)).await;
         notice(
             &mut notices,
-            |n| matches!(n, Notice::Clock { countdown, .. } if countdown.now == now),
+            |n| matches!(n, SocketEvent::Clock { countdown, .. } if countdown.now == now),
         )
         .await;
     }
@@ -150,7 +150,7 @@ async fn a_retried_bid_keeps_its_sent_time() {
     conn.send_frame(clock(90_000, false)).await;
     notice(
         &mut notices,
-        |n| matches!(n, Notice::Clock { countdown, .. } if countdown.now == 90_000),
+        |n| matches!(n, SocketEvent::Clock { countdown, .. } if countdown.now == 90_000),
     )
     .await;
     assert_eq!(conn.expect("bid").await, first, "a retry at another edge is identical");
@@ -180,7 +180,7 @@ async fn a_timed_out_bid_keeps_its_sent_time_when_the_caller_retries() {
         conn.send_frame(clock(now, false)).await;
         notice(
             &mut notices,
-            |n| matches!(n, Notice::Clock { countdown, .. } if countdown.now == now),
+            |n| matches!(n, SocketEvent::Clock { countdown, .. } if countdown.now == now),
         )
         .await;
         let bidding = socket.clone();
@@ -229,14 +229,14 @@ async fn a_reconnect_resumes_after_the_last_event() {
     conn.event(5).await;
     notice(
         &mut notices,
-        |n| matches!(n, Notice::Event { event, .. } if event.seq == 5),
+        |n| matches!(n, SocketEvent::Event { event, .. } if event.seq == 5),
     )
     .await;
     conn.close(4503).await;
     notice(&mut notices, |n| {
         matches!(
             n,
-            Notice::Lost {
+            SocketEvent::Lost {
                 code: Some(4503),
                 last: false,
                 ..
@@ -251,10 +251,10 @@ async fn a_reconnect_resumes_after_the_last_event() {
     );
     conn.send_frame(json!({"t": "resumed", "a": "lot", "epoch": 7, "offset": 5}))
         .await;
-    let resumed = notice(&mut notices, |n| matches!(n, Notice::Resumed { .. })).await;
+    let resumed = notice(&mut notices, |n| matches!(n, SocketEvent::Resumed { .. })).await;
     assert!(matches!(
         resumed,
-        Notice::Resumed {
+        SocketEvent::Resumed {
             position: Position { epoch: 7, offset: 5 },
             ..
         }
@@ -273,7 +273,7 @@ async fn a_join_is_retried_after_a_transient_error() {
     conn.send_frame(refused("unavailable")).await;
     assert_eq!(conn.expect("join").await, json!({"t": "join", "a": "lot"}));
     conn.snap(4).await;
-    notice(&mut notices, |n| matches!(n, Notice::Snap { .. })).await;
+    notice(&mut notices, |n| matches!(n, SocketEvent::Snap { .. })).await;
 }
 
 #[tokio::test]
@@ -287,18 +287,18 @@ async fn a_gap_is_reported_and_resumed_once() {
     conn.event(6).await;
     conn.event(7).await;
     assert_eq!(conn.expect("join").await["offset"], 4);
-    notice(&mut notices, |n| matches!(n, Notice::Gap { have: 4, got: 6, .. })).await;
+    notice(&mut notices, |n| matches!(n, SocketEvent::Gap { have: 4, got: 6, .. })).await;
     // The resume delivers the missing events. A second join would arrive before the leave below.
     conn.send_frame(json!({"t": "resumed", "a": "lot", "epoch": 7, "offset": 4}))
         .await;
     for seq in 5..=7 {
         conn.event(seq).await;
     }
-    notice(&mut notices, |n| matches!(n, Notice::Resumed { .. })).await;
+    notice(&mut notices, |n| matches!(n, SocketEvent::Resumed { .. })).await;
     for seq in 5..=7 {
         notice(
             &mut notices,
-            |n| matches!(n, Notice::Event { event, .. } if event.seq == seq),
+            |n| matches!(n, SocketEvent::Event { event, .. } if event.seq == seq),
         )
         .await;
     }
@@ -316,7 +316,7 @@ async fn a_refused_token_ends_the_socket() {
     notice(&mut notices, |n| {
         matches!(
             n,
-            Notice::Lost {
+            SocketEvent::Lost {
                 code: Some(4401),
                 last: true,
                 ..

@@ -55,7 +55,7 @@ pub(crate) struct ExportBody {
 
 /// An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`.
 #[derive(Serialize, ToSchema)]
-#[schema(as = AccountTie)]
+#[schema(as = RelatedAuction)]
 pub(crate) struct RelatedAuctionBody {
     auction: String,
     /// Unix milliseconds.
@@ -161,8 +161,11 @@ impl ExportWriter {
             self.bids(&auction).await?;
         }
         self.text.push(']');
-        self.records::<OwnChatRecord>("said", &format!("said/{who}"), |_, _| true)
-            .await?;
+        // `said` is the deprecated name of `messages`.
+        for name in ["messages", "said"] {
+            self.records::<OwnChatRecord>(name, &format!("said/{who}"), |_, _| true)
+                .await?;
+        }
         self.text.push('}');
         self.send().await;
         Ok(())

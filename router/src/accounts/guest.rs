@@ -4,7 +4,6 @@
 use super::name_cache::is_guest;
 use crate::{
     auth::User,
-    dto::UserBody,
     edge::AppState,
     http::{
         Caller, Json, Peer,
@@ -34,7 +33,7 @@ pub(crate) struct Guest {
 #[schema(as = GuestSession)]
 pub(crate) struct TokenBody {
     token: String,
-    user: UserBody,
+    user: api::User,
     expires_at_ms: u64,
 }
 
@@ -80,7 +79,7 @@ fn token(state: &AppState, id: &Id, name: &str, rights: Rights) -> Result<axum::
     Ok(axum::Json(TokenBody {
         token,
         expires_at_ms: user.expires_at_ms,
-        user: UserBody::from(&user),
+        user: api::User::from(&user),
     }))
 }
 

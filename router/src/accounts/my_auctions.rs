@@ -45,7 +45,7 @@ pub(crate) struct MyAuctionsQuery {
 
 /// An auction and the caller's relation to it.
 #[derive(Serialize, ToSchema)]
-#[schema(as = Mine)]
+#[schema(as = MyAuction)]
 pub(crate) struct MyAuctionRow {
     auction: AuctionBody,
     watching: bool,
@@ -53,12 +53,12 @@ pub(crate) struct MyAuctionRow {
     sells: bool,
     /// The order, if the caller is a party to the sale.
     #[serde(skip_serializing_if = "Option::is_none")]
-    order: Option<orders::handlers::OrderBody>,
+    order: Option<api::Order>,
 }
 
 /// A page of the caller's auctions, newest first.
 #[derive(Serialize, ToSchema)]
-pub(crate) struct MinePage {
+pub(crate) struct MyAuctionPage {
     items: Vec<MyAuctionRow>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
@@ -69,13 +69,13 @@ pub(crate) struct MinePage {
 
 /// List the caller's auctions.
 #[utoipa::path(get, path = "/api/v1/me/auctions", params(MyAuctionsQuery),
-    responses((status = 200, body = MinePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+    responses((status = 200, body = MyAuctionPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<AppState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<MyAuctionsQuery>, QueryRejection>,
-) -> Result<axum::Json<MinePage>, Problem> {
+) -> Result<axum::Json<MyAuctionPage>, Problem> {
     let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
     let params = query(params)?;
     let bought = params.what.as_deref() == Some("bought");
@@ -119,7 +119,7 @@ pub(crate) async fn list(
                 watching: ties.any(Ties::WATCHES),
                 bid: ties.any(Ties::BIDS),
                 sells: ties.any(Ties::SELLS),
-                order: order.map(|order| orders::handlers::OrderBody::of(&id, &order, &user)),
+                order: order.map(|order| orders::handlers::order_body(&id, &order, &user)),
             })
         }
     });
@@ -131,14 +131,14 @@ pub(crate) async fn list(
     {
         upto += 1;
         match row {
-            Ok(row) if bought && row.order.as_ref().is_none_or(|order| !order.is_to(&user.id)) => {}
+            Ok(row) if bought && row.order.as_ref().is_none_or(|order| order.to != user.id.as_str()) => {}
             Ok(row) => items.push(row),
             Err(id) => missing.extend(id),
         }
     }
     let last = lots[..upto].last().filter(|_| upto < lots.len());
     let next = last.map(|(id, lot)| search::handlers::cursor(lot.since_ms, id.as_str()));
-    Ok(axum::Json(MinePage { items, next, missing }))
+    Ok(axum::Json(MyAuctionPage { items, next, missing }))
 }
 
 /// Whether to watch an auction.

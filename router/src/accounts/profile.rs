@@ -171,7 +171,7 @@ pub(crate) struct Names {
 }
 
 /// Look up display names. `id` takes up to 50 comma-separated account ids.
-#[utoipa::path(get, path = "/api/v1/people", params(("id" = String, Query)),
+#[utoipa::path(get, path = "/api/v1/users", params(("id" = String, Query)),
     responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn names(
     State(state): State<Arc<AppState>>,
@@ -188,7 +188,7 @@ pub(crate) async fn names(
 }
 
 /// Get any account. For operators and auditors.
-#[utoipa::path(get, path = "/api/v1/admin/people/{id}", operation_id = "person", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/admin/users/{id}", params(("id" = String, Path)),
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn get_any(
@@ -208,7 +208,7 @@ pub(crate) async fn get_any(
 /// An operator's change to an account.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = AccountJudgement)]
+#[schema(as = AdminAccountChange)]
 pub(crate) struct AdministerRequest {
     /// The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
     /// without roles can only watch.
@@ -218,7 +218,7 @@ pub(crate) struct AdministerRequest {
 }
 
 /// Set an account's roles or ban it. For operators. Recorded in the audit log.
-#[utoipa::path(put, path = "/api/v1/admin/people/{id}", params(("id" = String, Path)), request_body = AdministerRequest,
+#[utoipa::path(put, path = "/api/v1/admin/users/{id}", params(("id" = String, Path)), request_body = AdministerRequest,
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn administer(

@@ -1,7 +1,7 @@
 //! Endpoints for shard backup, restore and unsafe recovery.
 //!
 //! ```text
-//!   GET  …/shards/3/image            --> the backup, with its metadata in the `rushroom-image` header
+//!   GET  …/shards/3/backup           --> the backup, with its metadata in the `rushroom-image` header
 //!   POST …/shards/3/restore          backup  --> verification, safety checks, progress updates
 //!   POST …/shards/3/unsafe-recover   {force} --> safety checks, progress updates
 //! ```
@@ -74,7 +74,7 @@ fn conflict(why: Value) -> Response {
 
 /// Back up a shard that this node leads, including hidden maximum bids. `dry_run` returns only the metadata and writes
 /// no audit entry. Returns 409 with the leader if another node leads the shard.
-#[utoipa::path(get, path = "/api/v1/admin/shards/{id}/image", params(("id" = u32, Path), ("dry_run" = Option<bool>, Query)),
+#[utoipa::path(get, path = "/api/v1/admin/shards/{id}/backup", params(("id" = u32, Path), ("dry_run" = Option<bool>, Query)),
     responses((status = 200, content((Vec<u8> = "application/octet-stream"), (Value = "application/json"))), (status = 403, body = Problem),
         (status = 409, body = Value)))]
 pub(crate) async fn download(

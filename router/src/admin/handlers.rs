@@ -39,21 +39,57 @@ const DEFAULT_OVERRIDE_HOURS: u64 = 168;
 #[schema(as = MapChange)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 enum MapChangeRequest {
-    Drain { node: u64 },
-    Resume { node: u64 },
-    Weight { node: u64, weight: u32 },
-    Decommission { node: u64 },
-    Move { shard: u32, from: u64, to: u64 },
-    Pin { shard: u32, node: u64, hours: Option<u64> },
-    Exclude { shard: u32, node: u64, hours: Option<u64> },
-    PreferLeader { shard: u32, node: u64, hours: Option<u64> },
-    Lift { shard: u32, node: u64 },
-    Cancel { shard: Option<u32> },
+    Drain {
+        node: u64,
+    },
+    Resume {
+        node: u64,
+    },
+    Weight {
+        node: u64,
+        weight: u32,
+    },
+    Decommission {
+        node: u64,
+    },
+    Move {
+        shard: u32,
+        from: u64,
+        to: u64,
+    },
+    Pin {
+        shard: u32,
+        node: u64,
+        hours: Option<u64>,
+    },
+    Exclude {
+        shard: u32,
+        node: u64,
+        hours: Option<u64>,
+    },
+    PreferLeader {
+        shard: u32,
+        node: u64,
+        hours: Option<u64>,
+    },
+    #[serde(alias = "lift")]
+    ClearOverride {
+        shard: u32,
+        node: u64,
+    },
+    Cancel {
+        shard: Option<u32>,
+    },
     Rebalance {},
     Pause {},
-    Go {},
-    Upgrade { to: u32 },
-    Restart { node: u64 },
+    #[serde(alias = "go")]
+    ResumeRebalance {},
+    Upgrade {
+        to: u32,
+    },
+    Restart {
+        node: u64,
+    },
     Join(JoinRequest),
 }
 
@@ -82,7 +118,7 @@ fn one() -> u32 {
 
 /// A change to the cluster map, with its options.
 #[derive(Deserialize, ToSchema, Debug)]
-#[schema(as = MapAsk)]
+#[schema(as = MapChangeRequest)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ChangeRequest {
     change: MapChangeRequest,
@@ -130,11 +166,11 @@ impl MapChangeRequest {
             MapChangeRequest::PreferLeader { shard, node, hours } => {
                 wish(shard, Wish::PreferLeader(NodeId(node)), hours)
             }
-            MapChangeRequest::Lift { shard, node } => Change::Lift(ShardId(shard), NodeId(node)),
+            MapChangeRequest::ClearOverride { shard, node } => Change::Lift(ShardId(shard), NodeId(node)),
             MapChangeRequest::Cancel { shard } => Change::Cancel(shard.map(ShardId)),
             MapChangeRequest::Rebalance {} => Change::Rebalance,
             MapChangeRequest::Pause {} => Change::Pause,
-            MapChangeRequest::Go {} => Change::Go,
+            MapChangeRequest::ResumeRebalance {} => Change::Go,
             MapChangeRequest::Upgrade { to } => Change::Upgrade(to),
             MapChangeRequest::Restart { node } => Change::Restart(NodeId(node)),
             MapChangeRequest::Join(node) => Change::Join(Node {

@@ -4,7 +4,7 @@
 //! `ws::inbound`, so [`ClientFrame`] exists only for its schema. The integration tests validate both against real
 //! connections.
 
-use super::openapi::document;
+use super::{deprecated, openapi::document};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
@@ -47,7 +47,7 @@ pub(super) enum ClientFrame {
     /// Requests the mapping from a media session's RTP timestamps to capture time.
     Capture { media: String },
     /// Reports measured video latency, in milliseconds per stage.
-    Seen {
+    Latency {
         #[schema(value_type = std::collections::BTreeMap<String, f64>)]
         legs: (),
     },
@@ -97,6 +97,11 @@ pub fn asyncapi() -> String {
             schemas.insert(name.clone(), all[&name].clone());
         }
     }
+    for (new, old) in deprecated::SCHEMAS {
+        if schemas.contains_key(*new) {
+            schemas.insert((*old).to_owned(), all[old].clone());
+        }
+    }
     let reference = |name: &String| json!({"$ref": format!("#/channels/edge/messages/{name}")});
     let of = |side: &Map<String, Value>| side.keys().map(reference).collect::<Vec<_>>();
     let listed: Map<String, Value> = frames
@@ -106,7 +111,7 @@ pub fn asyncapi() -> String {
     let api = json!({
         "asyncapi": "3.0.0",
         "info": {"title": "Rushroom", "version": api["info"]["version"], "description":
-            "One socket, many auctions: text frames, one JSON object each. See docs/api/websocket.md for their order."},
+            "One connection follows many auctions. Each text frame is a JSON object. docs/api/websocket.md describes their order."},
         "defaultContentType": "application/json",
         "channels": {"edge": {"address": "/ws", "messages": listed}},
         "operations": {

@@ -5,6 +5,7 @@
 //! page served by one node fail over to another.
 
 mod asyncapi;
+mod deprecated;
 mod openapi;
 mod problem_catalog;
 
@@ -38,6 +39,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{delete, get, post, put},
 };
+use deprecated::RenamedRoute;
 pub use openapi::openapi;
 use std::{cell::Cell, sync::Arc, time::Duration};
 use tower_http::compression::CompressionLayer;
@@ -76,7 +78,7 @@ pub(crate) fn app(state: Arc<AppState>, extra: Router) -> Router {
 /// Backup and restore routes, which are exempt from the request timeout.
 fn backup_routes(state: &Arc<AppState>) -> Router {
     Router::new()
-        .route("/api/v1/admin/shards/{id}/image", get(backup::download))
+        .renamed_route("/api/v1/admin/shards/{id}/backup", get(backup::download))
         .route("/api/v1/admin/shards/{id}/restore", post(backup::restore))
         .route("/api/v1/admin/shards/{id}/unsafe-recover", post(backup::recover))
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
@@ -112,10 +114,10 @@ fn sharded_routes(state: &Arc<AppState>) -> Router<Arc<AppState>> {
         )
         .route("/api/v1/orders", get(history::handlers::sales))
         .route("/api/v1/admin/audit", get(history::handlers::audit))
-        .route("/api/v1/admin/work", get(jobs::list))
-        .route("/api/v1/admin/work/{id}/{good}/retry", post(jobs::retry))
-        .route(
-            "/api/v1/admin/people/{id}",
+        .renamed_route("/api/v1/admin/media-jobs", get(jobs::list))
+        .renamed_route("/api/v1/admin/media-jobs/{id}/{media}/retry", post(jobs::retry))
+        .renamed_route(
+            "/api/v1/admin/users/{id}",
             get(profile::get_any).put(profile::administer),
         )
         .route(
@@ -138,12 +140,12 @@ fn sharded_routes(state: &Arc<AppState>) -> Router<Arc<AppState>> {
         .route("/api/v1/auctions/{id}/export", get(queries::export))
         .route("/api/v1/auctions/{id}/chat", get(queries::chat))
         .route("/api/v1/auctions/{id}/chat/history", get(history::handlers::chat))
-        .route(
-            "/api/v1/auctions/{id}/chat/deeds",
+        .renamed_route(
+            "/api/v1/auctions/{id}/chat/moderation-log",
             get(history::handlers::moderation_log),
         )
-        .route(
-            "/api/v1/auctions/{id}/chat/orders",
+        .renamed_route(
+            "/api/v1/auctions/{id}/chat/moderation",
             get(moderation::settings).post(moderation::moderate),
         )
         .route("/api/v1/auctions/{id}/receipt", get(receipt::receipt))
@@ -176,7 +178,7 @@ fn account_routes() -> Router<Arc<AppState>> {
         .route("/auth/{provider}/callback", get(login::handlers::callback))
         .route("/api/v1/auth/refresh", post(login::handlers::refresh))
         .route("/api/v1/auth/sign-out", post(login::handlers::sign_out))
-        .route("/api/v1/people", get(profile::names))
+        .renamed_route("/api/v1/users", get(profile::names))
         .route(
             "/api/v1/me",
             get(profile::get).put(profile::change).delete(profile::erase),
@@ -195,22 +197,22 @@ fn account_routes() -> Router<Arc<AppState>> {
 /// Routes for item images and videos.
 fn item_media_routes() -> Router<Arc<AppState>> {
     Router::new()
-        .route(
-            "/api/v1/auctions/{id}/goods",
+        .renamed_route(
+            "/api/v1/auctions/{id}/media",
             get(item_media::handlers::list)
                 .put(item_media::handlers::arrange)
                 .post(tus::create)
                 .options(tus::capabilities),
         )
-        .route(
-            "/api/v1/auctions/{id}/goods/{good}",
+        .renamed_route(
+            "/api/v1/auctions/{id}/media/{media}",
             delete(item_media::handlers::delete),
         )
-        .route("/api/v1/uploads/{upload}/door", post(tus::presign))
-        .route("/goods/{id}/cover", get(item_media::handlers::cover))
-        .route("/goods/{id}/{good}/{file}", get(item_media::handlers::file))
-        .route(
-            "/goods/{id}/{good}/until/{seal}/{file}",
+        .renamed_route("/api/v1/uploads/{upload}/presign", post(tus::presign))
+        .renamed_route("/item-media/{id}/cover", get(item_media::handlers::cover))
+        .renamed_route("/item-media/{id}/{media}/{file}", get(item_media::handlers::file))
+        .renamed_route(
+            "/item-media/{id}/{media}/until/{signature}/{file}",
             get(item_media::handlers::signed_file),
         )
         .route_layer(middleware::from_fn(tus::check_version))
@@ -260,6 +262,7 @@ async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
         "/whip/",
         "/whep/",
         "/media/",
+        "/item-media/",
         "/goods/",
     ];
     if api_prefixes.iter().any(|p| uri.path().starts_with(p)) {

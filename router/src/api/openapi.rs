@@ -3,7 +3,7 @@
 //! utoipa tags each operation with the module name written in `paths(...)`. Generated clients depend on the tags, so
 //! the imports below alias modules to their published tags.
 
-use super::{asyncapi::ClientFrame, problem_catalog as problems};
+use super::{asyncapi::ClientFrame, deprecated, problem_catalog as problems};
 use crate::{
     accounts::{export, guest as people, handles, identities, my_auctions as mine, profile as me},
     admin::{backup as copies, cluster, handlers as admin},
@@ -28,7 +28,7 @@ use utoipa::{
 
 #[derive(OpenApi)]
 #[openapi(
-    info(title = "Rushroom", description = "Live auctions whose countdown the bids themselves shorten. See docs/api/websocket.md for the WebSocket."),
+    info(title = "Rushroom", description = "Live auctions in which bids shorten the countdown. docs/api/websocket.md describes the WebSocket API."),
     paths(
         people::guest,
         signin::providers, signin::jwks, signin::begin, signin::callback, signin::refresh, signin::sign_out,
@@ -110,6 +110,21 @@ fn add_enums(schema: &mut Value) {
     }
 }
 
+/// Marks the non-nullable fields of a response as required. The server always sends them, but utoipa describes them as
+/// optional, with defaults, if the client's deserializer tolerates their absence.
+fn require_fields(schema: &mut Value) {
+    let mut required = Vec::new();
+    for (name, field) in schema["properties"].as_object_mut().into_iter().flatten() {
+        if let Some(keywords) = field.as_object_mut() {
+            keywords.remove("default");
+        }
+        if !field["type"].is_array() {
+            required.push(name.clone());
+        }
+    }
+    schema["required"] = json!(required);
+}
+
 /// Adds what all operations share and utoipa cannot derive: error responses, idempotency keys, id patterns, and
 /// optional bodies where no field is required.
 fn postprocess(api: &mut Value) {
@@ -126,11 +141,11 @@ fn postprocess(api: &mut Value) {
     for schema in ["Auction", "NewAuction"] {
         api["components"]["schemas"][schema]["properties"]["increments"]["items"] = pair.clone();
     }
-    for request in ["BidInput", "ChatOrder", "JoiningNode", "MapChange"] {
+    for request in ["BidInput", "ModerationAction", "JoiningNode", "MapChange"] {
         mark_unsigned(&mut api["components"]["schemas"][request]);
     }
     let roles = crate::auth::ROLES.map(|(value, _)| value);
-    api["components"]["schemas"]["AccountJudgement"]["properties"]["roles"]["items"]["enum"] = json!(roles);
+    api["components"]["schemas"]["AdminAccountChange"]["properties"]["roles"]["items"]["enum"] = json!(roles);
     // Variants reject unknown fields too, but utoipa derives that only for plain objects.
     let schemas = api["components"]["schemas"].as_object_mut();
     for (name, schema) in schemas.into_iter().flatten() {
@@ -259,7 +274,7 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
         }
         mark_unsigned(&mut parameter["schema"]);
     }
-    let keyless = ["/order", "/stream-key", "/goods", "/{good}"]
+    let keyless = ["/order", "/stream-key", "/media", "/{media}", "/goods", "/{good}"]
         .iter()
         .any(|end| path.ends_with(end));
     let changes = method != "get" && path.starts_with("/api/v1/auctions") && !keyless;
@@ -278,7 +293,12 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
 /// The OpenAPI document. Its schemas include the WebSocket frames.
 pub(super) fn document() -> Value {
     let mut api = serde_json::to_value(Api::openapi()).unwrap_or_default();
+    for response in ["Event", "MutedUser", "Order", "Session", "User", "Verdict"] {
+        require_fields(&mut api["components"]["schemas"][response]);
+    }
+    deprecated::document_routes(&mut api["paths"]);
     postprocess(&mut api);
+    deprecated::document_schemas(&mut api["components"]["schemas"]);
     api
 }
 
@@ -316,17 +336,18 @@ mod tests {
         }
     }
 
-    /// serde ignores unknown fields for a unit variant (`Barred`), but not for an empty struct variant (`Barred {}`).
+    /// By default, serde ignores unknown fields for a unit variant even with `deny_unknown_fields`.
     #[test]
     fn unknown_fields_are_rejected() {
         fn is_accepted<T: serde::de::DeserializeOwned>(text: &str) -> bool {
             serde_json::from_str::<T>(text).is_ok()
         }
         type Check = fn(&str) -> bool;
-        let table: [(&str, Check); 4] = [
-            (r#""standing": "barred""#, is_accepted::<bidders::StatusRequest>),
-            (r#""step": "settle""#, is_accepted::<orders::OrderActionRequest>),
-            (r#""kind": "slow", "s": 5"#, is_accepted::<house::ModerationRequest>),
+        let table: [(&str, Check); 5] = [
+            (r#""standing": "barred""#, is_accepted::<bidders::StatusBody>),
+            (r#""status": "barred""#, is_accepted::<bidders::StatusBody>),
+            (r#""step": "settle""#, is_accepted::<::api::OrderAction>),
+            (r#""kind": "slow", "s": 5"#, is_accepted::<::api::ModerationAction>),
             (r#""change": {"kind": "go"}"#, is_accepted::<admin::ChangeRequest>),
         ];
         for (json, is_accepted) in table {
@@ -387,11 +408,7 @@ mod tests {
         let api: Value = serde_json::from_str(&openapi()).unwrap();
         let schemas = &api["components"]["schemas"];
         let mut checked = 0;
-        for (schema, pointer) in [
-            ("NewAuction", ""),
-            ("RushBody", "/rush"),
-            ("SoftCloseBody", "/soft_close"),
-        ] {
+        for (schema, pointer) in [("NewAuction", ""), ("Rush", "/rush"), ("SoftClose", "/soft_close")] {
             for (field, rule) in schemas[schema]["properties"].as_object().unwrap() {
                 for (bound, beyond) in [
                     ("minimum", -1),

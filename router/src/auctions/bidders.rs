@@ -10,11 +10,13 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
+    util::renamed_fields::with_standard_names,
 };
 use auction::{Action, AuctionId, Id, Phase, Reason, Rights, Standing, money::MONEY_MAX};
 use axum::extract::{Path, State};
 use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
@@ -24,7 +26,7 @@ const MAX_CONCURRENT_UPDATES: usize = 32;
 /// A bidder's approval status.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Bidder)]
-pub(crate) struct BidderRow {
+pub(crate) struct BidderFields {
     /// The bidder's id.
     who: String,
     /// `asked`, `admitted` or `barred`.
@@ -32,6 +34,13 @@ pub(crate) struct BidderRow {
     /// The bidder's bid limit. Absent if unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     up_to: Option<u64>,
+}
+
+with_standard_names! {
+    /// A bidder's approval status.
+    struct BidderRow(BidderFields) {
+        status: &'static str = standing,
+    }
 }
 
 /// The bidders visible to the caller.
@@ -47,11 +56,11 @@ fn row(who: &Id, standing: Standing) -> BidderRow {
         Standing::Admitted { up_to } => ("admitted", Some(up_to).filter(|up_to| *up_to < MONEY_MAX)),
         Standing::Barred { .. } => ("barred", None),
     };
-    BidderRow {
+    BidderRow(BidderFields {
         who: who.into(),
         standing,
         up_to,
-    }
+    })
 }
 
 async fn visible_bidders(
@@ -101,8 +110,8 @@ pub(crate) async fn request_approval(
 
 /// A bidder's new status.
 #[derive(Deserialize, ToSchema)]
-#[serde(tag = "standing", rename_all = "snake_case", deny_unknown_fields)]
-#[schema(as = BidderStanding)]
+#[serde(tag = "status", rename_all = "snake_case", deny_unknown_fields)]
+#[schema(as = BidderStatusRequest)]
 pub(crate) enum StatusRequest {
     /// The bidder may bid.
     Admitted {
@@ -116,6 +125,24 @@ pub(crate) enum StatusRequest {
     None {},
 }
 
+/// A [`StatusRequest`] whose tag may have its deprecated name, `standing`. serde has no alias for a tag.
+#[derive(Deserialize)]
+#[serde(try_from = "Map<String, Value>")]
+pub(crate) struct StatusBody(StatusRequest);
+
+impl TryFrom<Map<String, Value>> for StatusBody {
+    type Error = serde_json::Error;
+
+    fn try_from(mut fields: Map<String, Value>) -> Result<StatusBody, serde_json::Error> {
+        if !fields.contains_key("status")
+            && let Some(status) = fields.remove("standing")
+        {
+            fields.insert("status".into(), status);
+        }
+        serde_json::from_value(Value::Object(fields)).map(StatusBody)
+    }
+}
+
 /// Approve or ban a bidder. Earlier bids stay valid.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", request_body = StatusRequest,
     params(("id" = String, Path), ("who" = String, Path)),
@@ -126,7 +153,7 @@ pub(crate) async fn set_status(
     Path((auction, who)): Path<(String, String)>,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
-    Json(request): Json<StatusRequest>,
+    Json(StatusBody(request)): Json<StatusBody>,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
     let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;

@@ -3,7 +3,7 @@
 use crate::{
     accounts::guest::base32,
     auth::User,
-    dto::{Amount, AuctionBody, RushBody, SoftCloseBody, VerdictBody},
+    dto::{Amount, AuctionBody, VerdictBody},
     edge::AppState,
     http::{
         AuctionPath, AuthUser, IdempotencyKey, Json,
@@ -56,8 +56,8 @@ pub(crate) struct AuctionInput {
     /// One second to thirty days.
     #[schema(minimum = 1_000, maximum = 2_592_000_000_u64)]
     duration_ms: u64,
-    rush: Option<RushBody>,
-    soft_close: Option<SoftCloseBody>,
+    rush: Option<api::Rush>,
+    soft_close: Option<api::SoftClose>,
     #[serde(default)]
     guests: bool,
     #[serde(default)]
@@ -70,6 +70,9 @@ pub(crate) struct AuctionInput {
     approval: bool,
     /// An earlier auction of the same seller that this one relists.
     #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    relist_of: Option<String>,
+    /// The deprecated name of `relist_of`. It is not a serde alias, because a client may send back an auction that it
+    /// read, which has both. It takes precedence, because an older client changes only this one.
     again_of: Option<String>,
 }
 
@@ -99,6 +102,10 @@ impl AuctionInput {
     /// Converts the input. Rejects only unrepresentable values, because the `auction` crate validates the bounds.
     fn definition(self, seller: &User) -> Result<Definition, Problem> {
         let invalid = |what: &str| Problem::reason(Reason::Invalid).with_detail(what);
+        let relisted = |id: Option<String>| {
+            id.map(|id| Id::parse(&id).ok_or_else(|| invalid("relist_of: must be an auction id")))
+                .transpose()
+        };
         let start_price = money(self.start_price)?;
         let increments = match self.increments {
             Some(rows) => rows
@@ -135,10 +142,7 @@ impl AuctionInput {
                 buy_now: self.buy_now.map(money).transpose()?,
                 approval: self.approval,
             },
-            again_of: match self.again_of {
-                Some(text) => Some(Id::parse(&text).ok_or_else(|| invalid("again_of: must be an auction id"))?),
-                None => None,
-            },
+            again_of: relisted(self.again_of)?.or(relisted(self.relist_of)?),
         })
     }
 }
@@ -161,7 +165,7 @@ async fn to_definition(state: &AppState, input: AuctionInput, user: &User) -> Re
         && let Ok(view) = state.routes.read(earlier, Freshness::AtLeast(0)).await
         && view.definition.seller != user.id
     {
-        return Err(Problem::reason(Reason::Invalid).with_detail("again_of: must be one of your own auctions"));
+        return Err(Problem::reason(Reason::Invalid).with_detail("relist_of: must be one of your own auctions"));
     }
     Ok(Box::new(definition))
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     auth::User,
-    dto::{AuctionBody, ChatBody, EventBody},
+    dto::{AuctionBody, ChatBody, EventBody, event_body},
     edge::{ActiveList, AppState, ClosedPage, authorize_view},
     http::{
         AuctionPath, Caller, Peer,
@@ -347,7 +347,7 @@ pub(crate) async fn events(
     let events = state.routes.events(&auction, after, limit, view.seq).await?;
     let next = (events.len() == limit).then(|| events.last().map(|e| e.seq)).flatten();
     Ok(axum::Json(EventPage {
-        items: events.iter().map(|e| (&**e).into()).collect(),
+        items: events.iter().map(|e| event_body(e)).collect(),
         next,
     }))
 }
@@ -437,7 +437,8 @@ pub(crate) async fn export(
 /// The export's first line: the auction without the fields that its events cannot prove (such as shard, time and
 /// stream), the revealed maximum bids, and the points where its history was truncated.
 fn head(state: &AppState, view: &AuctionView) -> serde_json::Value {
-    let mut auction = serde_json::json!(body(state, view));
+    // Verifiers reject unknown fields, so the export has only the names of release 0.1.0.
+    let mut auction = serde_json::json!(body(state, view).0);
     if let Some(fields) = auction.as_object_mut() {
         for field in ["shard", "now", "stream", "frozen", "cancel_reason", "again_of"] {
             fields.remove(field);
@@ -501,7 +502,7 @@ fn line(value: &impl Serialize) -> Vec<u8> {
 }
 
 fn lines(events: &[Arc<Event>]) -> Vec<u8> {
-    events.iter().flat_map(|e| line(&EventBody::from(&**e))).collect()
+    events.iter().flat_map(|e| line(&event_body(e))).collect()
 }
 
 /// Recent chat messages.

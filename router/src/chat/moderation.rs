@@ -1,4 +1,4 @@
-//! Chat moderation endpoints, for the seller, the chat's own moderators (`hosts`), site moderators and operators.
+//! Chat moderation endpoints, for the seller, the chat's own moderators, site moderators and operators.
 
 use super::{TEXT_MAX, word_filter};
 use crate::{
@@ -13,155 +13,109 @@ use crate::{
     },
     ports::{ChatEvent, ChatLine, ChatOrder, Freshness},
 };
+use api::ModerationAction;
 use auction::{
     AuctionId, Id, Reason,
     house::{Ask, Order},
 };
 use axum::extract::State;
 use futures_util::StreamExt;
-use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
-use utoipa::ToSchema;
 
 /// Maximum length of a banned word in characters.
 const MAX_WORD_CHARS: usize = 30;
 
-/// A chat moderation action.
-#[derive(Serialize, Deserialize, ToSchema)]
-#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
-#[schema(as = ChatOrder)]
-pub(crate) enum ModerationRequest {
-    /// Sets slow mode to `s` seconds between two messages of one user. 0 disables it.
-    Slow {
-        #[schema(maximum = 600)]
-        s: u32,
-    },
-    /// Mutes a user. 0 minutes unmutes the user.
-    Quiet {
-        #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
-        who: String,
-        #[schema(maximum = 10_080)]
-        minutes: u32,
-    },
-    /// Adds or removes a moderator.
-    Host {
-        #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
-        who: String,
-        is: bool,
-    },
-    /// Pins a message above the chat. An empty text unpins it.
-    Pin {
-        #[schema(max_length = 300)]
-        text: String,
-    },
-    /// Deletes a message.
-    Delete { chat_epoch: u64, cseq: u64 },
-    /// Bans or unbans a word.
-    Word {
-        /// At least two letters or digits.
-        #[schema(max_length = 30, pattern = "[가-힣a-zA-Z0-9].*[가-힣a-zA-Z0-9]")]
-        word: String,
-        is: bool,
-    },
-    /// Posts an announcement.
-    Announce {
-        #[schema(
-            min_length = 1,
-            max_length = 300,
-            pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$"
-        )]
-        text: String,
-    },
-}
-
-impl ModerationRequest {
-    /// Validates the request and converts it to a port command.
-    fn into_command(self, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatOrder, Problem> {
-        let unavailable = || Problem::edge(EdgeCode::Unavailable);
-        let person = |who: &str| {
-            Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
-        };
-        let rule = |order| {
-            ChatOrder::House(Ask {
-                auction: auction.clone(),
-                actor: user.actor(),
-                // The leader sets the time.
-                now_ms: 0,
-                order,
-            })
-        };
-        Ok(match self {
-            ModerationRequest::Slow { s } => rule(Order::Slow { s }),
-            ModerationRequest::Quiet { who, minutes } => rule(Order::Quiet {
-                who: person(&who)?,
-                for_ms: u64::from(minutes) * 60_000,
-            }),
-            ModerationRequest::Host { who, is } => rule(Order::Host { who: person(&who)?, is }),
-            ModerationRequest::Pin { text } if text.chars().count() > TEXT_MAX => {
-                return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
-            }
-            ModerationRequest::Pin { text } => rule(Order::Pin {
-                text: text.trim().into(),
-            }),
-            ModerationRequest::Word { word, is } => {
-                let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
-                let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
-                rule(Order::Word {
-                    word: word.ok_or_else(invalid)?,
-                    is,
-                })
-            }
-            ModerationRequest::Announce { text } => ChatOrder::Announce {
-                auction: auction.clone(),
-                actor: user.actor(),
-                line: ChatLine {
-                    chat_epoch: 0,
-                    cseq: 0,
-                    from: user.id.clone(),
-                    name: user.name.clone(),
-                    id: key
-                        .or_else(|| Id::parse(&base32(rand::random(), 12)))
-                        .ok_or_else(unavailable)?,
-                    text,
-                    act: None,
-                    loud: true,
-                    at_ms: 0,
-                },
-            },
-            ModerationRequest::Delete { chat_epoch, cseq } => ChatOrder::TakeBack {
-                auction: auction.clone(),
-                actor: user.actor(),
-                place: (chat_epoch, cseq),
-            },
+/// Validates an action and converts it to a port command.
+fn to_command(
+    action: ModerationAction,
+    auction: &AuctionId,
+    user: &User,
+    key: Option<Id>,
+) -> Result<ChatOrder, Problem> {
+    let unavailable = || Problem::edge(EdgeCode::Unavailable);
+    let person = |who: &str| {
+        Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+    };
+    let rule = |order| {
+        ChatOrder::House(Ask {
+            auction: auction.clone(),
+            actor: user.actor(),
+            // The leader sets the time.
+            now_ms: 0,
+            order,
         })
-    }
+    };
+    Ok(match action {
+        ModerationAction::Slow { s } => rule(Order::Slow { s }),
+        ModerationAction::Quiet { who, minutes } => rule(Order::Quiet {
+            who: person(&who)?,
+            for_ms: u64::from(minutes) * 60_000,
+        }),
+        ModerationAction::Host { who, is } => rule(Order::Host { who: person(&who)?, is }),
+        ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
+            return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
+        }
+        ModerationAction::Pin { text } => rule(Order::Pin {
+            text: text.trim().into(),
+        }),
+        ModerationAction::Word { word, is } => {
+            let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
+            let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
+            rule(Order::Word {
+                word: word.ok_or_else(invalid)?,
+                is,
+            })
+        }
+        ModerationAction::Announce { text } => ChatOrder::Announce {
+            auction: auction.clone(),
+            actor: user.actor(),
+            line: ChatLine {
+                chat_epoch: 0,
+                cseq: 0,
+                from: user.id.clone(),
+                name: user.name.clone(),
+                id: key
+                    .or_else(|| Id::parse(&base32(rand::random(), 12)))
+                    .ok_or_else(unavailable)?,
+                text,
+                act: None,
+                loud: true,
+                at_ms: 0,
+            },
+        },
+        ModerationAction::Delete { chat_epoch, cseq } => ChatOrder::TakeBack {
+            auction: auction.clone(),
+            actor: user.actor(),
+            place: (chat_epoch, cseq),
+        },
+    })
 }
 
-impl From<&ChatOrder> for ModerationRequest {
-    fn from(order: &ChatOrder) -> ModerationRequest {
+impl From<&ChatOrder> for ModerationAction {
+    fn from(order: &ChatOrder) -> ModerationAction {
         match order {
             ChatOrder::TakeBack {
                 place: (chat_epoch, cseq),
                 ..
-            } => ModerationRequest::Delete {
+            } => ModerationAction::Delete {
                 chat_epoch: *chat_epoch,
                 cseq: *cseq,
             },
-            ChatOrder::Announce { line, .. } => ModerationRequest::Announce {
+            ChatOrder::Announce { line, .. } => ModerationAction::Announce {
                 text: line.text.clone(),
             },
             ChatOrder::House(ask) => match &ask.order {
-                Order::Slow { s } => ModerationRequest::Slow { s: *s },
-                Order::Quiet { who, for_ms } => ModerationRequest::Quiet {
+                Order::Slow { s } => ModerationAction::Slow { s: *s },
+                Order::Quiet { who, for_ms } => ModerationAction::Quiet {
                     who: who.into(),
                     minutes: u32::try_from(for_ms / 60_000).unwrap_or(u32::MAX),
                 },
-                Order::Host { who, is } => ModerationRequest::Host {
+                Order::Host { who, is } => ModerationAction::Host {
                     who: who.into(),
                     is: *is,
                 },
-                Order::Pin { text } => ModerationRequest::Pin { text: text.clone() },
-                Order::Word { word, is } => ModerationRequest::Word {
+                Order::Pin { text } => ModerationAction::Pin { text: text.clone() },
+                Order::Word { word, is } => ModerationAction::Word {
                     word: word.clone(),
                     is: *is,
                 },
@@ -171,7 +125,7 @@ impl From<&ChatOrder> for ModerationRequest {
 }
 
 /// Moderate an auction's chat. All viewers receive the resulting settings.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)), request_body = ModerationRequest,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", params(("id" = String, Path)), request_body = ModerationAction,
     responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn moderate(
@@ -179,11 +133,11 @@ pub(crate) async fn moderate(
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
-    Json(request): Json<ModerationRequest>,
+    Json(request): Json<ModerationAction>,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     state.limit_command(&user)?;
     let shard = state.routes.shard_of(&auction);
-    let order = request.into_command(&auction, &user, key.0)?;
+    let order = to_command(request, &auction, &user, key.0)?;
     let chats = &state.ports.chats;
     let result = state
         .routes
@@ -201,7 +155,7 @@ pub(crate) async fn moderate(
 const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Get a chat's moderation settings, including banned words and muted users. For its moderators.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation", params(("id" = String, Path)),
     responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn settings(
     State(state): State<Arc<AppState>>,
@@ -245,10 +199,10 @@ mod tests {
         };
         let auction = AuctionId::parse("tea").unwrap();
         for (chars, is_accepted) in [(TEXT_MAX, true), (TEXT_MAX + 1, false)] {
-            let pin = ModerationRequest::Pin {
+            let pin = ModerationAction::Pin {
                 text: "차".repeat(chars),
             };
-            assert_eq!(pin.into_command(&auction, &user, None).is_ok(), is_accepted, "{chars}");
+            assert_eq!(to_command(pin, &auction, &user, None).is_ok(), is_accepted, "{chars}");
         }
     }
 }

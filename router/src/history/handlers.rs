@@ -3,7 +3,7 @@
 //! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
 //! all nodes are queried and the results merged.
 
-use super::records::{AuditRecord, ChatRecord, ModerationRecord, SaleRecord};
+use super::records::{AuditRecord, ChatRecord, ChatRecordBody, ModerationRecord, SaleRecord};
 use crate::{
     auctions::queries::{query, read_visible},
     auth::User,
@@ -90,23 +90,23 @@ fn can_moderate(user: &User, seller: &Id) -> bool {
 
 /// A page of chat history.
 #[derive(Serialize, ToSchema)]
-pub(crate) struct SaidPage {
+pub(crate) struct ChatHistoryPage {
     /// Newest first.
-    items: Vec<ChatRecord>,
+    items: Vec<ChatRecordBody>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
 
 /// List an auction's full chat history.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", params(("id" = String, Path), PageQuery),
-    responses((status = 200, body = SaidPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = ChatHistoryPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn chat(
     State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Peer(peer): Peer,
     Caller(user): Caller,
     params: Result<Query<PageQuery>, QueryRejection>,
-) -> Result<axum::Json<SaidPage>, Problem> {
+) -> Result<axum::Json<ChatHistoryPage>, Problem> {
     let params = query(params)?;
     state.limit_read(peer, user.as_ref())?;
     let view = read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
@@ -121,12 +121,13 @@ pub(crate) async fn chat(
             line.name.clone_from(name);
         }
     }
-    Ok(axum::Json(SaidPage { items, next }))
+    let items = items.into_iter().map(ChatRecordBody).collect();
+    Ok(axum::Json(ChatHistoryPage { items, next }))
 }
 
 /// A page of the moderation log.
 #[derive(Serialize, ToSchema)]
-pub(crate) struct KeptPage {
+pub(crate) struct ModerationPage {
     /// Newest first.
     items: Vec<ModerationRecord>,
     /// Cursor of the next page, or `null` on the last page.
@@ -134,15 +135,15 @@ pub(crate) struct KeptPage {
 }
 
 /// List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/deeds", params(("id" = String, Path), PageQuery),
-    responses((status = 200, body = KeptPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation-log", params(("id" = String, Path), PageQuery),
+    responses((status = 200, body = ModerationPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn moderation_log(
     State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
-) -> Result<axum::Json<KeptPage>, Problem> {
+) -> Result<axum::Json<ModerationPage>, Problem> {
     let params = query(params)?;
     let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     if !can_moderate(&user, &view.definition.seller) {
@@ -150,7 +151,7 @@ pub(crate) async fn moderation_log(
     }
     let list = format!("kept/{auction}");
     let (items, next) = page(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
-    Ok(axum::Json(KeptPage { items, next }))
+    Ok(axum::Json(ModerationPage { items, next }))
 }
 
 /// Filter and pagination.
@@ -168,7 +169,7 @@ pub(crate) struct SalesQuery {
 
 /// A page of sales.
 #[derive(Serialize, ToSchema)]
-pub(crate) struct SoldPage {
+pub(crate) struct SalePage {
     /// Newest first.
     items: Vec<SaleRecord>,
     /// Cursor of the next page, or `null` on the last page.
@@ -177,13 +178,13 @@ pub(crate) struct SoldPage {
 
 /// List sales and the state of their orders.
 #[utoipa::path(get, path = "/api/v1/orders", params(SalesQuery),
-    responses((status = 200, body = SoldPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+    responses((status = 200, body = SalePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn sales(
     State(state): State<Arc<AppState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<SalesQuery>, QueryRejection>,
-) -> Result<axum::Json<SoldPage>, Problem> {
+) -> Result<axum::Json<SalePage>, Problem> {
     let params = query(params)?;
     state.limit_command(&user)?;
     let who = match params.who.as_deref().map(Id::parse) {
@@ -204,12 +205,12 @@ pub(crate) async fn sales(
     };
     let (mut items, next) = page::<SaleRecord>(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
     items.retain(|sold| !is_own || sold.belongs_to(&user.id));
-    Ok(axum::Json(SoldPage { items, next }))
+    Ok(axum::Json(SalePage { items, next }))
 }
 
 /// A page of the audit log.
 #[derive(Serialize, ToSchema)]
-pub(crate) struct DeedPage {
+pub(crate) struct AuditPage {
     /// Newest first.
     items: Vec<AuditRecord>,
     /// Cursor of the next page, or `null` on the last page.
@@ -218,17 +219,17 @@ pub(crate) struct DeedPage {
 
 /// List staff actions on the cluster, on accounts, and on other users' auctions and chats. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/audit", params(PageQuery),
-    responses((status = 200, body = DeedPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+    responses((status = 200, body = AuditPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn audit(
     State(state): State<Arc<AppState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
-) -> Result<axum::Json<DeedPage>, Problem> {
+) -> Result<axum::Json<AuditPage>, Problem> {
     let params = query(params)?;
     if !user.can_audit() {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
     let (items, next) = page(&state, "audit", params.limit, params.cursor.as_deref(), false).await?;
-    Ok(axum::Json(DeedPage { items, next }))
+    Ok(axum::Json(AuditPage { items, next }))
 }

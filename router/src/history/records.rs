@@ -1,14 +1,16 @@
 //! The JSON records that the archive stores: auctions, events, orders, chat messages, moderation actions and audit
 //! entries.
 //!
-//! They use the API's own format and are served as stored, so their field names and list names must not change.
+//! They use the API's format of release 0.1.0, so their field names and list names must not change. Standard field
+//! names are added when a record is served.
 
 use crate::{
     accounts::name_cache::is_registered,
-    chat::moderation::ModerationRequest,
-    dto::{AuctionBody, EventBody},
+    dto::{AuctionBody, event_body},
     ports::{ChatLine, ChatOrder},
+    util::renamed_fields::with_standard_names,
 };
+use api::ModerationAction;
 use archive::Note;
 use auction::{AuctionId, AuctionView, Event, Id, house::House, order};
 use serde::{Deserialize, Serialize};
@@ -17,7 +19,6 @@ use utoipa::ToSchema;
 
 /// A sale and the latest state of its order.
 #[derive(Serialize, Deserialize, ToSchema)]
-#[schema(as = Sold)]
 pub(crate) struct SaleRecord {
     pub(crate) auction: String,
     pub(crate) title: String,
@@ -44,7 +45,6 @@ impl SaleRecord {
 
 /// An archived chat message.
 #[derive(Serialize, Deserialize, ToSchema)]
-#[schema(as = Said)]
 pub(crate) struct ChatRecord {
     /// Unix milliseconds.
     pub(crate) at_ms: u64,
@@ -62,9 +62,18 @@ pub(crate) struct ChatRecord {
     pub(crate) gone_by: Option<String>,
 }
 
+with_standard_names! {
+    /// An archived chat message, as the API returns it.
+    struct ChatRecordBody(ChatRecord) {
+        #[serde(skip_serializing_if = "crate::util::renamed_fields::is_false")]
+        announcement: bool = loud,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        deleted_by: Option<String> = gone_by,
+    }
+}
+
 /// A chat message in its sender's data export.
 #[derive(Serialize, Deserialize, ToSchema)]
-#[schema(as = OwnLine)]
 pub(crate) struct OwnChatRecord {
     /// The chat's auction.
     pub(crate) auction: String,
@@ -75,19 +84,17 @@ pub(crate) struct OwnChatRecord {
 
 /// An entry in a chat's moderation log.
 #[derive(Serialize, Deserialize, ToSchema)]
-#[schema(as = ChatDeed)]
 pub(crate) struct ModerationRecord {
     /// Unix milliseconds.
     pub(crate) at_ms: u64,
     /// The moderator.
     pub(crate) by: String,
-    #[schema(value_type = ModerationRequest)]
+    #[schema(value_type = ModerationAction)]
     pub(crate) order: Box<RawValue>,
 }
 
 /// An entry in the audit log.
 #[derive(Serialize, Deserialize, ToSchema)]
-#[schema(as = Deed)]
 pub(crate) struct AuditRecord {
     /// Unix milliseconds.
     pub(crate) at_ms: u64,
@@ -101,13 +108,31 @@ pub(crate) struct AuditRecord {
 /// An auction, as JSON.
 #[must_use]
 pub fn auction(view: &AuctionView, shard: u32) -> String {
-    json(&AuctionBody::of(view, shard, None))
+    json(&AuctionBody::of(view, shard, None).0)
+}
+
+/// Adds the standard field names to a stored auction. It appends them, which is cheaper than decoding the auction.
+pub(crate) fn add_standard_names(mut auction: String) -> String {
+    #[derive(Deserialize, Serialize)]
+    struct Renamed {
+        #[serde(rename(deserialize = "least"))]
+        min_next_bid: u64,
+        #[serde(rename(deserialize = "again_of"), skip_serializing_if = "Option::is_none")]
+        relist_of: Option<String>,
+    }
+    if let Ok(renamed) = serde_json::from_str::<Renamed>(&auction)
+        && auction.ends_with('}')
+    {
+        auction.pop();
+        auction.push_str(&json(&renamed).replacen('{', ",", 1));
+    }
+    auction
 }
 
 /// An event, as JSON.
 #[must_use]
 pub fn event(event: &Event) -> String {
-    json(&EventBody::from(event))
+    json(&event_body(event))
 }
 
 /// A sale's order, as JSON.
@@ -172,7 +197,7 @@ pub fn own_chat_message(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
 #[must_use]
 pub fn moderation(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
     let (auction, actor) = (order.auction(), order.actor());
-    let request = json(&ModerationRequest::from(order));
+    let request = json(&ModerationAction::from(order));
     let mut notes = Vec::new();
     if !house.is_home_of(&actor.id) {
         notes.push(audit_entry(
@@ -219,4 +244,33 @@ fn random_id() -> String {
 /// Serializing these types cannot fail.
 fn json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).unwrap_or_else(|_| "{}".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_auctions_are_served_with_standard_names() {
+        for (stored, served) in [
+            (r#"{"id":"a","least":5}"#, r#"{"id":"a","least":5,"min_next_bid":5}"#),
+            (
+                r#"{"again_of":"b","least":5}"#,
+                r#"{"again_of":"b","least":5,"min_next_bid":5,"relist_of":"b"}"#,
+            ),
+            ("{}", "{}"),
+        ] {
+            assert_eq!(add_standard_names(stored.into()), served);
+        }
+    }
+
+    #[test]
+    fn chat_records_are_stored_with_old_names_and_served_with_both() -> serde_json::Result<()> {
+        let stored = r#"{"at_ms":1,"chat_epoch":2,"cseq":3,"from":"a","name":"","text":"","loud":true,"gone_by":"b"}"#;
+        let record: ChatRecord = serde_json::from_str(stored)?;
+        assert_eq!(json(&record), stored);
+        let served = stored.replace('}', r#","announcement":true,"deleted_by":"b"}"#);
+        assert_eq!(json(&ChatRecordBody(record)), served);
+        Ok(())
+    }
 }

@@ -18,6 +18,7 @@ use crate::{
         RangeRequest,
         handlers::{etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers},
     },
+    util::renamed_fields::with_standard_names,
 };
 use auction::{
     Id, Reason, Rights,
@@ -41,7 +42,7 @@ const FALLBACK_CACHE: &str = "public, max-age=3600";
 
 /// An image or video of an item.
 #[derive(Serialize, ToSchema)]
-#[schema(as = Good)]
+#[schema(as = ItemMedia)]
 pub(crate) struct MediaBody {
     id: String,
     /// `picture` or `film`.
@@ -64,8 +65,7 @@ pub(crate) struct MediaBody {
 
 /// The metadata needed to display an image or video.
 #[derive(Serialize, Deserialize, ToSchema)]
-#[schema(as = GoodShown)]
-pub(crate) struct MediaInfoBody {
+pub(crate) struct MediaInfo {
     /// Width of the largest rendition. `h` is its height.
     w: u32,
     h: u32,
@@ -78,9 +78,16 @@ pub(crate) struct MediaInfoBody {
     film_ms: Option<u64>,
 }
 
+with_standard_names! {
+    /// The metadata of an image or video, as the API returns it.
+    struct MediaInfoBody(MediaInfo) {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        duration_ms: Option<u64> = film_ms,
+    }
+}
+
 /// An item's images and videos.
 #[derive(Serialize, ToSchema)]
-#[schema(as = Goods)]
 pub(crate) struct Gallery {
     /// In display order.
     items: Vec<MediaBody>,
@@ -111,7 +118,10 @@ impl Gallery {
                     done_ppm: good.done_ppm,
                     why: Some(good.said.clone()).filter(|why| !is_ready && !why.is_empty()),
                     at: base_url(state, host, auction, &good.id),
-                    shown: is_ready.then(|| serde_json::from_str(&good.said).ok()).flatten(),
+                    shown: is_ready
+                        .then(|| serde_json::from_str(&good.said).ok())
+                        .flatten()
+                        .map(MediaInfoBody),
                 }
             });
         Gallery { items: items.collect() }
@@ -120,6 +130,7 @@ impl Gallery {
 
 /// The base URL of an image's or video's files, signed if URLs expire.
 fn base_url(state: &AppState, host: &str, auction: &Id, good: &Id) -> String {
+    // CDNs are configured to fetch and cache this prefix, so URLs keep it although `/item-media/` serves the same files.
     let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
     let period_ms = u64::from(state.options.items_sign_h) * 3_600_000;
     if period_ms == 0 {
@@ -140,7 +151,7 @@ fn signing_purpose(auction: &str, good: &str) -> String {
 }
 
 /// List an item's images and videos. The seller also sees those that are not ready.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}/goods", operation_id = "goods", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/media", params(("id" = String, Path)),
     responses((status = 200, body = Gallery), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn list(
     State(state): State<Arc<AppState>>,
@@ -156,7 +167,7 @@ pub(crate) async fn list(
 /// A display order.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = GoodsOrder)]
+#[schema(as = GalleryOrder)]
 pub(crate) struct ReorderRequest {
     /// The ids to put first, in order.
     #[schema(max_items = 24)]
@@ -164,7 +175,7 @@ pub(crate) struct ReorderRequest {
 }
 
 /// Reorder an item's images and videos. For the seller.
-#[utoipa::path(put, path = "/api/v1/auctions/{id}/goods", operation_id = "goods_arrange", params(("id" = String, Path)), request_body = ReorderRequest,
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/media", params(("id" = String, Path)), request_body = ReorderRequest,
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn arrange(
@@ -185,7 +196,7 @@ pub(crate) async fn arrange(
 }
 
 /// Delete an image or video. For the seller, moderators and operators.
-#[utoipa::path(delete, path = "/api/v1/auctions/{id}/goods/{good}", operation_id = "goods_drop", params(("id" = String, Path), ("good" = String, Path)),
+#[utoipa::path(delete, path = "/api/v1/auctions/{id}/media/{media}", params(("id" = String, Path), ("media" = String, Path)),
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn delete(
     State(state): State<Arc<AppState>>,
@@ -218,7 +229,7 @@ pub(crate) async fn delete(
 }
 
 /// Redirect to an auction's cover image. Returns 204 if it has none.
-#[utoipa::path(get, path = "/goods/{id}/cover", operation_id = "goods_cover", params(("id" = String, Path)),
+#[utoipa::path(get, path = "/item-media/{id}/cover", params(("id" = String, Path)),
     responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cover(
     State(state): State<Arc<AppState>>,
@@ -234,7 +245,7 @@ pub(crate) async fn cover(
         Some(accepts) if accepts.contains("image/avif") => "avif",
         _ => "webp",
     };
-    let at = first.and_then(|good| Some(format!("{}/w{}.{kind}", good.at, cover_width(&good.shown?)?)));
+    let at = first.and_then(|good| Some(format!("{}/w{}.{kind}", good.at, cover_width(&good.shown?.0)?)));
     let mut response = match at {
         Some(at) => (StatusCode::FOUND, [(header::LOCATION, at)]).into_response(),
         None => StatusCode::NO_CONTENT.into_response(),
@@ -246,14 +257,14 @@ pub(crate) async fn cover(
 }
 
 /// The smallest width that is sharp enough for a card on a phone.
-fn cover_width(shown: &MediaInfoBody) -> Option<u32> {
+fn cover_width(shown: &MediaInfo) -> Option<u32> {
     let enough = shown.sizes.iter().copied().find(|width| *width >= 600);
     enough.or_else(|| shown.sizes.last().copied())
 }
 
 /// Get a file of an image or video.
-#[utoipa::path(get, path = "/goods/{id}/{good}/{file}", operation_id = "goods_file",
-    params(("id" = String, Path), ("good" = String, Path), ("file" = String, Path)),
+#[utoipa::path(get, path = "/item-media/{id}/{media}/{file}",
+    params(("id" = String, Path), ("media" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
 pub(crate) async fn file(
@@ -268,8 +279,8 @@ pub(crate) async fn file(
 }
 
 /// Get a file of an image or video through a signed, expiring URL.
-#[utoipa::path(get, path = "/goods/{id}/{good}/until/{seal}/{file}", operation_id = "goods_sealed_file",
-    params(("id" = String, Path), ("good" = String, Path), ("seal" = String, Path), ("file" = String, Path)),
+#[utoipa::path(get, path = "/item-media/{id}/{media}/until/{signature}/{file}",
+    params(("id" = String, Path), ("media" = String, Path), ("signature" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
 pub(crate) async fn signed_file(

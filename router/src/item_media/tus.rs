@@ -2,7 +2,7 @@
 //! the store.
 //!
 //! ```text
-//!   POST /api/v1/auctions/ID/goods   Upload-Length, Upload-Metadata: filename BASE64   --> 201, Location
+//!   POST /api/v1/auctions/ID/media   Upload-Length, Upload-Metadata: filename BASE64   --> 201, Location
 //!   PATCH Location                   Upload-Offset, bytes --> 204, Upload-Offset       repeated
 //!   HEAD Location                    --> Upload-Offset: where to resume
 //!   POST Location                    X-HTTP-Method-Override, for networks that allow only GET and POST
@@ -132,7 +132,7 @@ fn store_unavailable(why: object_store::Error) -> Problem {
 
 /// Start uploading an image (JPEG, PNG, GIF, WebP; 30 MB) or a video (MP4, QuickTime, WebM, Matroska; 2 GB, 10
 /// minutes). For the seller. `Location` is the tus 1.0.0 upload URL.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/goods", operation_id = "upload_begin",
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/media",
     params(("id" = String, Path), ("upload-length" = u64, Header, minimum = 1, maximum = 2147483648_u64), ("upload-metadata" = Option<String>, Header)),
     responses((status = 201), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 413, body = Problem)))]
@@ -207,7 +207,7 @@ async fn current_offset(store: &Store, upload: &str, head: &Head) -> Result<u64,
 }
 
 /// Get the offset at which an upload resumes.
-#[utoipa::path(head, path = "/api/v1/uploads/{upload}", operation_id = "upload_look", params(("upload" = String, Path)),
+#[utoipa::path(head, path = "/api/v1/uploads/{upload}", params(("upload" = String, Path)),
     responses((status = 200), (status = 401), (status = 404), (status = 413)))]
 pub(crate) async fn offset(
     State(state): State<Arc<AppState>>,
@@ -231,7 +231,7 @@ pub(crate) async fn offset(
 
 /// Append to an upload at `Upload-Offset`. Returns 409 if the offset is wrong. Processing starts when the upload is
 /// complete.
-#[utoipa::path(patch, path = "/api/v1/uploads/{upload}", operation_id = "upload_go_on",
+#[utoipa::path(patch, path = "/api/v1/uploads/{upload}",
     params(("upload" = String, Path), ("upload-offset" = u64, Header)),
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
     responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
@@ -327,7 +327,7 @@ async fn complete(state: &Arc<AppState>, store: &Store, upload: &str, head: &Hea
 }
 
 /// Cancel an upload.
-#[utoipa::path(delete, path = "/api/v1/uploads/{upload}", operation_id = "upload_end", params(("upload" = String, Path)),
+#[utoipa::path(delete, path = "/api/v1/uploads/{upload}", params(("upload" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn terminate(
     State(state): State<Arc<AppState>>,
@@ -341,7 +341,7 @@ pub(crate) async fn terminate(
 }
 
 /// Send `HEAD`, `PATCH` or `DELETE` through `X-HTTP-Method-Override`, for networks that allow only `GET` and `POST`.
-#[utoipa::path(post, path = "/api/v1/uploads/{upload}", operation_id = "upload_as_meant",
+#[utoipa::path(post, path = "/api/v1/uploads/{upload}",
     params(("upload" = String, Path), ("x-http-method-override" = String, Header, pattern = "^(HEAD|PATCH|DELETE)$")),
     responses((status = 200), (status = 204), (status = 401, body = Problem), (status = 404, body = Problem), (status = 405, body = Problem)))]
 pub(crate) async fn method_override(
@@ -365,21 +365,19 @@ pub(crate) async fn method_override(
 /// The offset of a chunk.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = UploadPiece)]
 pub(crate) struct ChunkRequest {
     offset: u64,
 }
 
 /// A presigned upload URL.
 #[derive(Serialize, ToSchema)]
-#[schema(as = UploadDoor)]
 pub(crate) struct PresignedUrl {
     /// `PUT` the chunk here within an hour. `null` if the cluster has no bucket, in which case use `PATCH`.
     url: Option<String>,
 }
 
 /// Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it.
-#[utoipa::path(post, path = "/api/v1/uploads/{upload}/door", operation_id = "upload_door", params(("upload" = String, Path)), request_body = ChunkRequest,
+#[utoipa::path(post, path = "/api/v1/uploads/{upload}/presign", params(("upload" = String, Path)), request_body = ChunkRequest,
     responses((status = 200, body = PresignedUrl), (status = 401, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn presign(
     State(state): State<Arc<AppState>>,

@@ -16,55 +16,26 @@ use crate::{
     },
     push,
 };
+use api::OrderAction;
 use auction::{
-    AuctionId, Id, Reason,
+    AuctionId, Reason,
     order::{Ask, DUE_MS, Order, Stage, Step},
 };
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use utoipa::ToSchema;
 
-/// An order, as its parties see it.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Order)]
-pub(crate) struct OrderBody {
-    auction: String,
-    seller: String,
-    /// The current or last buyer.
-    to: String,
-    /// In minor units.
-    amount: u64,
-    currency: String,
-    /// `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
-    stage: &'static str,
-    /// 1 for the winner, and one more for each second-chance offer.
-    offer: u32,
-    /// The payment deadline in Unix milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    due_ms: Option<u64>,
-    /// The number of bidders left for second-chance offers. Hidden from the buyer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<usize>,
-}
-
-impl OrderBody {
-    pub(crate) fn is_to(&self, who: &Id) -> bool {
-        self.to == who.as_str()
-    }
-
-    pub(crate) fn of(auction: &AuctionId, order: &Order, user: &User) -> OrderBody {
-        OrderBody {
-            auction: auction.into(),
-            seller: (&order.seller).into(),
-            to: (&order.to).into(),
-            amount: order.amount,
-            currency: order.currency.as_str().into(),
-            stage: order.stage.word(),
-            offer: order.offer,
-            due_ms: order.due_ms.filter(|_| order.stage == Stage::Open),
-            next: (user.id != order.to).then_some(order.next.len()),
-        }
+/// An order, as `user` sees it.
+pub(crate) fn order_body(auction: &AuctionId, order: &Order, user: &User) -> api::Order {
+    api::Order {
+        auction: auction.into(),
+        seller: (&order.seller).into(),
+        to: (&order.to).into(),
+        amount: order.amount,
+        currency: order.currency.as_str().into(),
+        stage: order.stage.word().into(),
+        offer: order.offer,
+        due_ms: order.due_ms.filter(|_| order.stage == Stage::Open),
+        next: (user.id != order.to).then_some(order.next.len() as u64),
     }
 }
 
@@ -93,58 +64,30 @@ async fn order_command(
 
 /// Get an auction's order. For its buyer, its seller and operators.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)),
-    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn order(
     State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
-) -> Result<axum::Json<OrderBody>, Problem> {
+) -> Result<axum::Json<api::Order>, Problem> {
     let order = read_order(&state, &auction, &user).await?;
-    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
-}
-
-/// An action on an order.
-#[derive(Deserialize, ToSchema)]
-#[serde(tag = "step", rename_all = "snake_case", deny_unknown_fields)]
-#[schema(as = OrderStep)]
-pub(crate) enum OrderActionRequest {
-    /// The buyer pays. The amount is held until the seller delivers.
-    Pay {
-        /// The payment method, as the provider's page names it.
-        #[serde(default)]
-        method: String,
-    },
-    /// The buyer declines the purchase.
-    Decline {},
-    /// The seller sets a payment deadline, after which the item may be offered to the next bidder.
-    Due {
-        #[schema(minimum = 1, maximum = 720)]
-        hours: u32,
-    },
-    /// The seller offers the item to the next bidder, at that bidder's highest bid.
-    Offer {},
-    /// The seller ends an overdue offer, which can then no longer be paid.
-    End {},
-    /// The seller has delivered, and the payment is paid out.
-    Settle {},
-    /// The seller cannot deliver, and the payment is refunded.
-    Release {},
+    Ok(axum::Json(order_body(&auction, &order, &user)))
 }
 
 /// Advance an order: pay, decline, offer, settle or refund.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = OrderActionRequest,
-    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 402, body = Problem),
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = OrderAction,
+    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 402, body = Problem),
         (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn advance(
     State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
-    Json(request): Json<OrderActionRequest>,
-) -> Result<axum::Json<OrderBody>, Problem> {
+    Json(request): Json<OrderAction>,
+) -> Result<axum::Json<api::Order>, Problem> {
     state.limit_command(&user)?;
     let before = read_order(&state, &auction, &user).await?;
-    if matches!(request, OrderActionRequest::Pay { .. }) && is_paid(&before, &user) {
-        return Ok(axum::Json(OrderBody::of(&auction, &before, &user)));
+    if matches!(request, OrderAction::Pay { .. }) && is_paid(&before, &user) {
+        return Ok(axum::Json(order_body(&auction, &before, &user)));
     }
     let command = |step: &Step| Ask {
         auction: auction.clone(),
@@ -154,15 +97,15 @@ pub(crate) async fn advance(
         step: step.clone(),
     };
     let step = match &request {
-        OrderActionRequest::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
-        OrderActionRequest::Decline {} => Step::Decline,
-        OrderActionRequest::Due { hours } => Step::Due {
+        OrderAction::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
+        OrderAction::Decline => Step::Decline,
+        OrderAction::Due { hours } => Step::Due {
             for_ms: u64::from(*hours) * DUE_MS.start(),
         },
-        OrderActionRequest::Offer {} if before.next.is_empty() => {
+        OrderAction::Offer if before.next.is_empty() => {
             return Err(Problem::reason(Reason::WrongPhase).with_detail("there is no next bidder"));
         }
-        OrderActionRequest::Offer {} => {
+        OrderAction::Offer => {
             // Refund the previous buyer before the next one can pay.
             let ended = order_command(&state, &auction, Some(command(&Step::End))).await?;
             settle_payment(&state, &auction, &ended)
@@ -170,9 +113,9 @@ pub(crate) async fn advance(
                 .map_err(payment_problem)?;
             Step::Offer
         }
-        OrderActionRequest::End {} => Step::End,
-        OrderActionRequest::Settle {} => Step::Settle,
-        OrderActionRequest::Release {} => Step::Release,
+        OrderAction::End => Step::End,
+        OrderAction::Settle => Step::Settle,
+        OrderAction::Release => Step::Release,
     };
     let order = match order_command(&state, &auction, Some(command(&step))).await {
         Err(problem) if problem.status == 409 || problem.status == 403 => {
@@ -189,7 +132,7 @@ pub(crate) async fn advance(
             .await
             .map_err(payment_problem)?,
     }
-    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
+    Ok(axum::Json(order_body(&auction, &order, &user)))
 }
 
 /// After a rejection, returns the order if the same step had already succeeded (a double click or a lost response).

@@ -5,7 +5,7 @@
 
 use crate::{
     auctions::queries::query,
-    dto::EventBody,
+    dto::{EventBody, event_body},
     edge::AppState,
     http::{
         AuctionPath,
@@ -17,6 +17,7 @@ use crate::{
         handlers::{SALE, codecs, hls_plays, length_ms, path},
         metadata_box, sold,
     },
+    util::renamed_fields::with_standard_names,
 };
 use auction::{AuctionId, EventKind};
 use axum::extract::{Query, State, rejection::QueryRejection};
@@ -29,7 +30,7 @@ const MAX_BIDS: usize = 10;
 
 /// A segment file of a clip.
 #[derive(Serialize, ToSchema)]
-pub(crate) struct PartBody {
+pub(crate) struct ClipPart {
     name: String,
     bytes: u64,
     sha256: String,
@@ -38,7 +39,7 @@ pub(crate) struct PartBody {
 /// A video clip of the close.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Clip)]
-pub(crate) struct ClipBody {
+pub(crate) struct ClipFields {
     stream: String,
     /// The node that recorded it.
     node: u64,
@@ -60,7 +61,14 @@ pub(crate) struct ClipBody {
     /// The codecs (RFC 6381).
     codecs: Vec<String>,
     /// The segments that follow the initialization segment.
-    parts: Vec<PartBody>,
+    parts: Vec<ClipPart>,
+}
+
+with_standard_names! {
+    /// A video clip of the close.
+    struct ClipBody(ClipFields) {
+        complete: bool = whole,
+    }
 }
 
 /// The public facts of a sale.
@@ -110,7 +118,7 @@ impl SaleBody {
             .tail
             .iter()
             .filter(|event| matches!(event.kind, EventKind::Bid { .. }));
-        let mut bids: Vec<EventBody> = bids.rev().take(MAX_BIDS).map(|event| (&**event).into()).collect();
+        let mut bids: Vec<EventBody> = bids.rev().take(MAX_BIDS).map(|event| event_body(event)).collect();
         bids.reverse();
         let definition = &loaded.view.definition;
         Some(SaleBody {
@@ -120,7 +128,7 @@ impl SaleBody {
             currency: definition.terms.currency.as_str().into(),
             price: close.price,
             winner: close.leader.as_ref().map(Into::into),
-            close: (&**close).into(),
+            close: event_body(close),
             bids,
         })
     }
@@ -134,12 +142,12 @@ impl SaleBody {
 
 fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> ClipBody {
     let start_us = clip.pieces.first().map_or(clip.moment_us, |segment| segment.start_us);
-    let part = |segment: &&Segment| PartBody {
+    let part = |segment: &&Segment| ClipPart {
         name: segment.name.clone(),
         bytes: segment.bytes,
         sha256: segment.sha256.clone(),
     };
-    ClipBody {
+    ClipBody(ClipFields {
         stream: recording.stream.clone(),
         node: recording.node,
         playlist: path(auction, &recording.stream, "sale.m3u8"),
@@ -152,7 +160,7 @@ fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> 
         lossy: clip.pieces.iter().any(|segment| segment.lossy),
         codecs: codecs(recording, &clip.pieces),
         parts: clip.pieces.iter().map(part).collect(),
-    }
+    })
 }
 
 /// Get the receipt of a sale, with its final bids and a clip of the close.

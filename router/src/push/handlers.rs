@@ -55,10 +55,11 @@ pub(crate) struct Subscription {
 /// The push subscription of one session.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = PushWish)]
+#[schema(as = PushRequest)]
 pub(crate) struct SubscribeRequest {
     /// The session's refresh token, which identifies the browser. It is not consumed.
-    key: String,
+    #[serde(alias = "key")]
+    refresh_token: String,
     /// `null` unsubscribes.
     to: Option<Subscription>,
 }
@@ -72,7 +73,7 @@ pub(crate) async fn subscribe(
     AuthUser(user): AuthUser,
     Json(request): Json<SubscribeRequest>,
 ) -> Result<StatusCode, Problem> {
-    let refresh_token = login::handlers::parse_refresh_token(&state, &request.key)?;
+    let refresh_token = login::handlers::parse_refresh_token(&state, &request.refresh_token)?;
     if refresh_token.person != user.id {
         return Err(Problem::edge(EdgeCode::SessionEnded));
     }

@@ -11,7 +11,7 @@ use super::{
     names,
 };
 use crate::{
-    dto::{AuctionBody, ChatBody, ChatSettingsBody, EventBody, ServerFrame},
+    dto::{AuctionBody, ChatBody, ChatSettingsBody, ServerFrame, event_body},
     metrics,
     ports::{ChatEvent, ChatLine, Freshness, PortError},
     routing::RouteError,
@@ -237,7 +237,7 @@ fn publish(room: &Arc<Room>, event: Arc<Event>) -> bool {
     let least = terms.map_or(event.price, |t| t.least(event.price, event.leader.is_some()));
     let frame = room.encode(&ServerFrame::Event {
         a: room.id.as_str(),
-        event: EventBody::from(&*event),
+        event: event_body(&event),
     });
     room.queue_names_of(&event);
     let latest = LatestState::new(&event, least);
@@ -452,10 +452,12 @@ async fn tick(room: Arc<Room>) {
         let viewers = room.viewers() as u64 + room.remote_viewers.load(Ordering::Relaxed);
         let now = (viewers, room.came.load(Ordering::Relaxed), *room.reserve_met.lock());
         if now != reported && counted.is_none_or(|at| at.elapsed() >= Duration::from_millis(options.counts_ms)) {
+            let unique_viewers = Some(now.1).filter(|count| *count > 0);
             let frame = room.encode(&ServerFrame::Counts {
                 a: room.id.as_str(),
                 viewers,
-                came: Some(now.1).filter(|came| *came > 0),
+                unique_viewers,
+                came: unique_viewers,
                 reserve_met: now.2,
             });
             room.buffers.lock().counts.set(frame);

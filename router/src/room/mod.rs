@@ -17,7 +17,7 @@ mod names;
 pub mod presence;
 
 use crate::{
-    dto::{AuctionBody, EventBody, ServerFrame},
+    dto::{AuctionBody, ServerFrame, event_body},
     edge::AppState,
     http::problem::{EdgeCode, Problem},
     metrics,
@@ -360,7 +360,7 @@ impl Room {
                 recent: buffers
                     .events
                     .recent(seq, self.state.options.recent_max)
-                    .map(EventBody::from)
+                    .map(event_body)
                     .collect(),
             })
         });

@@ -8,6 +8,7 @@ use crate::{
     auctions::queries::{active_auctions, body, find_active, query},
     dto::AuctionBody,
     edge::{ActiveList, AppState},
+    history::records::add_standard_names,
     http::{
         AuthUser, Caller, Peer,
         problem::{EdgeCode, Problem},
@@ -73,8 +74,7 @@ pub(crate) struct SearchQuery {
 
 /// A search result.
 #[derive(Serialize, ToSchema)]
-#[schema(as = Found)]
-pub(crate) struct Found {
+pub(crate) struct SearchResult {
     /// The actual or scheduled start in Unix milliseconds. In lists of closed auctions and by price, the end.
     at_ms: u64,
     #[schema(value_type = AuctionBody)]
@@ -83,9 +83,8 @@ pub(crate) struct Found {
 
 /// A page of search results, newest first.
 #[derive(Serialize, ToSchema)]
-#[schema(as = FoundPage)]
-pub(crate) struct FoundPage {
-    items: Vec<Found>,
+pub(crate) struct SearchPage {
+    items: Vec<SearchResult>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
     /// Shards that did not respond. Their auctions are missing.
@@ -93,7 +92,7 @@ pub(crate) struct FoundPage {
     missing: Vec<u32>,
 }
 
-impl FoundPage {
+impl SearchPage {
     /// Serializes the page, about 25 KB, into a preallocated buffer.
     fn to_json(&self) -> Result<Bytes, Problem> {
         let items = self.items.iter().map(|found| found.auction.get().len() + 40);
@@ -215,7 +214,7 @@ pub(crate) fn after(cursor: Option<&str>) -> Result<Option<Place>, Problem> {
 
 /// Search auctions, newest first. All filters must match.
 #[utoipa::path(get, path = "/api/v1/search", params(SearchQuery),
-    responses((status = 200, body = FoundPage), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn search(
     State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
@@ -267,12 +266,12 @@ pub(crate) struct PageQuery {
 
 /// List all closed auctions that the caller bid on.
 #[utoipa::path(get, path = "/api/v1/me/history", params(PageQuery),
-    responses((status = 200, body = FoundPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
+    responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn history(
     State(state): State<Arc<AppState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
-) -> Result<axum::Json<FoundPage>, Problem> {
+) -> Result<axum::Json<SearchPage>, Problem> {
     let params = query(params)?;
     state.limit_command(&user)?;
     let own = QueryPlan::all(format!("bidder/{}", user.id));
@@ -293,7 +292,7 @@ async fn page(
     plan: &QueryPlan<'_>,
     limit: Option<u32>,
     mut after: Option<Place>,
-) -> Result<FoundPage, Problem> {
+) -> Result<SearchPage, Problem> {
     let limit = limit.map_or(24, |limit| limit as usize).clamp(1, PAGE_MAX);
     let mut lists = ListReader::of(state)?;
     let until = Instant::now() + SCAN_TIME;
@@ -342,13 +341,13 @@ async fn page(
     let mut bodies = bodies.into_iter();
     let found = hits.into_iter().filter_map(|hit| {
         let body = hit.body.or_else(|| bodies.next().flatten())?;
-        let (at_ms, auction) = (hit.at_ms, RawValue::from_string(body).ok()?);
-        Some(Found { at_ms, auction })
+        let (at_ms, auction) = (hit.at_ms, RawValue::from_string(add_standard_names(body)).ok()?);
+        Some(SearchResult { at_ms, auction })
     });
     let next = next.map(|(at_ms, id)| cursor(at_ms, &id));
     let mut missing = lists.missing;
     missing.extend(active.iter().flat_map(|active| active.missing.iter()));
-    Ok(FoundPage {
+    Ok(SearchPage {
         items: found.collect(),
         next,
         missing: missing.into_iter().collect(),
@@ -375,7 +374,7 @@ async fn hit(
         };
         let price = Some(view.price);
         let is_match = plan.matches(&Told { price, ..fields }, phase);
-        let body = is_match.then(|| serde_json::to_string(&body(state, view)).ok());
+        let body = is_match.then(|| serde_json::to_string(&body(state, view).0).ok());
         (is_match, body.flatten())
     } else {
         // The auction closed since the list was read, or is no longer visible.

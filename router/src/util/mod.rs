@@ -2,4 +2,5 @@
 
 pub(crate) mod bounded;
 pub(crate) mod rate_limit;
+pub(crate) mod renamed_fields;
 pub(crate) mod single_flight;

@@ -190,8 +190,10 @@ pub(crate) async fn patch(
 pub(crate) struct LayerChoice {
     /// The display height in device pixels. Selects the smallest layer that is at least this high.
     #[schema(maximum = 65_535)]
+    max_height: Option<u16>,
+    /// The deprecated name of `max_height`.
     rows: Option<u16>,
-    /// A layer's RID. Mutually exclusive with `rows`.
+    /// A layer's RID. Mutually exclusive with `max_height`.
     name: Option<String>,
 }
 
@@ -203,11 +205,13 @@ pub(crate) async fn select_layer(
     Path(id): Path<String>,
     Json(action): Json<LayerChoice>,
 ) -> Result<StatusCode, Problem> {
-    let choice = match (action.rows, action.name) {
+    let choice = match (action.max_height.or(action.rows), action.name) {
         (None, None) => MediaChoice::Best,
         (Some(rows), None) => MediaChoice::Rows(rows),
         (None, Some(name)) => MediaChoice::Layer(name),
-        (Some(_), Some(_)) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("rows or name, not both")),
+        (Some(_), Some(_)) => {
+            return Err(Problem::edge(EdgeCode::BadRequest).with_detail("max_height or name, not both"));
+        }
     };
     let streams = &state.ports.streams;
     streams.choose(session(&id)?, choice).await.map_err(to_problem)?;

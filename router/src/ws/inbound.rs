@@ -53,9 +53,9 @@ impl Session {
             Some("bid") => self.slow_bid(&fields),
             Some("chat") => self.chat(&fields),
             Some("capture") => self.capture(&fields),
-            Some("seen") => self.record_latency(&fields),
+            Some("latency" | "seen") => self.record_latency(&fields),
             Some("react") => self.react(&fields),
-            _ => self.strike("t must be one of hello, join, leave, bid, chat, react, ping, capture, seen"),
+            _ => self.strike("t must be one of hello, join, leave, bid, chat, react, ping, capture, latency"),
         }
     }
 

@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 use std::time::Duration;
 
 /// Optional client frames, advertised in `hello` so that a page never sends them to an older edge.
-pub(super) const CAPABILITIES: &[&str] = &["capture", "seen", "react"];
+pub(super) const CAPABILITIES: &[&str] = &["capture", "latency", "seen", "react"];
 /// The measured stages, their sum (`whole`), and the age of the frame on screen at the close (`hammer`).
 const LEGS: [&str; 8] = [
     "uplink", "hops", "receive", "buffer", "decode", "display", "whole", "hammer",
@@ -46,7 +46,7 @@ impl Session {
 
     pub(super) fn record_latency(&mut self, fields: &Map<String, Value>) -> Flow {
         let Some(Value::Object(legs)) = fields.get("legs") else {
-            return self.strike("seen needs legs");
+            return self.strike("latency needs legs");
         };
         if self.samples >= SAMPLE_BURST + self.begun.elapsed().as_secs() {
             return Flow::Continue;

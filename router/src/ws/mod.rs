@@ -20,7 +20,7 @@ mod reply_queue;
 
 use crate::{
     auth::{User, wall_ms},
-    dto::{ServerFrame, UserBody},
+    dto::ServerFrame,
     edge::AppState,
     http::problem::{EdgeCode, Problem},
     metrics,
@@ -249,9 +249,10 @@ impl Session {
         self.send(&ServerFrame::Hello {
             node: self.state.ports.map.me().0,
             region: &self.state.options.region,
-            user: self.user.as_ref().map(UserBody::from),
+            user: self.user.as_ref().map(api::User::from),
             s: self.state.monotonic_ms(),
             edges: self.state.edges(),
+            capabilities: latency::CAPABILITIES,
             hears: latency::CAPABILITIES,
         });
     }

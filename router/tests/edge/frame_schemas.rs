@@ -55,6 +55,7 @@ async fn every_documented_client_frame_is_accepted() {
         json!({"t": "react", "a": "tea", "kind": "heart"}),
         json!({"t": "capture", "media": "none"}),
         json!({"t": "seen", "legs": {"whole": 300.5}}),
+        json!({"t": "latency", "legs": {"whole": 300.5}}),
         json!({"t": "leave", "a": "tea"}),
         json!({"t": "ping", "c": 7}),
     ];

@@ -6,6 +6,7 @@ mod accounts;
 mod admin;
 mod anonymous;
 mod bad_input;
+mod deprecated_names;
 mod drafts;
 mod export;
 mod fake;

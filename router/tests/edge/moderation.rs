@@ -94,6 +94,8 @@ async fn moderators_see_and_unmute_muted_users() {
                 (200, silenced),
                 "{who}: {response}"
             );
+            assert_eq!(&response["muted"], silenced, "{who}: {response}");
+            assert_eq!(response["moderators"], response["hosts"], "{response}");
         }
     }
     let (status, refused) = kit.call(Method::GET, path, Some(&ann), Value::Null).await;

@@ -145,6 +145,7 @@ async fn the_unique_viewer_count_survives_a_redis_flush() {
     // Redis now knows only the last viewer.
     let came = loop {
         let counts = ann.until(&["counts"]).await;
+        assert_eq!(counts["unique_viewers"], counts["came"]);
         if counts["came"] != 2 {
             break counts["came"].clone();
         }

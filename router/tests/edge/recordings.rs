@@ -122,6 +122,7 @@ async fn a_receipt_has_the_last_bids_and_a_clip() {
         (&json!(12_000), &json!(true)),
         "{clip}"
     );
+    assert_eq!(clip["complete"], clip["whole"]);
     let parts: Vec<&Value> = clip["parts"]
         .as_array()
         .unwrap()

@@ -1,6 +1,6 @@
 //! The caller's own auctions, and search. Both are paginated with [`Page::cursor`].
 
-use super::{Api, ApiError, Call, orders::Order, to_value, with_query};
+use super::{Api, ApiError, Call, Order, to_value, with_query};
 use crate::wire::{Auction, Page};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// An auction that the caller watches, bid in or sells.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Mine {
+pub struct MyAuction {
     /// The auction's current state.
     pub auction: Auction,
     /// Whether it is on the caller's watch list.
@@ -36,9 +36,9 @@ pub struct Search {
     pub min: Option<u64>,
     /// Maximum price in minor units.
     pub max: Option<u64>,
-    /// Inclusive lower bound on [`Found::at_ms`].
+    /// Inclusive lower bound on [`SearchResult::at_ms`].
     pub from_ms: Option<u64>,
-    /// Exclusive upper bound on [`Found::at_ms`].
+    /// Exclusive upper bound on [`SearchResult::at_ms`].
     pub to_ms: Option<u64>,
     /// Page size, at most 100.
     pub limit: Option<u32>,
@@ -47,7 +47,7 @@ pub struct Search {
 /// A search result.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Found {
+pub struct SearchResult {
     /// Actual or scheduled start in Unix milliseconds. In lists of closed auctions, the closing time.
     pub at_ms: u64,
     /// The auction's current or final state.
@@ -60,7 +60,7 @@ impl Api {
     ///
     /// # Errors
     /// See [`ApiError`].
-    pub async fn mine(&self, what: &str, cursor: Option<&str>) -> Result<Page<Mine>, ApiError> {
+    pub async fn my_auctions(&self, what: &str, cursor: Option<&str>) -> Result<Page<MyAuction>, ApiError> {
         let what = Some(what).filter(|what| !what.is_empty());
         let query = serde_json::json!({ "what": what, "cursor": cursor });
         self.get(&with_query("/api/v1/me/auctions", &query)).await
@@ -85,7 +85,7 @@ impl Api {
     ///
     /// # Errors
     /// See [`ApiError`].
-    pub async fn search(&self, filters: &Search, cursor: Option<&str>) -> Result<Page<Found>, ApiError> {
+    pub async fn search(&self, filters: &Search, cursor: Option<&str>) -> Result<Page<SearchResult>, ApiError> {
         let mut query = to_value(filters)?;
         query["cursor"] = cursor.into();
         self.get(&with_query("/api/v1/search", &query)).await

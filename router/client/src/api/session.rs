@@ -120,7 +120,7 @@ impl Api {
     ///
     /// # Errors
     /// See [`ApiError`]. The code is `session_ended` if the refresh token is not valid.
-    pub async fn with_key(&self, key: &str) -> Result<Api, ApiError> {
+    pub async fn with_refresh_token(&self, key: &str) -> Result<Api, ApiError> {
         let (session, updates) = watch::channel(exchange(key, self).await?);
         let api = Api {
             token: None,
@@ -142,8 +142,8 @@ impl Api {
         })
     }
 
-    /// Watches the session of [`Api::with_key`] across refreshes. Persist its latest `key` to sign in after a restart,
-    /// and pass its latest `token` to a [`crate::Socket`].
+    /// Watches the session of [`Api::with_refresh_token`] across refreshes. Persist its latest `key` to sign in
+    /// after a restart, and pass its latest `token` to a [`crate::Socket`].
     #[must_use]
     pub fn session(&self) -> Option<watch::Receiver<Session>> {
         self.account.as_ref().map(|account| account.session.subscribe())

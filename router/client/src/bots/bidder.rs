@@ -1,7 +1,7 @@
 //! A bidding bot: after a random think time it outbids the leader, until it reaches its budget.
 
-use super::Seen;
-use crate::{BidError, Dice, Notices, Socket, wire::Verdict};
+use super::AuctionTracker;
+use crate::{BidError, Dice, Socket, SocketEvents, wire::Verdict};
 use std::{collections::BTreeMap, time::Duration};
 use tokio_util::sync::CancellationToken;
 
@@ -40,14 +40,14 @@ pub struct BidderReport {
 /// A bidding bot on its own socket.
 pub struct Bidder {
     socket: Socket,
-    notices: Notices,
+    notices: SocketEvents,
     options: BidderOptions,
 }
 
 impl Bidder {
     /// Creates a bot that uses `socket`, which must be authenticated.
     #[must_use]
-    pub fn new(socket: Socket, notices: Notices, options: BidderOptions) -> Bidder {
+    pub fn new(socket: Socket, notices: SocketEvents, options: BidderOptions) -> Bidder {
         Bidder {
             socket,
             notices,
@@ -58,7 +58,7 @@ impl Bidder {
     /// Bids until the auction closes, the budget or the bid limit is reached, or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> BidderReport {
         let mut rng = Dice::new(self.options.seed);
-        let (mut view, mut report) = (Seen::default(), BidderReport::default());
+        let (mut view, mut report) = (AuctionTracker::default(), BidderReport::default());
         let mut bids = 0;
         self.socket.join(&self.options.auction).await;
         while bids < self.options.bids_max && !view.closed() {
@@ -97,8 +97,8 @@ impl Bidder {
         report
     }
 
-    /// Places one bid. Keeps reading notices meanwhile, because a full notice channel would block the verdict.
-    async fn bid(&mut self, view: &mut Seen, amount: u64, id: &str) -> Result<Verdict, BidError> {
+    /// Places one bid. Keeps reading socket events meanwhile, because a full channel would block the verdict.
+    async fn bid(&mut self, view: &mut AuctionTracker, amount: u64, id: &str) -> Result<Verdict, BidError> {
         let bid = self.socket.bid(&self.options.auction, amount, id);
         tokio::pin!(bid);
         loop {
@@ -109,8 +109,8 @@ impl Bidder {
         }
     }
 
-    /// Applies notices for `time`. Returns false if the bot should stop.
-    async fn watch(&mut self, view: &mut Seen, time: Duration, stop: &CancellationToken) -> bool {
+    /// Applies socket events for `time`. Returns false if the bot should stop.
+    async fn watch(&mut self, view: &mut AuctionTracker, time: Duration, stop: &CancellationToken) -> bool {
         let until = tokio::time::Instant::now() + time;
         loop {
             tokio::select! {
@@ -125,7 +125,7 @@ impl Bidder {
     }
 
     /// The amount to bid now. `None` if the bot leads or the auction is not live.
-    fn next_amount(&self, view: &Seen, rng: &mut Dice) -> Option<u64> {
+    fn next_amount(&self, view: &AuctionTracker, rng: &mut Dice) -> Option<u64> {
         let auction = view.auction.as_ref().filter(|auction| auction.phase == "live")?;
         if auction.leader.as_ref() == Some(&self.options.user) {
             return None;

@@ -1,7 +1,7 @@
 //! A chat bot: sends a message at random intervals.
 
-use super::Seen;
-use crate::{Dice, Notice, Notices, Socket};
+use super::AuctionTracker;
+use crate::{Dice, Socket, SocketEvent, SocketEvents};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -50,14 +50,14 @@ const PHRASES: &[&str] = &[
 /// A chatting bot on its own socket.
 pub struct Chatter {
     socket: Socket,
-    notices: Notices,
+    notices: SocketEvents,
     options: ChatterOptions,
 }
 
 impl Chatter {
     /// Creates a bot that uses `socket`, which must be authenticated.
     #[must_use]
-    pub fn new(socket: Socket, notices: Notices, options: ChatterOptions) -> Chatter {
+    pub fn new(socket: Socket, notices: SocketEvents, options: ChatterOptions) -> Chatter {
         Chatter {
             socket,
             notices,
@@ -68,7 +68,7 @@ impl Chatter {
     /// Chats until the auction closes, the message limit is reached, or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> ChatterReport {
         let mut rng = Dice::new(self.options.seed);
-        let (mut view, mut report) = (Seen::default(), ChatterReport::default());
+        let (mut view, mut report) = (AuctionTracker::default(), ChatterReport::default());
         let mut unacked: Vec<String> = Vec::new();
         self.socket.join(&self.options.auction).await;
         while report.said < self.options.lines_max && !view.closed() {
@@ -83,7 +83,7 @@ impl Chatter {
                     () = tokio::time::sleep_until(until) => break,
                     notice = self.notices.recv() => {
                         let Some(notice) = notice else { return report };
-                        if let Notice::Chat { line, .. } = &notice {
+                        if let SocketEvent::Chat { line, .. } = &notice {
                             report.heard += 1;
                             let before = unacked.len();
                             unacked.retain(|id| *id != line.id);

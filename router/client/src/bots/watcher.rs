@@ -1,7 +1,7 @@
 //! A watching bot: follows one auction and counts gaps and duplicates in its event feed.
 
-use super::Seen;
-use crate::{Notice, Notices, Socket, wire::Event};
+use super::AuctionTracker;
+use crate::{Socket, SocketEvent, SocketEvents, wire::Event};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -30,7 +30,7 @@ pub struct WatcherReport {
 /// A watching bot on its own socket.
 pub struct Watcher {
     socket: Socket,
-    notices: Notices,
+    notices: SocketEvents,
     auction: String,
     progress: watch::Sender<u64>,
 }
@@ -38,7 +38,7 @@ pub struct Watcher {
 impl Watcher {
     /// Creates a watcher of `auction`.
     #[must_use]
-    pub fn new(socket: Socket, notices: Notices, auction: String) -> Watcher {
+    pub fn new(socket: Socket, notices: SocketEvents, auction: String) -> Watcher {
         Watcher {
             socket,
             notices,
@@ -55,7 +55,7 @@ impl Watcher {
 
     /// Watches until the auction closes or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> WatcherReport {
-        let (mut view, mut report) = (Seen::default(), WatcherReport::default());
+        let (mut view, mut report) = (AuctionTracker::default(), WatcherReport::default());
         self.socket.join(&self.auction).await;
         while !view.closed() {
             let notice = tokio::select! {
@@ -70,14 +70,14 @@ impl Watcher {
         report
     }
 
-    fn record(&self, notice: &Notice, report: &mut WatcherReport) {
+    fn record(&self, notice: &SocketEvent, report: &mut WatcherReport) {
         match notice {
-            Notice::Lost { .. } => report.losses += 1,
-            Notice::Snap { a, position, .. } if *a == self.auction => {
+            SocketEvent::Lost { .. } => report.losses += 1,
+            SocketEvent::Snap { a, position, .. } if *a == self.auction => {
                 report.snaps += 1;
                 report.seq = position.offset;
             }
-            Notice::Event { a, event, at } if *a == self.auction => {
+            SocketEvent::Event { a, event, at } if *a == self.auction => {
                 report.events += 1;
                 match event.seq {
                     seq if seq == report.seq + 1 => report.seq = seq,

@@ -1,7 +1,7 @@
 //! The peer connection shared by publisher and viewer: setup, offer and answer, and liveness monitoring.
 
 use super::reports::{self, ReportInterceptor, SenderReports};
-use super::{MediaClientError, Signal};
+use super::{MediaClientError, Signaling};
 use async_trait::async_trait;
 use rtc::interceptor::{NackGeneratorBuilder, NackResponderBuilder, Registry, Slot};
 use rtc::rtp_transceiver::rtp_sender::{RTCPFeedback, RTCRtpCodec, RTCRtpCodecParameters, RtpCodecKind};
@@ -148,17 +148,15 @@ impl Connection {
     }
 
     /// Performs the offer and answer exchange and waits until the connection is open.
-    pub(super) async fn open(&mut self, signal: &dyn Signal) -> Result<(), MediaClientError> {
+    pub(super) async fn open(&mut self, signal: &dyn Signaling) -> Result<(), MediaClientError> {
         let offer = self.peer.create_offer(None).await.map_err(failed)?;
         self.peer.set_local_description(offer).await.map_err(failed)?;
-        let timed_out = |_| MediaClientError::WebRtc("it took too long".into());
+        let timed_out = |_| MediaClientError::WebRtc("the connection attempt timed out".into());
         let gathering = tokio::time::timeout(ICE_TIMEOUT, self.gathered.wait_for(|done| *done));
         gathering.await.map_err(timed_out)?.ok();
-        let local = self
-            .peer
-            .local_description()
-            .await
-            .ok_or(MediaClientError::WebRtc("no offer".into()))?;
+        let local = self.peer.local_description().await.ok_or(MediaClientError::WebRtc(
+            "the peer connection produced no SDP offer".into(),
+        ))?;
         let (answer, session) = signal.offer(local.sdp).await?;
         self.session = Some(session);
         let answer = RTCSessionDescription::answer(answer).map_err(failed)?;
@@ -224,7 +222,7 @@ impl Connection {
 
     /// Closes the connection and, given `signal`, deletes the session at the node. Only a final close waits for the
     /// deletion, so that a dead node cannot delay a reconnect.
-    pub(super) async fn close(self, signal: Option<Arc<dyn Signal>>, is_final: bool) {
+    pub(super) async fn close(self, signal: Option<Arc<dyn Signaling>>, is_final: bool) {
         let delete_session = async move {
             if let (Some(session), Some(signal)) = (&self.session, signal) {
                 signal.end(session).await;

@@ -24,25 +24,25 @@ impl Clip {
     pub fn parse(file: &Bytes) -> Result<Clip, MediaClientError> {
         let bad = MediaClientError::BadClip;
         if file.get(..4) != Some(b"DKIF") || file.get(8..12) != Some(b"VP80") {
-            return Err(bad("it is no VP8 IVF file"));
+            return Err(bad("not a VP8 IVF file"));
         }
         let rate = (u32_at(file, 16).unwrap_or(0), u32_at(file, 20).unwrap_or(0));
         if rate.0 == 0 || rate.1 == 0 || rate.0 / rate.1 > 240 {
-            return Err(bad("its frame rate"));
+            return Err(bad("invalid frame rate"));
         }
         let mut frames = Vec::new();
         let mut at = 32;
         while at < file.len() {
-            let length = u32_at(file, at).ok_or(bad("a frame's header is cut"))? as usize;
+            let length = u32_at(file, at).ok_or(bad("truncated frame header"))? as usize;
             let end = at.saturating_add(12).saturating_add(length);
             if end > file.len() || length == 0 {
-                return Err(bad("a frame is cut"));
+                return Err(bad("truncated frame"));
             }
             frames.push(file.slice(at + 12..end));
             at = end;
         }
         if frames.is_empty() {
-            return Err(bad("no frame"));
+            return Err(bad("no frames"));
         }
         Ok(Clip { frames, rate })
     }

@@ -17,8 +17,9 @@ mod reports;
 mod viewer;
 pub mod vp8;
 
+pub use crate::compat::media::*;
 pub use publisher::{Publisher, PublisherOptions};
-pub use viewer::{Seen, Viewer, ViewerOptions};
+pub use viewer::{Viewer, ViewerOptions, ViewerStats};
 
 use async_trait::async_trait;
 use std::{
@@ -32,7 +33,7 @@ pub const CLIP: &[u8] = include_bytes!("../../assets/clip.ivf");
 
 /// A video frame that was sent or completely received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Picture {
+pub struct VideoFrame {
     /// Its 15-bit VP8 PictureID, if present.
     pub number: Option<u16>,
     /// Whether it is a keyframe.
@@ -43,23 +44,23 @@ pub struct Picture {
 
 /// A per-frame callback. It runs on the media task, so it must be fast and must not block.
 #[derive(Clone)]
-pub struct OnPicture(Arc<dyn Fn(Picture) + Send + Sync>);
+pub struct OnFrame(Arc<dyn Fn(VideoFrame) + Send + Sync>);
 
-impl OnPicture {
+impl OnFrame {
     /// Wraps a callback.
-    pub fn new(callback: impl Fn(Picture) + Send + Sync + 'static) -> OnPicture {
-        OnPicture(Arc::new(callback))
+    pub fn new(callback: impl Fn(VideoFrame) + Send + Sync + 'static) -> OnFrame {
+        OnFrame(Arc::new(callback))
     }
 
     fn call(&self, number: Option<u16>, keyframe: bool) {
         let at = Instant::now();
-        (self.0)(Picture { number, keyframe, at });
+        (self.0)(VideoFrame { number, keyframe, at });
     }
 }
 
-impl std::fmt::Debug for OnPicture {
+impl std::fmt::Debug for OnFrame {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("OnPicture")
+        f.write_str("OnFrame")
     }
 }
 
@@ -78,16 +79,16 @@ pub enum MediaClientError {
         body: String,
     },
     /// The node did not respond.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     NoAnswer(String),
     /// The clip is not a valid VP8 IVF file.
-    #[error("the clip can't be read: {0}")]
+    #[error("invalid clip: {0}")]
     BadClip(&'static str),
 }
 
 /// The signalling channel to a node: WHIP or WHEP over HTTP, or a direct call in tests.
 #[async_trait]
-pub trait Signal: Send + Sync + 'static {
+pub trait Signaling: Send + Sync + 'static {
     /// Sends an SDP offer. Returns the SDP answer and the session's identifier.
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError>;
     /// Ends a session.
@@ -97,22 +98,22 @@ pub trait Signal: Send + Sync + 'static {
 }
 
 /// WHIP or WHEP over HTTP, with a bearer token.
-pub struct HttpSignal {
+pub struct HttpSignaling {
     http: reqwest::Client,
     urls: Vec<String>,
     token: Option<String>,
     next: std::sync::atomic::AtomicUsize,
 }
 
-impl HttpSignal {
+impl HttpSignaling {
     /// `urls` are the endpoint's URLs at each node (`http://…/whep/{auction}`), in failover order.
-    pub fn new(urls: Vec<String>, token: Option<String>) -> Result<HttpSignal, MediaClientError> {
+    pub fn new(urls: Vec<String>, token: Option<String>) -> Result<HttpSignaling, MediaClientError> {
         let http = crate::tls::http()
             .connect_timeout(Duration::from_secs(2))
             .timeout(Duration::from_secs(10))
             .build()
             .map_err(|e| MediaClientError::NoAnswer(e.to_string()))?;
-        Ok(HttpSignal {
+        Ok(HttpSignaling {
             http,
             urls,
             token,
@@ -129,7 +130,7 @@ impl HttpSignal {
 }
 
 #[async_trait]
-impl Signal for HttpSignal {
+impl Signaling for HttpSignaling {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         let turn = self.next.load(std::sync::atomic::Ordering::Relaxed);
         let url = self

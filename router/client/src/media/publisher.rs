@@ -2,7 +2,7 @@
 
 use super::connect::{Connection, backoff, failed, opus, vp8};
 use super::ivf::Clip;
-use super::{CLIP, MediaClientError, OnPicture, Signal};
+use super::{CLIP, MediaClientError, OnFrame, Signaling};
 use crate::media::vp8::packetise;
 use bytes::Bytes;
 use rtc::media_stream::MediaStreamTrack;
@@ -37,7 +37,7 @@ pub struct PublisherOptions {
     /// Local address to bind to.
     pub bind: IpAddr,
     /// Called for each frame as it is sent, and again if a failed frame is re-sent.
-    pub on_picture: Option<OnPicture>,
+    pub on_picture: Option<OnFrame>,
 }
 
 impl Default for PublisherOptions {
@@ -61,7 +61,7 @@ pub struct Publisher {
 
 impl Publisher {
     /// Starts a publisher that reconnects until it is stopped.
-    pub fn start(options: PublisherOptions, signal: Arc<dyn Signal>) -> Result<Publisher, MediaClientError> {
+    pub fn start(options: PublisherOptions, signal: Arc<dyn Signaling>) -> Result<Publisher, MediaClientError> {
         let clip = Clip::parse(&options.clip)?;
         let stop = CancellationToken::new();
         let (counter, sent) = watch::channel(0);
@@ -103,7 +103,7 @@ impl Publisher {
 struct PublisherTask {
     options: PublisherOptions,
     clip: Clip,
-    signal: Arc<dyn Signal>,
+    signal: Arc<dyn Signaling>,
     counter: watch::Sender<u64>,
     skip_delete: Arc<AtomicBool>,
     stop: CancellationToken,
@@ -226,7 +226,7 @@ impl PublisherTask {
             () = lost => Err(MediaClientError::WebRtc("the connection was lost".into())),
             () = silent => {
                 self.signal.left();
-                Err(MediaClientError::WebRtc("the node fell silent".into()))
+                Err(MediaClientError::WebRtc("the node stopped sending packets".into()))
             }
             ended = self.send_video(&mut video) => ended,
             ended = send_audio => ended,

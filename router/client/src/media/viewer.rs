@@ -4,7 +4,7 @@
 use super::connect::{Connection, backoff, failed};
 use super::reports::{DelayEstimator, SenderReports};
 use super::vp8::Frames;
-use super::{MediaClientError, OnPicture, Signal};
+use super::{MediaClientError, OnFrame, Signaling};
 use rtc::rtp_transceiver::rtp_sender::RtpCodecKind;
 use rtc::rtp_transceiver::{RTCRtpTransceiverDirection, RTCRtpTransceiverInit};
 use std::net::{IpAddr, Ipv4Addr};
@@ -23,7 +23,7 @@ pub struct ViewerOptions {
     /// Local address to bind to.
     pub bind: IpAddr,
     /// Called for each completed frame.
-    pub on_picture: Option<OnPicture>,
+    pub on_picture: Option<OnFrame>,
 }
 
 impl Default for ViewerOptions {
@@ -37,7 +37,7 @@ impl Default for ViewerOptions {
 
 /// A viewer's statistics, accumulated over all its connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct ViewerStats {
     /// Whether a connection is open.
     pub connected: bool,
     /// Connections so far.
@@ -68,15 +68,15 @@ pub struct Seen {
 /// A running viewer.
 pub struct Viewer {
     stop: CancellationToken,
-    seen: watch::Receiver<Seen>,
+    seen: watch::Receiver<ViewerStats>,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl Viewer {
     /// Starts a viewer that reconnects until it is stopped.
-    pub fn start(options: ViewerOptions, signal: Arc<dyn Signal>) -> Viewer {
+    pub fn start(options: ViewerOptions, signal: Arc<dyn Signaling>) -> Viewer {
         let stop = CancellationToken::new();
-        let (out, seen) = watch::channel(Seen::default());
+        let (out, seen) = watch::channel(ViewerStats::default());
         let run = ViewerTask {
             options,
             signal,
@@ -91,7 +91,7 @@ impl Viewer {
     }
 
     /// Watches the viewer's statistics.
-    pub fn seen(&self) -> watch::Receiver<Seen> {
+    pub fn seen(&self) -> watch::Receiver<ViewerStats> {
         self.seen.clone()
     }
 
@@ -104,8 +104,8 @@ impl Viewer {
 
 struct ViewerTask {
     options: ViewerOptions,
-    signal: Arc<dyn Signal>,
-    seen: Arc<watch::Sender<Seen>>,
+    signal: Arc<dyn Signaling>,
+    seen: Arc<watch::Sender<ViewerStats>>,
     stop: CancellationToken,
 }
 
@@ -170,7 +170,7 @@ impl ViewerTask {
                 () = &mut lost => return Err(MediaClientError::WebRtc("the connection was lost".into())),
                 () = &mut silent => {
                     self.signal.left();
-                    return Err(MediaClientError::WebRtc("the node fell silent".into()));
+                    return Err(MediaClientError::WebRtc("the node stopped sending packets".into()));
                 }
                 Some(track) = connection.tracks.recv() => {
                     let callback = self.options.on_picture.clone();
@@ -183,8 +183,8 @@ impl ViewerTask {
 
 async fn count(
     track: Arc<dyn TrackRemote>,
-    seen: Arc<watch::Sender<Seen>>,
-    callback: Option<OnPicture>,
+    seen: Arc<watch::Sender<ViewerStats>>,
+    callback: Option<OnFrame>,
     (began, sender_reports): (Instant, SenderReports),
 ) {
     let video = track.kind().await == RtpCodecKind::Video;

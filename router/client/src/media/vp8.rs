@@ -1,5 +1,6 @@
 //! VP8 over RTP (RFC 7741): packetisation, and frame reassembly for statistics.
 
+pub use crate::compat::vp8::*;
 use bytes::{BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 
@@ -81,7 +82,7 @@ struct PartialFrame {
 
 /// A completely received frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Whole {
+pub struct CompleteFrame {
     /// The PictureID, if present.
     pub picture: Option<u16>,
     /// Whether it is a keyframe.
@@ -101,7 +102,7 @@ pub struct Frames {
 
 impl Frames {
     /// Records a packet. Returns its frame if that is now complete.
-    pub fn packet(&mut self, sequence: u16, timestamp: u32, marker: bool, payload: &[u8]) -> Option<Whole> {
+    pub fn packet(&mut self, sequence: u16, timestamp: u32, marker: bool, payload: &[u8]) -> Option<CompleteFrame> {
         let number = self.number(sequence)?;
         let described = descriptor(payload)?;
         let partial = self.partial.entry(timestamp).or_default();
@@ -118,7 +119,7 @@ impl Frames {
             && partial.packets == last + 1 - first
         {
             let partial = self.partial.remove(&timestamp)?;
-            return Some(Whole {
+            return Some(CompleteFrame {
                 picture: partial.picture,
                 keyframe: partial.keyframe,
             });
@@ -175,13 +176,13 @@ mod tests {
             let mut frames = Frames::default();
             // An earlier frame establishes the starting sequence number.
             frames.packet(9, 1, true, &packetise(&frame(10, false), 76)[0]);
-            let whole: Vec<Whole> = order
+            let whole: Vec<CompleteFrame> = order
                 .iter()
                 .filter_map(|n| frames.packet(10 + *n as u16, 2, *n == 2, &payloads[*n]))
                 .collect();
             assert_eq!(
                 whole,
-                [Whole {
+                [CompleteFrame {
                     picture: Some(77),
                     keyframe: true
                 }],

@@ -38,7 +38,7 @@ impl Link {
         match tokio::time::timeout(timeout, connecting).await {
             Ok(Ok((socket, _))) => Some(Link(socket)),
             Ok(Err(error)) => {
-                tracing::debug!(base, %error, "no connection");
+                tracing::debug!(base, %error, "failed to connect");
                 None
             }
             Err(_) => None,
@@ -74,7 +74,7 @@ impl Link {
             Some(Ok(Message::Text(text))) => match ServerFrame::parse(&text) {
                 Ok(frame) => Incoming::Frame(Box::new(frame)),
                 Err(error) => {
-                    tracing::warn!(%error, "a frame was not understood");
+                    tracing::warn!(%error, "failed to parse a server frame");
                     Incoming::Ignored
                 }
             },

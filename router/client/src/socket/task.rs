@@ -1,7 +1,7 @@
 //! The background task of a socket. It owns everything that must survive a reconnect.
 
 use super::{
-    BidError, Notice, Position, Request, Shared, SocketOptions,
+    BidError, Position, Request, Shared, SocketEvent, SocketOptions,
     link::{Incoming, Link},
     ms,
     open::{PendingBid, Room},
@@ -63,7 +63,7 @@ enum Disconnect {
 pub(super) struct Task {
     options: SocketOptions,
     inbox: mpsc::Receiver<Request>,
-    notices: mpsc::Sender<Notice>,
+    notices: mpsc::Sender<SocketEvent>,
     shared: Arc<Mutex<Shared>>,
     t0: Instant,
     rng: Dice,
@@ -84,7 +84,7 @@ impl Task {
     pub(super) fn new(
         options: SocketOptions,
         inbox: mpsc::Receiver<Request>,
-        notices: mpsc::Sender<Notice>,
+        notices: mpsc::Sender<SocketEvent>,
         shared: Arc<Mutex<Shared>>,
         t0: Instant,
     ) -> Task {
@@ -131,7 +131,7 @@ impl Task {
                 Disconnect::Requested => Duration::ZERO,
                 Disconnect::Lost(code) => {
                     let last = matches!(code, Some(4400 | 4401));
-                    self.notify(Notice::Lost {
+                    self.notify(SocketEvent::Lost {
                         code,
                         last,
                         at: Instant::now(),
@@ -303,7 +303,7 @@ impl Task {
     }
 
     async fn send_join(&mut self, a: &str, from: Option<Position>, link: &mut Link) -> bool {
-        self.notify(Notice::Joining {
+        self.notify(SocketEvent::Joining {
             a: a.into(),
             from,
             at: Instant::now(),
@@ -495,7 +495,7 @@ impl Task {
             } => {
                 let first = self.shared.lock().node.replace(node) != Some(node);
                 if first {
-                    self.notify(Notice::Opened { node, region, at }).await;
+                    self.notify(SocketEvent::Opened { node, region, at }).await;
                 }
             }
             ServerFrame::Pong { c, s } => {
@@ -520,7 +520,7 @@ impl Task {
             } => {
                 let position = Position { epoch, offset };
                 self.set_position(&a, position);
-                self.notify(Notice::Snap {
+                self.notify(SocketEvent::Snap {
                     a,
                     position,
                     auction,
@@ -532,7 +532,7 @@ impl Task {
             ServerFrame::Resumed { a, epoch, offset } => {
                 let position = Position { epoch, offset };
                 self.set_position(&a, position);
-                self.notify(Notice::Resumed { a, position, at }).await;
+                self.notify(SocketEvent::Resumed { a, position, at }).await;
             }
             other => self.forward(other, at).await,
         }
@@ -542,17 +542,17 @@ impl Task {
     /// Forwards the messages that do not move the feed position.
     async fn forward(&mut self, frame: ServerFrame, at: Instant) {
         match frame {
-            ServerFrame::Changed { a, auction } => self.notify(Notice::Changed { a, auction }).await,
+            ServerFrame::Changed { a, auction } => self.notify(SocketEvent::Changed { a, auction }).await,
             ServerFrame::State {
                 a, price, least, seq, ..
             } => {
-                self.notify(Notice::State { a, price, least, seq }).await;
+                self.notify(SocketEvent::State { a, price, least, seq }).await;
             }
             ServerFrame::Chat { a, chat } => {
                 self.chats.retain(|(auction, id, _)| (auction, id) != (&a, &chat.id));
-                self.notify(Notice::Chat { a, line: chat, at }).await;
+                self.notify(SocketEvent::Chat { a, line: chat, at }).await;
             }
-            ServerFrame::Counts { a, viewers } => self.notify(Notice::Counts { a, viewers }).await,
+            ServerFrame::Counts { a, viewers } => self.notify(SocketEvent::Counts { a, viewers }).await,
             ServerFrame::Clock {
                 a,
                 now,
@@ -573,7 +573,7 @@ impl Task {
                     room.clock_reading = Some((now, at));
                 }
                 self.shared.lock().countdowns.insert(a.clone(), countdown);
-                self.notify(Notice::Clock { a, countdown, at }).await;
+                self.notify(SocketEvent::Clock { a, countdown, at }).await;
             }
             _ => {}
         }
@@ -630,7 +630,7 @@ impl Task {
             room.join_at = Some(at);
             self.due = self.due.min(at);
         }
-        self.notify(Notice::Problem {
+        self.notify(SocketEvent::Problem {
             problem: Box::new(problem),
             a,
             id,
@@ -652,7 +652,7 @@ impl Task {
                 countdown.ends_at = counting.then_some(event.ends_at);
             }
         }
-        self.notify(Notice::Event {
+        self.notify(SocketEvent::Event {
             a: a.clone(),
             event,
             at,
@@ -664,7 +664,7 @@ impl Task {
         if let Some(room) = self.rooms.get_mut(&a) {
             room.resuming = true;
         }
-        self.notify(Notice::Gap {
+        self.notify(SocketEvent::Gap {
             a: a.clone(),
             have: from.offset,
             got: seq,
@@ -673,8 +673,8 @@ impl Task {
         self.send_join(&a, Some(from), link).await
     }
 
-    /// Sends a notice, waiting if the channel is full. Does nothing if the receiver was dropped.
-    async fn notify(&self, notice: Notice) {
+    /// Sends a socket event, waiting if the channel is full. Does nothing if the receiver was dropped.
+    async fn notify(&self, notice: SocketEvent) {
         let _ = self.notices.send(notice).await;
     }
 }

@@ -13,12 +13,12 @@ use crate::{
     accounts::guest::display_name,
     auctions::queries::query,
     auth::{refresh_token::RefreshToken, wall_ms},
-    dto::UserBody,
     edge::AppState,
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem},
     },
+    util::renamed_fields::with_standard_names,
 };
 use auction::{
     Id,
@@ -269,23 +269,21 @@ async fn sign_in(
 /// A refresh token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct KeyBody {
+pub(crate) struct RefreshRequest {
     /// The most recently issued refresh token.
-    key: String,
+    #[serde(alias = "key")]
+    refresh_token: String,
     /// On logout, ends all of the user's sessions.
     #[serde(default)]
     everywhere: bool,
 }
 
-/// An access token, its user and the next refresh token.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Session)]
-pub(crate) struct SessionBody {
-    token: String,
-    expires_at_ms: u64,
-    user: UserBody,
-    /// The single-use refresh token. Keep it secret: regular use extends the session indefinitely.
-    key: String,
+with_standard_names! {
+    /// An access token, its user and the next refresh token.
+    struct SessionBody(api::Session) {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        refresh_token: Option<String> = key,
+    }
 }
 
 pub(crate) fn parse_refresh_token(state: &AppState, key: &str) -> Result<RefreshToken, Problem> {
@@ -294,14 +292,14 @@ pub(crate) fn parse_refresh_token(state: &AppState, key: &str) -> Result<Refresh
 
 /// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
 /// within 30 seconds, so that a lost response can be retried.
-#[utoipa::path(post, path = "/api/v1/auth/refresh", request_body = KeyBody,
+#[utoipa::path(post, path = "/api/v1/auth/refresh", request_body = RefreshRequest,
     responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 429, body = Problem)))]
 pub(crate) async fn refresh(
     State(state): State<Arc<AppState>>,
-    Json(body): Json<KeyBody>,
+    Json(body): Json<RefreshRequest>,
 ) -> Result<axum::Json<SessionBody>, Problem> {
-    let refresh_token = parse_refresh_token(&state, &body.key)?;
+    let refresh_token = parse_refresh_token(&state, &body.refresh_token)?;
     state.limit_user(&refresh_token.person)?;
     let command = Wish::Turn {
         session: refresh_token.session.clone(),
@@ -313,12 +311,12 @@ pub(crate) async fn refresh(
     let turn = person.sessions.get(&refresh_token.session).ok_or_else(ended)?.turn;
     let (token, user) = token(&state, &person)?;
     let key = RefreshToken { turn, ..refresh_token }.encode(&state.signer);
-    Ok(axum::Json(SessionBody {
+    Ok(axum::Json(SessionBody(api::Session {
         token,
         expires_at_ms: user.expires_at_ms,
-        user: UserBody::from(&user),
-        key,
-    }))
+        user: api::User::from(&user),
+        key: Some(key),
+    })))
 }
 
 fn token(state: &AppState, person: &Person) -> Result<(String, crate::auth::User), Problem> {
@@ -329,13 +327,13 @@ fn token(state: &AppState, person: &Person) -> Result<(String, crate::auth::User
 
 /// Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
 /// expire within minutes.
-#[utoipa::path(post, path = "/api/v1/auth/sign-out", request_body = KeyBody,
+#[utoipa::path(post, path = "/api/v1/auth/sign-out", request_body = RefreshRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn sign_out(
     State(state): State<Arc<AppState>>,
-    Json(body): Json<KeyBody>,
+    Json(body): Json<RefreshRequest>,
 ) -> Result<StatusCode, Problem> {
-    let refresh_token = parse_refresh_token(&state, &body.key)?;
+    let refresh_token = parse_refresh_token(&state, &body.refresh_token)?;
     state.limit_user(&refresh_token.person)?;
     let session = Some(refresh_token.session).filter(|_| !body.everywhere);
     state

@@ -30,11 +30,11 @@ codes! {
     BadRequest = BAD_REQUEST, "bad_request", "The request was not understood.", "요청을 이해할 수 없습니다.", "The body, the URL or a header is malformed.", FixRequest;
     TooLarge = PAYLOAD_TOO_LARGE, "too_large", "The request is too large.", "요청이 너무 큽니다.", "The body exceeds the size limit.", FixRequest;
     Unsupported = UNSUPPORTED_MEDIA_TYPE, "unsupported", "This content type is not supported.", "지원하지 않는 형식입니다.", "The body's content type is not accepted.", FixRequest;
-    Timeout = GATEWAY_TIMEOUT, "timeout", "No answer yet. Send it again with the same key.", "아직 응답이 없습니다. 같은 요청을 다시 보내 주세요.", "The request timed out and may or may not have been applied.", Retry;
+    Timeout = GATEWAY_TIMEOUT, "timeout", "No response yet. Retry with the same idempotency key.", "아직 응답이 없습니다. 같은 요청을 다시 보내 주세요.", "The request timed out and may or may not have been applied.", Retry;
     Unavailable = SERVICE_UNAVAILABLE, "unavailable", "This is not available right now. Please try again.", "지금은 사용할 수 없습니다. 잠시 후 다시 시도해 주세요.", "No node could serve the request, and it was not applied.", Retry;
     DiskFull = SERVICE_UNAVAILABLE, "disk_full", "The server is out of disk space. Please try again later.", "저장 공간이 부족합니다. 잠시 후 다시 시도해 주세요.", "The responsible node's disk is full, and the request was not applied.", Retry;
     Busy = SERVICE_UNAVAILABLE, "busy", "Too many bids at this moment. Yours was not processed: send it again shortly.", "지금 입찰이 몰리고 있습니다. 아직 처리되지 않았으니 잠시 후 다시 보내 주세요.", "The bid was shed under load and was not applied. Retry after `retry_after_ms`.", Retry;
-    NoSuchPath = NOT_FOUND, "no_such_path", "There is nothing here.", "요청한 주소가 없습니다.", "No operation has this path.", FixRequest;
+    NoSuchPath = NOT_FOUND, "no_such_path", "This path does not exist.", "요청한 주소가 없습니다.", "No operation has this path.", FixRequest;
     Method = METHOD_NOT_ALLOWED, "method", "This method is not allowed.", "허용되지 않는 방식입니다.", "The path exists but does not support this method.", FixRequest;
     NoRecording = NOT_FOUND, "no_recording", "There is no such recording here.", "해당 녹화 영상이 없습니다.", "This node has no such recording. Without a shared store, another node may have it.", CheckState;
     NotSold = NOT_FOUND, "not_sold", "This auction wasn't sold, or not to you.", "낙찰되지 않았거나 볼 수 없는 거래입니다.", "The auction did not sell, or the caller is not a party to the sale.", CheckState;
@@ -43,12 +43,12 @@ codes! {
     Blocked = FORBIDDEN, "blocked", "This account has been blocked.", "이용이 제한된 계정입니다.", "An operator has banned this account.", Stop;
     NoAccount = NOT_FOUND, "no_account", "There is no such account.", "존재하지 않는 계정입니다.", "No account has this id, or it was deleted.", FixRequest;
     Slow = TOO_MANY_REQUESTS, "slow", "Slow mode is on. Please wait a moment before you write again.", "슬로우 모드입니다. 잠시 후 다시 입력해 주세요.", "A moderator has set a minimum interval between a user's messages.", Retry;
-    Quiet = FORBIDDEN, "quiet", "You can't write in this chat for a while.", "당분간 이 채팅에 글을 쓸 수 없습니다.", "A moderator has temporarily muted this user.", CheckState;
+    Quiet = FORBIDDEN, "quiet", "You are temporarily muted in this chat.", "당분간 이 채팅에 글을 쓸 수 없습니다.", "A moderator has temporarily muted this user.", CheckState;
     NoLine = NOT_FOUND, "no_line", "That message no longer exists.", "이미 사라진 메시지입니다.", "The message was deleted, or is older than the leader's chat history.", Stop;
     Declined = PAYMENT_REQUIRED, "declined", "The payment was declined. Please try another way to pay.", "결제가 거절되었습니다. 다른 결제 수단을 이용해 주세요.", "The payment provider declined the payment. The order stays open.", FixRequest;
-    Word = FORBIDDEN, "word", "This message has a word that isn't allowed here.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
+    Word = FORBIDDEN, "word", "This message contains a banned word.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
     IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to another active account.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity is linked to another account, or its own account has auctions, bids or roles.", Stop;
-    HandleTaken = CONFLICT, "handle_taken", "Somebody else has that handle.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
+    HandleTaken = CONFLICT, "handle_taken", "That handle is already taken.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
     NoWork = NOT_FOUND, "no_work", "There is no such job.", "해당 작업이 없습니다.", "No image or video with this id is being processed.", CheckState;
     NotGivenUp = CONFLICT, "not_given_up", "This job has finished or was rejected, so it cannot be retried.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only a job that has exhausted its attempts can be retried.", Stop;
 }

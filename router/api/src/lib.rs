@@ -1,0 +1,20 @@
+//! JSON types of the HTTP and WebSocket APIs (`docs/api/`), shared by the server (`router`) and the Rust client.
+//!
+//! Amounts are in minor currency units. "Shard time" is milliseconds on the replicated clock of the auction's shard.
+//! Hashes are hex strings.
+//!
+//! Fields keep their names from release 0.1.0, because exports and archive records store them and every server
+//! understands them. Where a field also has a standard name, such as `min_next_bid` for `least`, the server adds that
+//! name to its responses.
+
+mod account;
+mod auction;
+mod event;
+mod moderation;
+mod order;
+
+pub use account::{Session, User};
+pub use auction::{Auction, Reserve, Rush, SoftClose, StreamLocation};
+pub use event::{Event, Verdict};
+pub use moderation::{ModerationAction, MutedUser};
+pub use order::{Order, OrderAction};

@@ -1,0 +1,39 @@
+//! Chat moderation, available to an auction's seller, its chat moderators, site moderators and operators.
+
+use super::{Api, ApiError, ModerationAction, MutedUser, to_value};
+use serde::Deserialize;
+
+/// The moderation settings of an auction's chat.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ChatSettings {
+    /// Slow mode: minimum seconds between two messages of one user. 0 disables it.
+    pub slow_s: u32,
+    /// Users who may moderate besides the seller.
+    pub hosts: Vec<String>,
+    /// The pinned message, or empty for none.
+    pub pinned: String,
+    /// Banned words.
+    pub words: Vec<String>,
+    /// Users who are currently muted.
+    pub quiet: Vec<MutedUser>,
+}
+
+impl Api {
+    /// Reads a chat's moderation settings. Requires moderation rights.
+    ///
+    /// # Errors
+    /// See [`ApiError`].
+    pub async fn chat_settings(&self, id: &str) -> Result<ChatSettings, ApiError> {
+        self.get(&format!("/api/v1/auctions/{id}/chat/orders")).await
+    }
+
+    /// Applies a moderation action and returns the updated settings.
+    ///
+    /// # Errors
+    /// See [`ApiError`].
+    pub async fn moderate_chat(&self, id: &str, action: &ModerationAction) -> Result<ChatSettings, ApiError> {
+        let path = format!("/api/v1/auctions/{id}/chat/orders");
+        self.post(&path, to_value(action)?, None).await
+    }
+}
