@@ -130,7 +130,7 @@ impl Gallery {
 
 /// The base URL of an image's or video's files, signed if URLs expire.
 fn base_url(state: &AppState, host: &str, auction: &Id, good: &Id) -> String {
-    // CDNs are configured to fetch and cache this prefix, so URLs keep it although `/item-media/` serves the same files.
+    // CDNs are configured to fetch and cache this prefix, so URLs use it instead of `/item-media/`.
     let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
     let period_ms = u64::from(state.options.items_sign_h) * 3_600_000;
     if period_ms == 0 {
