@@ -2,10 +2,11 @@
 //!
 //! The domain types deliberately do not derive serde, so that a change to them cannot alter the wire format.
 
-use crate::{ports::ChatLine, util::renamed_fields::with_standard_names};
+use crate::ports::ChatMessage;
 use auction::{
-    AuctionView, Definition, Event, EventKind, Outcome, Phase, Stamp, Verdict, chain,
-    house::House,
+    AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict,
+    event_log::chain,
+    moderation::ChatModeration,
     money::{MONEY_MAX, Money},
 };
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -70,13 +71,13 @@ with_standard_names! {
 
 impl AuctionBody {
     /// `now` is this edge's estimate of the shard's clock.
-    pub(crate) fn of(view: &AuctionView, shard: u32, now: Option<Stamp>) -> AuctionBody {
+    pub(crate) fn of(view: &AuctionView, shard: u32, now: Option<ShardTime>) -> AuctionBody {
         let Definition {
             seller,
             title,
             description,
             terms,
-            again_of,
+            relist_of,
         } = &view.definition;
         AuctionBody(api::Auction {
             id: (&view.id).into(),
@@ -102,9 +103,9 @@ impl AuctionBody {
             pause_without_stream: terms.pause_without_stream,
             buy_now: terms.buy_now,
             approval: terms.approval,
-            again_of: again_of.as_ref().map(Into::into),
+            again_of: relist_of.as_ref().map(Into::into),
             rules: view.rules,
-            phase: view.phase.word().into(),
+            phase: view.phase.as_str().into(),
             outcome: match view.phase {
                 Phase::Closed(outcome) => Some(outcome_name(outcome).into()),
                 _ => None,
@@ -112,7 +113,7 @@ impl AuctionBody {
             cancel_reason: view.cancel_reason.as_deref().map(Into::into),
             seq: view.seq,
             price: view.price,
-            least: view.least,
+            least: view.min_next_bid,
             leader: view.leader.as_ref().map(Into::into),
             bids: view.bids,
             reserve_met: view.reserve_met,
@@ -124,7 +125,7 @@ impl AuctionBody {
             left_ms: view.left_ms,
             start_at_ms: view.start_wall_ms,
             frozen: view.frozen,
-            ct: view.ct.0,
+            ct: view.shard_time.0,
             h: hex::encode(view.hash),
             stream: view.stream.as_ref().map(|(node, id)| api::StreamLocation {
                 node: *node,
@@ -141,45 +142,48 @@ pub(crate) type EventBody = api::Event<&'static str>;
 
 /// Converts an event.
 pub(crate) fn event_body(event: &Event) -> EventBody {
-    let mut body = EventBody {
-        seq: event.seq,
-        ty: event.kind.ty(),
-        ct: event.ct.0,
-        ends_at: event.ends_at.0,
-        actor: event.actor.as_ref().map(Into::into),
-        id: event.id.as_ref().map(Into::into),
-        price: event.price,
-        leader: event.leader.as_ref().map(Into::into),
-        h: hex::encode(event.hash),
-        digest: chain::digest(event).map(hex::encode),
-        ..EventBody::default()
-    };
-    match &event.kind {
-        EventKind::Raise { seal } => body.seal = seal.as_deref().map(hex::encode),
-        EventKind::Open(opening) => {
-            body.seller = Some((&opening.seller).into());
-            body.seal = opening.seal.map(hex::encode);
-        }
-        EventKind::Bid {
-            amount,
-            cut_ms,
-            extended_ms,
-            seal,
-        } => {
-            body.seal = seal.as_deref().map(hex::encode);
-            body.amount = Some(*amount);
-            body.cut_ms = Some(*cut_ms);
-            body.extended_ms = Some(*extended_ms);
-        }
-        EventKind::Pause { left_ms, until } => {
-            body.left_ms = Some(*left_ms);
-            body.until = until.map(|s| s.0);
-        }
-        EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => body.dms = Some(*dms),
-        EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
-        EventKind::Stream { node, stream } => {
-            body.node = *node;
-            body.stream = Some(stream.into());
+        let mut body = EventBody {
+            seq: event.seq,
+            ty: event.kind.type_name(),
+            ct: event.shard_time.0,
+            ends_at: event.ends_at.0,
+            actor: event.actor.as_ref().map(Into::into),
+            id: event.id.as_ref().map(Into::into),
+            price: event.price,
+            leader: event.leader.as_ref().map(Into::into),
+            h: hex::encode(event.hash),
+            digest: chain::digest(event).map(hex::encode),
+            ..EventBody::default()
+        };
+        match &event.kind {
+            EventKind::Raise { commitment } => body.seal = commitment.as_deref().map(hex::encode),
+            EventKind::Open(opening) => {
+                body.seller = Some((&opening.seller).into());
+                body.seal = opening.reserve_commitment.map(hex::encode);
+            }
+            EventKind::Bid {
+                amount,
+                cut_ms,
+                extended_ms,
+                commitment,
+            } => {
+                body.seal = commitment.as_deref().map(hex::encode);
+                body.amount = Some(*amount);
+                body.cut_ms = Some(*cut_ms);
+                body.extended_ms = Some(*extended_ms);
+            }
+            EventKind::Pause { left_ms, until } => {
+                body.left_ms = Some(*left_ms);
+                body.until = until.map(|s| s.0);
+            }
+            EventKind::Resume { duration_ms }
+            | EventKind::Extend { duration_ms }
+            | EventKind::ClockStall { duration_ms } => body.dms = Some(*duration_ms),
+            EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
+            EventKind::Stream { node, stream } => {
+                body.node = *node;
+                body.stream = Some(stream.into());
+            }
         }
     }
     body
@@ -200,13 +204,13 @@ impl From<&Verdict> for VerdictBody {
             code: verdict.outcome.err().map(auction::Reason::code),
             seq: verdict.seq,
             price: verdict.price,
-            least: verdict.least,
+            least: verdict.min_next_bid,
             leader: verdict.leader.as_ref().map(Into::into),
-            phase: verdict.phase.word(),
-            ct: verdict.ct.0,
+            phase: verdict.phase.as_str(),
+            ct: verdict.shard_time.0,
             ends_at: verdict.ends_at.map(|s| s.0),
             h: hex::encode(verdict.hash),
-            dup: verdict.dup,
+            dup: verdict.duplicate,
         })
     }
 }
@@ -265,42 +269,42 @@ with_standard_names! {
 
 impl ChatSettingsBody {
     /// The moderators' view, which includes banned words and the mutes still active at wall time `now_ms`.
-    pub(crate) fn for_moderators(house: &House, now_ms: u64) -> ChatSettingsBody {
-        let quiet = house.quiet.iter().filter(|(_, until_ms)| **until_ms > now_ms);
+    pub(crate) fn for_moderators(settings: &ChatModeration, now_ms: u64) -> ChatSettingsBody {
+        let quiet = settings.muted.iter().filter(|(_, until_ms)| **until_ms > now_ms);
         let quiet = quiet.map(|(who, until_ms)| api::MutedUser {
             who: who.into(),
             until_ms: *until_ms,
         });
         ChatSettingsBody(ChatSettingsFields {
-            words: Some(house.words.iter().cloned().collect()),
+            words: Some(settings.banned_words.iter().cloned().collect()),
             quiet: Some(quiet.collect()),
-            ..ChatSettingsBody::from(house).0
+            ..ChatSettingsBody::from(settings).0
         })
     }
 }
 
-impl From<&House> for ChatSettingsBody {
-    fn from(house: &House) -> ChatSettingsBody {
+impl From<&ChatModeration> for ChatSettingsBody {
+    fn from(settings: &ChatModeration) -> ChatSettingsBody {
         ChatSettingsBody(ChatSettingsFields {
-            slow_s: house.slow_s,
-            hosts: house.hosts.iter().map(Into::into).collect(),
-            pinned: house.pinned.clone(),
+            slow_s: settings.slow_mode_s,
+            hosts: settings.moderators.iter().map(Into::into).collect(),
+            pinned: settings.pinned.clone(),
             words: None,
             quiet: None,
         })
     }
 }
 
-impl From<&ChatLine> for ChatBody {
-    fn from(line: &ChatLine) -> ChatBody {
+impl From<&ChatMessage> for ChatBody {
+    fn from(message: &ChatMessage) -> ChatBody {
         ChatBody(ChatFields {
-            chat_epoch: line.chat_epoch,
-            cseq: line.cseq,
-            from: (&line.from).into(),
-            name: line.name.clone(),
-            id: (&line.id).into(),
-            text: line.text.clone(),
-            loud: line.loud,
+            chat_epoch: message.chat_epoch,
+            cseq: message.cseq,
+            from: (&message.from).into(),
+            name: message.name.clone(),
+            id: (&message.id).into(),
+            text: message.text.clone(),
+            loud: message.is_announcement,
         })
     }
 }

@@ -19,74 +19,74 @@ mod show;
 mod smoke;
 mod video;
 
-use crate::cli::say;
+use crate::cli::print_stdout;
 use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use cluster::Cluster;
-use crowd::Door;
+use crowd::ClientFactory;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// Delay before a stopped node is restarted, so that the cluster page shows it as down.
-const DOWN: Duration = Duration::from_secs(10);
+const RESTART_DELAY: Duration = Duration::from_secs(10);
 /// Poll interval for nodes that have exited.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What can be asked of the demo.
+/// The options of `rushroom demo`.
 #[derive(Args)]
-pub(crate) struct Demo {
-    /// Folder for settings, logs and data; a temporary one if absent.
+pub(crate) struct DemoArgs {
+    /// Directory for configuration, logs and data. Defaults to a temporary one.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// First port (twelve are used); free ones if absent.
+    /// First of twelve consecutive ports. Defaults to random free ports.
     #[arg(long, value_name = "BASE")]
     port: Option<u16>,
     /// Print nothing but errors.
     #[arg(long)]
     quiet: bool,
-    /// A show without bots.
+    /// Run the auctions without bots.
     #[arg(long)]
     no_bots: bool,
-    /// Nodes talk in the clear; else by certificates of the demo's own authority.
+    /// Use plaintext between nodes, instead of mutual TLS with the demo's own CA.
     #[arg(long)]
     plain: bool,
     /// Write the nodes' addresses and pids here once all are ready, and again after each restart.
     #[arg(long, value_name = "FILE")]
     ports_file: Option<PathBuf>,
-    /// Of the bots and the show.
+    /// Random seed of the bots.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Run a script instead of the show.
+    /// Run a test script instead of the simulated auctions.
     #[arg(long, value_name = "NAME")]
     script: Option<Script>,
-    /// Where the script writes what it found, as JSON.
+    /// Write the script's report to this file, as JSON.
     #[arg(long, value_name = "FILE", requires = "script")]
     report: Option<PathBuf>,
     /// Check outcomes only: the script reports its latencies, but does not fail on them.
     #[arg(long, requires = "script")]
     no_latency_limits: bool,
-    /// About how long the script takes; the show stops after it.
+    /// Stop after this many seconds. With a script, its approximate duration.
     #[arg(long)]
     seconds: Option<u64>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Script {
-    /// The whole way once: bids, video, a kill, closes, checks.
+    /// End-to-end test: bids and video across a node kill, then a check of every replica.
     Smoke,
 }
 
 /// Runs the demo until it finishes or receives SIGINT or SIGTERM.
-pub(crate) async fn run(demo: Demo) -> Result<ExitCode> {
+pub(crate) async fn run(demo: DemoArgs) -> Result<ExitCode> {
     let temporary = match demo.dir {
         Some(_) => None,
         None => Some(
             tempfile::Builder::new()
                 .prefix("rushroom-demo-")
                 .tempdir()
-                .context("a temporary folder")?,
+                .context("creating a temporary directory")?,
         ),
     };
     let dir = demo
@@ -95,7 +95,10 @@ pub(crate) async fn run(demo: Demo) -> Result<ExitCode> {
         .or_else(|| temporary.as_ref().map(|t| t.path().to_path_buf()))
         .unwrap_or_default();
     if demo.script.is_some() && dir.join("node1").exists() {
-        anyhow::bail!("{} holds a cluster; the script wants an empty folder", dir.display());
+        anyhow::bail!(
+            "{} already holds a cluster; a script needs an empty directory",
+            dir.display()
+        );
     }
     let mut cluster = Cluster::prepare(
         &std::path::absolute(dir)?,
@@ -104,9 +107,9 @@ pub(crate) async fn run(demo: Demo) -> Result<ExitCode> {
         demo.plain,
     )?;
     let ended = tokio::select! {
-        ended = perform(&demo, &mut cluster) => ended,
-        _ = tokio::signal::ctrl_c() => told(&demo, "\ndraining …\n").map(|()| ExitCode::SUCCESS),
-        () = terminated() => told(&demo, "draining …\n").map(|()| ExitCode::SUCCESS),
+        ended = start_and_run(&demo, &mut cluster) => ended,
+        _ = tokio::signal::ctrl_c() => print_unless_quiet(&demo, "\ndraining …\n").map(|()| ExitCode::SUCCESS),
+        () = terminated() => print_unless_quiet(&demo, "draining …\n").map(|()| ExitCode::SUCCESS),
     };
     cluster.stop().await;
     ended
@@ -121,79 +124,86 @@ async fn terminated() {
     }
 }
 
-fn told(demo: &Demo, text: &str) -> Result<()> {
-    if demo.quiet { Ok(()) } else { say(text).map(|_| ()) }
-}
-
-async fn perform(demo: &Demo, cluster: &mut Cluster) -> Result<ExitCode> {
-    cluster.start().await?;
-    told(demo, &table(cluster))?;
-    let door = Door::new(cluster.urls(), demo.seed)?;
-    match demo.script {
-        Some(Script::Smoke) => script(demo, cluster, &door).await,
-        None => show(demo, cluster, door).await,
+fn print_unless_quiet(demo: &DemoArgs, text: &str) -> Result<()> {
+    if demo.quiet {
+        Ok(())
+    } else {
+        print_stdout(text).map(|_| ())
     }
 }
 
-async fn script(demo: &Demo, cluster: &mut Cluster, door: &Door) -> Result<ExitCode> {
-    let report = smoke::run(cluster, door, demo.seed, demo.seconds.unwrap_or(60)).await?;
+async fn start_and_run(demo: &DemoArgs, cluster: &mut Cluster) -> Result<ExitCode> {
+    cluster.start().await?;
+    print_unless_quiet(demo, &banner(cluster))?;
+    let clients = ClientFactory::new(cluster.urls(), demo.seed)?;
+    match demo.script {
+        Some(Script::Smoke) => script(demo, cluster, &clients).await,
+        None => show(demo, cluster, clients).await,
+    }
+}
+
+async fn script(demo: &DemoArgs, cluster: &mut Cluster, clients: &ClientFactory) -> Result<ExitCode> {
+    let report = smoke::run(cluster, clients, demo.seed, demo.seconds.unwrap_or(60)).await?;
     let text = serde_json::to_string_pretty(&report).context("writing the report")? + "\n";
     if let Some(path) = &demo.report {
         std::fs::write(path, &text).with_context(|| format!("writing {}", path.display()))?;
     }
-    told(demo, &text)?;
-    let broken = report.failures(!demo.no_latency_limits);
-    for line in &broken {
-        crate::cli::complain(line);
+    print_unless_quiet(demo, &text)?;
+    let failures = report.failures(!demo.no_latency_limits);
+    for line in &failures {
+        crate::cli::print_stderr(line);
     }
-    Ok(if broken.is_empty() {
+    Ok(if failures.is_empty() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     })
 }
 
-async fn show(demo: &Demo, cluster: &mut Cluster, door: Door) -> Result<ExitCode> {
+async fn show(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) -> Result<ExitCode> {
     let stop = CancellationToken::new();
-    let _ends_with_us = stop.clone().drop_guard();
-    tokio::spawn(show::run(door, demo.seed, !demo.no_bots, stop.clone()));
-    let until = demo
+    let _stop_on_drop = stop.clone().drop_guard();
+    tokio::spawn(show::run(clients, demo.seed, !demo.no_bots, stop.clone()));
+    let deadline = demo
         .seconds
         .map(|s| tokio::time::Instant::now() + Duration::from_secs(s));
-    let mut look = tokio::time::interval(LOOK);
+    let mut poll = tokio::time::interval(POLL_INTERVAL);
     loop {
-        look.tick().await;
-        if until.is_some_and(|until| tokio::time::Instant::now() >= until) {
+        poll.tick().await;
+        if deadline.is_some_and(|deadline| tokio::time::Instant::now() >= deadline) {
             return Ok(ExitCode::SUCCESS);
         }
-        if let Some((place, status)) = cluster.ended() {
-            let id = cluster.nodes[place].id;
-            told(
+        if let Some((index, status)) = cluster.reap_exited() {
+            let id = cluster.nodes[index].id;
+            print_unless_quiet(
                 demo,
-                &format!("node {id} is down ({status}); back in {} s\n", DOWN.as_secs()),
+                &format!(
+                    "node {id} is down ({status}); restarting it in {} s\n",
+                    RESTART_DELAY.as_secs()
+                ),
             )?;
-            tokio::time::sleep(DOWN).await;
-            cluster.restart(place).await?;
-            told(demo, &format!("node {id} is back: {}\n", cluster.nodes[place].http()))?;
+            tokio::time::sleep(RESTART_DELAY).await;
+            cluster.restart(index).await?;
+            print_unless_quiet(demo, &format!("node {id} is back: {}\n", cluster.nodes[index].http()))?;
         }
     }
 }
 
 /// The startup banner with the cluster's URLs.
-fn table(cluster: &Cluster) -> String {
+fn banner(cluster: &Cluster) -> String {
     use std::fmt::Write as _;
     let mut out = String::from("\n  Rushroom is running.\n\n");
     for node in &cluster.nodes {
         let _ = writeln!(out, "  node {}  {:<6}  {}", node.id, node.region, node.http());
     }
     let first = cluster.nodes.first().map(cluster::Node::http).unwrap_or_default();
-    if let Some(papers) = cluster.papers() {
-        let papers = papers.display();
+    if let Some(certificates) = cluster.certificates() {
+        let certificates = certificates.display();
         let grpc = cluster.nodes.first().map_or(0, |node| node.ports.grpc);
         let _ = write!(
             out,
-            "\n  operate  rushroom admin --node 127.0.0.1:{grpc} --ca {papers}/ca.crt \\\n           \
-             --cert {papers}/operator-demo.crt --key {papers}/operator-demo.key status\n"
+            "\n  operate  rushroom admin --node 127.0.0.1:{grpc} --ca {certificates}/ca.crt \\\n           \
+             --cert {certificates}/operator-demo.crt --key {certificates}/operator-demo.key status\n"
         );
     }
     let _ = write!(

@@ -1,6 +1,6 @@
 //! The auction state machine: deterministic rules, ordering and timers, with no I/O.
 //!
-//! Each Raft group replicates one `Shard`. Its inputs are a time (`Stamp`, from the log entry) and commands
+//! Each Raft group replicates one `Shard`. Its inputs are a time (`ShardTime`, from the log entry) and commands
 //! (`Command`). Its outputs are the resulting `Event`s and one `Verdict` per command. It never reads a clock, so two
 //! replicas that apply the same log hold byte-identical state (`Shard::digest`).
 //!
@@ -20,55 +20,42 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod auction;
-pub mod bidders;
-pub mod bound;
-pub mod chain;
-pub mod cold;
-pub mod command;
-pub mod cut;
-mod digest;
-pub mod event;
-mod fold;
-pub mod goods;
-mod hold;
-pub mod house;
+pub mod account;
+mod digest_map;
+pub mod event_log;
+mod hash;
 pub mod id;
-mod judge;
-mod kept;
+pub mod item_media;
+pub mod moderation;
 pub mod money;
-mod once;
+mod mutant;
 pub mod order;
-pub mod parts;
-pub mod people;
-pub mod phase;
-mod plant;
-mod read;
-pub mod refusal;
-pub mod reply;
+pub mod protocol;
+pub mod reason;
+pub mod rules;
 pub mod shard;
-pub mod stamp;
-mod table;
-pub mod terms;
+mod state;
 #[cfg(test)]
 mod tests;
+pub mod time;
 pub mod verify;
-pub mod view;
 
-pub use bidders::Standing;
-pub use bound::{Maximum, Opening, Reserve};
-pub use cold::{Cold, Settled, Sum};
-pub use command::{Action, Actor, Command, Entry, Hold, Key, Rights, Stamped, Wall};
-pub use event::{Event, EventKind, Outcome};
-pub use fold::body_hash;
+pub use event_log::commitment::{OpenPayload, ProxyBid, Reserve};
+pub use event_log::event::{Event, EventKind, Outcome};
+pub use hash::stable::body_hash;
 pub use id::{AuctionId, Id};
 pub use money::{Currency, Money};
-pub use parts::{AuctionParts, BadParts, OnceParts, Parts};
 #[cfg(feature = "plant")]
-pub use plant::sow;
-pub use refusal::Reason;
-pub use reply::{FeedItem, Position, Reply, Verdict};
-pub use shard::{Applied, BodyHash, Done, Known, Limits, RULES_VERSION, Shard};
-pub use stamp::{Office, Stamp};
-pub use terms::{Definition, Terms, TimeRule};
-pub use view::{AuctionView, Phase};
+pub use mutant::enable_mutant;
+pub use protocol::command::{
+    Action, Actor, ClockStall, Command, IdempotencyKey, Rights, ShardEntry, TimedCommand, WallTime,
+};
+pub use protocol::reply::{FeedItem, FeedPosition, Reply, Verdict};
+pub use protocol::view::{AuctionView, Phase};
+pub use reason::Reason;
+pub use rules::bidders::ApprovalStatus;
+pub use rules::terms::{Definition, Terms, TimeRule};
+pub use shard::finalized::{ColdSummary, DigestSum, FinalizedAuction};
+pub use shard::snapshot::{AuctionSnapshot, IdempotencyRecord, InvalidSnapshot, ShardSnapshot};
+pub use shard::{ApplyOutput, ApplyResult, BodyHash, DedupResult, RULES_VERSION, RejectionLimits, Shard};
+pub use time::{LeaderEpoch, ShardTime};

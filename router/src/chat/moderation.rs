@@ -11,12 +11,11 @@ use crate::{
         AuctionPath, AuthUser, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
-    ports::{ChatEvent, ChatLine, ChatOrder, Freshness},
+    ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
 };
-use api::ModerationAction;
 use auction::{
     AuctionId, Id, Reason,
-    house::{Ask, Order},
+    moderation::{ModerationAction, ModerationCommand},
 };
 use axum::extract::State;
 use futures_util::StreamExt;
@@ -26,96 +25,97 @@ use std::{sync::Arc, time::Duration};
 const MAX_WORD_CHARS: usize = 30;
 
 /// Validates an action and converts it to a port command.
-fn to_command(
-    action: ModerationAction,
-    auction: &AuctionId,
-    user: &User,
-    key: Option<Id>,
-) -> Result<ChatOrder, Problem> {
-    let unavailable = || Problem::edge(EdgeCode::Unavailable);
-    let person = |who: &str| {
-        Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
-    };
-    let rule = |order| {
-        ChatOrder::House(Ask {
-            auction: auction.clone(),
-            actor: user.actor(),
-            // The leader sets the time.
-            now_ms: 0,
-            order,
-        })
-    };
-    Ok(match action {
-        ModerationAction::Slow { s } => rule(Order::Slow { s }),
-        ModerationAction::Quiet { who, minutes } => rule(Order::Quiet {
-            who: person(&who)?,
-            for_ms: u64::from(minutes) * 60_000,
-        }),
-        ModerationAction::Host { who, is } => rule(Order::Host { who: person(&who)?, is }),
-        ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
-            return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
-        }
-        ModerationAction::Pin { text } => rule(Order::Pin {
-            text: text.trim().into(),
-        }),
-        ModerationAction::Word { word, is } => {
-            let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
-            let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
-            rule(Order::Word {
-                word: word.ok_or_else(invalid)?,
-                is,
+fn to_command(action: api::ModerationAction, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatCommand, Problem> {
+        let unavailable = || Problem::edge(EdgeCode::Unavailable);
+        let person = |who: &str| {
+            Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+        };
+        let rule = |order| {
+            ChatCommand::Settings(ModerationCommand {
+                auction: auction.clone(),
+                actor: user.actor(),
+                // The leader sets the time.
+                now_ms: 0,
+                action: order,
             })
-        }
-        ModerationAction::Announce { text } => ChatOrder::Announce {
-            auction: auction.clone(),
-            actor: user.actor(),
-            line: ChatLine {
-                chat_epoch: 0,
-                cseq: 0,
-                from: user.id.clone(),
-                name: user.name.clone(),
-                id: key
-                    .or_else(|| Id::parse(&base32(rand::random(), 12)))
-                    .ok_or_else(unavailable)?,
-                text,
-                act: None,
-                loud: true,
-                at_ms: 0,
+        };
+        Ok(match action {
+            api::ModerationAction::Slow { s } => rule(ModerationAction::SlowMode { interval_s: s }),
+            api::ModerationAction::Quiet { who, minutes } => rule(ModerationAction::Mute {
+                user: person(&who)?,
+                duration_ms: u64::from(minutes) * 60_000,
+            }),
+            api::ModerationAction::Host { who, is } => rule(ModerationAction::SetModerator {
+                user: person(&who)?,
+                enabled: is,
+            }),
+            api::ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
+                return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
+            }
+            api::ModerationAction::Pin { text } => rule(ModerationAction::Pin {
+                text: text.trim().into(),
+            }),
+            api::ModerationAction::Word { word, is } => {
+                let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
+                let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
+                rule(ModerationAction::BanWord {
+                    word: word.ok_or_else(invalid)?,
+                    enabled: is,
+                })
+            }
+            api::ModerationAction::Announce { text } => ChatCommand::Announce {
+                auction: auction.clone(),
+                actor: user.actor(),
+                line: ChatMessage {
+                    chat_epoch: 0,
+                    cseq: 0,
+                    from: user.id.clone(),
+                    name: user.name.clone(),
+                    id: key
+                        .or_else(|| Id::parse(&base32(rand::random(), 12)))
+                        .ok_or_else(unavailable)?,
+                    text,
+                    event: None,
+                    is_announcement: true,
+                    at_ms: 0,
+                },
             },
-        },
-        ModerationAction::Delete { chat_epoch, cseq } => ChatOrder::TakeBack {
-            auction: auction.clone(),
-            actor: user.actor(),
-            place: (chat_epoch, cseq),
-        },
-    })
+            api::ModerationAction::Delete { chat_epoch, cseq } => ChatCommand::Delete {
+                auction: auction.clone(),
+                actor: user.actor(),
+                position: (chat_epoch, cseq),
+            },
+        })
 }
 
-impl From<&ChatOrder> for ModerationAction {
-    fn from(order: &ChatOrder) -> ModerationAction {
+impl From<&ChatCommand> for api::ModerationAction {
+    fn from(order: &ChatCommand) -> api::ModerationAction {
         match order {
-            ChatOrder::TakeBack {
-                place: (chat_epoch, cseq),
+            ChatCommand::Delete {
+                position: (chat_epoch, cseq),
                 ..
-            } => ModerationAction::Delete {
+            } => api::ModerationAction::Delete {
                 chat_epoch: *chat_epoch,
                 cseq: *cseq,
             },
-            ChatOrder::Announce { line, .. } => ModerationAction::Announce {
+            ChatCommand::Announce { line, .. } => api::ModerationAction::Announce {
                 text: line.text.clone(),
             },
-            ChatOrder::House(ask) => match &ask.order {
-                Order::Slow { s } => ModerationAction::Slow { s: *s },
-                Order::Quiet { who, for_ms } => ModerationAction::Quiet {
+            ChatCommand::Settings(ask) => match &ask.action {
+                ModerationAction::SlowMode { interval_s: s } => api::ModerationAction::Slow { s: *s },
+                ModerationAction::Mute {
+                    user: who,
+                    duration_ms: for_ms,
+                } => api::ModerationAction::Quiet {
                     who: who.into(),
                     minutes: u32::try_from(for_ms / 60_000).unwrap_or(u32::MAX),
                 },
-                Order::Host { who, is } => ModerationAction::Host {
+                ModerationAction::SetModerator { user: who, enabled: is } => api::ModerationAction::Host {
                     who: who.into(),
                     is: *is,
                 },
-                Order::Pin { text } => ModerationAction::Pin { text: text.clone() },
-                Order::Word { word, is } => ModerationAction::Word {
+                ModerationAction::Pin { text } => api::ModerationAction::Pin { text: text.clone() },
+                ModerationAction::BanWord { word, enabled: is } => api::ModerationAction::Word {
                     word: word.clone(),
                     is: *is,
                 },
@@ -125,7 +125,7 @@ impl From<&ChatOrder> for ModerationAction {
 }
 
 /// Moderate an auction's chat. All viewers receive the resulting settings.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", params(("id" = String, Path)), request_body = ModerationAction,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", params(("id" = String, Path)), request_body = api::ModerationAction,
     responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn moderate(
@@ -133,7 +133,7 @@ pub(crate) async fn moderate(
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
-    Json(request): Json<ModerationAction>,
+    Json(request): Json<api::ModerationAction>,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     state.limit_command(&user)?;
     let shard = state.routes.shard_of(&auction);
@@ -141,12 +141,12 @@ pub(crate) async fn moderate(
     let chats = &state.ports.chats;
     let result = state
         .routes
-        .at_leader(shard, |node| chats.order(node, order.clone()))
+        .at_leader(shard, |node| chats.moderate(node, order.clone()))
         .await?;
     match result {
         Ok(house) => Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms()))),
         // The message to delete does not exist.
-        Err(Reason::Stale) => Err(Problem::edge(EdgeCode::NoLine)),
+        Err(Reason::Stale) => Err(Problem::edge(EdgeCode::MessageNotFound)),
         Err(reason) => Err(Problem::reason(reason)),
     }
 }
@@ -174,11 +174,11 @@ pub(crate) async fn settings(
         .await
         .ok()
         .flatten();
-    match first.and_then(|line| line.act) {
-        Some(ChatEvent::House(house)) if house.is_kept_by(&user.actor()) => {
+    match first.and_then(|line| line.event) {
+        Some(ChatEvent::Settings(house)) if house.may_moderate(&user.actor()) => {
             Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms())))
         }
-        Some(ChatEvent::House(_)) => Err(Problem::reason(Reason::Auth)),
+        Some(ChatEvent::Settings(_)) => Err(Problem::reason(Reason::Auth)),
         _ => Err(Problem::reason(Reason::NotFound)),
     }
 }
@@ -199,7 +199,7 @@ mod tests {
         };
         let auction = AuctionId::parse("tea").unwrap();
         for (chars, is_accepted) in [(TEXT_MAX, true), (TEXT_MAX + 1, false)] {
-            let pin = ModerationAction::Pin {
+            let pin = api::ModerationAction::Pin {
                 text: "차".repeat(chars),
             };
             assert_eq!(to_command(pin, &auction, &user, None).is_ok(), is_accepted, "{chars}");

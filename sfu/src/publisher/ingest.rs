@@ -27,8 +27,8 @@ use crate::transport::dtls_budget::BudgetedRuntime;
 use crate::{Answer, MediaError, StreamEvent};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use forward::sequence::Unwrap;
-use forward::tracks::TRACKS_MAX;
+use forward::relay::tracks::TRACKS_MAX;
+use forward::sequence::SequenceUnwrapper;
 use parking_lot::Mutex;
 use rtc::interceptor::{NackGeneratorBuilder, Registry, Slot};
 use rtc::rtcp::payload_feedbacks::picture_loss_indication::PictureLossIndication;
@@ -91,7 +91,7 @@ struct IncomingTrack {
     ssrc: u32,
     live: Arc<LiveStream>,
     track: Arc<Track>,
-    unwrap: Unwrap,
+    unwrap: SequenceUnwrapper,
 }
 
 struct Handler {
@@ -221,7 +221,7 @@ impl Publication {
             ssrc,
             live,
             track,
-            unwrap: Unwrap::default(),
+            unwrap: SequenceUnwrapper::default(),
         })
     }
 

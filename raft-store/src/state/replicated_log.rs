@@ -1,0 +1,75 @@
+//! The interface between a shard's proposer, which builds entries, and its Raft group, which replicates them.
+//!
+//! ```text
+//!   lanes --> Proposer --propose(term, payload)--> Log (a Raft group) --> applied on every replica
+//!                ^---- state, leadership, heard_top ----'
+//! ```
+//!
+//! The interface has no openraft types, so simulations run the proposer on an in-memory log. Entries are logged in call
+//! order; the returned future only reports the outcome.
+//!
+//! Reads, feeds and membership go through `group` directly.
+
+use crate::{error::ReadError, state::ReplicatedState, types::Payload};
+use auction::{ApplyResult, AuctionId, FinalizedAuction};
+use futures_util::future::BoxFuture;
+use parking_lot::RwLock;
+use placement::NodeId;
+use std::{sync::Arc, time::Instant};
+use tokio::sync::watch;
+
+/// A group's leadership, as known to the local replica.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Leadership {
+    /// The Raft term.
+    pub term: u64,
+    /// This replica was elected in that term, and may propose.
+    pub elected: bool,
+    /// This replica leads in that term, and has applied everything that earlier leaders committed.
+    pub leading: bool,
+    /// The node that leads, if one is known.
+    pub leader: Option<NodeId>,
+}
+
+/// Why a proposal failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ProposeError {
+    /// Definitely not logged: this replica is not the leader in the proposal's term.
+    #[error("not the leader of term {term}")]
+    NotLeader {
+        /// The probable leader.
+        hint: Option<NodeId>,
+        /// The newest term that this replica knows.
+        term: u64,
+    },
+    /// The entry may or may not be committed, now or later.
+    #[error("the outcome is unknown")]
+    Unknown,
+}
+
+/// A shard's replicated log, as its proposer uses it.
+pub trait ReplicatedLog: Send + Sync + 'static {
+    /// Proposes a payload as the leader of `term`, and resolves when it is applied locally. Calls from one task are
+    /// pipelined and logged in call order. Dropping the future does not cancel the proposal.
+    fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<ApplyResult>, ProposeError>>;
+
+    /// The locally applied state.
+    fn state(&self) -> &RwLock<ReplicatedState>;
+
+    /// Watches the group's leadership.
+    fn leadership(&self) -> watch::Receiver<Leadership>;
+
+    /// When this replica received the entry that set the current `top`, the latest applied timestamp.
+    fn top_received_at(&self) -> Instant;
+
+    /// The record number of a cold auction, among the first `below` records. Must not block, because the caller may
+    /// hold the state lock.
+    fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
+        None
+    }
+
+    /// Loads a cold auction by record number.
+    fn load_cold(&self, _number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
+        Box::pin(std::future::ready(Err(ReadError::NotFound)))
+    }
+}
