@@ -2,7 +2,7 @@
 //!
 //! The domain types deliberately do not derive serde, so that a change to them cannot alter the wire format.
 
-use crate::ports::ChatMessage;
+use crate::{ports::ChatMessage, util::renamed_fields::with_standard_names};
 use auction::{
     AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict,
     event_log::chain,
@@ -185,7 +185,6 @@ pub(crate) fn event_body(event: &Event) -> EventBody {
                 body.stream = Some(stream.into());
             }
         }
-    }
     body
 }
 

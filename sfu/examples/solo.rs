@@ -16,7 +16,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{delete, get, post};
-use client::media::{HttpSignal, Publisher, PublisherOptions};
+use client::media::{HttpSignaling, Publisher, PublisherOptions};
 use sfu::{Media, MediaError, Options, Peer, StreamEvent, TonicControl};
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -134,7 +134,7 @@ async fn main() -> outcome::Result<()> {
     let server = tokio::spawn(async move { axum::serve(listener, app).await });
     let seller = match std::env::args().any(|arg| arg == "--clip") {
         true => {
-            let signal = HttpSignal::new(vec![format!("{base}/whip/lamp")], None)?;
+            let signal = HttpSignaling::new(vec![format!("{base}/whip/lamp")], None)?;
             Some(Publisher::start(PublisherOptions::default(), Arc::new(signal))?)
         }
         false => None,

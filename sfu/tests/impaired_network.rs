@@ -1,7 +1,7 @@
 //! Viewers receive every frame despite burst loss, jitter, reordering and duplication in both directions.
 
 use crate::support::{DirectSignal, Node, nodes, until};
-use client::media::{OnPicture, Viewer, ViewerOptions};
+use client::media::{OnFrame, Viewer, ViewerOptions};
 use emulator::{Burst, LinkProfile, Proxy};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -37,7 +37,7 @@ fn viewer(node: &Node, link: &Proxy) -> (Viewer, CompletedFrames) {
     let completed = CompletedFrames::default();
     let recorded = completed.clone();
     let options = ViewerOptions {
-        on_picture: Some(OnPicture::new(move |picture| {
+        on_picture: Some(OnFrame::new(move |picture| {
             recorded
                 .lock()
                 .unwrap()

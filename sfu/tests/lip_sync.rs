@@ -2,7 +2,7 @@
 
 use crate::support::{DirectSignal, Node, nodes, until};
 use async_trait::async_trait;
-use client::media::{MediaClientError, Publisher, PublisherOptions, Seen, Signal, Viewer};
+use client::media::{MediaClientError, Publisher, PublisherOptions, ViewerStats, Signaling, Viewer};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ struct DelayingSignal {
 }
 
 #[async_trait]
-impl Signal for DelayingSignal {
+impl Signaling for DelayingSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         // Strip the candidates so that the node cannot bypass the proxy.
         let candidates = |line: &&str| !line.starts_with("a=candidate");
@@ -107,7 +107,7 @@ fn publish(node: &Node, delay: Duration) -> Publisher {
 }
 
 /// How many milliseconds later audio arrives than the video captured with it, according to the sender reports.
-fn skew_ms(seen: &Seen) -> Option<i64> {
+fn skew_ms(seen: &ViewerStats) -> Option<i64> {
     Some((seen.audio_late_us? - seen.video_late_us?) / 1_000)
 }
 

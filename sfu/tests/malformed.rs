@@ -12,7 +12,7 @@
 use crate::support::agent::{IceAgent, candidates};
 use crate::support::{DirectSignal, Node, assert_undisturbed, more_frames, until};
 use async_trait::async_trait;
-use client::media::{MediaClientError, Publisher, PublisherOptions, Signal, Viewer, ViewerOptions};
+use client::media::{MediaClientError, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions};
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use sfu::{Options, TonicControl};
@@ -34,7 +34,7 @@ struct RecordingSignal {
 }
 
 #[async_trait]
-impl Signal for RecordingSignal {
+impl Signaling for RecordingSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         let answered = self.inner.offer(sdp).await?;
         self.answers.lock().push(answered.0.clone());

@@ -8,7 +8,7 @@
 use crate::support::network::{CapturedPacket, CapturingSignal, Network};
 use crate::support::{Node, connect_peers, more_frames, until, within};
 use async_trait::async_trait;
-use client::media::{MediaClientError, OnPicture, Publisher, PublisherOptions, Signal, Viewer, ViewerOptions};
+use client::media::{MediaClientError, OnFrame, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions};
 use emulator::LinkProfile;
 use forward::relay::tree::{Member, rank};
 use forward::sequence::SequenceUnwrapper;
@@ -212,7 +212,7 @@ async fn first_viewer_at_a_relay_starts_from_the_cached_gop() {
     let requests = cluster.keyframe_requests();
     let sent = *cluster.publisher.sent().borrow();
     let (first, mut seen_first) = tokio::sync::watch::channel(None);
-    let on_picture = OnPicture::new(move |picture| {
+    let on_picture = OnFrame::new(move |picture| {
         first.send_if_modified(|first| first.is_none() && first.replace(picture).is_none());
     });
     let options = ViewerOptions {
@@ -282,7 +282,7 @@ struct FailoverSignal {
 }
 
 #[async_trait]
-impl Signal for FailoverSignal {
+impl Signaling for FailoverSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         self.signals[self.current.load(Ordering::Relaxed)].offer(sdp).await
     }

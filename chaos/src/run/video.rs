@@ -20,7 +20,7 @@ use async_trait::async_trait;
 use client::{
     Api, Role,
     media::{
-        HttpSignal, MediaClientError, OnPicture, Picture, Publisher, PublisherOptions, Signal, Viewer, ViewerOptions,
+        HttpSignaling, MediaClientError, OnFrame, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions,
     },
     wire::NewAuction,
 };
@@ -99,7 +99,7 @@ pub(crate) async fn start(
     });
     let (sent, origin) = (send_times.clone(), whip.endpoints.at.clone());
     let options = PublisherOptions {
-        on_picture: Some(OnPicture::new(move |frame: Picture| {
+        on_picture: Some(OnFrame::new(move |frame: client::media::VideoFrame| {
             sent.sent(frame.number.unwrap_or(0), clock::at(frame.at));
         })),
         ..PublisherOptions::default()
@@ -135,7 +135,7 @@ fn start_viewer(
     let whep = Arc::new(FailoverSignal::new(nodes, "whep", a, None, first)?);
     let (p, a, at) = (recorder.new_process(), a.to_owned(), whep.at.clone());
     let (send_times, recorder) = (send_times.clone(), recorder.clone());
-    let write = move |frame: Picture| {
+    let write = move |frame: client::media::VideoFrame| {
         let Some((n, src_t)) = frame.number.and_then(|number| send_times.find(number)) else {
             return;
         };
@@ -150,7 +150,7 @@ fn start_viewer(
         }));
     };
     let options = ViewerOptions {
-        on_picture: Some(OnPicture::new(write)),
+        on_picture: Some(OnFrame::new(write)),
         ..ViewerOptions::default()
     };
     Ok(Viewer::start(options, whep))
@@ -175,7 +175,7 @@ fn completion(st: &str) -> Completion {
 
 /// A WHIP or WHEP endpoint that fails over to the next node after an error.
 struct FailoverSignal {
-    signals: Vec<HttpSignal>,
+    signals: Vec<HttpSignaling>,
     next: AtomicU64,
     /// The node that last accepted an offer, or 0.
     at: Arc<AtomicU64>,
@@ -183,7 +183,7 @@ struct FailoverSignal {
 
 impl FailoverSignal {
     fn new(nodes: &[String], what: &str, a: &str, token: Option<&str>, first: usize) -> Result<FailoverSignal> {
-        let signal = |node: &String| HttpSignal::new(vec![format!("{node}/{what}/{a}")], token.map(Into::into));
+        let signal = |node: &String| HttpSignaling::new(vec![format!("{node}/{what}/{a}")], token.map(Into::into));
         Ok(FailoverSignal {
             signals: nodes.iter().map(signal).collect::<Result<_, _>>()?,
             next: AtomicU64::new(first as u64),
@@ -197,7 +197,7 @@ impl FailoverSignal {
 }
 
 #[async_trait]
-impl Signal for FailoverSignal {
+impl Signaling for FailoverSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         let current = self.current();
         let result = self.signals[current].offer(sdp).await;
@@ -227,7 +227,7 @@ struct RecordedWhip {
 }
 
 #[async_trait]
-impl Signal for RecordedWhip {
+impl Signaling for RecordedWhip {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         let node = self.endpoints.current() as u64 + 1;
         let p = self.p.load(Ordering::Relaxed);

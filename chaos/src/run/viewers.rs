@@ -2,7 +2,7 @@
 
 use super::{Plan, Recorder, workload::SharedAuctions};
 use crate::harness::clock;
-use client::{Dice, Notice, Notices, Socket, SocketOptions, wire::Event};
+use client::{Dice, SocketEvent, SocketEvents, Socket, SocketOptions, wire::Event};
 use judge::history::{Nanos, Record, Subscription, ViewerEvent};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
@@ -71,7 +71,7 @@ pub(crate) fn start(
 
 async fn follow(
     socket: Socket,
-    mut notices: Notices,
+    mut notices: SocketEvents,
     mut viewer: ViewerRecorder,
     reconnect_ms: [u64; 2],
     mut rng: Dice,
@@ -121,9 +121,9 @@ impl ViewerRecorder {
         }
     }
 
-    fn handle(&mut self, notice: &Notice) {
+    fn handle(&mut self, notice: &SocketEvent) {
         match notice {
-            Notice::Joining { from, at, .. } => {
+            SocketEvent::Joining { from, at, .. } => {
                 let t = clock::at(*at);
                 self.close(t);
                 let sub = self.recorder.new_connection();
@@ -140,9 +140,9 @@ impl ViewerRecorder {
                 }));
                 self.sub = Some(sub);
             }
-            Notice::Lost { at, .. } => self.close(clock::at(*at)),
+            SocketEvent::Lost { at, .. } => self.close(clock::at(*at)),
             // Version 0 is an auction that has not opened yet, and is not recorded.
-            Notice::Snap {
+            SocketEvent::Snap {
                 position, auction, at, ..
             } if position.offset > 0 => {
                 self.auctions.observe_snapshot(auction);
@@ -157,8 +157,8 @@ impl ViewerRecorder {
                 };
                 self.write(clock::at(*at), evt);
             }
-            Notice::Event { event, at, .. } => self.event(event, clock::at(*at)),
-            Notice::Chat { line, at, .. } => {
+            SocketEvent::Event { event, at, .. } => self.event(event, clock::at(*at)),
+            SocketEvent::Chat { line, at, .. } => {
                 let (chat_epoch, cseq) = (Some(line.chat_epoch), Some(line.cseq));
                 let (bidder, idem) = (Some(line.from.clone()), Some(line.id.clone()));
                 let evt = ViewerEvent {

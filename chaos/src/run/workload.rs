@@ -10,7 +10,7 @@ pub(crate) use shared_state::SharedAuctions;
 use super::{Plan, Recorder};
 use anyhow::Result;
 use client::{
-    Api, ApiError, BidError, Dice, Notice, Role, Session, Socket, SocketOptions,
+    Api, ApiError, BidError, Dice, SocketEvent, Role, Session, Socket, SocketOptions,
     wire::{Auction, NewAuction, Rush, Verdict},
 };
 use judge::history::{Completion, Invocation};
@@ -155,7 +155,7 @@ impl Client {
         }
     }
 
-    fn socket(&mut self) -> (Socket, client::Notices) {
+    fn socket(&mut self) -> (Socket, client::SocketEvents) {
         Socket::open(SocketOptions {
             nodes: self.api.nodes().to_vec(),
             first: self.n,
@@ -300,8 +300,8 @@ impl Client {
             let echoed = tokio::time::timeout(Duration::from_secs(4), async {
                 while let Some(notice) = notices.recv().await {
                     match notice {
-                        Notice::Chat { line, .. } if line.id == idem => return true,
-                        Notice::Problem { id: Some(id), .. } if id == idem => return false,
+                        SocketEvent::Chat { line, .. } if line.id == idem => return true,
+                        SocketEvent::Problem { id: Some(id), .. } if id == idem => return false,
                         _ => {}
                     }
                 }

@@ -298,7 +298,7 @@ impl NodeAdmin {
             .unwrap_or_default();
         let clock = self.shards.clock(shard);
         let any = own.or(reports.get(shard));
-        let backlog = behind(&self.host, shard);
+        let backlog = backlog(&self.host, shard);
         json!({
             "id": shard.0,
             "leader": self.leader_from(reports, shard).map(|n| n.0),
@@ -318,7 +318,7 @@ impl NodeAdmin {
 
 /// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
 /// timestamps around those changes.
-fn behind(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
+fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
     let word = |b: raft_store::EpochBacklog| {
         json!({
             "term": b.epoch.term, "turn": b.epoch.sub_epoch, "base": b.base.0,

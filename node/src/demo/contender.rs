@@ -2,7 +2,7 @@
 //! A bid without a verdict stays open until `settle` retries it with the same idempotency key.
 
 use super::crowd::{ClientFactory, Guest};
-use client::bots::Seen;
+use client::bots::AuctionTracker;
 use client::wire::Verdict;
 use client::{BidError, Dice};
 use std::collections::BTreeMap;
@@ -98,7 +98,7 @@ impl RecordingBidder {
     /// Bids until the auction closes or `stop` is cancelled.
     pub(super) async fn run(mut self, stop: CancellationToken) -> BidLog {
         let mut rng = Dice::new(self.seed);
-        let mut room = Seen::default();
+        let mut room = AuctionTracker::default();
         let user = self.guest.session.user.id.clone();
         let mut log = BidLog {
             auction: self.auction.clone(),
@@ -124,7 +124,7 @@ impl RecordingBidder {
         log
     }
 
-    async fn bid(&mut self, room: &mut Seen, log: &mut BidLog, amount: u64, id: String) {
+    async fn bid(&mut self, room: &mut AuctionTracker, log: &mut BidLog, amount: u64, id: String) {
         let sent = Instant::now();
         let socket = self.guest.socket.clone();
         let bid = socket.bid(&self.auction, amount, &id);
@@ -152,7 +152,7 @@ impl RecordingBidder {
     }
 
     /// Processes room updates for `time`. Returns false if the bot must stop.
-    async fn watch(&mut self, room: &mut Seen, time: Duration, stop: &CancellationToken) -> bool {
+    async fn watch(&mut self, room: &mut AuctionTracker, time: Duration, stop: &CancellationToken) -> bool {
         let deadline = tokio::time::Instant::now() + time;
         loop {
             tokio::select! {

@@ -1,7 +1,7 @@
 //! Creates the demo's clients: guest users that sign in over the public API and open a WebSocket to a chosen node.
 
 use anyhow::{Context as _, Result};
-use client::{Api, ApiOptions, Notices, Role, Session, Socket, SocketOptions};
+use client::{Api, ApiOptions, SocketEvents, Role, Session, Socket, SocketOptions};
 
 /// A factory for clients of the demo cluster.
 #[derive(Clone)]
@@ -18,7 +18,7 @@ pub(super) struct Guest {
     /// The WebSocket connection.
     pub(super) socket: Socket,
     /// Notifications received on the socket.
-    pub(super) notices: Notices,
+    pub(super) notices: SocketEvents,
 }
 
 impl ClientFactory {
@@ -63,7 +63,7 @@ impl ClientFactory {
     }
 
     /// Opens a WebSocket, which is anonymous if `token` is `None`.
-    pub(super) fn connect(&self, token: Option<String>, node_index: usize, salt: u64) -> (Socket, Notices) {
+    pub(super) fn connect(&self, token: Option<String>, node_index: usize, salt: u64) -> (Socket, SocketEvents) {
         Socket::open(SocketOptions {
             nodes: self.urls.clone(),
             first: node_index,

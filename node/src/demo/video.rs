@@ -2,7 +2,7 @@
 
 use super::crowd::ClientFactory;
 use anyhow::{Context as _, Result};
-use client::media::{HttpSignal, Publisher, PublisherOptions, Seen, Viewer, ViewerOptions};
+use client::media::{HttpSignaling, Publisher, PublisherOptions, ViewerStats, Viewer, ViewerOptions};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -21,7 +21,7 @@ impl DemoPublisher {
     ) -> Result<DemoPublisher> {
         let nodes = clients.urls().len();
         let urls = (0..nodes).map(|i| format!("{}/whip/{auction}", clients.urls()[(node_index + i) % nodes]));
-        let signal = HttpSignal::new(urls.collect(), Some(token.to_string())).context("creating a WHIP client")?;
+        let signal = HttpSignaling::new(urls.collect(), Some(token.to_string())).context("creating a WHIP client")?;
         let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal)).context("publishing")?;
         Ok(DemoPublisher(publisher))
     }
@@ -34,7 +34,7 @@ impl DemoPublisher {
 
 /// A viewer that counts the frames it receives.
 pub(super) struct FrameCounter {
-    seen: watch::Receiver<Seen>,
+    seen: watch::Receiver<ViewerStats>,
     _viewer: Viewer,
 }
 
@@ -62,7 +62,7 @@ impl FrameCounter {
     }
 
     fn start(urls: Vec<String>, token: &str) -> Result<FrameCounter> {
-        let signal = HttpSignal::new(urls, Some(token.to_string())).context("creating a WHEP client")?;
+        let signal = HttpSignaling::new(urls, Some(token.to_string())).context("creating a WHEP client")?;
         let viewer = Viewer::start(ViewerOptions::default(), Arc::new(signal));
         Ok(FrameCounter {
             seen: viewer.seen(),

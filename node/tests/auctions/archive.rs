@@ -9,7 +9,7 @@ use crate::common::{
 };
 use archive::Archive;
 use auction::{Id, Rights};
-use client::{Api, Notice, Session, Socket, SocketOptions, wire::ChatLine};
+use client::{Api, SocketEvent, Session, Socket, SocketOptions, wire::ChatMessage};
 use placement::shard_of;
 use reqwest::Client;
 use serde_json::{Value, json};
@@ -159,7 +159,7 @@ fn texts(lines: &[Value]) -> Vec<&str> {
 }
 
 /// Sends `lines` to the chat of "jar", and waits for the broadcast of the message `wanted`.
-async fn send_chat(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &str) -> ChatLine {
+async fn send_chat(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &str) -> ChatMessage {
     let (socket, mut notices) = Socket::open(SocketOptions {
         nodes: vec![cluster.nodes[1].http.clone()],
         token: Some(who.token.clone()),
@@ -170,7 +170,7 @@ async fn send_chat(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &st
         socket.chat("jar", &text.replace(' ', "-"), text).await;
     }
     loop {
-        if let Notice::Chat { line, .. } = notices.recv().await.unwrap()
+        if let SocketEvent::Chat { line, .. } = notices.recv().await.unwrap()
             && line.text == wanted
         {
             return line;

@@ -11,7 +11,7 @@ pub(crate) mod s3;
 pub(crate) mod service;
 pub(crate) mod tampering_proxy;
 
-use client::media::{HttpSignal, Publisher, PublisherOptions};
+use client::media::{HttpSignaling, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};
 use ports::Ports;
 use std::path::PathBuf;
@@ -504,7 +504,7 @@ pub(crate) fn assert_clock_continuous(what: &str, before: &[ClockSample], after:
 /// Starts a WHIP publisher on the node at index `place`.
 pub(crate) fn publish(cluster: &Cluster, index: usize, auction: &str, token: &str) -> Publisher {
     let url = format!("{}/whip/{auction}", cluster.nodes[index].http);
-    let signal = HttpSignal::new(vec![url], Some(token.into())).unwrap();
+    let signal = HttpSignaling::new(vec![url], Some(token.into())).unwrap();
     Publisher::start(PublisherOptions::default(), Arc::new(signal)).unwrap()
 }
 

@@ -1,7 +1,7 @@
 //! Graceful shutdown (SIGTERM) of the node that a seller publishes to.
 
 use crate::common::{Cluster, NO_ELECTIONS, Node, TIMEOUT, auction, create_users, publish};
-use client::media::{HttpSignal, Viewer, ViewerOptions};
+use client::media::{HttpSignaling, Viewer, ViewerOptions};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ async fn a_draining_node_keeps_relaying_a_publisher_that_is_slow_to_move() {
     api.start("lamp").await.unwrap();
     // This publisher knows only the first node, so every frame below has passed through it.
     let publisher = publish(&cluster, 0, "lamp", &seller.token);
-    let whep = HttpSignal::new(vec![format!("{}/whep/lamp", cluster.nodes[2].http)], None).unwrap();
+    let whep = HttpSignaling::new(vec![format!("{}/whep/lamp", cluster.nodes[2].http)], None).unwrap();
     let viewer = Viewer::start(ViewerOptions::default(), Arc::new(whep));
     assert!(receives_frames(&viewer, 40).await, "no video\n{}", cluster.logs());
 

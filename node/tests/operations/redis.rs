@@ -1,7 +1,7 @@
 //! State shared through Redis (chat history, viewer counts, rate limits), and the fallbacks while Redis is down.
 
 use crate::common::{Cluster, TIMEOUT, auction, create_users, service::Service, wait_for_warning};
-use client::{Api, Notice, Notices, Session, Socket, SocketOptions};
+use client::{Api, SocketEvent, SocketEvents, Session, Socket, SocketOptions};
 use serde_json::json;
 use std::{
     process::Command,
@@ -18,7 +18,7 @@ async fn start(more: &str) -> (Cluster, tempfile::TempDir, Service) {
 }
 
 /// Opens a WebSocket to one node and joins `room`.
-async fn watch(cluster: &Cluster, index: usize, who: &Session, room: &str) -> (Socket, Notices) {
+async fn watch(cluster: &Cluster, index: usize, who: &Session, room: &str) -> (Socket, SocketEvents) {
     let (socket, notices) = Socket::open(SocketOptions {
         nodes: vec![cluster.nodes[index].http.clone()],
         token: Some(who.token.clone()),
@@ -29,7 +29,7 @@ async fn watch(cluster: &Cluster, index: usize, who: &Session, room: &str) -> (S
 }
 
 /// Waits for the first socket event for which `wanted` returns a value.
-async fn until<T>(notices: &mut Notices, wanted: impl Fn(Notice) -> Option<T>) -> T {
+async fn until<T>(notices: &mut SocketEvents, wanted: impl Fn(SocketEvent) -> Option<T>) -> T {
     let found = async {
         loop {
             if let Some(found) = wanted(notices.recv().await.expect("the socket is open")) {
@@ -120,7 +120,7 @@ async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
     let (_bob, mut bob_notices) = watch(&cluster, two, &bidders[1], "tea").await;
     for notices in [&mut ann_notices, &mut bob_notices] {
         until(notices, |notice| match notice {
-            Notice::Counts { viewers: 2, .. } => Some(()),
+            SocketEvent::Counts { viewers: 2, .. } => Some(()),
             _ => None,
         })
         .await;
@@ -129,9 +129,9 @@ async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
         ann.chat("tea", &format!("l{n}"), &format!("line {n}")).await;
     }
     let texts =
-        |page: client::wire::Page<client::wire::ChatLine>| page.items.into_iter().map(|l| l.text).collect::<Vec<_>>();
+        |page: client::wire::Page<client::wire::ChatMessage>| page.items.into_iter().map(|l| l.text).collect::<Vec<_>>();
     until(&mut ann_notices, |notice| match notice {
-        Notice::Chat { line, .. } if line.text == "line 3" => Some(()),
+        SocketEvent::Chat { line, .. } if line.text == "line 3" => Some(()),
         _ => None,
     })
     .await;
@@ -165,7 +165,7 @@ async fn viewer_counts_are_summed_while_redis_hangs() {
     let (_bob, mut there) = watch(&cluster, 1, &bidders[1], "tea").await;
     for notices in [&mut here, &mut there] {
         until(notices, |notice| match notice {
-            Notice::Counts { viewers: 2, .. } => Some(()),
+            SocketEvent::Counts { viewers: 2, .. } => Some(()),
             _ => None,
         })
         .await;

@@ -10,7 +10,7 @@ use crate::common::{
     tampering_proxy, wait_for_warning,
 };
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
-use client::{Api, ChatOrder, OrderStep, Search, Socket, SocketOptions};
+use client::{Api, ModerationAction, OrderAction, Search, Socket, SocketOptions};
 use reqwest::Client;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use router::Secret;
@@ -361,8 +361,8 @@ async fn a_ban_applies_to_every_auction_immediately() {
         bob_socket.chat("lot-a", line, line).await;
         loop {
             match notices.recv().await.unwrap() {
-                client::Notice::Chat { line: echoed, .. } if echoed.text == line => return echoed.text,
-                client::Notice::Problem { problem, .. } => return problem.code,
+                client::SocketEvent::Chat { line: echoed, .. } if echoed.text == line => return echoed.text,
+                client::SocketEvent::Problem { problem, .. } => return problem.code,
                 _ => {}
             }
         }
@@ -522,26 +522,26 @@ async fn the_rust_client_supports_the_web_app_flows() {
         selling.start(id).await.unwrap();
     }
     let refresh_token = refresh_token_of(&Browser::new().sign_in(node, "ann").await);
-    let ann = api.with_key(&refresh_token).await.unwrap();
+    let ann = api.with_refresh_token(&refresh_token).await.unwrap();
 
     wait_for_search(&ann, "test", &["lamp", "jar"]).await;
     ann.watch("jar", true).await.unwrap();
     assert!(ann.bid("jar", 5_000, "k").await.unwrap().ok);
     poll_json(&cluster, 0, "jar", |jar| jar["outcome"] == "sold").await;
     assert_eq!(ann.order("jar").await.unwrap().amount, 5_000);
-    let pay = OrderStep::Pay { method: String::new() };
-    for (who, step, stage) in [(&ann, pay, "held"), (&selling, OrderStep::Settle, "settled")] {
-        assert_eq!(who.take_order("jar", &step).await.unwrap().stage, stage);
+    let pay = OrderAction::Pay { method: String::new() };
+    for (who, step, stage) in [(&ann, pay, "held"), (&selling, OrderAction::Settle, "settled")] {
+        assert_eq!(who.advance_order("jar", &step).await.unwrap().stage, stage);
     }
-    let watched = ann.mine("watching", None).await.unwrap().items;
+    let watched = ann.my_auctions("watching", None).await.unwrap().items;
     let stages = watched.iter().map(|one| &one.order.as_ref().unwrap().stage);
     assert!(stages.eq(["settled"]));
 
-    let slow = ChatOrder::Slow { s: 5 };
-    let rules = selling.order_chat("lamp", &slow).await.unwrap();
+    let slow = ModerationAction::Slow { s: 5 };
+    let rules = selling.moderate_chat("lamp", &slow).await.unwrap();
     assert_eq!(rules.slow_s, 5);
-    assert_eq!(selling.chat_rules("lamp").await.unwrap(), rules);
-    assert_eq!(ann.order_chat("lamp", &slow).await.unwrap_err().code(), Some("auth"));
+    assert_eq!(selling.chat_settings("lamp").await.unwrap(), rules);
+    assert_eq!(ann.moderate_chat("lamp", &slow).await.unwrap_err().code(), Some("auth"));
 
     let out = json!({"key": ann.session().unwrap().borrow().key, "everywhere": true});
     assert_eq!(post(node, "/api/v1/auth/sign-out", &out).await.0, 204);

@@ -8,7 +8,7 @@ pub mod raw_viewer;
 pub mod simulcast;
 
 use async_trait::async_trait;
-use client::media::{MediaClientError, Publisher, PublisherOptions, Seen, Signal, Viewer, ViewerOptions};
+use client::media::{MediaClientError, Publisher, PublisherOptions, ViewerStats, Signaling, Viewer, ViewerOptions};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Media, Options, Peer, RelayControl, StreamEvent, TonicControl};
 use std::collections::HashMap;
@@ -31,14 +31,14 @@ pub async fn within<T>(what: &str, wait: impl Future<Output = T>) -> T {
 }
 
 /// Waits until a viewer's statistics satisfy `met`.
-pub async fn until(viewer: &Viewer, what: &str, met: impl Fn(&Seen) -> bool) -> Seen {
+pub async fn until(viewer: &Viewer, what: &str, met: impl Fn(&ViewerStats) -> bool) -> ViewerStats {
     let mut seen = viewer.seen();
     let seen = within(what, seen.wait_for(|seen| met(seen))).await;
     seen.expect("the viewer runs").clone()
 }
 
 /// Waits until a viewer has received `more` further frames.
-pub async fn more_frames(viewer: &Viewer, more: u64) -> Seen {
+pub async fn more_frames(viewer: &Viewer, more: u64) -> ViewerStats {
     let now = viewer.seen().borrow().frames;
     until(viewer, &format!("{more} more frames than {now}"), |seen| {
         seen.frames >= now + more
@@ -72,7 +72,7 @@ pub struct DirectSignal {
 }
 
 #[async_trait]
-impl Signal for DirectSignal {
+impl Signaling for DirectSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         if self.once && self.used.swap(true, Ordering::Relaxed) {
             return Err(MediaClientError::NoAnswer("once".into()));

@@ -5,7 +5,7 @@
 
 use super::{DirectSignal, Node, port_of};
 use async_trait::async_trait;
-use client::media::{MediaClientError, Signal};
+use client::media::{MediaClientError, Signaling};
 use emulator::{Direction, LinkProfile, Proxy};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Options, Peer, RelayControl, TonicControl};
@@ -257,7 +257,7 @@ impl CapturingSignal {
 }
 
 #[async_trait]
-impl Signal for CapturingSignal {
+impl Signaling for CapturingSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         // Strip the candidates so that the node cannot bypass the proxy.
         let sdp = sdp.lines().filter(|line| !line.starts_with("a=candidate"));

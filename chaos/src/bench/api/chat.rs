@@ -8,7 +8,7 @@ use crate::{
     harness::resource_usage::CpuSnapshot,
 };
 use anyhow::{Context as _, Result, ensure};
-use client::{Api, Notice, Role, Socket, SocketOptions};
+use client::{Api, SocketEvent, Role, Socket, SocketOptions};
 use futures_util::{SinkExt as _, StreamExt as _, TryStreamExt as _};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
@@ -121,7 +121,7 @@ async fn connect_sender(api: &Api, n: usize) -> Result<Socket> {
     });
     while !matches!(
         notices.recv().await.context("a sender failed to connect")?,
-        Notice::Opened { .. }
+        SocketEvent::Opened { .. }
     ) {}
     tokio::spawn(async move { while notices.recv().await.is_some() {} });
     Ok(socket)

@@ -9,7 +9,7 @@ use crate::{
     harness::resource_usage,
 };
 use anyhow::{Context, Result, ensure};
-use client::{Api, Notice, Notices, OrderStep, Role, Socket, SocketOptions, wire::NewAuction};
+use client::{Api, SocketEvent, SocketEvents, OrderAction, Role, Socket, SocketOptions, wire::NewAuction};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use serde_json::{Value, json};
 use std::{
@@ -90,7 +90,7 @@ struct Traders {
     runner_up: Api,
     winner: Api,
     viewer: Socket,
-    notices: Notices,
+    notices: SocketEvents,
     finished: usize,
 }
 
@@ -149,7 +149,7 @@ impl Traders {
             ensure!(verdict.ok, "the bid of {amount} was rejected: {verdict:?}");
         }
         let method = String::new();
-        self.winner.take_order(id, &OrderStep::Pay { method }).await?;
+        self.winner.advance_order(id, &OrderAction::Pay { method }).await?;
         Ok(())
     }
 
@@ -159,7 +159,7 @@ impl Traders {
         self.viewer.chat(id, id, "Does the light meter work?").await;
         loop {
             match self.notices.recv().await.context("the socket closed")? {
-                Notice::Chat { a, .. } | Notice::Problem { a: Some(a), .. } if a == id => break,
+                SocketEvent::Chat { a, .. } | SocketEvent::Problem { a: Some(a), .. } if a == id => break,
                 _ => {}
             }
         }

@@ -17,7 +17,7 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use client::{
     Api, Role,
-    media::{HttpSignal, MediaClientError, Publisher, PublisherOptions, Seen, Signal, Viewer, ViewerOptions},
+    media::{HttpSignaling, MediaClientError, Publisher, PublisherOptions, ViewerStats, Signaling, Viewer, ViewerOptions},
 };
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
@@ -53,12 +53,12 @@ const DRAIN_TIME: Duration = Duration::from_secs(1);
 
 /// A WHEP endpoint that records when the offer was sent.
 struct TimedSignal {
-    inner: HttpSignal,
+    inner: HttpSignaling,
     sent: Mutex<Option<Instant>>,
 }
 
 #[async_trait]
-impl Signal for TimedSignal {
+impl Signaling for TimedSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         *self.sent.lock() = Some(Instant::now());
         self.inner.offer(sdp).await
@@ -75,7 +75,7 @@ struct JoinedViewer {
     viewer: Viewer,
     joined: Duration,
     /// Its counters at the start of the loss measurement.
-    before: Seen,
+    before: ViewerStats,
 }
 
 /// Totals over a set of viewers.
@@ -127,7 +127,7 @@ async fn publish(api: &Api, options: &JoinOptions) -> Result<Publisher> {
     )
     .await?;
     let url = format!("{}/whip/{AUCTION}", api.nodes()[0]);
-    let signal = HttpSignal::new(vec![url], Some(token))?;
+    let signal = HttpSignaling::new(vec![url], Some(token))?;
     let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal))?;
     wait_until(publisher.sent(), |sent| *sent >= WARM_UP_FRAMES)
         .await
@@ -139,7 +139,7 @@ async fn publish(api: &Api, options: &JoinOptions) -> Result<Publisher> {
 async fn join_viewer(api: &Api, node_index: usize) -> Result<JoinedViewer> {
     let url = format!("{}/whep/{AUCTION}", api.nodes()[node_index]);
     let signal = Arc::new(TimedSignal {
-        inner: HttpSignal::new(vec![url], None)?,
+        inner: HttpSignaling::new(vec![url], None)?,
         sent: Mutex::new(None),
     });
     let viewer = Viewer::start(ViewerOptions::default(), signal.clone());
@@ -169,7 +169,7 @@ async fn wait_until<T>(mut channel: watch::Receiver<T>, enough: impl FnMut(&T) -
 }
 
 fn figures(options: &JoinOptions, joined_viewers: &[JoinedViewer]) -> Result<serde_json::Value> {
-    let ends: Vec<Seen> = joined_viewers
+    let ends: Vec<ViewerStats> = joined_viewers
         .iter()
         .map(|one| one.viewer.seen().borrow().clone())
         .collect();

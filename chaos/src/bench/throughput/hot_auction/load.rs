@@ -13,7 +13,7 @@
 //! subscribe to events. Prices come from verdicts.
 
 use anyhow::{Context as _, Result, ensure};
-use client::{Api, ApiOptions, BidError, Dice, Notice, Role, Socket, SocketOptions, wire::Verdict};
+use client::{Api, ApiOptions, BidError, Dice, SocketEvent, Role, Socket, SocketOptions, wire::Verdict};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
@@ -139,7 +139,7 @@ async fn open(state: &Arc<LoadState>) -> Result<Vec<Socket>> {
                 ..SocketOptions::default()
             });
             let opened = tokio::time::timeout(CONNECT_TIMEOUT, async {
-                while !matches!(notices.recv().await, Some(Notice::Opened { .. }) | None) {}
+                while !matches!(notices.recv().await, Some(SocketEvent::Opened { .. }) | None) {}
             });
             opened
                 .await
@@ -155,9 +155,9 @@ async fn open(state: &Arc<LoadState>) -> Result<Vec<Socket>> {
     all.buffer_unordered(SETUP_CONCURRENCY).try_collect().await
 }
 
-async fn count_events(state: Arc<LoadState>, mut notices: client::Notices) {
+async fn count_events(state: Arc<LoadState>, mut notices: client::SocketEvents) {
     while let Some(notice) = notices.recv().await {
-        if matches!(notice, Notice::Event { .. }) {
+        if matches!(notice, SocketEvent::Event { .. }) {
             state.events.fetch_add(1, Ordering::Relaxed);
         }
     }

@@ -9,7 +9,7 @@ use super::clock_offset::ClockOffset;
 use crate::bench::{BidderPair, ids_in_shard, open_auction};
 use anyhow::{Context as _, Result, ensure};
 use client::{
-    Api, Dice, Notice, Notices, Role, Socket, SocketOptions,
+    Api, Dice, SocketEvent, SocketEvents, Role, Socket, SocketOptions,
     wire::{Event, NewAuction},
 };
 use hdrhistogram::Histogram;
@@ -248,12 +248,12 @@ async fn neighbour(
 }
 
 /// Handles the notifications of a seller's close probes.
-async fn watch(mut notices: Notices, shared: Arc<Shared>) {
+async fn watch(mut notices: SocketEvents, shared: Arc<Shared>) {
     while let Some(notice) = notices.recv().await {
         match notice {
-            Notice::Event { a, event, at } => shared.event(&a, &event, at),
+            SocketEvent::Event { a, event, at } => shared.event(&a, &event, at),
             // After lagging or reconnecting, a snapshot replaces the missed events.
-            Notice::Snap { a, auction, at, .. } => {
+            SocketEvent::Snap { a, auction, at, .. } => {
                 if let Some(ends_at) = auction.ends_at {
                     shared.seen.lock().due.insert(a.clone(), ends_at);
                 }

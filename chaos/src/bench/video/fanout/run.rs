@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use client::{
     Api,
-    media::{OnPicture, Publisher, PublisherOptions},
+    media::{OnFrame, Publisher, PublisherOptions},
 };
 use std::{
     collections::BTreeMap,
@@ -71,7 +71,7 @@ async fn publish(options: &FanoutOptions, server: &Server, sent: Arc<SendTimes>)
     let seller = PublisherOptions {
         clip: clip(),
         bind: options.ip,
-        on_picture: Some(OnPicture::new(move |picture| {
+        on_picture: Some(OnFrame::new(move |picture| {
             if let Some(number) = picture.number {
                 sent.record(number, picture.at);
             }

@@ -15,7 +15,7 @@ use crate::{
     },
 };
 use anyhow::{Context as _, Result, bail, ensure};
-use client::{Api, Role, media::HttpSignal};
+use client::{Api, Role, media::HttpSignaling};
 use std::{path::Path, time::Duration};
 
 /// The baseline SFUs. `chaos/peers` builds and describes them.
@@ -87,9 +87,9 @@ impl Server {
     }
 
     /// The `whip` or `whep` endpoint. Viewers need no token.
-    pub(super) fn signal(&self, endpoint: &str) -> Result<HttpSignal> {
+    pub(super) fn signal(&self, endpoint: &str) -> Result<HttpSignaling> {
         let token = self.token.clone().filter(|_| endpoint == "whip");
-        Ok(HttpSignal::new(
+        Ok(HttpSignaling::new(
             vec![format!("{}/{endpoint}/{AUCTION}", self.url)],
             token,
         )?)

@@ -5,7 +5,7 @@
 
 use super::light_viewer::{Identity, LightViewer, ViewerEvent};
 use anyhow::{Context as _, Result, anyhow};
-use client::media::Signal;
+use client::media::Signaling;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use std::{
@@ -71,7 +71,7 @@ pub(super) struct PacketTotals {
 pub(super) struct Audience {
     ip: IpAddr,
     identity: Arc<Identity>,
-    signal: Arc<dyn Signal>,
+    signal: Arc<dyn Signaling>,
     sent: Arc<SendTimes>,
     delays: Arc<Mutex<Histogram<u64>>>,
     connected: Vec<ConnectedViewer>,
@@ -80,7 +80,7 @@ pub(super) struct Audience {
 }
 
 impl Audience {
-    pub(super) fn new(ip: IpAddr, signal: Arc<dyn Signal>, sent: Arc<SendTimes>) -> Result<Audience> {
+    pub(super) fn new(ip: IpAddr, signal: Arc<dyn Signaling>, sent: Arc<SendTimes>) -> Result<Audience> {
         Ok(Audience {
             ip,
             identity: Arc::new(Identity::generate()?),
@@ -168,7 +168,7 @@ struct ConnectedViewer {
 async fn connect_viewer(
     ip: IpAddr,
     mut light: LightViewer,
-    signal: Arc<dyn Signal>,
+    signal: Arc<dyn Signaling>,
     sent: Arc<SendTimes>,
     delays: Arc<Mutex<Histogram<u64>>>,
 ) -> Result<(ConnectedViewer, Duration)> {
