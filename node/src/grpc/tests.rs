@@ -8,9 +8,9 @@ use async_trait::async_trait;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
     Reply, Rights, ShardTime, Verdict,
-    item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind},
 };
 use futures_util::stream::{BoxStream, StreamExt as _};
+use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind};
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::shard::v1::shards_server::ShardsServer;
 use router::ports::{Freshness, PortError};

@@ -17,7 +17,7 @@ mod session;
 pub use crate::compat::api::*;
 use crate::{
     bidders::{BidderStatus, Bidders},
-    dice::Dice,
+    rng::SeededRng,
     wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
 };
 pub use api::{ModerationAction, MutedUser, Order, OrderAction, Session};
@@ -106,7 +106,7 @@ struct Shared {
     http: reqwest::Client,
     options: ApiOptions,
     next: AtomicUsize,
-    rng: Mutex<Dice>,
+    rng: Mutex<SeededRng>,
 }
 
 /// An HTTP API client. Cheap to clone: clones share the connection pool and the current node.
@@ -144,7 +144,10 @@ impl Api {
             .tcp_nodelay(true)
             .build()
             .map_err(|e| ApiError::Malformed(e.to_string()))?;
-        let (next, rng) = (AtomicUsize::new(options.first), Mutex::new(Dice::new(options.seed)));
+        let (next, rng) = (
+            AtomicUsize::new(options.first),
+            Mutex::new(SeededRng::new(options.seed)),
+        );
         Ok(Api {
             shared: Arc::new(Shared {
                 http,

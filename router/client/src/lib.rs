@@ -20,9 +20,9 @@ pub mod bidders;
 pub mod bots;
 pub mod clock;
 mod compat;
-pub mod dice;
 #[cfg(feature = "media")]
 pub mod media;
+pub mod rng;
 pub mod socket;
 pub mod tls;
 pub mod wire;
@@ -37,5 +37,14 @@ pub use compat::{
     api::{ChatOrder, Found, House, Mine, OrderStep},
     socket::{Notice, Notices},
 };
+#[allow(deprecated)]
 pub use dice::Dice;
+pub use rng::SeededRng;
+
+/// The name of [`rng`] in release 0.1.0.
+pub mod dice {
+    /// The name of [`SeededRng`](crate::SeededRng) in release 0.1.0.
+    #[deprecated(note = "use `SeededRng`")]
+    pub type Dice = crate::SeededRng;
+}
 pub use socket::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions};

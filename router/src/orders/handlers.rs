@@ -16,12 +16,9 @@ use crate::{
     },
     push,
 };
-use api::OrderAction;
-use auction::{
-    AuctionId, Reason,
-    order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS},
-};
+use auction::{AuctionId, Reason};
 use axum::extract::State;
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS};
 use std::sync::Arc;
 
 /// An order, as `user` sees it.
@@ -75,18 +72,18 @@ pub(crate) async fn order(
 }
 
 /// Advance an order: pay, decline, offer, settle or refund.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = OrderAction,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = api::OrderAction,
     responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 402, body = Problem),
         (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn advance(
     State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
-    Json(request): Json<OrderAction>,
+    Json(request): Json<api::OrderAction>,
 ) -> Result<axum::Json<api::Order>, Problem> {
     state.limit_command(&user)?;
     let before = read_order(&state, &auction, &user).await?;
-    if matches!(request, OrderAction::Pay { .. }) && is_paid(&before, &user) {
+    if matches!(request, api::OrderAction::Pay { .. }) && is_paid(&before, &user) {
         return Ok(axum::Json(order_body(&auction, &before, &user)));
     }
     let command = |step: &OrderAction| OrderCommand {
@@ -97,15 +94,15 @@ pub(crate) async fn advance(
         action: step.clone(),
     };
     let step = match &request {
-        OrderAction::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
-        OrderAction::Decline => OrderAction::Decline,
-        OrderAction::Due { hours } => OrderAction::SetDeadline {
+        api::OrderAction::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
+        api::OrderAction::Decline => OrderAction::Decline,
+        api::OrderAction::Due { hours } => OrderAction::SetDeadline {
             for_ms: u64::from(*hours) * PAYMENT_PERIOD_MS.start(),
         },
-        OrderAction::Offer if before.runners_up.is_empty() => {
+        api::OrderAction::Offer if before.runners_up.is_empty() => {
             return Err(Problem::reason(Reason::WrongPhase).with_detail("there is no next bidder"));
         }
-        OrderAction::Offer => {
+        api::OrderAction::Offer => {
             // Refund the previous buyer before the next one can pay.
             let ended = order_command(&state, &auction, Some(command(&OrderAction::EndOffer))).await?;
             settle_payment(&state, &auction, &ended)
@@ -113,9 +110,9 @@ pub(crate) async fn advance(
                 .map_err(payment_problem)?;
             OrderAction::OfferToNext
         }
-        OrderAction::End => OrderAction::EndOffer,
-        OrderAction::Settle => OrderAction::Settle,
-        OrderAction::Release => OrderAction::Refund,
+        api::OrderAction::End => OrderAction::EndOffer,
+        api::OrderAction::Settle => OrderAction::Settle,
+        api::OrderAction::Release => OrderAction::Refund,
     };
     let order = match order_command(&state, &auction, Some(command(&step))).await {
         Err(problem) if problem.status == 409 || problem.status == 403 => {
