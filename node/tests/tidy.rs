@@ -48,7 +48,15 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("sfu", &["forward", "placement", "proto"]),
     (
         "router",
-        &["api", "archive", "auction", "goods", "marketplace", "placement", "proto"],
+        &[
+            "api",
+            "archive",
+            "auction",
+            "goods",
+            "marketplace",
+            "placement",
+            "proto",
+        ],
     ),
     (
         "chaos",

@@ -142,49 +142,49 @@ pub(crate) type EventBody = api::Event<&'static str>;
 
 /// Converts an event.
 pub(crate) fn event_body(event: &Event) -> EventBody {
-        let mut body = EventBody {
-            seq: event.seq,
-            ty: event.kind.type_name(),
-            ct: event.shard_time.0,
-            ends_at: event.ends_at.0,
-            actor: event.actor.as_ref().map(Into::into),
-            id: event.id.as_ref().map(Into::into),
-            price: event.price,
-            leader: event.leader.as_ref().map(Into::into),
-            h: hex::encode(event.hash),
-            digest: chain::digest(event).map(hex::encode),
-            ..EventBody::default()
-        };
-        match &event.kind {
-            EventKind::Raise { commitment } => body.seal = commitment.as_deref().map(hex::encode),
-            EventKind::Open(opening) => {
-                body.seller = Some((&opening.seller).into());
-                body.seal = opening.reserve_commitment.map(hex::encode);
-            }
-            EventKind::Bid {
-                amount,
-                cut_ms,
-                extended_ms,
-                commitment,
-            } => {
-                body.seal = commitment.as_deref().map(hex::encode);
-                body.amount = Some(*amount);
-                body.cut_ms = Some(*cut_ms);
-                body.extended_ms = Some(*extended_ms);
-            }
-            EventKind::Pause { left_ms, until } => {
-                body.left_ms = Some(*left_ms);
-                body.until = until.map(|s| s.0);
-            }
-            EventKind::Resume { duration_ms }
-            | EventKind::Extend { duration_ms }
-            | EventKind::ClockStall { duration_ms } => body.dms = Some(*duration_ms),
-            EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
-            EventKind::Stream { node, stream } => {
-                body.node = *node;
-                body.stream = Some(stream.into());
-            }
+    let mut body = EventBody {
+        seq: event.seq,
+        ty: event.kind.type_name(),
+        ct: event.shard_time.0,
+        ends_at: event.ends_at.0,
+        actor: event.actor.as_ref().map(Into::into),
+        id: event.id.as_ref().map(Into::into),
+        price: event.price,
+        leader: event.leader.as_ref().map(Into::into),
+        h: hex::encode(event.hash),
+        digest: chain::digest(event).map(hex::encode),
+        ..EventBody::default()
+    };
+    match &event.kind {
+        EventKind::Raise { commitment } => body.seal = commitment.as_deref().map(hex::encode),
+        EventKind::Open(opening) => {
+            body.seller = Some((&opening.seller).into());
+            body.seal = opening.reserve_commitment.map(hex::encode);
         }
+        EventKind::Bid {
+            amount,
+            cut_ms,
+            extended_ms,
+            commitment,
+        } => {
+            body.seal = commitment.as_deref().map(hex::encode);
+            body.amount = Some(*amount);
+            body.cut_ms = Some(*cut_ms);
+            body.extended_ms = Some(*extended_ms);
+        }
+        EventKind::Pause { left_ms, until } => {
+            body.left_ms = Some(*left_ms);
+            body.until = until.map(|s| s.0);
+        }
+        EventKind::Resume { duration_ms }
+        | EventKind::Extend { duration_ms }
+        | EventKind::ClockStall { duration_ms } => body.dms = Some(*duration_ms),
+        EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
+        EventKind::Stream { node, stream } => {
+            body.node = *node;
+            body.stream = Some(stream.into());
+        }
+    }
     body
 }
 

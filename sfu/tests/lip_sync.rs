@@ -2,7 +2,7 @@
 
 use crate::support::{DirectSignal, Node, nodes, until};
 use async_trait::async_trait;
-use client::media::{MediaClientError, Publisher, PublisherOptions, ViewerStats, Signaling, Viewer};
+use client::media::{MediaClientError, Publisher, PublisherOptions, Signaling, Viewer, ViewerStats};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -19,9 +19,7 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use client::{
     Api, Role,
-    media::{
-        HttpSignaling, MediaClientError, OnFrame, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions,
-    },
+    media::{HttpSignaling, MediaClientError, OnFrame, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions},
     wire::NewAuction,
 };
 use judge::history::{Completion, Invocation, Nanos, Record, VideoFrame};

@@ -2,7 +2,7 @@
 
 use super::{Plan, Recorder, workload::SharedAuctions};
 use crate::harness::clock;
-use client::{SeededRng, SocketEvent, SocketEvents, Socket, SocketOptions, wire::Event};
+use client::{SeededRng, Socket, SocketEvent, SocketEvents, SocketOptions, wire::Event};
 use judge::history::{Nanos, Record, Subscription, ViewerEvent};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;

@@ -10,7 +10,7 @@ pub(crate) use shared_state::SharedAuctions;
 use super::{Plan, Recorder};
 use anyhow::Result;
 use client::{
-    Api, ApiError, BidError, SeededRng, SocketEvent, Role, Session, Socket, SocketOptions,
+    Api, ApiError, BidError, Role, SeededRng, Session, Socket, SocketEvent, SocketOptions,
     wire::{Auction, NewAuction, Rush, Verdict},
 };
 use judge::history::{Completion, Invocation};

@@ -1,7 +1,7 @@
 //! Creates the demo's clients: guest users that sign in over the public API and open a WebSocket to a chosen node.
 
 use anyhow::{Context as _, Result};
-use client::{Api, ApiOptions, SocketEvents, Role, Session, Socket, SocketOptions};
+use client::{Api, ApiOptions, Role, Session, Socket, SocketEvents, SocketOptions};
 
 /// A factory for clients of the demo cluster.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 
 use super::crowd::ClientFactory;
 use anyhow::{Context as _, Result};
-use client::media::{HttpSignaling, Publisher, PublisherOptions, ViewerStats, Viewer, ViewerOptions};
+use client::media::{HttpSignaling, Publisher, PublisherOptions, Viewer, ViewerOptions, ViewerStats};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;

@@ -9,7 +9,7 @@ use crate::common::{
 };
 use archive::Archive;
 use auction::{Id, Rights};
-use client::{Api, SocketEvent, Session, Socket, SocketOptions, wire::ChatMessage};
+use client::{Api, Session, Socket, SocketEvent, SocketOptions, wire::ChatMessage};
 use placement::shard_of;
 use reqwest::Client;
 use serde_json::{Value, json};

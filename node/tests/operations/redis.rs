@@ -1,7 +1,7 @@
 //! State shared through Redis (chat history, viewer counts, rate limits), and the fallbacks while Redis is down.
 
 use crate::common::{Cluster, TIMEOUT, auction, create_users, service::Service, wait_for_warning};
-use client::{Api, SocketEvent, SocketEvents, Session, Socket, SocketOptions};
+use client::{Api, Session, Socket, SocketEvent, SocketEvents, SocketOptions};
 use serde_json::json;
 use std::{
     process::Command,
@@ -128,8 +128,9 @@ async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
     for n in 1..=3 {
         ann.chat("tea", &format!("l{n}"), &format!("line {n}")).await;
     }
-    let texts =
-        |page: client::wire::Page<client::wire::ChatMessage>| page.items.into_iter().map(|l| l.text).collect::<Vec<_>>();
+    let texts = |page: client::wire::Page<client::wire::ChatMessage>| {
+        page.items.into_iter().map(|l| l.text).collect::<Vec<_>>()
+    };
     until(&mut ann_notices, |notice| match notice {
         SocketEvent::Chat { line, .. } if line.text == "line 3" => Some(()),
         _ => None,

@@ -23,67 +23,72 @@ use std::{sync::Arc, time::Duration};
 const MAX_WORD_CHARS: usize = 30;
 
 /// Validates an action and converts it to a port command.
-fn to_command(action: api::ModerationAction, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatCommand, Problem> {
-        let unavailable = || Problem::edge(EdgeCode::Unavailable);
-        let person = |who: &str| {
-            Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
-        };
-        let rule = |order| {
-            ChatCommand::Settings(ModerationCommand {
-                auction: auction.clone(),
-                actor: user.actor(),
-                // The leader sets the time.
-                now_ms: 0,
-                action: order,
-            })
-        };
-        Ok(match action {
-            api::ModerationAction::Slow { s } => rule(ModerationAction::SlowMode { interval_s: s }),
-            api::ModerationAction::Quiet { who, minutes } => rule(ModerationAction::Mute {
-                user: person(&who)?,
-                duration_ms: u64::from(minutes) * 60_000,
-            }),
-            api::ModerationAction::Host { who, is } => rule(ModerationAction::SetModerator {
-                user: person(&who)?,
-                enabled: is,
-            }),
-            api::ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
-                return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
-            }
-            api::ModerationAction::Pin { text } => rule(ModerationAction::Pin {
-                text: text.trim().into(),
-            }),
-            api::ModerationAction::Word { word, is } => {
-                let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
-                let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
-                rule(ModerationAction::BanWord {
-                    word: word.ok_or_else(invalid)?,
-                    enabled: is,
-                })
-            }
-            api::ModerationAction::Announce { text } => ChatCommand::Announce {
-                auction: auction.clone(),
-                actor: user.actor(),
-                line: ChatMessage {
-                    chat_epoch: 0,
-                    cseq: 0,
-                    from: user.id.clone(),
-                    name: user.name.clone(),
-                    id: key
-                        .or_else(|| Id::parse(&base32(rand::random(), 12)))
-                        .ok_or_else(unavailable)?,
-                    text,
-                    event: None,
-                    is_announcement: true,
-                    at_ms: 0,
-                },
-            },
-            api::ModerationAction::Delete { chat_epoch, cseq } => ChatCommand::Delete {
-                auction: auction.clone(),
-                actor: user.actor(),
-                position: (chat_epoch, cseq),
-            },
+fn to_command(
+    action: api::ModerationAction,
+    auction: &AuctionId,
+    user: &User,
+    key: Option<Id>,
+) -> Result<ChatCommand, Problem> {
+    let unavailable = || Problem::edge(EdgeCode::Unavailable);
+    let person = |who: &str| {
+        Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+    };
+    let rule = |order| {
+        ChatCommand::Settings(ModerationCommand {
+            auction: auction.clone(),
+            actor: user.actor(),
+            // The leader sets the time.
+            now_ms: 0,
+            action: order,
         })
+    };
+    Ok(match action {
+        api::ModerationAction::Slow { s } => rule(ModerationAction::SlowMode { interval_s: s }),
+        api::ModerationAction::Quiet { who, minutes } => rule(ModerationAction::Mute {
+            user: person(&who)?,
+            duration_ms: u64::from(minutes) * 60_000,
+        }),
+        api::ModerationAction::Host { who, is } => rule(ModerationAction::SetModerator {
+            user: person(&who)?,
+            enabled: is,
+        }),
+        api::ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
+            return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
+        }
+        api::ModerationAction::Pin { text } => rule(ModerationAction::Pin {
+            text: text.trim().into(),
+        }),
+        api::ModerationAction::Word { word, is } => {
+            let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
+            let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
+            rule(ModerationAction::BanWord {
+                word: word.ok_or_else(invalid)?,
+                enabled: is,
+            })
+        }
+        api::ModerationAction::Announce { text } => ChatCommand::Announce {
+            auction: auction.clone(),
+            actor: user.actor(),
+            line: ChatMessage {
+                chat_epoch: 0,
+                cseq: 0,
+                from: user.id.clone(),
+                name: user.name.clone(),
+                id: key
+                    .or_else(|| Id::parse(&base32(rand::random(), 12)))
+                    .ok_or_else(unavailable)?,
+                text,
+                event: None,
+                is_announcement: true,
+                at_ms: 0,
+            },
+        },
+        api::ModerationAction::Delete { chat_epoch, cseq } => ChatCommand::Delete {
+            auction: auction.clone(),
+            actor: user.actor(),
+            position: (chat_epoch, cseq),
+        },
+    })
 }
 
 impl From<&ChatCommand> for api::ModerationAction {

@@ -8,7 +8,7 @@ pub mod raw_viewer;
 pub mod simulcast;
 
 use async_trait::async_trait;
-use client::media::{MediaClientError, Publisher, PublisherOptions, ViewerStats, Signaling, Viewer, ViewerOptions};
+use client::media::{MediaClientError, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions, ViewerStats};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Media, Options, Peer, RelayControl, StreamEvent, TonicControl};
 use std::collections::HashMap;

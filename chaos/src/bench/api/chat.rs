@@ -8,7 +8,7 @@ use crate::{
     harness::resource_usage::CpuSnapshot,
 };
 use anyhow::{Context as _, Result, ensure};
-use client::{Api, SocketEvent, Role, Socket, SocketOptions};
+use client::{Api, Role, Socket, SocketEvent, SocketOptions};
 use futures_util::{SinkExt as _, StreamExt as _, TryStreamExt as _};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;

@@ -9,7 +9,7 @@ use crate::{
     harness::resource_usage,
 };
 use anyhow::{Context, Result, ensure};
-use client::{Api, SocketEvent, SocketEvents, OrderAction, Role, Socket, SocketOptions, wire::NewAuction};
+use client::{Api, OrderAction, Role, Socket, SocketEvent, SocketEvents, SocketOptions, wire::NewAuction};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use serde_json::{Value, json};
 use std::{

@@ -17,7 +17,9 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use client::{
     Api, Role,
-    media::{HttpSignaling, MediaClientError, Publisher, PublisherOptions, ViewerStats, Signaling, Viewer, ViewerOptions},
+    media::{
+        HttpSignaling, MediaClientError, Publisher, PublisherOptions, Signaling, Viewer, ViewerOptions, ViewerStats,
+    },
 };
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;

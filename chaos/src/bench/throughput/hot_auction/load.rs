@@ -13,7 +13,7 @@
 //! subscribe to events. Prices come from verdicts.
 
 use anyhow::{Context as _, Result, ensure};
-use client::{Api, ApiOptions, BidError, SeededRng, SocketEvent, Role, Socket, SocketOptions, wire::Verdict};
+use client::{Api, ApiOptions, BidError, Role, SeededRng, Socket, SocketEvent, SocketOptions, wire::Verdict};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;

@@ -9,7 +9,7 @@ use super::clock_offset::ClockOffset;
 use crate::bench::{BidderPair, ids_in_shard, open_auction};
 use anyhow::{Context as _, Result, ensure};
 use client::{
-    Api, SeededRng, SocketEvent, SocketEvents, Role, Socket, SocketOptions,
+    Api, Role, SeededRng, Socket, SocketEvent, SocketEvents, SocketOptions,
     wire::{Event, NewAuction},
 };
 use hdrhistogram::Histogram;
