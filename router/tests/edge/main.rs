@@ -6,6 +6,7 @@ mod admin;
 mod anonymous;
 mod auctions;
 mod bad_input;
+mod deprecated_names;
 mod fake;
 mod frame_schemas;
 mod harness;
