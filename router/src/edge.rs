@@ -29,7 +29,9 @@ use crate::{
         single_flight::SingleFlight,
     },
 };
-use auction::{Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, ShardTime, Verdict, rules::RULES_V3};
+use auction::{
+    Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, ShardTime, Verdict, rules::RULES_V3,
+};
 use marketplace::account;
 use parking_lot::Mutex;
 use std::{
@@ -334,8 +336,7 @@ impl AppState {
     /// Submits a command and retries until it has a verdict.
     pub(crate) async fn submit(self: &Arc<Self>, mut command: Command) -> Result<Verdict, Problem> {
         // Older nodes would ignore the new fields or halt on the entry.
-        if command.action.min_rules_version() >= RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE
-        {
+        if command.action.min_rules_version() >= RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
             return Err(problem.with_detail("this feature needs cluster version 4"));
         }

@@ -38,21 +38,21 @@ pub mod verify;
 pub use event_log::commitment::{OpenPayload, ProxyBid};
 pub use event_log::event::{Event, EventKind};
 pub use hash::sum::DigestSum;
-pub use protocol::body_hash::{BodyHash, body_hash};
 pub use id::{AuctionId, Id};
 pub use money::{Currency, Money};
 #[cfg(feature = "plant")]
 pub use mutant::enable_mutant;
+pub use protocol::body_hash::{BodyHash, body_hash};
 pub use protocol::command::{
     Action, Actor, ClockStall, Command, IdempotencyKey, Rights, ShardEntry, TimedCommand, WallTime,
 };
 pub use protocol::reply::{FeedItem, FeedPosition, Reply, Verdict};
 pub use protocol::view::AuctionView;
+pub use reason::Reason;
 pub use rules::RULES_VERSION;
+pub use rules::bidders::ApprovalStatus;
 pub use rules::phase::{Outcome, Phase};
 pub use rules::reserve::Reserve;
-pub use reason::Reason;
-pub use rules::bidders::ApprovalStatus;
 pub use rules::terms::{Definition, Terms, TimeRule};
 pub use shard::finalized::{ColdSummary, FinalizedAuction};
 pub use shard::snapshot::{AuctionSnapshot, IdempotencyRecord, InvalidSnapshot, ShardSnapshot};

@@ -26,13 +26,13 @@ mod restart;
 pub use change::{ChangeRejection, MapChange, TEXT_MAX, WEIGHT_MAX};
 pub use explain::{Candidate, PlacementExplanation, explain};
 pub use id::{NodeId, ReplicaId, ShardId};
-pub use map::{ClusterMap, Node, Placement};
 pub use map::overrides::{Constraint, Override};
-pub use place::{PlacementRules, place};
-pub use plan::{Plan, PlannedMove, plan};
-pub use rank::{rank, shard_of};
 pub use map::rebalance_state::{
     AuditEntry, FinishedMove, MoveStep, NodeState, RebalanceState, RecoveryFence, RecoverySource, ReplicaMove,
 };
+pub use map::{ClusterMap, Node, Placement};
+pub use place::{PlacementRules, place};
+pub use plan::{Plan, PlannedMove, plan};
+pub use rank::{rank, shard_of};
 pub use reconciler::{GroupOp, ObservedCluster, ObservedGroup, ReconcileOutput, reconcile_once};
 pub use restart::{check_safe_to_stop, check_safe_to_transfer};

@@ -21,7 +21,10 @@
 //! follow `rushroom-history/1` exactly, so a checker for that format can verify a production log. The longer forms are
 //! needed because a price or leader outside the line could be altered without breaking the chain.
 
-use super::{commitment::EventDetails, event::{Event, EventKind}};
+use super::{
+    commitment::EventDetails,
+    event::{Event, EventKind},
+};
 use crate::{Id, Outcome, hash::canonical_text::CanonicalText};
 
 pub use crate::hash::canonical_text::Hash;

@@ -20,7 +20,11 @@
 //! machine is deterministic. Amount and salt are revealed when the auction closes sold or unsold. After a cancellation
 //! they stay hidden: they decided nothing, and a relisting may use the same reserve.
 
-use crate::{Definition, Id, Money, Terms, hash::canonical_text::{CanonicalText, Hash}, rules::RULES_V3};
+use crate::{
+    Definition, Id, Money, Terms,
+    hash::canonical_text::{CanonicalText, Hash},
+    rules::RULES_V3,
+};
 use sha2::{Digest, Sha256};
 
 /// A proxy bid's hidden maximum. It is revealed at the close, so that anyone can check it against the commitment

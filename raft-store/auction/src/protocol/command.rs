@@ -1,6 +1,9 @@
 //! The state machine's input: commands, and the log entries that carry them.
 
-use crate::{ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime, rules::{RULES_V3, phase::CommandKind, terms::Definition}};
+use crate::{
+    ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime,
+    rules::{RULES_V3, phase::CommandKind, terms::Definition},
+};
 use alloc::{boxed::Box, string::String, vec::Vec};
 
 /// One actor's request to change one auction.

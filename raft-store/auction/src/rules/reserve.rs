@@ -1,6 +1,9 @@
 //! The hidden reserve price and its salted commitment. `event_log::commitment` describes the commit-reveal scheme.
 
-use crate::{Money, hash::canonical_text::{CanonicalText, Hash}};
+use crate::{
+    Money,
+    hash::canonical_text::{CanonicalText, Hash},
+};
 
 /// A hidden reserve price and the salt for its commitment.
 #[derive(Clone, Copy, PartialEq, Eq)]

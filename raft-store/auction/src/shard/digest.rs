@@ -8,8 +8,8 @@
 //! a finalized auction's term is computed once, so the cost depends only on the auctions that can still change.
 
 use crate::{
-    Id, Phase, Shard,
-    DigestSum, rules::RULES_V2,
+    DigestSum, Id, Phase, Shard,
+    rules::RULES_V2,
     state::{auction::Auction, idempotency::phase_number},
 };
 use sha2::{Digest, Sha256};

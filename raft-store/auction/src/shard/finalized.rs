@@ -17,8 +17,9 @@
 //! auctions that the entry refers to. Otherwise `apply` treats them as unknown and could create them again.
 
 use crate::{
-    Action, AuctionId, AuctionView, Command, Event, InvalidSnapshot, Phase, Reason, Shard, ShardTime, Verdict,
-    DigestSum, body_hash, hash::table::{PrehashedTable, hash_str},
+    Action, AuctionId, AuctionView, Command, DigestSum, Event, InvalidSnapshot, Phase, Reason, Shard, ShardTime,
+    Verdict, body_hash,
+    hash::table::{PrehashedTable, hash_str},
     shard::{
         dedup_result,
         snapshot::{AuctionSnapshot, restore_auction, snapshot_auction},

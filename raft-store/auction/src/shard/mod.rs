@@ -25,9 +25,21 @@ pub(crate) mod stalls;
 
 pub use sale::Sale;
 
-use crate::{Action, Actor, AuctionId, BodyHash, Command, Event, Id, LeaderEpoch, Phase, RULES_VERSION, Reason, Rights, ShardEntry, ShardTime, TimedCommand, Verdict, body_hash, event_log::chain, hash::table::{PrehashedTable, hash_str}, mutant::{Mutant, Mutants}, rules::{RULES_V2, RULES_V3}, state::{auction::{Auction, Effects}, idempotency::{HashedKey, StoredResult}, pending_stalls::PendingStalls}};
-use finalized::FinalizedIndex;
+use crate::{
+    Action, Actor, AuctionId, BodyHash, Command, Event, Id, LeaderEpoch, Phase, RULES_VERSION, Reason, Rights,
+    ShardEntry, ShardTime, TimedCommand, Verdict, body_hash,
+    event_log::chain,
+    hash::table::{PrehashedTable, hash_str},
+    mutant::{Mutant, Mutants},
+    rules::{RULES_V2, RULES_V3},
+    state::{
+        auction::{Auction, Effects},
+        idempotency::{HashedKey, StoredResult},
+        pending_stalls::PendingStalls,
+    },
+};
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
+use finalized::FinalizedIndex;
 
 /// Limits on the rejections kept for idempotency.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -275,9 +287,7 @@ impl Shard {
             auction.rules = rules;
         }
         let (actor, action) = (&command.actor, &command.action);
-        let closed_rejection = (rules >= RULES_V2)
-            .then(|| auction.closed_rejection(action))
-            .flatten();
+        let closed_rejection = (rules >= RULES_V2).then(|| auction.closed_rejection(action)).flatten();
         let Some(id) = &command.id else {
             if let Some(reason) = closed_rejection {
                 return auction.verdict(Err(reason), arrived);

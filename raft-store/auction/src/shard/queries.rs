@@ -5,9 +5,11 @@
 
 use crate::{
     AuctionId, AuctionView, BodyHash, Command, DedupResult, Event, Id, LeaderEpoch, Phase, Reason, Shard, ShardTime,
-    Verdict,
-    body_hash,
-    rules::{RULES_V2, phase::{Access, check_access}},
+    Verdict, body_hash,
+    rules::{
+        RULES_V2,
+        phase::{Access, check_access},
+    },
     shard::dedup_result,
     state::{auction::Auction, idempotency::HashedKey},
 };

@@ -9,12 +9,11 @@ use crate::{
     event_log::commitment::ProxyBid,
     protocol::body_hash::definition_hash,
     rules::bidders::BidderApprovals,
-    shard::{
-        finalized::{FinalizedAuction, FinalizedIndex},
-    },
+    shard::finalized::{FinalizedAuction, FinalizedIndex},
     state::{
-        auction::Auction, pending_stalls::PendingStalls,
+        auction::Auction,
         idempotency::{IdempotencyEntry, IdempotencyTable, StoredResult},
+        pending_stalls::PendingStalls,
     },
 };
 use alloc::boxed::Box;

@@ -12,8 +12,17 @@
 //!
 //! Watermarks and entry sequencing are in `shard`.
 
-use super::{idempotency::{IdempotencyTable, StoredResult}, pending_stalls::PendingStalls};
-use crate::{AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, ShardTime, Verdict, event_log::{chain, commitment::ProxyBid}, mutant::{Mutant, Mutants}, protocol::body_hash::definition_hash, rules::bidders::BidderApprovals};
+use super::{
+    idempotency::{IdempotencyTable, StoredResult},
+    pending_stalls::PendingStalls,
+};
+use crate::{
+    AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, ShardTime, Verdict,
+    event_log::{chain, commitment::ProxyBid},
+    mutant::{Mutant, Mutants},
+    protocol::body_hash::definition_hash,
+    rules::bidders::BidderApprovals,
+};
 use alloc::boxed::Box;
 use alloc::{sync::Arc, vec::Vec};
 

@@ -19,10 +19,10 @@ use crate::{
         chain::Hash,
         commitment::{OpenPayload, ProxyBid},
     },
-    protocol::body_hash::definition_hash,
     money::MONEY_MAX,
+    protocol::body_hash::definition_hash,
     rules::{
-RULES_V3,
+        RULES_V3,
         bidders::BidderApprovals,
         deadline::deadline_after_bid,
         phase::{CommandKind, check_command},

@@ -17,7 +17,10 @@ mod rules_versions;
 mod watermark;
 
 use crate::event_log::chain;
-use crate::rules::{RULES_V3, terms::{self, Rush, SoftClose}};
+use crate::rules::{
+    RULES_V3,
+    terms::{self, Rush, SoftClose},
+};
 use crate::shard::ApplyOutput;
 use crate::*;
 pub(crate) use std::{

@@ -9,7 +9,7 @@ use crate::{
     Money, ShardTime,
     event_log::chain::{self, Hash},
     rules::{
-RULES_V3,
+        RULES_V3,
         deadline::deadline_after_bid,
         terms::{EXTEND_MS_MAX, PAUSE_MS},
     },

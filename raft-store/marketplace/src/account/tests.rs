@@ -42,8 +42,8 @@ fn check(rotations: &[(u64, u32, Result<u32, AccountError>)]) {
     let mut accounts = Accounts::default();
     apply(&mut accounts, 0, sign_in("s")).unwrap();
     for (at, presented, expect) in rotations {
-        let result = apply(&mut accounts, *at, refresh("s", *presented))
-            .map(|account| account.sessions[&id("s")].generation);
+        let result =
+            apply(&mut accounts, *at, refresh("s", *presented)).map(|account| account.sessions[&id("s")].generation);
         assert_eq!(result, *expect, "turn {presented} at {at} of {rotations:?}");
     }
 }
