@@ -37,7 +37,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("placement", &[]),
     ("forward", &[]),
     ("proto", &[]),
-    ("client", &[]),
+    ("api", &[]),
+    ("client", &["api"]),
     ("archive", &[]),
     ("goods", &[]),
     ("emulator", &[]),
@@ -47,7 +48,15 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("sfu", &["forward", "placement", "proto"]),
     (
         "router",
-        &["archive", "auction", "goods", "marketplace", "placement", "proto"],
+        &[
+            "api",
+            "archive",
+            "auction",
+            "goods",
+            "marketplace",
+            "placement",
+            "proto",
+        ],
     ),
     (
         "chaos",
