@@ -5,7 +5,7 @@
 //!
 //! The node installs the recorder and serves `/metrics`.
 
-use crate::health::HealthProblem;
+use crate::error::HealthProblem;
 use auction::Reply;
 use marketplace::item_media::JobStatus;
 use metrics::{

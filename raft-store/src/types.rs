@@ -1,12 +1,12 @@
 //! The openraft type configuration: log entry payloads, apply responses and type aliases.
 //!
-//! The proposing leader encodes a payload once, and the same bytes go to its own WAL and to every follower. `EncodedPayload`
-//! carries the value and its bytes together. openraft's own serialization is never used.
+//! The proposing leader encodes a payload once, and the same bytes go to its own WAL and to every follower.
+//! `EncodedPayload` carries the value and its bytes together. openraft's own serialization is never used.
 //!
 //! A Raft node id is a replica id, distinct from the id of the node that hosts it. Each placement of a shard gets a new
 //! one and ids are never reused, because a wiped replica that returned under its old id could vote twice in a term.
 //!
-//! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
+//! `codec` converts domain types to protobuf, and `codec::raft_proto` converts openraft's types.
 
 use auction::{ApplyResult, ShardEntry};
 use bytes::Bytes;
@@ -107,12 +107,12 @@ pub enum ApplyResponse {
 impl fmt::Display for ApplyResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ApplyResponse::Empty => f.write_str("nothing"),
+            ApplyResponse::Empty => f.write_str("empty"),
             ApplyResponse::Entry(_) => f.write_str("entry"),
-            ApplyResponse::Account(_) => f.write_str("person"),
-            ApplyResponse::Moderation(_) => f.write_str("house"),
+            ApplyResponse::Account(_) => f.write_str("account"),
+            ApplyResponse::Moderation(_) => f.write_str("moderation"),
             ApplyResponse::Order(_) => f.write_str("order"),
-            ApplyResponse::ItemMedia(_) => f.write_str("goods"),
+            ApplyResponse::ItemMedia(_) => f.write_str("item media"),
             ApplyResponse::Meta { epoch, stored } => write!(f, "meta epoch {epoch} stored {stored}"),
         }
     }
@@ -171,10 +171,10 @@ impl fmt::Display for EncodedPayload {
             }
             Payload::Meta(_) => f.write_str("meta"),
             Payload::Rules(version) => write!(f, "rules {version}"),
-            Payload::Account(command) => write!(f, "person {}", command.account),
-            Payload::Moderation(command) => write!(f, "house {}", command.auction),
+            Payload::Account(command) => write!(f, "account {}", command.account),
+            Payload::Moderation(command) => write!(f, "moderation {}", command.auction),
             Payload::Order(command) => write!(f, "order {}", command.auction),
-            Payload::ItemMedia(command) => write!(f, "goods {}", command.auction),
+            Payload::ItemMedia(command) => write!(f, "item media {}", command.auction),
         }
     }
 }

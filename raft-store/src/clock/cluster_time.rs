@@ -1,29 +1,26 @@
 //! Cluster time: exchanges clock samples with peers, provides the median wall time, and reports clock faults.
 //!
 //! ```text
-//!   heartbeat out: word(node) --------> {mono, wall, echo}                Host::clock()  <-- status
-//!   heartbeat in:  hear(node, word) --> compare
-//!   each tick:     look() ------------> faulty clocks --> Fitness, peers to avoid, metrics
+//!   heartbeat out: sample_for(node) --> {mono, wall, echo}
+//!   heartbeat in:  record_sample() ---> SkewDetector
+//!   each tick:     update() ----------> faulty clocks --> NodeHealth, peers to avoid, metrics
 //!                                       median --> wall(): scheduled starts, here and in every proposer
 //! ```
 //!
 //! **A node with a faulty clock** transfers its leaderships to healthy nodes, receives none, and campaigns after all
 //! healthy nodes. It still campaigns, because it may have a shard's only complete replica, and the bounded clock
-//! (`reading`) limits the harm. It is healthy again after one full window without a fault.
+//! (`leader_clock`) limits the harm. It is healthy again after one full window without a fault.
 //!
 //! **Between samples** wall time advances by the smaller of the elapsed times on the two local clocks. Either may jump,
 //! and a scheduled start that is one heartbeat late is better than one that is an hour early.
 //!
-//! `compare` has the arithmetic, and `host::care` transfers the leaderships.
+//! `skew` has the arithmetic, and `host::health_monitor` transfers the leaderships.
 
 use super::{
-    skew::{ClockFault, ClockPair, ClockSample, Options, SampleEcho, SkewDetector},
+    skew::{ClockFault, ClockPair, ClockSample, SampleEcho, SkewDetector, SkewOptions},
     source::NodeTime,
 };
-use crate::{
-    health::{HealthProblem, NodeHealth},
-    metrics,
-};
+use crate::{error::HealthProblem, health::NodeHealth, metrics};
 use auction::WallTime;
 use parking_lot::Mutex;
 use placement::NodeId;
@@ -76,7 +73,7 @@ pub(crate) struct ClusterTime {
     /// This process's incarnation.
     incarnation: u64,
     time: NodeTime,
-    options: Options,
+    options: SkewOptions,
     detector: Mutex<SkewDetector>,
     health: Arc<NodeHealth>,
     median: Mutex<MedianOffsets>,
@@ -84,7 +81,7 @@ pub(crate) struct ClusterTime {
 }
 
 impl ClusterTime {
-    pub(crate) fn new(time: NodeTime, options: Options, health: Arc<NodeHealth>) -> ClusterTime {
+    pub(crate) fn new(time: NodeTime, options: SkewOptions, health: Arc<NodeHealth>) -> ClusterTime {
         let median = MedianOffsets {
             from_mono: signed_diff(time.wall_us(), time.mono_us()),
             from_wall: 0,
@@ -297,7 +294,7 @@ mod tests {
             clocks.wall.store(9_000_000 * MS, Relaxed);
             let cluster_time = ClusterTime::new(
                 NodeTime::from_source(clocks.clone()),
-                Options::default(),
+                SkewOptions::default(),
                 Arc::default(),
             );
             cluster_time.update(0);
@@ -310,10 +307,10 @@ mod tests {
 
     #[test]
     fn clock_fault_persists_for_one_window() {
-        let (clocks, window) = (Arc::new(ManualClocks::default()), Options::default().window_ms);
+        let (clocks, window) = (Arc::new(ManualClocks::default()), SkewOptions::default().window_ms);
         let cluster_time = ClusterTime::new(
             NodeTime::from_source(clocks.clone()),
-            Options::default(),
+            SkewOptions::default(),
             Arc::default(),
         );
         let peers = |cluster_time: &ClusterTime, wall: u64| {

@@ -7,11 +7,10 @@
 //! The forwarder is a single task, so proposals are logged in call order (see `group`). It does not retry: without a
 //! quorum the proposal is rejected, and the client retries.
 
-use super::Proposal;
+use super::{Proposal, RaftHandle};
 use crate::{
     group::quiescence::Quiescence,
     metrics,
-    server::RaftHandle,
     state::cluster_version::ClusterVersion,
     types::{EncodedPayload, LeaderId},
 };

@@ -1,7 +1,7 @@
-//! Raft membership changes and leadership transfer, which a group's leader performs for `mover`.
+//! Raft membership changes and leadership transfer, which a group's leader performs for the reconciler.
 //!
 //! Each change is conditional on the log id of the membership that it was planned against. That rejects stale changes,
-//! whether a repeated step or one from a deposed mover.
+//! whether a repeated step or one from a deposed reconciler.
 //!
 //! Leadership is transferred before a leader is demoted. A transfer takes milliseconds, and an election hundreds.
 //!
@@ -21,7 +21,7 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Timeout of a membership change. The change may still commit, so the mover checks again.
+/// Timeout of a membership change. The change may still commit, so the reconciler checks again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a leadership transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
@@ -94,7 +94,7 @@ impl Group {
             .collect()
     }
 
-    /// Changes the membership, provided that its log id is still `seen`.
+    /// Changes the membership, provided that its log id is still `expected_membership`.
     pub(crate) async fn change_membership(
         &self,
         work: GroupOp,
@@ -109,7 +109,7 @@ impl Group {
             )
         };
         if present.0 != expected_membership {
-            return Err("its members have changed meanwhile".into());
+            return Err("the group's membership changed after this step was planned".into());
         }
         let (change, retain) = match work {
             GroupOp::AddLearner(replica, node) => {
@@ -124,7 +124,7 @@ impl Group {
             GroupOp::Remove { replica, .. } => (ChangeMembers::RemoveNodes([replica.0].into()), true),
             // An empty change completes a joint configuration, leaving only its new voter set.
             GroupOp::LeaveJoint => (ChangeMembers::AddVoterIds(BTreeSet::new()), true),
-            GroupOp::TransferLeadership(_) => return Err("no change of members".into()),
+            GroupOp::TransferLeadership(_) => return Err("a leadership transfer is not a membership change".into()),
         };
         let guard: Precondition<TypeConfig> = Precondition::LastMembershipLogId {
             last_membership_log_id: expected_membership,
@@ -134,11 +134,11 @@ impl Group {
         match tokio::time::timeout(CHANGE_TIMEOUT, changed).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("no majority answered in time".into()),
+            Err(_) => Err("the membership change timed out waiting for a quorum".into()),
         }
     }
 
-    /// Transfers leadership to a caught-up voter on a node that satisfies `fit`, preferably `wished`. Admission pauses
+    /// Transfers leadership to a caught-up voter on an eligible node, if possible to `preferred`. Admission pauses
     /// during the transfer, and resumes if it fails.
     pub(crate) async fn transfer_leadership(
         &self,
@@ -147,18 +147,18 @@ impl Group {
         is_eligible: impl Fn(NodeId) -> bool,
     ) -> Result<(), String> {
         if !self.leadership().borrow().leading {
-            return Err("it doesn't lead".into());
+            return Err("this replica is not the leader".into());
         }
         // Check for a candidate before pausing admission.
         if !self.has_eligible_voter(&is_eligible) {
-            return Err("no other voter is fit to lead".into());
+            return Err("no other voter is eligible to lead".into());
         }
         if let Some(proposer) = proposer {
             proposer.pause_and_drain().await;
         }
         let done = match self.choose_successor(preferred, is_eligible).await {
             Some(target) => self.start_transfer(target).await,
-            None => Err("no other voter has the whole log".into()),
+            None => Err("no other voter has caught up with the log".into()),
         };
         if let (Err(_), Some(proposer)) = (&done, proposer) {
             proposer.resume_admission();
@@ -230,7 +230,7 @@ impl Group {
         let stepped_down = leadership.wait_for(|leadership| !leadership.leading);
         match tokio::time::timeout(TRANSFER_TIMEOUT, stepped_down).await {
             Ok(_) => Ok(()),
-            Err(_) => Err("the other replica didn't take over in time".into()),
+            Err(_) => Err("the target replica did not take over in time".into()),
         }
     }
 
@@ -260,7 +260,7 @@ impl Group {
         timed_out
     }
 
-    /// Whether another voter, caught up or not, is on a node that satisfies `fit`.
+    /// Whether another voter, caught up or not, is on an eligible node.
     pub(crate) fn has_eligible_voter(&self, is_eligible: impl Fn(NodeId) -> bool) -> bool {
         let mut others = self
             .voters()
@@ -281,7 +281,7 @@ impl Group {
         sets.map(|set| set.iter().filter_map(with_node).collect()).collect()
     }
 
-    /// A fully caught-up voter that satisfies `fit`.
+    /// An eligible voter that is fully caught up.
     fn caught_up_voter(&self, is_eligible: impl Fn(u64, NodeId) -> bool) -> Option<u64> {
         let lag = lag(&self.raft.metrics().borrow_watched());
         let is_caught_up = |voter: u64| voter != self.id && lag.get(&ReplicaId(voter)) == Some(&0);

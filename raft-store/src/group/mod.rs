@@ -20,22 +20,25 @@
 //!
 //! A quiesced leader's openraft lease has expired, so the forwarder renews it with a heartbeat before it proposes.
 //!
-//! Lease reads are not used, and `pulse` replaces openraft's own ticks.
+//! Lease reads are not used, and `liveness` replaces openraft's own ticks.
 
 pub(crate) mod compaction;
 mod forwarder;
+mod local_replica;
 pub(crate) mod membership;
-pub(crate) mod network;
+mod network;
 pub(crate) mod pager;
 pub(crate) mod quiescence;
-pub(crate) mod vote_log_hints;
+mod registry;
+mod vote_log_hints;
+
+pub(crate) use local_replica::LocalReplica;
+pub(crate) use registry::GroupRegistry;
 
 use crate::{
     config::RaftOptions,
     error::ReadError,
     group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
-    recovery::force_new_group,
-    server::RaftHandle,
     state::{
         ReplicatedState,
         cluster_version::ClusterVersion,
@@ -68,15 +71,19 @@ use placement::{NodeId, ShardId};
 use std::{
     collections::BTreeMap,
     io,
-    sync::{Arc, OnceLock},
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 
 /// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.
 const PROPOSALS_MAX: usize = 1024;
-/// Commit timeout of `decree`. It is shorter than a remote caller's RPC timeout.
+/// Commit timeout of `write_with_timeout`. It is shorter than a remote caller's RPC timeout.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A group's openraft handle.
+pub(crate) type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 
 type WriteReceiver = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 
@@ -132,8 +139,9 @@ pub(crate) struct Group {
     pub(crate) transfer: Mutex<Option<LeaderTransfer>>,
     /// Log positions from granted votes.
     vote_hints: Arc<VoteLogHints>,
-    /// Set by a deliberate shutdown.
-    stopping: OnceLock<()>,
+    /// Cancelled by a deliberate shutdown. openraft logs an error for each request to a stopped group, so callers check
+    /// it.
+    pub(crate) stopping: CancellationToken,
     failed: watch::Sender<Option<String>>,
 }
 
@@ -177,7 +185,7 @@ impl Group {
         let machine = run_blocking(move || StateMachine::open(machine_log, machine_file, limits, cold)).await;
         let machine = machine.map_err(|error| error.to_string())?;
         let replica = machine.replica();
-        let openraft_config = Arc::new(openraft_config(&context.raft)?);
+        let config = Arc::new(openraft_config(&context.raft)?);
         let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
         let vote_hints: Arc<VoteLogHints> = Arc::default();
         let network = GroupNetwork {
@@ -187,11 +195,10 @@ impl Group {
             cold: replica.cold.clone(),
             vote_hints: vote_hints.clone(),
         };
-        let started = RaftHandle::new(id, openraft_config, network, log.clone(), machine).await;
+        let started = RaftHandle::new(id, config, network, log.clone(), machine).await;
         let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;
         let (proposals, waiting) = mpsc::channel(PROPOSALS_MAX);
         let leadership = watch::channel(Leadership::default()).0;
-        let stopping = OnceLock::new();
         let lease_keeper = LeaseKeeper {
             raft: raft.clone(),
             quiescence: quiescence.clone(),
@@ -213,7 +220,7 @@ impl Group {
             lease_keeper: lease_keeper.clone(),
             transfer: Mutex::default(),
             vote_hints,
-            stopping,
+            stopping: CancellationToken::new(),
             failed: context.failed.clone(),
         };
         let group = Arc::new(group);
@@ -242,7 +249,7 @@ impl Group {
         match self.replica.consistency.lock().record_leader(index, digest) {
             Ok(()) => true,
             Err(diverged) => {
-                tracing::error!(shard = self.shard.0, %diverged, "this replica stops");
+                tracing::error!(shard = self.shard.0, %diverged, "stopping the replica: its state differs from a peer's");
                 self.fail(&diverged.to_string());
                 false
             }
@@ -275,7 +282,7 @@ impl Group {
         self.lease_keeper.renew().await;
     }
 
-    /// Proposes one payload; see `port::ReplicatedLog::propose`.
+    /// Proposes one payload; see `ReplicatedLog::propose`.
     pub(crate) fn write(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<ApplyResponse, ProposeError>> {
         let (accepted, outcome) = oneshot::channel();
         if self
@@ -317,6 +324,9 @@ impl Group {
     pub(crate) async fn read_index(&self, timeout: Duration) -> Result<(), Option<NodeId>> {
         let confirmed = async {
             self.vote_hints.wait_until_expired().await;
+            if self.stopping.is_cancelled() {
+                return Err(());
+            }
             let read = self
                 .raft
                 .get_read_linearizer(ReadPolicy::ReadIndex)
@@ -338,9 +348,9 @@ impl Group {
 
     /// Stops the replica. The shared WAL stays open.
     pub(crate) async fn shutdown(&self) {
-        let _ = self.stopping.set(());
+        self.stopping.cancel();
         if let Err(error) = self.raft.shutdown().await {
-            tracing::error!(shard = self.shard.0, %error, "the group ended badly");
+            tracing::error!(shard = self.shard.0, %error, "the Raft group did not shut down cleanly");
         }
         let file = self.snapshot_file.clone();
         // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
@@ -457,10 +467,11 @@ async fn check_snapshot(
             file.remove()?;
             return Ok(None);
         }
-        force_new_group::adopt_staged_snapshot(&place, shard, id)?;
+        adopt_staged_snapshot(&place.snapshots, shard, id)?;
         let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
         if last.is_some() {
-            // The previous process may have died between the rename and its fsync. The log is about to be purged up to here.
+            // The previous process may have died between the rename and its fsync. The log is about to be purged up to
+            // here.
             place.snapshots.disk.sync_dir(&place.snapshots.dir)?;
         }
         Ok(last)
@@ -479,11 +490,19 @@ async fn check_snapshot(
     Ok(snapshot)
 }
 
+/// Renames the snapshot that a restore staged for `replica` to the group's snapshot file, unless that is done already.
+pub(crate) fn adopt_staged_snapshot(dir: &SnapshotDir, shard: ShardId, replica: u64) -> io::Result<()> {
+    match SnapshotFile::staged(dir, shard.0, replica).read()? {
+        Some((meta, stored)) => SnapshotFile::new(dir, shard.0).install(&stored, meta.last_log_id, || ()),
+        None => Ok(()),
+    }
+}
+
 fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let openraft_config = Config {
+    let config = Config {
         cluster_name: "rushroom".into(),
-        // `pulse` ticks all groups together, and triggers heartbeats and elections.
+        // `liveness` ticks all groups together, and triggers heartbeats and elections.
         enable_tick: false,
         // Without ticks this is only the heartbeat RPC deadline, which must fit in the lease. A deadline as short as
         // the heartbeat period makes every response late on a busy machine, and the leader loses its lease.
@@ -495,7 +514,7 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
         enable_pre_vote: Some(options.pre_vote),
         enable_leader_restore: Some(false),
         max_payload_entries: options.append_entries_max,
-        // `janitor` triggers snapshots and purges by size in bytes.
+        // `compaction` triggers snapshots and purges by size in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX / 2,
         // Any excess waits in the bounded queue in front of the group.
@@ -507,7 +526,7 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, String> {
         api_batch_capacity: 256,
         ..Config::default()
     };
-    openraft_config.validate().map_err(|error| error.to_string())
+    config.validate().map_err(|error| error.to_string())
 }
 
 /// Publishes leadership changes to the proposer and the host, and reports an unexpected stop to the host.
@@ -546,12 +565,12 @@ async fn publish_leadership(
     if group.replica.corruption.get().is_some() && group.shard != ShardId::META {
         // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
         corruptions.send_modify(|count| *count += 1);
-    } else if group.stopping.get().is_none() {
+    } else if !group.stopping.is_cancelled() {
         let why = match &group.raft.metrics().borrow_watched().running_state {
             Ok(()) => "stopped".to_owned(),
             Err(fatal) => fatal.to_string(),
         };
-        tracing::error!(shard = group.shard.0, %why, "a replica stopped by itself");
+        tracing::error!(shard = group.shard.0, %why, "a replica stopped unexpectedly");
         group.fail(&why);
     }
 }
@@ -559,7 +578,7 @@ async fn publish_leadership(
 /// Derives `Leadership` from openraft's metrics.
 ///
 /// A new leader's first entry is a no-op. Until it is applied, the state may lack entries from earlier terms. The
-/// leader may already propose, because its entries are ordered after them (`wake` checks that a quorum responds).
+/// leader may already propose, because its entries are ordered after them (`forwarder` checks that a quorum responds).
 fn leadership(metrics: &RaftServerMetrics<TypeConfig>, applied: Option<LogId>, me: u64) -> Leadership {
     let vote = metrics.vote;
     let node = |replica| metrics.membership_config.get_node(&replica).map(|member| member.node());

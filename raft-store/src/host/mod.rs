@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   open: lock the directory --> recover the WAL --> start shard 0 --> (map) --> start the assigned shards
-//!   new map: close and open replicas (`seats`); the leader of shard 0 moves replicas (`mover`)
+//!   new map: close and open replicas (`replicas`); the leader of shard 0 moves replicas (`rebalance`)
 //!   shutdown: transfer leaderships --> stop proposers --> stop groups --> close the WAL
 //! ```
 //!
@@ -12,30 +12,33 @@
 mod admin;
 mod admission;
 mod archive_source;
+mod backup;
 mod gauges;
 mod health_monitor;
 mod marketplace;
 mod open;
+mod options;
 mod replicas;
 mod restore;
 mod types;
 
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
+pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
 pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
 use crate::{
     clock::ClockStatus,
-    config::Options,
-    error::{OpenError, ReadError},
-    group::{Group, GroupContext},
-    health::{HealthProblem, NodeHealth},
+    error::{HealthProblem, OpenError, ReadError},
+    group::{Group, GroupContext, GroupRegistry, LocalReplica},
+    health::NodeHealth,
     liveness::NodeLiveness,
     proposer::ProposerHandle,
-    server::{GroupRegistry, MESSAGE_MAX, RaftService},
+    server::RaftService,
     state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog},
     storage::{env::IoEnv, log_store::RecoveredLog, wal},
+    transport::peers::MESSAGE_MAX,
 };
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
 use futures_util::{
@@ -63,12 +66,6 @@ pub struct Host {
     inner: Arc<HostInner>,
 }
 
-/// A local replica and its proposer. Shard 0 has no proposer, because it has no clock.
-pub(crate) struct LocalReplica {
-    pub(crate) group: Arc<Group>,
-    pub(crate) proposer: Option<ProposerHandle>,
-}
-
 struct HostInner {
     options: Options,
     context: GroupContext,
@@ -82,7 +79,7 @@ struct HostInner {
     liveness: Arc<NodeLiveness>,
     health: Arc<NodeHealth>,
     map: watch::Sender<Arc<ClusterMap>>,
-    /// The map version that `seats` reflects, or `u64::MAX` before the first map.
+    /// The map version that `replicas` reflects, or `u64::MAX` before the first map.
     reconciled_version: AtomicU64,
     /// What blocks each shard move. Filled only while this node leads shard 0.
     move_blockers: watch::Sender<BTreeMap<ShardId, String>>,
@@ -505,22 +502,6 @@ impl Host {
             Ok(())
         })
         .await;
-    }
-}
-
-impl LocalReplica {
-    /// If this replica leads, transfers leadership to a node that satisfies `fit`, preferably `wished`.
-    pub(crate) async fn transfer_leadership(
-        &self,
-        preferred: Option<NodeId>,
-        is_eligible: impl Fn(NodeId) -> bool,
-    ) -> Result<(), String> {
-        let done = self
-            .group
-            .transfer_leadership(self.proposer.as_ref(), preferred, is_eligible)
-            .await;
-        tracing::debug!(shard = self.group.shard.0, ?done, "handed over");
-        done
     }
 }
 

@@ -1,13 +1,13 @@
-//! Coalesced node heartbeats (pulses), and the shared ticker that replaces per-group Raft timers.
+//! Coalesced node heartbeats, and the shared ticker that replaces per-group Raft timers.
 //!
 //! With openraft's timers, each idle replica costs a tick every 10 ms and a heartbeat every 50 ms, so they are
 //! disabled. Instead each node sends one heartbeat to every other node. One task ticks all local replicas, twice per
-//! heartbeat, and performs the actions that `watch` returns.
+//! heartbeat, and performs the actions that `election_timer` returns.
 //!
 //! ```text
 //!   node A                                   node B
-//!   tick --Pulse{life, asks, wake}---------> renews A's lease; handles its quiesce requests
-//!     |  <-------Pulse{life, answers}------- tick
+//!   tick --heartbeat, quiesce requests-----> renews A's lease; handles its quiesce requests
+//!     |  <---heartbeat, quiesce responses--- tick
 //!     '--> Raft heartbeats of all groups that need one, batched into one frame per peer
 //! ```
 //!
@@ -15,7 +15,7 @@
 //! leader's exact vote and last index, has applied everything, and has no pending timer. Once all agree, the leader
 //! quiesces too. The group then sends nothing, and a tick only checks one flag. It wakes:
 //!
-//! - on any proposal, or any message of the group except those sent to a dead node (`rest`);
+//! - on any proposal, or any message of the group except those sent to a dead node (`group::quiescence`);
 //! - at each follower, when the leader's node dies or restarts. The followers then campaign in succession order;
 //! - at the leader, when a follower's node returns, so that the follower learns the leader before it campaigns;
 //! - at every replica, five seconds before a scheduled start, by cluster wall time.
@@ -24,12 +24,12 @@
 //! votes, and a vote request is a message, which wakes the group. So either that node is alive in the same incarnation,
 //! and the leader with it, or the follower campaigns. A live auction's timer prevents quiescence.
 //!
-//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::fleet`). A node with a faulty clock
-//! or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
+//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::cluster_time`). A node with a
+//! faulty clock or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
 //!
 //! Elections and wake-ups are limited per tick, which avoids a thundering herd when a node fails or returns.
 //!
-//! Sans-IO modules decide: `lives` (failure detector), `watch` (election timer) and `balance` (leader rebalancing).
+//! Sans-IO modules decide: `failure_detector`, `election_timer` and `leader_balancer`.
 
 pub(crate) mod election_timer;
 pub(crate) mod failure_detector;
@@ -41,11 +41,9 @@ use crate::{
     clock::cluster_time::ClusterTime,
     codec::raft_proto,
     config::RaftOptions,
-    group::{Group, GroupContext},
-    host::LocalReplica,
+    group::{Group, GroupContext, GroupRegistry, LocalReplica},
     metrics,
     proposer::ProposerHandle,
-    server::GroupRegistry,
     state::cluster_version::{self, ClusterVersion},
     transport::peers::PeerConnections,
 };
@@ -62,7 +60,7 @@ use std::{
 };
 use tokio::{sync::watch as news, time::Instant};
 
-pub(crate) use ticker::{HostView, quiesced_heartbeat_interval, run};
+pub(crate) use ticker::{HostView, run};
 
 /// Quiesce requests and state digests to send with the next heartbeat to each node.
 type Outbox = BTreeMap<NodeId, (Vec<pb::QuiesceRequest>, Vec<pb::StateDigest>)>;
@@ -71,10 +69,10 @@ type Outbox = BTreeMap<NodeId, (Vec<pb::QuiesceRequest>, Vec<pb::StateDigest>)>;
 pub(crate) struct NodeLiveness {
     me: NodeId,
     started_at: Instant,
-    options: election_timer::Options,
+    options: election_timer::TimerOptions,
     /// In milliseconds.
     wake_ahead: u64,
-    balancer_options: leader_balancer::Options,
+    balancer_options: leader_balancer::BalancerOptions,
     raft: RaftOptions,
     peers: Arc<PeerConnections>,
     groups: GroupRegistry,
@@ -100,7 +98,7 @@ impl NodeLiveness {
     ) -> NodeLiveness {
         let raft = &context.raft;
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let options = election_timer::Options {
+        let options = election_timer::TimerOptions {
             heartbeat_ms: ms(raft.heartbeat).max(2),
             fresh_ack_ms: ms(raft.election_max) / 2,
             lease_ms: ms(raft.election_max),
@@ -112,9 +110,9 @@ impl NodeLiveness {
             started_at: context.started_at,
             options,
             wake_ahead: ms(raft.wake_ahead),
-            balancer_options: leader_balancer::Options {
+            balancer_options: leader_balancer::BalancerOptions {
                 min_uptime_idle: ms(raft.leader_return_after),
-                ..leader_balancer::Options::default()
+                ..leader_balancer::BalancerOptions::default()
             },
             raft: raft.clone(),
             peers: context.peers.clone(),
@@ -231,7 +229,7 @@ impl NodeLiveness {
     }
 
     fn on_peer_exit(&self, node: NodeId) {
-        tracing::info!(node = node.0, "a node's process has ended");
+        tracing::info!(node = node.0, "peer process exited");
         self.tick_now();
     }
 
@@ -265,7 +263,7 @@ impl NodeLiveness {
         };
         let effect = self.detector.lock().record_heartbeat(self.now(), node, status);
         if effect.newly_alive {
-            tracing::debug!(node = node.0, "a node is here");
+            tracing::debug!(node = node.0, "peer is alive");
             self.peers.mark_alive(node);
             self.newly_alive.lock().insert(node);
         }

@@ -8,15 +8,15 @@
 //!
 //! A link connects on its first call. While it is down, calls fail fast as unreachable and openraft backs off, so
 //! nothing accumulates for a dead peer. Queued calls are batched into one message, so all groups' heartbeats to a node
-//! cost about one frame. The append link closes after `link_idle_timeout` without traffic, because its keepalives would be a
-//! third of a quiesced cluster's network cost.
+//! cost about one frame. The append link closes after `link_idle_timeout` without traffic, because its keepalives would
+//! be a third of a quiesced cluster's network cost.
 //!
-//! Node heartbeats (`pulse`) use a separate one-way stream. They are dropped if they cannot be sent, because only the
-//! latest matters. When that stream ends it reconnects at once and then with a short backoff: a killed process closes
-//! its sockets one by one, so the first attempt may still reach its listener. A refused connection is reported to the
-//! failure detector.
+//! Node heartbeats (`liveness`) use a separate one-way stream. They are dropped if they cannot be sent, because only
+//! the latest matters. When that stream ends it reconnects at once and then with a short backoff: a killed process
+//! closes its sockets one by one, so the first attempt may still reach its listener. A refused connection is reported
+//! to the failure detector.
 //!
-//! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `dial` the
+//! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `connector` the
 //! encryption.
 
 use crate::{config::RaftOptions, storage::snapshot::rate_limit::SnapshotRateLimiter, transport::connector::Connector};
@@ -33,6 +33,8 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
 
+/// Maximum message size. An append is limited to `append_bytes_max`, or to a single larger entry.
+pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
 /// Capacity of a peer's heartbeat queue. Older heartbeats would be stale.
 const HEARTBEAT_QUEUE: usize = 8;
 /// Initial reconnect backoff, which doubles on each attempt.
@@ -56,7 +58,7 @@ pub(crate) enum CallError {
     #[error("unreachable: {0}")]
     Unreachable(String),
     /// The call timed out.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// The node rejected the call, for example because it does not host the replica.
     #[error("refused: {0}")]
@@ -82,7 +84,7 @@ impl PendingCall {
     pub(crate) async fn response(&mut self) -> CallResult {
         match tokio::time::timeout_at(self.deadline, &mut self.response).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(CallError::Unreachable("the link has ended".into())),
+            Ok(Err(_)) => Err(CallError::Unreachable("the connection to the peer closed".into())),
             Err(_) => Err(CallError::Timeout(self.timeout)),
         }
     }
@@ -152,7 +154,7 @@ impl PeerConnections {
         };
         let (tx, rx) = oneshot::channel();
         let sent = self.link(node, class).try_send(QueuedCall { request, responder: tx });
-        sent.map_err(|error| CallError::Unreachable(format!("the link's queue: {error}")))?;
+        sent.map_err(|error| CallError::Unreachable(format!("the send queue to the peer: {error}")))?;
         Ok(PendingCall {
             response: rx,
             deadline: tokio::time::Instant::now() + timeout,
@@ -240,8 +242,8 @@ impl PeerConnections {
         let channel = self.channel(node, class)?;
         let unreachable = |error: Status| CallError::Unreachable(error.message().to_owned());
         let mut client = RaftClient::new(channel)
-            .max_decoding_message_size(crate::server::MESSAGE_MAX)
-            .max_encoding_message_size(crate::server::MESSAGE_MAX);
+            .max_decoding_message_size(MESSAGE_MAX)
+            .max_encoding_message_size(MESSAGE_MAX);
         let (tx, rx) = mpsc::channel(8);
         let requests = ReceiverStream::new(rx);
         let opened = async {
@@ -255,7 +257,7 @@ impl PeerConnections {
                 tx,
                 rx: response.map_err(unreachable)?.into_inner(),
             }),
-            Err(_) => Err(CallError::Unreachable("no connection in time".into())),
+            Err(_) => Err(CallError::Unreachable("connecting timed out".into())),
         }
     }
 }
@@ -281,7 +283,7 @@ async fn run_heartbeat_stream(
                 tokio::select! {
                     ended = &mut sent => {
                         let why = ended.err();
-                        tracing::debug!(node = node.0, ?why, "the pulse to a peer ended");
+                        tracing::debug!(node = node.0, ?why, "the heartbeat stream to a peer ended");
                         if why.is_some_and(|why| is_connection_refused(&why))
                             && let Some(peers) = peers.upgrade()
                         {
@@ -362,7 +364,7 @@ impl PendingCalls {
             let _ = answer.send(match response.body {
                 Some(response::Body::Refused(why)) => Err(CallError::Refused(why)),
                 Some(body) => Ok(body),
-                None => Err(CallError::Refused("an answer without content".into())),
+                None => Err(CallError::Refused("the response has no body".into())),
             });
         }
     }
@@ -417,7 +419,7 @@ const FOREVER: Duration = Duration::from_secs(24 * 3600);
 /// Maximum calls per message.
 const FRAME_CALLS: usize = 64;
 
-/// Runs a link until its stream ends, and returns the error. Returns `None` after the idle timeout `rests`.
+/// Runs a link until its stream ends, and returns the error. Returns `None` after `idle_timeout` without traffic.
 async fn run_stream(
     mut stream: LinkStream,
     first: Request,
