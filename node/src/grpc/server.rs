@@ -386,7 +386,10 @@ impl Chats for ChatsService {
         Ok(Response::new(convert::encode_records(notes)))
     }
 
-    async fn listed(&self, request: Request<pb::ArchiveListsRequest>) -> Result<Response<pb::ArchiveListsReply>, Status> {
+    async fn listed(
+        &self,
+        request: Request<pb::ArchiveListsRequest>,
+    ) -> Result<Response<pb::ArchiveListsReply>, Status> {
         let pb::ArchiveListsRequest {
             lists,
             after_ms,

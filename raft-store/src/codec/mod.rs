@@ -261,7 +261,9 @@ fn entry_to_proto(entry: &ShardEntry, traces: &[(u32, TraceContext)]) -> pb::Ent
             .collect(),
         holds: entry.stalls.iter().map(stall_to_proto).collect(),
         commands,
-        wall: entry.wall.map(|WallTime { ms, error_ms }| pb::WallTime { ms, error_ms }),
+        wall: entry
+            .wall
+            .map(|WallTime { ms, error_ms }| pb::WallTime { ms, error_ms }),
     }
 }
 
@@ -289,7 +291,9 @@ fn entry_from_proto(proto: pb::Entry) -> Result<(ShardEntry, Vec<(u32, TraceCont
         backlog: behind.collect::<Result<_, DecodeError>>()?,
         stalls: proto.holds.iter().map(stall_from_proto).collect(),
         commands,
-        wall: proto.wall.map(|pb::WallTime { ms, error_ms }| WallTime { ms, error_ms }),
+        wall: proto
+            .wall
+            .map(|pb::WallTime { ms, error_ms }| WallTime { ms, error_ms }),
     };
     Ok((entry, traces))
 }

@@ -241,7 +241,8 @@ impl NodeLiveness {
     /// Sends a heartbeat to one node, with a fresh clock sample.
     fn send(&self, node: NodeId, heartbeat: pb::NodeHeartbeat) {
         let clock = Some(self.cluster_time.sample_for(node));
-        self.peers.send_heartbeat(node, pb::NodeHeartbeat { clock, ..heartbeat });
+        self.peers
+            .send_heartbeat(node, pb::NodeHeartbeat { clock, ..heartbeat });
     }
 
     /// Handles a peer's heartbeat.

@@ -24,7 +24,9 @@ use crate::{
 use futures_util::future::{BoxFuture, join_all};
 use openraft::vote::RaftLeaderId;
 use placement::{ClusterMap, GroupOp, NodeId, ObservedGroup, ReplicaId, ShardId};
-use proto::cluster::v1::{self as pb, group_op_request::Work as PbWork, moves_client::MovesClient, moves_server::Moves};
+use proto::cluster::v1::{
+    self as pb, group_op_request::Work as PbWork, moves_client::MovesClient, moves_server::Moves,
+};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tonic::{Request, Response, Status};
 
@@ -259,12 +261,15 @@ fn report_to(report: &NodeReport) -> pb::ObserveReply {
         term: report.tails.get(shard).map_or(0, |tail| tail.0),
         last: report.tails.get(shard).map_or(0, |tail| tail.1),
     });
-    let closed = report.closed.iter().map(|(shard, (replica, (term, last)))| pb::LocalReplica {
-        shard: shard.0,
-        replica: replica.0,
-        term: *term,
-        last: *last,
-    });
+    let closed = report
+        .closed
+        .iter()
+        .map(|(shard, (replica, (term, last)))| pb::LocalReplica {
+            shard: shard.0,
+            replica: replica.0,
+            term: *term,
+            last: *last,
+        });
     pb::ObserveReply {
         version: report.map_version,
         seats: open.collect(),

@@ -99,7 +99,10 @@ impl Raft for RaftService {
         Ok(Response::new(here))
     }
 
-    async fn pulse(&self, request: Request<Streaming<pb::NodeHeartbeat>>) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
+    async fn pulse(
+        &self,
+        request: Request<Streaming<pb::NodeHeartbeat>>,
+    ) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
         let peer = peer_identity(&request);
         let mut heartbeats = request.into_inner();
         let work = async {

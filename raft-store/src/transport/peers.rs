@@ -22,7 +22,9 @@
 use crate::{config::RaftOptions, storage::snapshot::rate_limit::SnapshotRateLimiter, transport::connector::Connector};
 use parking_lot::{Mutex, RwLock};
 use placement::NodeId;
-use proto::raft::v1::{NodeHeartbeat, Request, Requests, Response, Responses, raft_client::RaftClient, request, response};
+use proto::raft::v1::{
+    NodeHeartbeat, Request, Requests, Response, Responses, raft_client::RaftClient, request, response,
+};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     error::Error,

@@ -114,7 +114,11 @@ async fn back_up_shard(
     Ok(store.put(shard.0, head.shards, &proven, &body, taken_ms).await?)
 }
 
-async fn download_with_retries(client: &NodeClient, shard: ShardId, dry_run: bool) -> Result<(pb::BackupHeader, Vec<u8>)> {
+async fn download_with_retries(
+    client: &NodeClient,
+    shard: ShardId,
+    dry_run: bool,
+) -> Result<(pb::BackupHeader, Vec<u8>)> {
     let mut last = None;
     for _ in 0..MAX_ATTEMPTS {
         match download(client, shard, dry_run).await {

@@ -110,7 +110,10 @@ impl Raft for FakePeer {
         Err(Status::unimplemented("no snapshots here"))
     }
 
-    async fn pulse(&self, _: Request<Streaming<pb::NodeHeartbeat>>) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
+    async fn pulse(
+        &self,
+        _: Request<Streaming<pb::NodeHeartbeat>>,
+    ) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
         Err(Status::unimplemented("the fake peer takes no heartbeats"))
     }
 }
