@@ -2,8 +2,8 @@
 //!
 //! The map spreads preferred leaders evenly over the nodes, but a failover leaves leaders elsewhere. A leadership
 //! returns once the preferred node has been alive for a while and its replica has caught up. Idle shards return first.
-//! A shard with a live auction waits longer and avoids the time just before a timer, for at most `Options::max_deferral`.
-//! Each shard has a cooldown between transfers.
+//! A shard with a live auction waits longer and avoids the time just before a timer, for at most
+//! `BalancerOptions::max_deferral`. Each shard has a cooldown between transfers.
 //!
 //! This module is sans-IO; the caller performs the transfer.
 
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// Delays, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Options {
+pub(crate) struct BalancerOptions {
     /// Required uptime of the preferred node for an idle shard.
     pub(crate) min_uptime_idle: u64,
     /// Required uptime of the preferred node for an active shard.
@@ -23,13 +23,14 @@ pub(crate) struct Options {
     pub(crate) max_deferral: u64,
     /// Minimum interval between transfers from this node.
     pub(crate) min_interval: u64,
-    /// Cooldown between transfers of one shard. A failed transfer (same leader and term) is retried after `settled`.
+    /// Cooldown between transfers of one shard. A failed transfer (same leader and term) is retried after
+    /// `min_uptime_idle`.
     pub(crate) cooldown: u64,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Options {
+impl Default for BalancerOptions {
+    fn default() -> BalancerOptions {
+        BalancerOptions {
             min_uptime_idle: 10_000,
             min_uptime_live: 60_000,
             timer_margin: 30_000,
@@ -73,7 +74,7 @@ impl LeaderBalancer {
     pub(crate) fn should_transfer(
         &mut self,
         now: u64,
-        o: &Options,
+        o: &BalancerOptions,
         shard: ShardId,
         misplaced: MisplacedLeader,
     ) -> bool {
@@ -134,20 +135,20 @@ mod tests {
         };
         for (name, now, misplaced, transfers) in [
             ("idle", 10_000, IDLE, true),
-            ("the node came only now", 9_999, IDLE, false),
+            ("the node has only just started", 9_999, IDLE, false),
             (
                 "its replica lags",
                 60_000,
                 MisplacedLeader { matched: false, ..IDLE },
                 false,
             ),
-            ("live, and the node came lately", 59_999, live(90_000), false),
+            ("live, and the node started recently", 59_999, live(90_000), false),
             ("live", 60_000, live(30_000), true),
             ("closing soon", 60_000, live(29_999), false),
         ] {
             let mut balancer = LeaderBalancer::default();
             assert_eq!(
-                balancer.should_transfer(now, &Options::default(), ShardId(1), misplaced),
+                balancer.should_transfer(now, &BalancerOptions::default(), ShardId(1), misplaced),
                 transfers,
                 "{name}"
             );
@@ -156,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_shard_that_always_has_a_close_coming_up_returns_after_a_bounded_wait() {
-        let (options, mut balancer) = (Options::default(), LeaderBalancer::default());
+        let (options, mut balancer) = (BalancerOptions::default(), LeaderBalancer::default());
         for (now, term, transfers) in [
             (60_000, 1, false),
             (359_999, 1, false),
@@ -180,20 +181,23 @@ mod tests {
 
     #[test]
     fn transfers_are_rate_limited_per_node_and_per_shard() {
-        let (o, mut balancer) = (Options::default(), LeaderBalancer::default());
+        let (o, mut balancer) = (BalancerOptions::default(), LeaderBalancer::default());
         let mut transferred =
             |now, shard, term| balancer.should_transfer(now, &o, ShardId(shard), MisplacedLeader { term, ..IDLE });
         assert!(transferred(10_000, 1, 7));
         assert!(!transferred(10_099, 2, 7), "too soon after another");
         assert!(transferred(10_100, 2, 7));
-        assert!(!transferred(19_999, 2, 7), "it didn't succeed: again, but not at once");
+        assert!(!transferred(19_999, 2, 7), "a failed transfer is retried after a delay");
         assert!(transferred(20_100, 2, 7));
-        assert!(!transferred(309_999, 1, 9), "it went, and came back: muted");
+        assert!(
+            !transferred(309_999, 1, 9),
+            "it moved and came back, so the cooldown applies"
+        );
         assert!(transferred(310_000, 1, 9));
         balancer.clear_cooldowns();
         assert!(
             balancer.should_transfer(310_100, &o, ShardId(1), MisplacedLeader { term: 11, ..IDLE }),
-            "an operator wants it so"
+            "an operator's change clears the cooldown"
         );
     }
 }

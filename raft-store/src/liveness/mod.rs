@@ -1,13 +1,13 @@
-//! Coalesced node heartbeats (pulses), and the shared ticker that replaces per-group Raft timers.
+//! Coalesced node heartbeats, and the shared ticker that replaces per-group Raft timers.
 //!
 //! With openraft's timers, each idle replica costs a tick every 10 ms and a heartbeat every 50 ms, so they are
 //! disabled. Instead each node sends one heartbeat to every other node. One task ticks all local replicas, twice per
-//! heartbeat, and performs the actions that `watch` returns.
+//! heartbeat, and performs the actions that `election_timer` returns.
 //!
 //! ```text
 //!   node A                                   node B
-//!   tick --Pulse{life, asks, wake}---------> renews A's lease; handles its quiesce requests
-//!     |  <-------Pulse{life, answers}------- tick
+//!   tick --heartbeat, quiesce requests-----> renews A's lease; handles its quiesce requests
+//!     |  <---heartbeat, quiesce responses--- tick
 //!     '--> Raft heartbeats of all groups that need one, batched into one frame per peer
 //! ```
 //!
@@ -15,7 +15,7 @@
 //! leader's exact vote and last index, has applied everything, and has no pending timer. Once all agree, the leader
 //! quiesces too. The group then sends nothing, and a tick only checks one flag. It wakes:
 //!
-//! - on any proposal, or any message of the group except those sent to a dead node (`rest`);
+//! - on any proposal, or any message of the group except those sent to a dead node (`group::quiescence`);
 //! - at each follower, when the leader's node dies or restarts. The followers then campaign in succession order;
 //! - at the leader, when a follower's node returns, so that the follower learns the leader before it campaigns;
 //! - at every replica, five seconds before a scheduled start, by cluster wall time.
@@ -24,12 +24,12 @@
 //! votes, and a vote request is a message, which wakes the group. So either that node is alive in the same incarnation,
 //! and the leader with it, or the follower campaigns. A live auction's timer prevents quiescence.
 //!
-//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::fleet`). A node with a faulty clock
-//! or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
+//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::cluster_time`). A node with a
+//! faulty clock or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
 //!
 //! Elections and wake-ups are limited per tick, which avoids a thundering herd when a node fails or returns.
 //!
-//! Sans-IO modules decide: `lives` (failure detector), `watch` (election timer) and `balance` (leader rebalancing).
+//! Sans-IO modules decide: `failure_detector`, `election_timer` and `leader_balancer`.
 
 pub(crate) mod election_timer;
 pub(crate) mod failure_detector;
@@ -41,11 +41,9 @@ use crate::{
     clock::cluster_time::ClusterTime,
     codec::raft_proto,
     config::RaftOptions,
-    group::{Group, GroupContext},
-    host::LocalReplica,
+    group::{Group, GroupContext, GroupRegistry, LocalReplica},
     metrics,
     proposer::ProposerHandle,
-    server::GroupRegistry,
     state::cluster_version::{self, ClusterVersion},
     transport::peers::PeerConnections,
 };
@@ -62,19 +60,19 @@ use std::{
 };
 use tokio::{sync::watch as news, time::Instant};
 
-pub(crate) use ticker::{HostView, quiesced_heartbeat_interval, run};
+pub(crate) use ticker::{HostView, run};
 
 /// Quiesce requests and state digests to send with the next heartbeat to each node.
-type Outbox = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
+type Outbox = BTreeMap<NodeId, (Vec<pb::QuiesceRequest>, Vec<pb::StateDigest>)>;
 
 /// Sends this node's heartbeats and processes those of its peers.
 pub(crate) struct NodeLiveness {
     me: NodeId,
     started_at: Instant,
-    options: election_timer::Options,
+    options: election_timer::TimerOptions,
     /// In milliseconds.
     wake_ahead: u64,
-    balancer_options: leader_balancer::Options,
+    balancer_options: leader_balancer::BalancerOptions,
     raft: RaftOptions,
     peers: Arc<PeerConnections>,
     groups: GroupRegistry,
@@ -84,7 +82,7 @@ pub(crate) struct NodeLiveness {
     /// Nodes that appeared, returned or restarted since the last tick.
     newly_alive: Mutex<BTreeSet<NodeId>>,
     /// Responses to quiesce requests since the last tick.
-    quiesce_responses: Mutex<Vec<pb::RestAnswer>>,
+    quiesce_responses: Mutex<Vec<pb::QuiesceResponse>>,
     leaving: AtomicBool,
     /// Maximum interval until the next heartbeat while all local replicas are quiesced, and otherwise 0.
     next_ms: AtomicU32,
@@ -100,7 +98,7 @@ impl NodeLiveness {
     ) -> NodeLiveness {
         let raft = &context.raft;
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let options = election_timer::Options {
+        let options = election_timer::TimerOptions {
             heartbeat_ms: ms(raft.heartbeat).max(2),
             fresh_ack_ms: ms(raft.election_max) / 2,
             lease_ms: ms(raft.election_max),
@@ -112,9 +110,9 @@ impl NodeLiveness {
             started_at: context.started_at,
             options,
             wake_ahead: ms(raft.wake_ahead),
-            balancer_options: leader_balancer::Options {
+            balancer_options: leader_balancer::BalancerOptions {
                 min_uptime_idle: ms(raft.leader_return_after),
-                ..leader_balancer::Options::default()
+                ..leader_balancer::BalancerOptions::default()
             },
             raft: raft.clone(),
             peers: context.peers.clone(),
@@ -181,8 +179,8 @@ impl NodeLiveness {
         )
     }
 
-    fn heartbeat(&self) -> pb::NodePulse {
-        pb::NodePulse {
+    fn heartbeat(&self) -> pb::NodeHeartbeat {
+        pb::NodeHeartbeat {
             node: self.me.0,
             life: self.cluster_time.incarnation(),
             leaving: self.is_leaving(),
@@ -190,7 +188,7 @@ impl NodeLiveness {
             newest: cluster_version::MAX_CLUSTER_VERSION,
             unfit: !self.is_healthy(),
             next_ms: self.next_ms.load(Ordering::Relaxed),
-            ..pb::NodePulse::default()
+            ..pb::NodeHeartbeat::default()
         }
     }
 
@@ -199,7 +197,7 @@ impl NodeLiveness {
         for node in self.peers.nodes() {
             if node != self.me {
                 let (asks, marks) = out.remove(&node).unwrap_or_default();
-                let heartbeat = pb::NodePulse {
+                let heartbeat = pb::NodeHeartbeat {
                     asks,
                     marks,
                     ..self.heartbeat()
@@ -231,7 +229,7 @@ impl NodeLiveness {
     }
 
     fn on_peer_exit(&self, node: NodeId) {
-        tracing::info!(node = node.0, "a node's process has ended");
+        tracing::info!(node = node.0, "peer process exited");
         self.tick_now();
     }
 
@@ -241,13 +239,14 @@ impl NodeLiveness {
     }
 
     /// Sends a heartbeat to one node, with a fresh clock sample.
-    fn send(&self, node: NodeId, heartbeat: pb::NodePulse) {
+    fn send(&self, node: NodeId, heartbeat: pb::NodeHeartbeat) {
         let clock = Some(self.cluster_time.sample_for(node));
-        self.peers.send_heartbeat(node, pb::NodePulse { clock, ..heartbeat });
+        self.peers
+            .send_heartbeat(node, pb::NodeHeartbeat { clock, ..heartbeat });
     }
 
     /// Handles a peer's heartbeat.
-    pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodePulse) {
+    pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodeHeartbeat) {
         let node = NodeId(heartbeat.node);
         if !self
             .cluster_version
@@ -265,7 +264,7 @@ impl NodeLiveness {
         };
         let effect = self.detector.lock().record_heartbeat(self.now(), node, status);
         if effect.newly_alive {
-            tracing::debug!(node = node.0, "a node is here");
+            tracing::debug!(node = node.0, "peer is alive");
             self.peers.mark_alive(node);
             self.newly_alive.lock().insert(node);
         }
@@ -293,7 +292,7 @@ impl NodeLiveness {
                 .collect();
             self.send(
                 node,
-                pb::NodePulse {
+                pb::NodeHeartbeat {
                     answers,
                     ..self.heartbeat()
                 },
@@ -302,7 +301,7 @@ impl NodeLiveness {
     }
 
     /// Handles a leader's request to quiesce a local replica.
-    fn handle_quiesce_request(&self, from: NodeId, request: pb::RestAsk) -> pb::RestAnswer {
+    fn handle_quiesce_request(&self, from: NodeId, request: pb::QuiesceRequest) -> pb::QuiesceResponse {
         let quiesced = self.groups.find(request.group, request.to).is_ok_and(|group| {
             let seen = group.quiescence.activity_count();
             let is_caught_up = raft_proto::vote_from(request.vote).is_ok_and(|vote| {
@@ -313,7 +312,7 @@ impl NodeLiveness {
                 && replica_status::digest_matches(&group, &request)
                 && group.quiescence.try_quiesce(seen, self.wake_at(&group))
         });
-        pb::RestAnswer {
+        pb::QuiesceResponse {
             group: request.group,
             ask: request.ask,
             rests: quiesced,
@@ -364,7 +363,7 @@ impl NodeLiveness {
             let wake = vec![group.shard.0];
             self.send(
                 node,
-                pb::NodePulse {
+                pb::NodeHeartbeat {
                     wake,
                     ..self.heartbeat()
                 },
@@ -401,7 +400,7 @@ impl NodeLiveness {
             let wake = vec![group.shard.0];
             self.send(
                 node,
-                pb::NodePulse {
+                pb::NodeHeartbeat {
                     wake,
                     ..self.heartbeat()
                 },

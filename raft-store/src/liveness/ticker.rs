@@ -2,17 +2,18 @@
 //!
 //! ```text
 //!   tick: expire leases --> take quiesce responses --> send Raft heartbeats to returning nodes
-//!         --> each replica: watch --> heartbeat, quiesce, campaign or rebalance
+//!         --> each replica: election timer --> heartbeat, quiesce, campaign or rebalance
 //!   a peer's process exits: tick at once
-//!   every second tick (every tick on a calm node): a heartbeat to each peer, with its quiesce requests
+//!   every second tick (every tick on a quiesced node): a heartbeat to each peer, with its quiesce requests
 //! ```
 //!
 //! A quiesced replica costs one flag check per tick. It gets a full check when a peer's state changes, and once a
-//! second for scheduled starts. While *all* replicas are quiesced the node is *calm*: it skips the replicas and sends
-//! heartbeats at half rate. After three of those, and while all peers are calm too, it drops to a tenth of the rate. A
-//! replica that wakes ends this and triggers an immediate heartbeat, so the peers speed up too.
+//! second for scheduled starts. While *all* replicas are quiesced the node counts as quiesced: it skips the replicas
+//! and sends heartbeats at half rate. After three of those, and while all peers are quiesced too, it drops to a tenth
+//! of the rate. A replica that wakes ends this and triggers an immediate heartbeat, so the peers speed up too.
 //!
-//! `pulse` handles incoming heartbeats. The decisions are made in `lives`, `watch` and `balance`.
+//! `NodeLiveness` handles incoming heartbeats. The decisions are made in `failure_detector`, `election_timer` and
+//! `leader_balancer`.
 
 use super::{
     NodeLiveness, Outbox,
@@ -22,7 +23,11 @@ use super::{
     replica_status::{self, ReplicaRole},
 };
 use crate::{
-    codec::raft_proto, config::RaftOptions, group::Group, host::LocalReplica, metrics, proposer::ProposerHandle,
+    codec::raft_proto,
+    config::QUIESCED_MULTIPLIER,
+    group::{Group, LocalReplica},
+    metrics,
+    proposer::ProposerHandle,
     types::Vote,
 };
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
@@ -31,30 +36,22 @@ use proto::raft::v1 as pb;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
-    time::Duration,
 };
 
 /// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
 const FULL_SCAN_MS: u64 = 1_000;
-/// Heartbeat interval multiplier of a node that just became calm, while it announces the slower rate.
+/// Heartbeat interval multiplier of a node that just quiesced, while it announces the slower rate.
 const ANNOUNCING_MULTIPLIER: u32 = 2;
 /// Number of heartbeats that make that announcement.
 const ANNOUNCING_TICKS: u32 = 3;
-/// Heartbeat interval multiplier after the announcement.
-const QUIESCED_MULTIPLIER: u32 = 10;
 /// Milliseconds between attempts to transfer a shard whose clock stalls too often. Long, as the next leader's may too.
 const STALL_TRANSFER_BACKOFF_MS: u64 = 60_000;
-
-/// The heartbeat interval of a node that has been calm for a while.
-pub(crate) fn quiesced_heartbeat_interval(raft: &RaftOptions) -> Duration {
-    raft.heartbeat * QUIESCED_MULTIPLIER
-}
 
 /// The ticker's state for one replica.
 struct TrackedReplica {
     local: Arc<LocalReplica>,
     timer: ElectionTimer,
-    /// The time of the outstanding quiesce request, and the replica's `stirs` count then.
+    /// The time of the outstanding quiesce request, and the replica's activity count then.
     quiesce_requested: Option<(u64, u64)>,
     /// Index of the latest state digest sent to the followers.
     digest_index: u64,
@@ -68,14 +65,14 @@ struct TrackedReplica {
 struct Ticker {
     liveness: Arc<NodeLiveness>,
     replicas: BTreeMap<ShardId, TrackedReplica>,
-    /// Time of the last full check, in milliseconds. `spoke` is that of the last heartbeat.
+    /// Time of the last full check, in milliseconds. `last_heartbeat` is that of the last heartbeat.
     last_full_scan: u64,
     last_heartbeat: u64,
     /// Whether this tick also checks quiesced groups.
     full_scan: bool,
     /// All replicas are quiesced, and no Raft heartbeat is queued.
     quiesced: bool,
-    /// Ticks since the node became calm.
+    /// Ticks since the node quiesced.
     quiesced_ticks: u32,
     /// The failure detector's change count at the last full check.
     seen_changes: u64,
@@ -120,7 +117,7 @@ pub(crate) async fn run(liveness: Arc<NodeLiveness>, host: impl Fn(u64) -> Optio
         let slow =
             ticker.quiesced && ticker.quiesced_ticks >= ANNOUNCING_TICKS && liveness.detector.lock().all_quiesced();
         let interval = match (slow, ticker.quiesced) {
-            (true, _) => quiesced_heartbeat_interval(&liveness.raft),
+            (true, _) => liveness.raft.quiesced_heartbeat_interval(),
             (false, true) => heartbeat * ANNOUNCING_MULTIPLIER,
             (false, false) => heartbeat / 2,
         };
@@ -179,7 +176,7 @@ impl Ticker {
         let liveness = &self.liveness;
         let mut detector = liveness.detector.lock();
         for node in detector.tick(now, paused, !self.quiesced) {
-            tracing::info!(node = node.0, "a node is lost");
+            tracing::info!(node = node.0, "peer heartbeats timed out");
         }
         // This includes peers that never sent a heartbeat.
         let gone = |node: &NodeId| {
@@ -339,7 +336,7 @@ impl Ticker {
                     Some(TimerAction::Quiesce) => {
                         let (_, seen) = tracked.quiesce_requested.take()?;
                         if group.quiescence.try_quiesce(seen, liveness.wake_at(group)) {
-                            tracing::debug!(shard = shard.0, "at rest");
+                            tracing::debug!(shard = shard.0, "shard quiesced");
                         }
                         None
                     }
@@ -368,7 +365,7 @@ impl Ticker {
             .timer
             .quiesce_requested(now, u32::try_from(followers.len()).unwrap_or(u32::MAX));
         for (replica, node) in followers {
-            let quiesce_request = pb::RestAsk {
+            let quiesce_request = pb::QuiesceRequest {
                 group: shard.0,
                 to: replica,
                 vote: Some(raft_proto::vote_to(&vote)),
@@ -380,8 +377,8 @@ impl Ticker {
         }
     }
 
-    /// Transfers the leadership of shards whose clock stalls too often (see `clock::Options`). `host::care` handles
-    /// problems of the whole node.
+    /// Transfers the leadership of shards whose clock stalls too often (see `clock::ClockOptions`).
+    /// `host::health_monitor` handles problems of the whole node.
     fn transfer_stalling_shards(&mut self, now: u64) {
         for tracked in self.replicas.values_mut() {
             let stalling = tracked
@@ -398,7 +395,7 @@ impl Ticker {
             tracked.last_stall_transfer = Some(now);
             tracing::info!(
                 shard = tracked.local.group.shard.0,
-                "its clock stands too much here: it goes elsewhere"
+                "transferring leadership: the shard clock stalls too often on this node"
             );
             let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
             tokio::spawn(async move {
@@ -418,7 +415,10 @@ impl Ticker {
         let Some(tracked) = self.replicas.get(&shard) else {
             return;
         };
-        tracing::info!(shard = shard.0, "whoever was to lead it didn't come: another is asked");
+        tracing::info!(
+            shard = shard.0,
+            "leadership transfer timed out; choosing another target"
+        );
         let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
         tokio::spawn(async move {
             let any_healthy = local.group.has_eligible_voter(|node| liveness.can_lead(node));
@@ -515,7 +515,7 @@ impl Ticker {
                 let wake = vec![group.shard.0];
                 liveness.send(
                     node,
-                    pb::NodePulse {
+                    pb::NodeHeartbeat {
                         wake,
                         ..liveness.heartbeat()
                     },
@@ -544,7 +544,7 @@ fn max_elections(liveness: &NodeLiveness) -> usize {
 
 async fn campaign(group: &Group, pre_vote: bool) {
     metrics::campaign();
-    tracing::info!(shard = group.shard.0, "stands for election");
+    tracing::info!(shard = group.shard.0, "starting an election");
     // An error means that the group has stopped, which `group` reports to the host.
     let _ = group.raft.trigger().elect(pre_vote).await;
 }
@@ -555,7 +555,10 @@ async fn campaign(group: &Group, pre_vote: bool) {
 async fn force_campaign(group: &Group, vote: Vote) {
     metrics::campaign();
     let last = group.raft.data_metrics().borrow_watched().last_log;
-    tracing::info!(shard = group.shard.0, "inherits from a leader that has ended");
+    tracing::info!(
+        shard = group.shard.0,
+        "starting an election at once: the leader's process exited"
+    );
     // An error means that the group has stopped, or that there is a newer leader.
     let _ = group
         .raft
@@ -569,11 +572,12 @@ mod tests {
 
     use super::*;
     use crate::{
-        Host, Options,
+        Host, Options, RaftOptions,
         types::{LogEntry, LogId, LogPayload, Membership, ReplicaNode, TypeConfig},
     };
     use openraft::{RaftState, raft::AppendEntriesRequest};
     use placement::Node;
+    use std::time::Duration;
 
     /// A node without reachable peers or ticks, so that it campaigns only when the test triggers it.
     async fn isolated_host(dir: &std::path::Path) -> Host {
@@ -612,7 +616,7 @@ mod tests {
         send_payload(group, term, fits, LogPayload::Blank).await
     }
 
-    /// Like `hear`, with this payload.
+    /// Like `send_append`, with this payload.
     async fn send_payload(group: &Group, term: u64, fits: bool, payload: LogPayload) -> Vote {
         let vote = Vote::new_committed(term, group.id + 1);
         let last = |state: &RaftState<_>| state.log_ids.last().copied();
@@ -656,9 +660,9 @@ mod tests {
         let older = follow(&group, 5).await;
         let newer = follow(&group, 6).await;
         force_campaign(&group, older).await;
-        assert_eq!(term(&group).await, 6, "a newer leader was unseated");
+        assert_eq!(term(&group).await, 6, "a newer leader was deposed");
         force_campaign(&group, newer).await;
-        assert_eq!(term(&group).await, 7, "an heir stands");
+        assert_eq!(term(&group).await, 7, "the forced campaign starts an election");
         host.halt().await;
     }
 
@@ -678,7 +682,8 @@ mod tests {
         host.halt().await;
     }
 
-    /// The predicate of `has_eligible_voter` may block, so no metrics borrow may be held then: it would block openraft's writes.
+    /// The predicate of `has_eligible_voter` may block, so no metrics borrow may be held then: it would block
+    /// openraft's writes.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn voter_search_does_not_block_the_group() {
         let dir = tempfile::tempdir().unwrap();
@@ -702,12 +707,13 @@ mod tests {
         };
         assert!(
             group.has_eligible_voter(makes_progress),
-            "the group stood while a node was judged"
+            "the group was blocked while the predicate ran"
         );
         host.halt().await;
     }
 
-    /// openraft accepts a transfer only if the log matches that leader's. So `watch` forces a campaign only once.
+    /// openraft accepts a transfer only if the log matches that leader's. So `ElectionTimer` forces a campaign only
+    /// once.
     #[tokio::test]
     async fn forced_campaign_is_ignored_if_the_log_never_matched() {
         let dir = tempfile::tempdir().unwrap();
@@ -716,7 +722,7 @@ mod tests {
         follow(&group, 5).await;
         let silent = send_append(&group, 6, false).await;
         force_campaign(&group, silent).await;
-        assert_eq!(term(&group).await, 6, "nobody stands");
+        assert_eq!(term(&group).await, 6, "no election starts");
         host.halt().await;
     }
 }

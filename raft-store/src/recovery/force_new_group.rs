@@ -8,16 +8,16 @@
 //! ```
 //!
 //! A recovery fence (`placement::Seal`) keeps the shard closed meanwhile, so the replica sends nothing until all of
-//! this is durable. After a crash between any two steps, running `plant` again completes the rest.
+//! this is durable. After a crash between any two steps, running `write_single_voter_replica` again completes the rest.
 //!
 //! Unsafe recovery applies the survivor's *entire* log, committed or not. An acknowledged bid is on a majority of
 //! disks, and this may be the only one left. An entry that never reached a majority is committed now, as it would be by
 //! a newly elected leader that had it.
 //!
-//! `host::refound` and the operator decide whether a recovery is appropriate.
+//! `host::restore` and the operator decide whether a recovery is appropriate.
 
 use crate::{
-    group::GroupContext,
+    group::{GroupContext, adopt_staged_snapshot},
     state::{LostAuctions, ReplicatedState, machine::run_blocking},
     storage::{
         cold::salvage::{UnreadableAuction, salvage},
@@ -157,7 +157,7 @@ pub(crate) async fn write_single_voter_replica(
         last_log_id: Some(last),
         last_membership: StoredMembership::new(Some(last), members),
     };
-    let (staged, file) = snapshot_files(context, shard, replica.0);
+    let staged = SnapshotFile::staged(&context.snapshots, shard.0, replica.0);
     run_blocking(move || {
         let mut state = state;
         state.applied = last.index;
@@ -170,32 +170,12 @@ pub(crate) async fn write_single_voter_replica(
         committed: true,
     };
     let log = LogStore::init_restored(shard.0, &context.wal, replica.0, vote, last).await?;
-    let (staged, _) = snapshot_files(context, shard, replica.0);
-    run_blocking(move || adopt(&staged, &file)).await?;
+    let snapshots = context.snapshots.clone();
+    run_blocking(move || adopt_staged_snapshot(&snapshots, shard, replica.0)).await?;
     Ok(log)
-}
-
-/// Renames a replica's staged snapshot to the group's snapshot file, if that has not happened yet.
-pub(crate) fn adopt_staged_snapshot(context: &GroupContext, shard: ShardId, replica: u64) -> io::Result<()> {
-    let (staged, file) = snapshot_files(context, shard, replica);
-    adopt(&staged, &file)
 }
 
 /// Whether the log shows that `replica` was restored on this node.
 pub(crate) fn is_restored(log: Option<&RecoveredLog>, replica: ReplicaId) -> bool {
     log.is_some_and(|log| log.owner() == Some(replica.0) && log.purged().is_some() && log.term() > 0)
-}
-
-fn snapshot_files(context: &GroupContext, shard: ShardId, replica: u64) -> (SnapshotFile, SnapshotFile) {
-    (
-        SnapshotFile::staged(&context.snapshots, shard.0, replica),
-        SnapshotFile::new(&context.snapshots, shard.0),
-    )
-}
-
-fn adopt(staged: &SnapshotFile, file: &SnapshotFile) -> io::Result<()> {
-    match staged.read()? {
-        Some((meta, stored)) => file.install(&stored, meta.last_log_id, || ()),
-        None => Ok(()),
-    }
 }

@@ -19,6 +19,7 @@ pub mod api;
 pub mod bidders;
 pub mod bots;
 pub mod clock;
+mod compat;
 #[cfg(feature = "media")]
 pub mod media;
 pub mod rng;
@@ -26,8 +27,16 @@ pub mod socket;
 pub mod tls;
 pub mod wire;
 
-pub use api::{Api, ApiError, ApiOptions, ChatOrder, Found, House, Mine, Order, OrderStep, Role, Search, Session};
+pub use self::api::{
+    Api, ApiError, ApiOptions, ChatSettings, ModerationAction, MyAuction, Order, OrderAction, Role, Search,
+    SearchResult, Session,
+};
 pub use clock::{Countdown, EdgeClock};
+#[allow(deprecated)]
+pub use compat::{
+    api::{ChatOrder, Found, House, Mine, OrderStep},
+    socket::{Notice, Notices},
+};
 #[allow(deprecated)]
 pub use dice::Dice;
 pub use rng::SeededRng;
@@ -38,4 +47,4 @@ pub mod dice {
     #[deprecated(note = "use `SeededRng`")]
     pub type Dice = crate::SeededRng;
 }
-pub use socket::{BidError, Notice, Notices, Position, Socket, SocketOptions};
+pub use socket::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions};

@@ -43,13 +43,13 @@ impl Fixture {
             epoch: id,
             ..ShardEntry::default()
         });
-        let queue = crate::proposer::fair_queue::Options {
+        let queue = fair_queue::QueueOptions {
             max_in_flight: window,
             max_batch: 4,
-            ..crate::proposer::fair_queue::Options::default()
+            ..fair_queue::QueueOptions::default()
         };
-        let clock = clock::Options::default();
-        let mut leader = LeaderState::start(Options { clock, queue }, id, 0, &shard, 0);
+        let clock = clock::ClockOptions::default();
+        let mut leader = LeaderState::start(LeaderOptions { clock, queue }, id, 0, &shard, 0);
         leader.mutant = mutant;
         Fixture {
             leader,
@@ -103,7 +103,7 @@ impl Fixture {
                 let watermarks = self.watermarks.get(auction).copied().unwrap_or_default();
                 if arrived < watermarks || arrived > entry.at {
                     return Err(format!(
-                        "{arrived:?} for {auction} after {watermarks:?} was promised, at {:?}",
+                        "{arrived:?} for {auction} after {watermarks:?} was the watermark, at {:?}",
                         entry.at
                     ));
                 }
@@ -178,7 +178,7 @@ fn run(steps: &[Step], mutant: Option<LeaderMutant>) -> Result<(), String> {
     }
     match fixture.shard.clamped() {
         0 => Ok(()),
-        clamped => Err(format!("{clamped} stamps clamped")),
+        clamped => Err(format!("{clamped} timestamps clamped")),
     }
 }
 
@@ -200,7 +200,7 @@ fn non_atomic_enqueue_or_early_queue_scan_violates_a_watermark() {
             let steps = steps().new_tree(&mut runner).unwrap().current();
             run(&steps, Some(mutant)).is_err()
         });
-        assert!(caught.is_some(), "{mutant:?} went unseen in 200 runs");
+        assert!(caught.is_some(), "{mutant:?} was not caught in 200 runs");
     }
 }
 
@@ -243,20 +243,20 @@ fn deduplication_precedes_refusal_and_admission_control() {
     assert_eq!(
         refused(fixture.submit(fixture.bid(0, "cat", "three", 10), 5)),
         Some(Reason::Low),
-        "early, before the door"
+        "early refusal precedes admission control"
     );
     assert!(
         matches!(
             fixture.submit(fixture.bid(0, "cat", "four", 9_000), 6),
             Some(Reply::Busy { .. })
         ),
-        "the door"
+        "admission control"
     );
     fixture.leader.resume_admission();
     assert_eq!(
         fixture.submit(fixture.bid(0, "cat", "four", 9_000), 7),
         None,
-        "nothing is remembered of a full door"
+        "a Busy reply is not remembered"
     );
     fixture.poll().unwrap();
     while fixture.commit_next() {}
@@ -273,7 +273,8 @@ fn deduplication_precedes_refusal_and_admission_control() {
     );
 }
 
-/// Intervals between an idle leader's entries at commit latency `trip` ms, after the latency estimate has converged.
+/// Intervals between an idle leader's entries at a commit latency of `latency` ms, after the latency estimate has
+/// converged.
 fn gaps(latency: u64) -> Vec<u64> {
     let mut fixture = Fixture::open(None, 6);
     let (mut sent, mut gaps, mut last) = (VecDeque::new(), Vec::new(), None);
@@ -297,7 +298,8 @@ fn gaps(latency: u64) -> Vec<u64> {
     gaps.split_off(gaps.len() / 2)
 }
 
-/// Tick entries come every 100 ms, or every 50 if commits take over 60 ms, so that the clock rarely reaches `max_lead_ms`.
+/// Tick entries come every 100 ms, or every 50 if commits take over 60 ms, so that the clock rarely reaches
+/// `max_lead_ms`.
 #[test]
 fn slow_commits_shorten_the_tick_interval() {
     for (latency, expected) in [(5, 100), (55, 100), (70, 50), (120, 50)] {
