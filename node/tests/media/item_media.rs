@@ -212,6 +212,7 @@ async fn uploads_resume_on_another_node_and_transcoding_fails_over() {
     let seller = Seller { cluster: &cluster, who };
     let gallery = seller.gallery(1, |items| job_state(items, 1) == Some("ready")).await;
     assert_eq!(gallery[1]["shown"]["film_ms"], 20_000);
+    assert_eq!(gallery[1]["shown"]["duration_ms"], 20_000);
     let at = gallery[1]["at"].as_str().unwrap();
     assert_hls_served(&seller, at.strip_prefix(CDN).expect("a CDN URL")).await;
     let video = reorder_and_delete_video(&seller, &gallery).await;

@@ -1,15 +1,17 @@
-//! openraft's network layer: the Raft RPC client, on top of the shared streams in `peers` and the encoding in `wire`.
+//! openraft's network layer: the Raft RPC client, on top of the shared streams in `transport::peers` and the encoding
+//! in `codec::raft_proto`.
 //!
 //! Appends are pipelined, with up to `append_window` in flight. Responses arrive in request order, because one stream
 //! carries them and the follower's `stream_append` keeps the order. Each pipeline is a numbered *session*, so that the
 //! follower does not mix in late requests of an older one.
 //!
 //! openraft announces each commit at once in an empty append. Under load the next entry follows closely with the same
-//! commit index. So an empty append is delayed by `COMMIT_NOTIFY_DELAY`, and dropped if an entry comes first. That halves the
-//! requests, responses and group wake-ups on three nodes.
+//! commit index. So an empty append is delayed by `COMMIT_NOTIFY_DELAY`, and dropped if an entry comes first. That
+//! halves the requests, responses and group wake-ups on three nodes.
 //!
-//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit (`snapshot::snapshot_limiter`).
-//! The sender first queries how much the peer already has, so an interrupted transfer resumes.
+//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit
+//! (`snapshot::rate_limit`). The sender first queries how much the peer already has, so an interrupted transfer
+//! resumes.
 //!
 //! Every transport error maps to `Unreachable`, which makes openraft back off. In particular, a pre-vote that cannot be
 //! delivered is not granted.
@@ -128,7 +130,7 @@ fn decode_error(error: DecodeError) -> RPCError<TypeConfig> {
 }
 
 fn unexpected_response() -> RPCError<TypeConfig> {
-    unreachable("an answer to another question").into()
+    unreachable("the response does not match the request").into()
 }
 
 impl From<CallError> for RPCError<TypeConfig> {
@@ -213,7 +215,7 @@ impl ReplicaClient {
                 group = self.group,
                 have,
                 of = stored.size,
-                "a snapshot goes on where it was"
+                "resuming a snapshot transfer"
             );
         }
         let (chunks, stream) = mpsc::channel(1);
@@ -237,7 +239,7 @@ impl ReplicaClient {
         &self,
         head: pb::SnapshotHead,
         stored: Arc<VerifiedSnapshot>,
-        progress: pb::SnapshotHere,
+        progress: pb::SnapshotProgress,
         chunks: mpsc::Sender<pb::SnapshotChunk>,
     ) -> Result<(), CallError> {
         use pb::snapshot_chunk::Part;
@@ -250,7 +252,7 @@ impl ReplicaClient {
             let sent = chunks
                 .send_timeout(pb::SnapshotChunk { part: Some(part) }, stall_timeout)
                 .await;
-            sent.map_err(|_| CallError::Unreachable("the snapshot is taken in no further".into()))
+            sent.map_err(|_| CallError::Unreachable("the peer stopped receiving the snapshot".into()))
         };
         let (size, mut at) = (head.size, progress.have);
         send_chunk(Part::Head(head)).await?;
@@ -264,7 +266,7 @@ impl ReplicaClient {
                 let data = record.slice(from as usize..record.len().min(from as usize + len));
                 self.peers.snapshot_limiter.acquire(data.len()).await;
                 metrics::snapshot_sent(data.len());
-                let piece = pb::ColdPiece {
+                let piece = pb::ColdChunk {
                     number,
                     size,
                     at: from,
@@ -281,7 +283,7 @@ impl ReplicaClient {
             let data = read.map_err(read_error)?;
             self.peers.snapshot_limiter.acquire(data.len()).await;
             metrics::snapshot_sent(data.len());
-            let piece = pb::SnapshotPiece {
+            let piece = pb::StateChunk {
                 at,
                 crc32c: crc32c::crc32c(&data),
                 data,
@@ -398,7 +400,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(error) => {
                     metrics::snapshot_failed();
-                    tracing::info!(group = self.group, node = self.node.0, %error, "a snapshot wasn't sent whole");
+                    tracing::info!(group = self.group, node = self.node.0, %error, "a snapshot transfer was interrupted and will be retried");
                     Err(StreamingError::Unreachable(unreachable(error)))
                 }
             },
@@ -589,19 +591,22 @@ mod tests {
         let (mut delayed, began) = (DelayedCommit::default(), Instant::now());
         let ms = |ms| began + Duration::from_millis(ms);
         assert_eq!(delayed.offer(request(1, Some(1)), began).and_then(commit), Some(1));
-        assert_eq!(delayed.until(), None, "entries wait for nothing");
+        assert_eq!(delayed.until(), None, "entries are not delayed");
         assert!(delayed.offer(request(2, None), began).is_none());
         assert!(delayed.offer(request(3, None), ms(1)).is_none());
         assert_eq!(
             delayed.until(),
             Some(began + COMMIT_NOTIFY_DELAY),
-            "newer word goes when the older would have"
+            "a newer notification keeps the older one's deadline"
         );
         assert_eq!(delayed.flush().and_then(commit), Some(3));
         assert_eq!(delayed.until(), None);
         assert!(delayed.offer(request(4, None), ms(5)).is_none());
         assert_eq!(delayed.offer(request(5, Some(2)), ms(6)).and_then(commit), Some(5));
-        assert!(delayed.flush().is_none(), "what rested was said by what came");
+        assert!(
+            delayed.flush().is_none(),
+            "the entry superseded the delayed notification"
+        );
     }
 
     /// openraft's default grants a pre-vote without sending it. A partitioned node would then campaign repeatedly, and

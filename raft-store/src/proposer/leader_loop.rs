@@ -2,7 +2,7 @@
 //! epoch ends.
 //!
 //! ```text
-//!   not leading --elected--> marker --applied--> poll, propose, settle, poll ... --+--> deposed: not leading
+//!   not leading --elected--> marker --applied--> poll, propose, complete, poll ... +--> deposed: not leading
 //!                              ^                                                   |
 //!                              '------------------ next epoch -- a proposal failed-'
 //! ```
@@ -139,7 +139,7 @@ async fn start_epoch(
         () = deposed(leadership, now.term) => return Err(EpochEnd::Deposed),
     };
     if let Err(error) = result {
-        tracing::debug!(shard = shared.shard.0, term = now.term, %error, "no office");
+        tracing::debug!(shard = shared.shard.0, term = now.term, %error, "failed to commit the leader epoch's marker");
         return Err(EpochEnd::Failed);
     }
     let top_age_ms = u64::try_from(shared.log.top_received_at().elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -157,7 +157,7 @@ async fn start_epoch(
         term = id.term,
         turn = id.sub_epoch,
         base = state.shard.time().0,
-        "in office"
+        "leader epoch started"
     );
     *shared.leader.lock() = Some(leader);
     shared.admission_changed.notify_waiters();
@@ -311,12 +311,13 @@ impl<'a> LeaderLoop<'a> {
         };
         let flow = leader.complete(mono, completed.n, outcome, &mut self.out);
         if flow == EpochFlow::End {
-            tracing::warn!(
-                shard = self.shared.shard.0,
-                n = completed.n,
-                ?outcome,
-                "a proposal failed: the office is over"
-            );
+            let (shard, n) = (self.shared.shard.0, completed.n);
+            // A rejection is the normal result of a leadership transfer that overtakes a proposal.
+            if matches!(outcome, ProposalOutcome::NotLogged(_)) {
+                tracing::info!(shard, n, "a proposal was rejected: this replica no longer leads");
+            } else {
+                tracing::warn!(shard, n, ?outcome, "a proposal failed; ending the leader epoch");
+            }
         }
         if leader.is_idle() {
             self.shared.idle.notify_waiters();
@@ -373,7 +374,7 @@ impl<'a> LeaderLoop<'a> {
                 term = id.term,
                 turn = id.sub_epoch,
                 ?end,
-                "out of office"
+                "leader epoch ended"
             );
         }
         self.shared.idle.notify_waiters();

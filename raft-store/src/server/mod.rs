@@ -1,39 +1,35 @@
-//! The Raft gRPC server: routes peers' requests to the local replicas. `peers` is the client side.
+//! The Raft gRPC server: routes peers' requests to the local replicas. `transport::peers` is the client side.
 //!
 //! ```text
 //!   Control stream --> one task per request, with bounded concurrency ------.
 //!   Append stream  --> per group and session, in order, to stream_append ---+--> responses, batched into messages
-//!   Snapshot       --> received in chunks, verified, then installed (`arrive`)
-//!   Pulse stream   --> node heartbeats, in order, to `pulse`
+//!   Snapshot       --> received in chunks, verified, then installed (`snapshot_receiver`)
+//!   Pulse stream   --> node heartbeats, in order, to `liveness`
 //! ```
 //!
-//! Any request wakes a quiesced replica. A vote request is rejected for it if its leader's node is alive (see `pulse`).
+//! Any request wakes a quiesced replica. A vote request is rejected for it if its leader's node is alive (see
+//! `liveness`).
 //!
 //! A request names its target replica. A node with a different replica of that group, for example after a disk
 //! replacement, rejects it. A vote cast under another replica's id could count twice.
 //!
-//! If the listener supplies the peer's identity (`dial::PeerIdentity`), a replica's messages are accepted only from the node
+//! If the listener supplies the peer's identity (`PeerIdentity`), a replica's messages are accepted only from the node
 //! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
 //! who may connect.
 
-mod fence;
 mod snapshot_receiver;
 
 use crate::{
     codec::raft_proto,
-    group::{Group, quiescence::LogComparison},
+    group::{Group, GroupRegistry, quiescence::LogComparison},
     liveness::NodeLiveness,
-    state::machine::StateMachine,
     transport::connector::PeerIdentity,
     types::TypeConfig,
 };
 use futures_util::{StreamExt, stream::BoxStream};
-use openraft::{
-    Raft as OpenRaft,
-    raft::{StreamAppendError, StreamAppendResult},
-};
-use parking_lot::{Mutex, RwLock};
-use placement::{NodeId, ShardId};
+use openraft::raft::{StreamAppendError, StreamAppendResult};
+use parking_lot::Mutex;
+use placement::NodeId;
 use proto::raft::v1::{self as pb, raft_server::Raft, request, response};
 use std::{
     collections::{HashMap, VecDeque},
@@ -41,11 +37,8 @@ use std::{
 };
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Maximum message size. An append is limited to `append_bytes_max`, or to a single larger entry.
-pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
 /// Maximum concurrent control requests per stream.
 const CONTROL_MAX: usize = 256;
 /// Capacity of each stream's response queue.
@@ -54,82 +47,6 @@ const RESPONSES_MAX: usize = 1024;
 const SESSION_MAX: usize = 64;
 /// Maximum responses per message.
 const FRAME_RESPONSES: usize = 64;
-
-/// A group's openraft handle.
-pub(crate) type RaftHandle = OpenRaft<TypeConfig, StateMachine>;
-
-/// The server's registry of local replicas.
-#[derive(Clone, Default)]
-pub(crate) struct GroupRegistry {
-    open: Arc<RwLock<HashMap<u32, Arc<Group>>>>,
-    closed: CancellationToken,
-    snapshot_transfers: Arc<snapshot_receiver::InboundTransfers>,
-    fence: Arc<fence::Fence>,
-}
-
-impl GroupRegistry {
-    /// Ends all peer streams and rejects new ones.
-    pub(crate) fn close(&self) {
-        self.closed.cancel();
-        self.open.write().clear();
-    }
-
-    pub(crate) fn insert(&self, group: Arc<Group>) {
-        self.open.write().insert(group.shard.0, group);
-    }
-
-    /// Unregisters a replica, so that it receives no more requests.
-    pub(crate) fn remove(&self, group: u32) {
-        self.open.write().remove(&group);
-    }
-
-    /// The local replica of a group, whatever its id.
-    pub(crate) fn get(&self, group: u32) -> Option<Arc<Group>> {
-        self.open.read().get(&group).cloned()
-    }
-
-    /// Checks that the peer hosts the replica named in `vote`. A replica that neither the membership nor the map knows
-    /// is accepted: both may be stale, and the peer is at least a member of this cluster.
-    fn authorize(&self, peer: Option<PeerIdentity>, group: &Group, vote: Option<&pb::Vote>) -> Result<(), String> {
-        let (Some(PeerIdentity(node)), Some(vote)) = (peer, vote) else {
-            return Ok(());
-        };
-        let replica = vote.leader.as_ref().map_or(0, |leader| leader.replica);
-        let owner = group.node_of(replica).or_else(|| self.owner_in_map(group, replica));
-        match owner {
-            Some(owner) if owner != node => {
-                tracing::warn!(
-                    shard = group.shard.0,
-                    replica,
-                    node = node.0,
-                    of = owner.0,
-                    "a node spoke as another"
-                );
-                Err(format!(
-                    "[not_yours] replica {replica} of shard {} is node {}'s, and node {} speaks",
-                    group.shard.0, owner.0, node.0
-                ))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn owner_in_map(&self, group: &Group, replica: u64) -> Option<NodeId> {
-        let map = self.get(ShardId::META.0)?.replica.map.borrow().clone()?;
-        let replicas = map.replicas_of(group.shard).iter();
-        replicas.clone().find(|(_, id)| id.0 == replica).map(|(node, _)| *node)
-    }
-
-    /// The local replica of `group`, provided that its id is `replica`.
-    pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, String> {
-        self.check_fence()?;
-        match self.get(group) {
-            Some(here) if here.id == replica => Ok(here),
-            Some(here) => Err(format!("group {group}: replica {} is here, not {replica}", here.id)),
-            None => Err(format!("group {group} is not here")),
-        }
-    }
-}
 
 /// The Raft gRPC service, mounted by `node`.
 #[derive(Clone)]
@@ -172,17 +89,20 @@ impl Raft for RaftService {
         let work = snapshot_receiver::install(&self.groups, peer, chunks.into_inner());
         // Chunks received so far stay on disk, so the transfer resumes after a restart.
         let done = self.groups.closed.run_until_cancelled(work).await;
-        let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))?;
+        let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node is stopping")))?;
         Ok(Response::new(vote))
     }
 
-    async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotHere>, Status> {
+    async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotProgress>, Status> {
         let peer = peer_identity(&head);
         let here = snapshot_receiver::received(&self.groups, peer, &head.into_inner()).await?;
         Ok(Response::new(here))
     }
 
-    async fn pulse(&self, request: Request<Streaming<pb::NodePulse>>) -> Result<Response<pb::PulseEnd>, Status> {
+    async fn pulse(
+        &self,
+        request: Request<Streaming<pb::NodeHeartbeat>>,
+    ) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
         let peer = peer_identity(&request);
         let mut heartbeats = request.into_inner();
         let work = async {
@@ -190,7 +110,9 @@ impl Raft for RaftService {
             while let Some(pulse) = heartbeats.message().await? {
                 let node = NodeId(pulse.node);
                 if peer.is_some_and(|PeerIdentity(node)| node.0 != pulse.node) {
-                    return Err(Status::permission_denied("[not_yours] the pulse of another node"));
+                    return Err(Status::permission_denied(
+                        "[not_yours] a node can only send its own heartbeats",
+                    ));
                 }
                 self.groups.check_fence().map_err(Status::failed_precondition)?;
                 self.liveness.handle_heartbeat(pulse);
@@ -199,10 +121,10 @@ impl Raft for RaftService {
                     stream_guard = Some(HeartbeatStreamGuard(&self.liveness, node));
                 }
             }
-            Ok(Response::new(pb::PulseEnd {}))
+            Ok(Response::new(pb::HeartbeatStreamEnd {}))
         };
         let done = self.groups.closed.run_until_cancelled(work).await;
-        done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))
+        done.unwrap_or_else(|| Err(Status::unavailable("this node is stopping")))
     }
 }
 
@@ -260,7 +182,7 @@ async fn serve(
     service.groups.authorize(peer, &group, vote_of(request.body.as_ref()))?;
     let raft = &group.raft;
     wake_or_reject(service, &group, request.body.as_ref())?;
-    Ok(match request.body.ok_or("a request without content")? {
+    Ok(match request.body.ok_or("the request has no body")? {
         request::Body::Vote(vote) => {
             let vote = raft_proto::vote_request_from(vote).map_err(|error| error.to_string())?;
             let last = vote.last_log_id;
@@ -316,15 +238,15 @@ fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&reque
     match body {
         Some(request::Body::Vote(vote) | request::Body::PreVote(vote)) if !vote.leadership_transfer => {
             if service.liveness.rejects_vote(group) {
-                return Err("the leader lives".into());
+                return Err("vote rejected: the current leader is alive".into());
             }
         }
         // A replica that is shutting down must not accept a leadership transfer.
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.liveness.is_leaving() => {
-            return Err("this node is about to stop".into());
+            return Err("this node is shutting down".into());
         }
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.liveness.is_healthy() => {
-            return Err("this node had better not lead now".into());
+            return Err("this node is too unhealthy to lead".into());
         }
         // A message from the leader, or a campaign that it requested.
         _ => {
@@ -409,9 +331,9 @@ async fn dispatch_append(
         Some(session) => {
             session.group.quiescence.wake_with_live_leader();
             let sent = session.requests.send((request.call, append)).await;
-            sent.map_err(|_| "the session has ended".into())
+            sent.map_err(|_| "the append session has ended".into())
         }
-        None => Err("the session has ended".into()),
+        None => Err("the append session has ended".into()),
     }
 }
 
@@ -428,7 +350,9 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
     let input = input
         .take_while(|request| std::future::ready(request.is_ok()))
         .filter_map(|r| std::future::ready(r.ok()));
-    let mut results = std::pin::pin!(group.raft.stream_append(input));
+    let stopping = || group.stopping.clone().cancelled_owned();
+    let results = group.raft.stream_append(input.take_until(stopping()));
+    let mut results = std::pin::pin!(results.take_until(stopping()));
     while let Some(result) = results.next().await {
         let Some(call) = calls.lock().pop_front() else { break };
         let body = match result {
@@ -444,7 +368,7 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
     }
     let left: Vec<u64> = calls.lock().drain(..).collect();
     for call in left {
-        let body = Some(response::Body::Refused("the run of appends has ended".into()));
+        let body = Some(response::Body::Refused("the append session has ended".into()));
         if responses.send(pb::Response { call, body }).await.is_err() {
             return;
         }
