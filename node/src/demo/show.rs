@@ -120,7 +120,6 @@ fn definition(series: &AuctionSeries, n: u64, id: &str) -> NewAuction {
         currency: "KRW".into(),
         start_price: series.start_price,
         increments: Some(vec![[0, series.step], [series.start_price * 5, series.step * 5]]),
-        reserve: None,
         duration_ms: series.duration_ms,
         rush: series.rush.map(|(cut_ppm_max, cut_per_raise_ppm, floor_ms)| Rush {
             cut_ppm_max,
@@ -135,9 +134,7 @@ fn definition(series: &AuctionSeries, n: u64, id: &str) -> NewAuction {
                 extensions_max,
             }),
         guests: Some(true),
-        pause_without_stream: None,
-        buy_now: None,
-        approval: None,
+        ..NewAuction::default()
     }
 }
 

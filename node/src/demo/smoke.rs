@@ -169,22 +169,17 @@ fn definition(id: &str, duration_ms: u64) -> NewAuction {
     NewAuction {
         id: Some(id.to_string()),
         title: "연기 시험 · Smoke".into(),
-        description: None,
         currency: "KRW".into(),
         start_price: 100_000,
         increments: Some(vec![[0, 500]]),
-        reserve: None,
         duration_ms,
         rush: Some(Rush {
             cut_ppm_max: 20_000,
             cut_per_raise_ppm: 100_000,
             floor_ms: 8_000,
         }),
-        soft_close: None,
         guests: Some(true),
-        pause_without_stream: None,
-        buy_now: None,
-        approval: None,
+        ..NewAuction::default()
     }
 }
 

@@ -434,18 +434,12 @@ pub(crate) fn auction(id: &str, duration_ms: u64) -> NewAuction {
     NewAuction {
         id: Some(id.into()),
         title: "A test".into(),
-        description: None,
         currency: "KRW".into(),
         start_price: 1_000,
         increments: Some(vec![[0, 100]]),
-        reserve: None,
         duration_ms,
-        rush: None,
-        soft_close: None,
         guests: Some(true),
-        pause_without_stream: None,
-        buy_now: None,
-        approval: None,
+        ..NewAuction::default()
     }
 }
 

@@ -53,22 +53,16 @@ fn auction(words: &[&str]) -> AuctionSnapshot {
         extensions_max: number(9) as u32,
     };
     let terms = Terms {
-        currency: Currency(*b"KRW"),
-        start_price: number(2),
         increments: vec![(0, 1), (50, 5), (500, 25)],
         reserve: (number(3) > 0).then(|| Reserve {
             amount: number(3),
             salt: [3; 32],
         }),
-        duration_ms: number(1),
         time: TimeRule {
             rush: ["rush", "both"].contains(&mode).then_some(rush),
             soft_close: ["soft", "both"].contains(&mode).then_some(soft),
         },
-        guests: false,
-        pause_without_stream: false,
-        buy_now: None,
-        approval: false,
+        ..Terms::new(Currency(*b"KRW"), number(2), number(1))
     };
     AuctionSnapshot {
         id: name(words[0]),

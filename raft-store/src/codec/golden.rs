@@ -47,16 +47,12 @@ fn definition(reserve: Option<u64>) -> Box<Definition> {
         description: "of brass".into(),
         relist_of: None,
         terms: Terms {
-            currency: Currency::parse("KRW").unwrap(),
-            start_price: 1_000,
             increments: vec![(0, 100), (5_000, 500)],
             reserve: reserve.map(|amount| Reserve { amount, salt: [7; 32] }),
-            duration_ms: 60_000,
             time: TimeRule { rush, soft_close },
             guests: true,
             pause_without_stream: true,
-            buy_now: None,
-            approval: false,
+            ..Terms::new(Currency::parse("KRW").unwrap(), 1_000, 60_000)
         },
     })
 }

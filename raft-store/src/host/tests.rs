@@ -10,7 +10,7 @@ use crate::{
     storage::wal,
 };
 use ::marketplace::order;
-use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule};
+use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms};
 use futures_util::FutureExt;
 use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
 use std::{
@@ -101,18 +101,7 @@ fn definition() -> Definition {
         title: "a lamp".into(),
         description: "of brass".repeat(40),
         relist_of: None,
-        terms: Terms {
-            currency: Currency::parse("KRW").unwrap(),
-            start_price: 100,
-            increments: vec![(0, 1)],
-            reserve: None,
-            duration_ms: 3_600_000,
-            time: TimeRule::default(),
-            guests: false,
-            pause_without_stream: false,
-            buy_now: None,
-            approval: false,
-        },
+        terms: Terms::new(Currency::parse("KRW").unwrap(), 100, 3_600_000),
     }
 }
 

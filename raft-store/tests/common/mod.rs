@@ -1,7 +1,7 @@
 //! A cluster of real hosts in one process, with files in a temporary directory and gRPC over loopback.
 #![allow(dead_code, unreachable_pub)]
 
-use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reply, Rights, Terms, TimeRule, Verdict};
+use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reply, Rights, Terms, Verdict};
 use placement::{
     ClusterMap, MapChange, Node, NodeId, Plan, RecoverySource, ReplicaId, ShardId, reconciler::MoveLimits,
 };
@@ -397,16 +397,9 @@ pub fn definition(duration_ms: u64) -> Definition {
         description: String::new(),
         relist_of: None,
         terms: Terms {
-            currency: Currency::parse("KRW").unwrap(),
-            start_price: 1_000,
             increments: vec![(0, 100)],
-            reserve: None,
-            duration_ms,
-            time: TimeRule::default(),
             guests: true,
-            pause_without_stream: false,
-            buy_now: None,
-            approval: false,
+            ..Terms::new(Currency::parse("KRW").unwrap(), 1_000, duration_ms)
         },
     }
 }

@@ -6,7 +6,7 @@
 
 use auction::{
     Action, Actor, ApplyResult, AuctionId, Command, Currency, Definition, Id, Money, RejectionLimits, Rights, Terms,
-    TimeRule, WallTime,
+    WallTime,
 };
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
@@ -200,18 +200,7 @@ pub(crate) fn id(text: &str) -> Id {
 
 /// An auction with increments of 1 and a deadline that bids do not move.
 pub(crate) fn definition(duration_ms: u64) -> Definition {
-    let terms = Terms {
-        currency: Currency::parse("KRW").unwrap(),
-        start_price: 100,
-        increments: vec![(0, 1)],
-        reserve: None,
-        duration_ms,
-        time: TimeRule::default(),
-        guests: false,
-        pause_without_stream: false,
-        buy_now: None,
-        approval: false,
-    };
+    let terms = Terms::new(Currency::parse("KRW").unwrap(), 100, duration_ms);
     Definition {
         seller: id("sel"),
         title: "a lamp".into(),

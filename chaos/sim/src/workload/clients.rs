@@ -508,19 +508,13 @@ pub(crate) fn definition(seller: &Id, duration_ms: u64) -> Definition {
         description: String::new(),
         relist_of: None,
         terms: Terms {
-            currency: Currency(*b"KRW"),
-            start_price: START_PRICE,
             increments: vec![(0, MIN_INC)],
-            reserve: None,
-            duration_ms,
             time: TimeRule {
                 rush: Some(RUSH_RULE),
                 soft_close: None,
             },
             guests: true,
-            pause_without_stream: false,
-            buy_now: None,
-            approval: false,
+            ..Terms::new(Currency(*b"KRW"), START_PRICE, duration_ms)
         },
     }
 }

@@ -153,19 +153,13 @@ fn definition() -> Result<Definition> {
         floor_ms: 10_000,
     };
     let terms = Terms {
-        currency: Currency::parse("KRW").context("invalid currency")?,
-        start_price: 1_000,
         increments: vec![(0, 10)],
-        reserve: None,
-        duration_ms: 86_000_000,
         time: TimeRule {
             rush: Some(rush),
             soft_close: None,
         },
         guests: true,
-        pause_without_stream: false,
-        buy_now: None,
-        approval: false,
+        ..Terms::new(Currency::parse("KRW").context("invalid currency")?, 1_000, 86_000_000)
     };
     Ok(Definition {
         seller: id("seller")?,

@@ -6,7 +6,7 @@
 use super::manifest::sha256;
 use super::{BackupError, BackupManifest, BackupStore};
 use async_trait::async_trait;
-use auction::{Action, Actor, Command, Currency, Definition, Id, Reply, Rights, Terms, TimeRule};
+use auction::{Action, Actor, Command, Currency, Definition, Id, Reply, Rights, Terms};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use object_store::local::LocalFileSystem;
@@ -71,16 +71,9 @@ async fn image() -> (VerifiedBackup, Bytes) {
     (options.wal.segment_bytes, options.wal.preallocate) = (1 << 20, false);
     let host = Host::open(options).await.unwrap();
     let terms = Terms {
-        currency: Currency::parse("KRW").unwrap(),
-        start_price: 1_000,
         increments: vec![(0, 100)],
-        reserve: None,
-        duration_ms: 3_600_000,
-        time: TimeRule::default(),
         guests: true,
-        pause_without_stream: false,
-        buy_now: None,
-        approval: false,
+        ..Terms::new(Currency::parse("KRW").unwrap(), 1_000, 3_600_000)
     };
     let definition = Definition {
         seller: id("seller"),

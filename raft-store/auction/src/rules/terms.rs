@@ -5,7 +5,7 @@
 
 use super::{RULES_V3, reserve::Reserve};
 use crate::money::{Currency, MONEY_MAX, Money};
-use alloc::{string::String, vec::Vec};
+use alloc::{string::String, vec, vec::Vec};
 
 /// The item, its seller and the terms. Editable only before the auction goes live.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -146,6 +146,24 @@ impl Definition {
 }
 
 impl Terms {
+    /// The simplest terms: increments of 1, a fixed deadline, and every option off. Set other fields with struct update
+    /// syntax, so that a new option does not affect the caller.
+    #[must_use]
+    pub fn new(currency: Currency, start_price: Money, duration_ms: u64) -> Terms {
+        Terms {
+            currency,
+            start_price,
+            increments: vec![(0, 1)],
+            reserve: None,
+            duration_ms,
+            time: TimeRule::default(),
+            guests: false,
+            pause_without_stream: false,
+            buy_now: None,
+            approval: false,
+        }
+    }
+
     /// Checks that every field is in range.
     ///
     /// # Errors

@@ -53,11 +53,7 @@ pub(crate) fn actor(name: &str) -> Actor {
 /// remaining time, at most half, down to 10 s.
 pub(crate) fn rush_terms() -> Terms {
     Terms {
-        currency: Currency(*b"KRW"),
-        start_price: 100,
         increments: vec![(0, 1), (1_000, 5)],
-        reserve: None,
-        duration_ms: 60_000,
         time: TimeRule {
             rush: Some(Rush {
                 cut_ppm_max: 500_000,
@@ -66,10 +62,7 @@ pub(crate) fn rush_terms() -> Terms {
             }),
             soft_close: None,
         },
-        guests: false,
-        pause_without_stream: false,
-        buy_now: None,
-        approval: false,
+        ..Terms::new(Currency(*b"KRW"), 100, 60_000)
     }
 }
 

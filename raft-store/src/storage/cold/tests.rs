@@ -18,7 +18,7 @@ use crate::{
 };
 use auction::{
     Action, Actor, AuctionId, ColdSummary, Command, Currency, Definition, FinalizedAuction, Id, LeaderEpoch,
-    RULES_VERSION, RejectionLimits, Rights, Shard, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand,
+    RULES_VERSION, RejectionLimits, Rights, Shard, ShardEntry, ShardTime, Terms, TimedCommand,
 };
 use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine, vote::RaftLeaderId};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -42,21 +42,7 @@ fn definition() -> Definition {
         title: "a lamp".into(),
         description: "of brass".into(),
         relist_of: None,
-        terms: Terms {
-            currency: Currency::parse("KRW").unwrap(),
-            start_price: 100,
-            increments: vec![(0, 1)],
-            reserve: None,
-            duration_ms: 60_000,
-            time: TimeRule {
-                rush: None,
-                soft_close: None,
-            },
-            guests: false,
-            pause_without_stream: false,
-            buy_now: None,
-            approval: false,
-        },
+        terms: Terms::new(Currency::parse("KRW").unwrap(), 100, 60_000),
     }
 }
 

@@ -90,21 +90,16 @@ fn terms(rng: &mut Rng, together: bool) -> Terms {
         1 | 3 => rng.range(3_200, 5_000),
         _ => rng.range(1_000, 3_500),
     };
+    let start_price = rng.range(1, 40);
     Terms {
-        currency: Currency::parse("KRW").unwrap(),
-        start_price: rng.range(1, 40),
         increments: vec![(0, 1), (50, 5), (500, 25)],
         reserve: rng
             .pick(&[None, Some(60)])
             .map(|amount| Reserve { amount, salt: [3; 32] }),
-        duration_ms,
         time: TimeRule {
             rush: (mode & 1 == 1).then_some(rush),
             soft_close: (mode & 2 == 2).then_some(soft),
         },
-        guests: false,
-        pause_without_stream: false,
-        buy_now: None,
-        approval: false,
+        ..Terms::new(Currency::parse("KRW").unwrap(), start_price, duration_ms)
     }
 }
