@@ -5,7 +5,7 @@
 //! replicas that apply the same log hold byte-identical state (`Shard::digest`).
 //!
 //! ```text
-//!   Proposer --Entry{at, behind, commands}--> log --> Shard::apply --> Events --> feed --> viewers
+//!   Proposer --ShardEntry{at, commands}-----> log --> Shard::apply --> Events --> feed --> viewers
 //!      ^------------ next_deadline() ---------------------'    '--> Verdicts --> clients
 //! ```
 //!

@@ -10,7 +10,7 @@ pub(crate) enum Mutant {
     AppliesVoidEntries,
     /// Timers fire at the entry's `at` instead of their due time.
     CloseAtNow,
-    /// Watermarks ignore `behind`.
+    /// Watermarks ignore `backlog`.
     IgnoresBacklog,
     /// A logged rejection over the limit is evicted, so its id can be executed again.
     EvictsRejections,

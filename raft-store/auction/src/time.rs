@@ -1,8 +1,8 @@
 //! Time on a shard's replicated clock, and leader epochs.
 //!
-//! A `ShardTime` is milliseconds since the shard was created, as counted by its leaders. It is not wall time, and only log
-//! entries advance it. An `LeaderEpoch` is a leader epoch: one uninterrupted run of proposals by one leader. A Raft term can
-//! contain several, because a rejected proposal ends the epoch but not the term.
+//! A `ShardTime` is milliseconds since the shard was created, as counted by its leaders. It is not wall time, and only
+//! log entries advance it. A `LeaderEpoch` is one uninterrupted run of proposals by one leader. A Raft term can contain
+//! several, because a rejected proposal ends the epoch but not the term.
 
 /// A time on a shard's replicated clock, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -22,7 +22,7 @@ impl ShardTime {
     }
 }
 
-/// One leader epoch, ordered by term and then by sub-epoch (`turn`).
+/// One leader epoch, ordered by term and then by sub-epoch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct LeaderEpoch {
     /// The Raft term.

@@ -1,7 +1,7 @@
 //! Differential test against the clock's reference model: its logs must give the same verdicts and events here.
 //!
 //! The model (`model/`) is an independent Python program that simulates whole clusters, with crashes, freezes,
-//! partitions, lost quorums, rejected proposals and backlogs. `data/clock_model.txt` holds recorded runs (stories):
+//! partitions, lost quorums, rejected proposals and backlogs. `data/clock_model.txt` holds recorded runs (scenarios):
 //! each auction's terms, every committed entry with the model's verdicts (`void` if it was skipped), and each auction's
 //! events. `live` runs the model as a subprocess, on more clusters and on generated logs.
 //!
@@ -230,7 +230,7 @@ fn model_event(words: &[&str]) -> String {
     words.join(" ")
 }
 
-/// Replays one story. Returns the counts of (entries, void entries, stalls, events), or the first difference.
+/// Replays one scenario. Returns the counts of (entries, void entries, stalls, events), or the first difference.
 fn replay_scenario(scenario: &str) -> Result<[usize; 4], String> {
     let title = scenario.lines().next().unwrap();
     let of = |word: &'static str| scenario.lines().filter_map(move |line| line.strip_prefix(word));
@@ -325,7 +325,7 @@ fn recorded_model_runs_match() {
         .iter()
         .map(|scenario| replay_scenario(scenario).unwrap_or_else(|difference| panic!("{difference}")))
         .fold([0; 4], |sum, one| [0, 1, 2, 3].map(|i| sum[i] + one[i]));
-    // The stories must include enough void entries and stalls to test them.
+    // The scenarios must include enough void entries and stalls to test them.
     assert!(
         scenarios.len() > 20 && sum[0] > 1_000 && sum[1] > 50 && sum[2] > 50 && sum[3] > 500,
         "{sum:?}"

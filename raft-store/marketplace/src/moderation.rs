@@ -1,10 +1,12 @@
-//! Chat moderation settings (`ChatModeration`) for each auction room: slow mode, mutes, hosts, a pinned message, banned words.
+//! Chat moderation settings (`ChatModeration`) for each auction room: slow mode, mutes, room moderators, a pinned
+//! message, banned words.
 //!
 //! Chat messages are high-volume and not critical, so they bypass the Raft log. These settings are replicated, so that
 //! a mute survives a change of leader. They last at least until the auction closes. `router::chat` checks them before
 //! it accepts a message.
 //!
-//! The seller, hosts, moderators and operators can change the settings. Hosts cannot appoint or remove other hosts.
+//! The seller, the room's moderators and staff can change the settings. Room moderators cannot appoint or remove
+//! others.
 
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};
 use alloc::{
@@ -17,7 +19,7 @@ use auction::{Actor, AuctionId, Id, Reason, Rights};
 
 /// Maximum number of users muted at once.
 pub const MUTED_MAX: usize = 1_000;
-/// Maximum number of hosts, not counting the seller.
+/// Maximum number of room moderators, not counting the seller.
 pub const MODERATORS_MAX: usize = 20;
 /// Maximum slow mode interval.
 pub const SLOW_MODE_MAX_S: u32 = 600;
@@ -77,11 +79,11 @@ pub enum ModerationAction {
         /// The duration. 0 unmutes.
         duration_ms: u64,
     },
-    /// Appoints or removes a host.
+    /// Appoints or removes a room moderator.
     SetModerator {
         /// The user.
         user: Id,
-        /// Whether the user is a host from now on.
+        /// Whether the user is a room moderator from now on.
         enabled: bool,
     },
     /// Pins a message above the chat.
@@ -121,7 +123,7 @@ impl ChatModeration {
         }
     }
 
-    /// Whether `who` is the seller or a host.
+    /// Whether `user` is the seller or a room moderator.
     #[must_use]
     pub fn is_seller_or_moderator(&self, user: &Id) -> bool {
         *user == self.seller || self.moderators.contains(user)
@@ -138,7 +140,7 @@ impl ChatModeration {
         actor.id == self.seller || staff
     }
 
-    /// Whether `who` is muted at `now_ms`.
+    /// Whether `user` is muted at `now_ms`.
     #[must_use]
     pub fn is_muted(&self, user: &Id, now_ms: u64) -> bool {
         self.muted.get(user).is_some_and(|until| *until > now_ms)
@@ -154,7 +156,7 @@ impl ChatModeration {
             ModerationAction::SlowMode { interval_s } => self.slow_mode_s = *interval_s,
             ModerationAction::Mute { duration_ms, .. } if *duration_ms > MUTE_MAX_MS => return Err(Reason::Invalid),
             ModerationAction::Mute { user, duration_ms: 0 } => drop(self.muted.remove(user)),
-            // The seller cannot be muted, and a host must be removed as host first.
+            // The seller cannot be muted, and a room moderator must be removed from that role first.
             ModerationAction::Mute { user, .. } if self.is_seller_or_moderator(user) => return Err(Reason::Auth),
             ModerationAction::Mute { .. } if self.muted.len() >= MUTED_MAX => return Err(Reason::Rate),
             ModerationAction::Mute { user, duration_ms } => {

@@ -1,17 +1,17 @@
 //! The order state machine: payment and fulfilment after an auction is sold.
 //!
 //! ```text
-//!   sold --> open to the winner --Pay--> held --Settle--> settled
-//!              |                          '--Release (the seller can't deliver)--.
-//!              '--Decline, or late and End--> free <-----------------------------'
-//!                                              '--Offer--> open to the next bidder, at their highest bid
+//!   sold --> awaiting payment ---Pay---> paid --Settle--> settled
+//!              |                          '--Refund (the seller can't deliver)---.
+//!              '--Decline, or overdue and EndOffer--> lapsed <-------------------'
+//!                                              '--OfferToNext--> awaiting the runner-up's payment of their highest bid
 //! ```
 //!
-//! An overdue buyer can still pay until the seller sends `OfferToNext`, or `EndOffer` if there is no next bidder. Log order
-//! decides the race.
+//! An overdue buyer can still pay until the seller sends `OfferToNext`, or `EndOffer` if there is no next bidder. Log
+//! order decides the race.
 //!
 //! An order is stored on its first command. Until then it is derived from the auction, whose result it can never
-//! change. This module moves no money. `hold` is the payment provider's reference (`router::payments`) for one offer.
+//! change. This module moves no money. `hold` is the payment provider's reference (see `router::orders`) for one offer.
 //! An offer that has ended stays `uncleared` until a node confirms the payout or refund, so a crash cannot lose either.
 
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};

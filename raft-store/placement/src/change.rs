@@ -16,7 +16,8 @@ pub const TEXT_MAX: usize = 200;
 pub enum MapChange {
     /// Adds a node, or adds again one that holds no replicas.
     Join(Node),
-    /// A member has lost its data. It gets a fresh meta replica, and the mover replaces its other replicas in place.
+    /// A member has lost its data. It gets a fresh meta replica, and the reconciler replaces its other replicas in
+    /// place.
     Rejoin {
         /// The node, with its current addresses.
         node: Node,

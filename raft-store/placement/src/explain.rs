@@ -1,7 +1,7 @@
 //! Explains a shard's placement to operators: each node's score, zone, state, load and load bound.
 //!
-//! It uses the same algorithm as `place`, so `wanted` is the target that a rebalance would set now. The caller adds
-//! node liveness.
+//! It uses the same algorithm as `place`, so `in_target` marks the target that a rebalance would set now. The caller
+//! adds node liveness.
 
 use crate::{
     ClusterMap, Node, NodeId, NodeState, Override, PlacementRules, ShardId,

@@ -6,8 +6,8 @@
 //! ```text
 //!   auction id --shard_of--> shard --ClusterMap--> replicas          (every request: one hash, one lookup)
 //!   nodes, weights --rank--> rendezvous order --place--> ClusterMap  (at bootstrap, on the meta leader)
-//!   ClusterMap, Change --plan--> ClusterMap with a target placement  (an operator, or a node that stays down)
-//!   ClusterMap, observed state --mover--> next steps                 (on the meta leader, until the target is reached)
+//!   ClusterMap, MapChange --plan--> ClusterMap with targets          (an operator, or a node that stays down)
+//!   ClusterMap, observed state --reconciler--> next steps            (on the meta leader, until the target is reached)
 //!   stream key --rank--> a relay's parent and spare                  (`sfu`)
 //! ```
 //!

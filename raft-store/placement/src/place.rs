@@ -11,7 +11,7 @@
 //!
 //! Each shard's preferred leader is then the replica whose node leads the fewest shards so far, relative to its weight.
 //!
-//! This module only computes the target placement. `mover` reaches it one step at a time.
+//! This module only computes the target placement. `reconciler` reaches it one step at a time.
 
 use crate::{
     ClusterMap, NodeId, NodeState, Placement, ShardId,
@@ -41,7 +41,7 @@ impl Default for PlacementRules {
 /// Returns `map` with shards 1..=`map.shards` placed on its nodes, and a higher epoch if anything changed.
 ///
 /// Replicas that stay keep their ids, and new ones get new ids. Shard 0's placement is left unchanged. Use this only at
-/// bootstrap: existing Raft groups must be moved with `plan` and `mover`.
+/// bootstrap: existing Raft groups must be moved with `plan` and `reconciler`.
 #[must_use]
 pub fn place(map: &ClusterMap, rules: PlacementRules) -> ClusterMap {
     let mut next = map.clone();

@@ -17,9 +17,9 @@
 //! | pause, resume, extend, held, stream | digest of its details | | | | |
 //! | close | if cancelled, digest of its details | the winner, if sold | the final price, 0 if not sold | | the final deadline |
 //!
-//! `bound` defines the digests (64 hex digits) and their inputs. Except for the two forms of `amt` with slashes, lines
-//! follow `rushroom-history/1` exactly, so a checker for that format can verify a production log. The longer forms are
-//! needed because a price or leader outside the line could be altered without breaking the chain.
+//! `commitment` defines the digests (64 hex digits) and their inputs. Except for the two forms of `amt` with slashes,
+//! lines follow `rushroom-history/1` exactly, so a checker for that format can verify a production log. The longer
+//! forms are needed because a price or leader outside the line could be altered without breaking the chain.
 
 use super::{
     commitment::EventDetails,

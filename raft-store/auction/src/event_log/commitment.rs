@@ -119,7 +119,7 @@ pub struct CommittedTerms<'a> {
     pub title: &'a str,
     /// The description.
     pub description: &'a str,
-    /// The terms. The reserve is hashed only through `seal`.
+    /// The terms. The reserve is hashed only through `reserve_commitment`.
     pub terms: &'a Terms,
     /// The commitment to the reserve.
     pub reserve_commitment: Option<&'a Hash>,

@@ -1,8 +1,8 @@
 //! A hash table keyed by precomputed hashes.
 //!
 //! B-trees keyed by id cost a third of `apply`, because each comparison follows a pointer. Here a lookup is one hash
-//! (`StableHasher`, unseeded so that replicas and builds agree) and one or two reads. Iteration order is arbitrary, so callers
-//! must sort (`Parts::arrange`). Hashes are stored beside the values, so resizing never dereferences them.
+//! (`StableHasher`, unseeded so that replicas and builds agree) and one or two reads. Iteration order is arbitrary, so
+//! callers must sort (`ShardSnapshot::sort`). Hashes are stored beside the values, so resizing never dereferences them.
 
 use crate::hash::stable::StableHasher;
 use hashbrown::HashTable;

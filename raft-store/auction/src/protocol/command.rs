@@ -16,7 +16,8 @@ pub struct Command {
     /// The idempotency key: a retry with the same id gets the original verdict. `None` for the leader's own commands.
     pub id: Option<Id>,
     /// A shard time no later than the first attempt with this id, unchanged on retries. It tells the shard that it may
-    /// already have dropped a rejection of this id (`once`). `None`: unknown, so the command is treated as new.
+    /// already have dropped a rejection of this id (`state::idempotency`). `None`: unknown, so the command is treated
+    /// as new.
     pub first_sent: Option<ShardTime>,
     /// The requested operation.
     pub action: Action,
@@ -197,7 +198,7 @@ pub struct TimedCommand {
     pub command: Command,
 }
 
-/// A clock stall: the shard's clock stayed at `stamp` for `lost_ms` of real time.
+/// A clock stall: the shard's clock stayed at `at` for `lost_ms` of real time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ClockStall {
     /// The shard time at which the clock stalled.

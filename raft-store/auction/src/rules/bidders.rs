@@ -1,8 +1,8 @@
 //! Bidder approval for one auction: who is approved and up to what amount, and who is banned.
 //!
 //! ```text
-//!   no status --AskIn--> Asked --Stand--> Admitted (up to a limit)   required to bid if the terms demand approval
-//!        '-----------------'------Stand--> Barred                     can neither bid nor request approval
+//!   no status --RequestApproval--> Requested --SetApproval--> Approved   required to bid if the terms demand it
+//!        '-----------------------------'------SetApproval--> Banned     can neither bid nor request approval
 //! ```
 //!
 //! Status changes emit no events, so the public log does not reveal who was banned. Bids made before a ban remain
@@ -39,7 +39,7 @@ pub enum ApprovalStatus {
 pub(crate) struct BidderApprovals {
     /// Status set by the bidder's request or by the seller (or staff acting for the seller).
     statuses: BTreeMap<Id, ApprovalStatus>,
-    /// Staff bans. They mask the status in `said`, which applies again when the ban is lifted.
+    /// Staff bans. They mask the status in `statuses`, which applies again when the ban is lifted.
     staff_bans: BTreeSet<Id>,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct BidderApprovals {
 const STAFF_BAN: ApprovalStatus = ApprovalStatus::Banned { staff: true };
 
 impl BidderApprovals {
-    /// Rebuilds the state from the output of `all`.
+    /// Rebuilds the state from the output of `entries`.
     pub(crate) fn from_entries(all: Vec<(Id, ApprovalStatus)>) -> BidderApprovals {
         let mut bidders = BidderApprovals::default();
         for (bidder, status) in all {
@@ -83,7 +83,7 @@ impl BidderApprovals {
         self.statuses.get(bidder).copied()
     }
 
-    /// Checks that `who` may bid. With `approval`, only approved bidders may.
+    /// Checks that `bidder` may bid. With `approval`, only approved bidders may.
     pub(crate) fn check_may_bid(&self, bidder: &Id, approval: bool) -> Result<(), Reason> {
         match self.get(bidder) {
             Some(ApprovalStatus::Banned { .. }) => Err(Reason::Barred),
@@ -93,7 +93,7 @@ impl BidderApprovals {
         }
     }
 
-    /// The highest amount that `who` may bid.
+    /// The highest amount that `bidder` may bid.
     pub(crate) fn limit(&self, bidder: &Id) -> Money {
         match self.get(bidder) {
             Some(ApprovalStatus::Approved { up_to }) => up_to,

@@ -43,7 +43,7 @@ pub fn deadline_after_bid(
         let raise = u128::from(price_after.saturating_sub(price));
         let per = u128::from(rush.cut_per_raise_ppm) * raise / u128::from(price.max(1));
         let cut_ppm = per.min(u128::from(rush.cut_ppm_max));
-        // At most `whole`, so the cast is lossless.
+        // At most `left_before`, so the cast is lossless.
         let cut = (u128::from(left_before) * cut_ppm / 1_000_000).min(u128::from(left_before)) as u64;
         left = (left_before - cut).max(left_before.min(rush.floor_ms));
     }

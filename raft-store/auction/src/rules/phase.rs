@@ -12,7 +12,7 @@
 //!
 //! Only a live auction accepts bids. Streams can start and stop in any phase, because sellers preview their video
 //! before the start and stay on after the close. That emits an event only while the auction is live or paused. From
-//! rules version 2, a closed auction accepts no new stream, so that it can be finalized (`cold`).
+//! rules version 2, a closed auction accepts no new stream, so that it can be finalized (`shard::finalized`).
 
 use crate::Reason;
 
@@ -67,7 +67,7 @@ impl Outcome {
         }
     }
 
-    /// The inverse of `word`.
+    /// The inverse of `as_str`.
     #[must_use]
     pub fn parse(name: &str) -> Option<Outcome> {
         [Outcome::Sold, Outcome::Unsold, Outcome::Cancelled]

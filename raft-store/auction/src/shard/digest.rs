@@ -84,7 +84,7 @@ impl StateHasher {
 }
 
 impl Auction {
-    /// The auction's contribution to the shard's digest. `hold` is its clock stall cursor, if that can affect it.
+    /// The auction's contribution to the shard's digest. `stall` is its clock stall cursor, if that can affect it.
     pub(crate) fn digest(&self, stall: Option<u64>) -> [u8; 32] {
         let mut hasher = StateHasher(Sha256::new());
         hasher.auction(self);

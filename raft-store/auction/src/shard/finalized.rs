@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   closed, not lagging, no stored rejection, no stream --finalize--> numbered 0, 1, 2 … within its shard
-//!     in memory:  Arc<Settled>  --page_out, lowest number first-->  Cold {count, sum}: the caller stores 0..count
-//!                               <--page_in, temporarily--
+//!     in memory:  Arc<FinalizedAuction> --page_out, lowest number first--> ColdSummary: the caller stores 0..count
+//!                                       <--page_in, temporarily--
 //! ```
 //!
 //! The log determines when an auction is finalized and its number, so all replicas agree on both. Whether it is in
@@ -132,7 +132,7 @@ impl FinalizedAuction {
     /// Restores a finalized auction from its snapshot representation.
     ///
     /// # Errors
-    /// If `parts` is inconsistent or describes an auction that could still change.
+    /// If `snapshot` is inconsistent or describes an auction that could still change.
     pub fn from_snapshot(snapshot: AuctionSnapshot) -> Result<FinalizedAuction, InvalidSnapshot> {
         let number = snapshot
             .finalized
@@ -308,7 +308,8 @@ impl Shard {
         Some(finalized)
     }
 
-    /// Pages in a cold auction until `evict_paged_in` evicts it. Does nothing if it is not cold or is already in memory.
+    /// Pages in a cold auction until `evict_paged_in` evicts it. Does nothing if it is not cold or is already in
+    /// memory.
     pub fn page_in(&mut self, finalized: Arc<FinalizedAuction>) {
         if finalized.number < self.finalized.cold.count && !self.is_in_memory(finalized.id()) {
             self.finalized.insert(finalized);

@@ -5,14 +5,14 @@
 //! ```text
 //!   1. skip an entry from another leader epoch or out of sequence (a rejected proposal voids those pipelined after it)
 //!   2. for each command: run its auction's timers up to `arrived`, then execute it at `arrived`
-//!   3. raise each watermark to min(at, behind[auction]), and run each auction's timers up to its watermark
+//!   3. raise each watermark to min(at, backlog[auction]), and run each auction's timers up to its watermark
 //! ```
 //!
 //! Step 2 makes the close safe under load: a late tick entry can delay the notification of a close, but not its time.
-//! Step 3 isolates a hot auction: its backlog holds back its own watermark (`behind`), not the shard's `top`.
+//! Step 3 isolates a hot auction: its backlog holds back its own watermark (`backlog`), not the shard's `time`.
 //!
-//! An entry's cost depends on its commands, not on the number of auctions. An auction without a backlog uses `top` as
-//! its watermark, and due timers come from an index. Only a clock stall (`Hold`) visits every auction.
+//! An entry's cost depends on its commands, not on the number of auctions. An auction without a backlog uses `time` as
+//! its watermark, and due timers come from an index. Only a clock stall (`ClockStall`) visits every auction.
 //!
 //! An out-of-range timestamp is clamped and counted. A nonzero count means a leader bug, but does not stop the replica.
 
@@ -92,7 +92,7 @@ pub struct ApplyOutput {
 /// The result of finding a command id in the idempotency table.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DedupResult {
-    /// Same body: the original verdict, with `dup` set.
+    /// Same body: the original verdict, with `duplicate` set.
     Duplicate(Verdict),
     /// The id was used with a different body: a `dup_body` rejection at the current version.
     BodyMismatch(Verdict),
@@ -117,14 +117,14 @@ pub struct Shard {
     expiries: BTreeSet<(ShardTime, usize)>,
     /// Scheduled starts: (wall time, slot).
     pub(crate) starts: BTreeSet<(u64, usize)>,
-    /// The slots whose watermark is below `top`.
+    /// The slots whose watermark is below `time`.
     pub(crate) lagging: Vec<usize>,
     pub(crate) mutants: Mutants,
     /// The rules version for auctions that go live. 0 means 1.
     pub(crate) rules: u32,
     /// Finalized auctions, which are immutable.
     pub(crate) finalized: FinalizedIndex,
-    /// Slots of closed auctions touched since the last `settle`: the candidates for finalization.
+    /// Slots of closed auctions touched since the last `finalize_candidates`: the candidates for finalization.
     pub(crate) finalize_slots: Vec<usize>,
 }
 
@@ -150,7 +150,7 @@ impl Shard {
         self.entry_seq = entry.seq;
         let at = entry.at.max(self.time);
         self.clamped += u64::from(entry.at < self.time);
-        // A stall at exactly `top` is passed by the next entry, for all auctions at once.
+        // A stall at exactly `time` is passed by the next entry, for all auctions at once.
         let walk_all =
             self.queue_stalls(entry, at) || self.stalls.queue.back().is_some_and(|last| last.at >= self.time);
         let mut out = Effects {
@@ -257,7 +257,7 @@ impl Shard {
             return reject(Reason::Invalid);
         }
         let mut auction = Auction::new(command.auction.clone(), (**definition).clone());
-        // A new auction has no earlier watermark to respect, so its watermark can start below `top`.
+        // A new auction has no earlier watermark to respect, so its watermark can start below `time`.
         (auction.watermark, auction.lagging) = (arrived, true);
         // Before rules version 3, a draft keeps version 1 until its next command.
         if self.rules() >= RULES_V3 {
@@ -357,7 +357,7 @@ impl Shard {
 
     // ---- watermarks and timers
 
-    /// Raises `top` and every watermark. Returns the slots that were lagging before.
+    /// Raises `time` and every watermark. Returns the slots that were lagging before.
     fn raise_watermarks(&mut self, entry: &ShardEntry, at: ShardTime) -> Vec<usize> {
         let was_lagging = core::mem::take(&mut self.lagging);
         let mut backlog: Vec<(usize, ShardTime)> = Vec::with_capacity(entry.backlog.len());

@@ -65,13 +65,13 @@ impl Shard {
         self.get(auction)?.next_timer()
     }
 
-    /// An auction's watermark, or the shard's `top` for an unknown auction.
+    /// An auction's watermark, or the shard's `time` for an unknown auction.
     #[must_use]
     pub fn watermark(&self, auction: &AuctionId) -> ShardTime {
         self.slot(auction).map_or(self.time, |slot| self.watermark_of(slot))
     }
 
-    /// The auctions whose watermark is below `base` (at most `top`). A new leader epoch lists them in `behind`.
+    /// The auctions whose watermark is below `base` (at most `time`). A new leader epoch lists them in `backlog`.
     pub fn lagging_below(&self, base: ShardTime) -> impl Iterator<Item = (AuctionId, ShardTime)> + '_ {
         let lagging = self.lagging.iter().map(|&slot| &self.auctions[slot]);
         lagging
@@ -90,7 +90,7 @@ impl Shard {
     }
 
     /// A rejection that the leader need not log: `expired`, `low` and `closed` are permanent, and `rate` means that the
-    /// actor has reached the limit on logged rejections. Call `known` first.
+    /// actor has reached the limit on logged rejections. Call `lookup_command` first.
     #[must_use]
     pub fn early_rejection(&self, command: &Command) -> Option<Verdict> {
         let auction = self.get(&command.auction)?;
@@ -106,7 +106,7 @@ impl Shard {
 
     /// The reason why a command with an unknown id would be rejected at any later log position, if there is one.
     fn permanent_rejection(&self, auction: &Auction, command: &Command) -> Option<Reason> {
-        // Use the auction's watermark, not `top`: its queued commands can have any time from the watermark on.
+        // Use the auction's watermark, not `time`: its queued commands can have any time from the watermark on.
         let too_old = || self.may_have_expired(command, self.watermark(&command.auction));
         let closed = (self.rules() >= RULES_V2).then(|| auction.closed_rejection(&command.action));
         let hopeless = || auction.permanent_bid_rejection(&command.actor, &command.action);
@@ -155,7 +155,7 @@ impl Shard {
         self.get(auction).map(|a| &a.definition.seller)
     }
 
-    /// Whether `who` is banned from an auction that is in memory.
+    /// Whether `bidder` is banned from an auction that is in memory.
     #[must_use]
     pub fn is_banned(&self, auction: &AuctionId, bidder: &Id) -> bool {
         self.get(auction)

@@ -32,7 +32,7 @@ pub struct ShardSnapshot {
     pub clamped: u64,
     /// Clock stalls that some auction's watermark has not passed yet, oldest first.
     pub stalls: Vec<ClockStall>,
-    /// The number of the first stall in `holds`. Stalls are numbered from 0 over the shard's lifetime.
+    /// The number of the first stall in `stalls`. Stalls are numbered from 0 over the shard's lifetime.
     pub first_stall: u64,
     /// The auctions that can still change, then the finalized ones by number.
     pub auctions: Vec<AuctionSnapshot>,
@@ -79,7 +79,7 @@ pub struct AuctionSnapshot {
     pub stream: Option<(u64, Id)>,
     /// Whether the stream was up and then went down.
     pub stream_lost: bool,
-    /// The watermark, if it is below the shard's `top`.
+    /// The watermark, if it is below the shard's `time`.
     pub watermark: Option<ShardTime>,
     /// The number of the first clock stall that it has not processed.
     pub next_stall: u64,

@@ -1,11 +1,11 @@
 //! The state of one auction, its timers and its views.
 //!
-//! `run(upto)` advances the auction's time: timers due by then fire in order, each at its own due time. `judge` then
-//! executes a command at its arrival time. `Shard` calls them in this order, so a close never depends on how commands
-//! were batched into log entries.
+//! `advance_to(upto)` advances the auction's time: timers due by then fire in order, each at its own due time.
+//! `execute` then executes a command at its arrival time. `Shard` calls them in this order, so a close never depends on
+//! how commands were batched into log entries.
 //!
 //! ```text
-//!             run(upto)                       judge(arrived, command), in judge.rs
+//!             advance_to(upto)                execute(arrived, command), in execute.rs
 //!   due:  close | end of a timed pause        phase check -> authorization -> rule -> event or rejection
 //!   clock stalls: last among equal times
 //! ```
@@ -37,7 +37,7 @@ pub(crate) struct EventCause<'a> {
 }
 
 impl EventCause<'_> {
-    /// The cause of an event that a rule triggers at `ct`, without an actor.
+    /// The cause of an event that a rule triggers at `shard_time`, without an actor.
     pub(crate) fn automatic(shard_time: ShardTime) -> EventCause<'static> {
         EventCause {
             shard_time,
@@ -57,7 +57,7 @@ pub(crate) struct Effects {
     pub(crate) changed: Vec<AuctionId>,
 }
 
-/// One auction's state. `parts::AuctionParts` documents the persistent fields.
+/// One auction's state. `AuctionSnapshot` documents the persistent fields.
 #[derive(Clone, Debug)]
 pub(crate) struct Auction {
     pub(crate) id: AuctionId,
@@ -90,7 +90,7 @@ pub(crate) struct Auction {
     pub(crate) bidders: BidderApprovals,
     /// Every proxy bid that has a commitment in the log, in event order.
     pub(crate) proxy_bids: Vec<ProxyBid>,
-    /// The exact watermark while `lagging` (below the shard's `top`). Otherwise a lower bound on it.
+    /// The exact watermark while `lagging` (below the shard's `time`). Otherwise a lower bound on it.
     pub(crate) watermark: ShardTime,
     pub(crate) lagging: bool,
     /// Its current key in the shard's timer index.
@@ -235,7 +235,7 @@ impl Auction {
         }
     }
 
-    /// Fires the due timer at `ct`: the close, or the end of a timed pause.
+    /// Fires the due timer at `shard_time`: the close, or the end of a timed pause.
     fn fire_timer(&mut self, shard_time: ShardTime, out: &mut Effects) {
         if self.phase == Phase::Live {
             let met = self
@@ -349,7 +349,7 @@ impl Auction {
         }
     }
 
-    /// The detail view: `view` plus the bidders' approval status and, once revealed, the proxy bids.
+    /// The detail view: `list_view` plus the bidders' approval status and, once revealed, the proxy bids.
     pub(crate) fn detail_view(&self) -> AuctionView {
         AuctionView {
             bidders: self.bidders.effective_statuses(),

@@ -11,7 +11,7 @@
 //!
 //! A buy-now bid cuts all the remaining time, and the ordinary deadline timer then closes the auction.
 //!
-//! The caller runs timers first and deduplicates command ids (`once`).
+//! The caller runs timers first and deduplicates command ids (`state::idempotency`).
 
 use crate::{
     Action, Actor, Definition, EventKind, Id, Money, Outcome, Phase, Reason, Rights, ShardTime,
@@ -39,7 +39,7 @@ const ON_TIME_MS: u64 = 5_000;
 #[derive(Clone, Copy)]
 struct BidRequest {
     amount: Money,
-    /// Whether `named` is a hidden maximum up to which the shard bids for the actor.
+    /// Whether `amount` is a hidden maximum up to which the shard bids for the actor.
     proxy: bool,
     salt: [u8; 32],
 }
@@ -323,7 +323,7 @@ impl Auction {
         Ok(())
     }
 
-    /// Sets the leading bidder and the price. The bid must be at least `least` and must not be the leading bidder's.
+    /// Sets the leading bidder and the price. The bid must be at least `minimum` and must not be the leading bidder's.
     fn resolve_bid(
         &mut self,
         actor: &Actor,

@@ -1,11 +1,12 @@
 //! The idempotency table: the command ids that an auction has executed, and their results.
 //!
 //! The key is (auction, actor, id), and each record stores a hash of the command body. An accepted id is kept as long
-//! as the auction's log. A rejection is kept for `refusals_ms` of shard time, measured against the retry's `arrived`,
+//! as the auction's log. A rejection is kept for `retention_ms` of shard time, measured against the retry's `arrived`,
 //! so expiry does not depend on load. Nothing is evicted early, because a retry of an evicted rejection could be
 //! accepted and give its sender two different verdicts. Admission control bounds the table instead: once an actor has
-//! `per_actor_max` unexpired rejections, the leader rejects further commands without logging them (`Shard::early`).
-//! Commands already in flight are still recorded, so the table can exceed the limit by one pipeline window.
+//! `per_actor_max` unexpired rejections, the leader rejects further commands without logging them
+//! (`Shard::early_rejection`). Commands already in flight are still recorded, so the table can exceed the limit by one
+//! pipeline window.
 //!
 //! A command carries the time of its first attempt (`Command::first_sent`). If a rejection from that time could have
 //! expired, the command is rejected as `expired`, without a record. A rejected id is therefore never accepted later,

@@ -1,6 +1,6 @@
 //! Property tests: an auction's history does not depend on how its commands are batched into entries (guarantee G3).
 //!
-//! A `Scenario` is a random scenario: queues of timestamped commands, and clock stalls. `pack` batches it as a leader
+//! A `Scenario` holds random queues of timestamped commands, and clock stalls. `batch` batches it as a leader
 //! might, varying ticks, interleavings, backlogs and leader epochs. Each run also checks the invariants of any history,
 //! and each injected bug (`Mutant`) must be caught by the check meant for it.
 
@@ -315,7 +315,7 @@ fn violations(seed: u64, mutant: Option<Mutant>) -> BTreeSet<&'static str> {
     for other in [seed * 3 + 1, seed * 3 + 2] {
         let log = batch(&scenario, other);
         let again = run(&log, rules, mutant);
-        check("repack", history(&first.0) == history(&again.0) && first.1 == again.1);
+        check("batching", history(&first.0) == history(&again.0) && first.1 == again.1);
         let void = run(&with_void(&log, seed), rules, mutant);
         check("void", history(&void.0) == history(&again.0));
     }
@@ -402,7 +402,7 @@ fn stays_rejected(verdicts: &[(Command, Verdict)]) -> bool {
 fn every_batching_gives_the_same_history() {
     for seed in seeds(250) {
         let violations = violations(seed, None);
-        assert!(violations.is_empty(), "{violations:?}; {}", replay_hint(seed, "repack"));
+        assert!(violations.is_empty(), "{violations:?}; {}", replay_hint(seed, "batching"));
     }
 }
 
@@ -410,12 +410,12 @@ fn every_batching_gives_the_same_history() {
 fn each_mutant_is_caught() {
     let mutants = [
         (Mutant::AppliesVoidEntries, "void"),
-        (Mutant::CloseAtNow, "repack"),
+        (Mutant::CloseAtNow, "batching"),
         (Mutant::IgnoresBacklog, "clamped"),
         (Mutant::EvictsRejections, "once"),
         (Mutant::RejectionLimitPerBidder, "once"),
-        (Mutant::CommandFirst, "repack"),
-        (Mutant::StallFirst, "repack"),
+        (Mutant::CommandFirst, "batching"),
+        (Mutant::StallFirst, "batching"),
         (Mutant::IgnoresFirstSent, "too old"),
     ];
     for (mutant, want) in mutants {

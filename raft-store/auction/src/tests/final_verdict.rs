@@ -23,8 +23,8 @@ fn any_bid(rng: &mut Rng, price: Money) -> Command {
     command("a", who, Some(&key), action)
 }
 
-/// Runs a random scenario, querying lagging replicas before each command is applied. Returns the number of `settled`
-/// verdicts, how many of them the log contradicts, and how many `early` verdicts it contradicts.
+/// Runs a random scenario, querying lagging replicas before each command is applied. Returns the number of final
+/// verdicts, how many of them the log contradicts, and how many early rejections it contradicts.
 fn contradictions(seed: u64) -> (usize, usize, usize) {
     let mut rng = Rng::new(seed);
     let mut terms = rush_terms();
@@ -70,7 +70,7 @@ fn lagging_replica_is_never_contradicted() {
     let (mut verdicts, mut wrong_early) = (0, 0);
     for seed in seeds(60) {
         let (returned, wrong, early) = contradictions(seed);
-        assert_eq!(wrong, 0, "{}", replay_hint(seed, "a_replica_that_is_behind"));
+        assert_eq!(wrong, 0, "{}", replay_hint(seed, "lagging_replica_is_never"));
         verdicts += returned;
         wrong_early += early;
     }

@@ -333,7 +333,7 @@ fn paging_does_not_affect_verdicts_or_digest() {
             difference,
             None,
             "{}",
-            replay_hint(seed, "where_a_settled_auction_lies")
+            replay_hint(seed, "paging_does_not_affect")
         );
         cold += paged;
     }

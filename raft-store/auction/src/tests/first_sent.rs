@@ -199,7 +199,7 @@ fn rejected_id_is_never_accepted_later() {
     let mut expired = 0;
     for seed in seeds(120) {
         let (conflicts, old) = conflicting_verdicts(seed, None);
-        assert_eq!(conflicts, 0, "{}", replay_hint(seed, "an_id_that_was_refused_once"));
+        assert_eq!(conflicts, 0, "{}", replay_hint(seed, "rejected_id_is_never"));
         expired += old;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {

@@ -53,7 +53,7 @@ fn retry_gets_the_original_verdict() {
         ),
     ];
     let first = rows.clone().map(|(_, command)| fixture.execute(10, command));
-    // Change the state, then retry every command, both through `known` and through the log.
+    // Change the state, then retry every command, both through `lookup_command` and through the log.
     fixture.execute(20, bid("cyd", "k1", 500));
     fixture.execute(30, command("a", "op", None, Action::Cancel { reason: String::new() }));
     let seq = fixture.view().seq;

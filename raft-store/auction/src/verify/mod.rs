@@ -1,10 +1,10 @@
 //! Verifies an exported auction without trusting the server that exported it.
 //!
 //! ```text
-//!   head   fixed data (terms, seller, …)     must match the digest in the `open` event            (line, bound)
-//!   lines  integrity                         each hash follows from the previous one and the line (line, chain)
-//!          validity                          each event follows from the rules and earlier events (replay)
-//!   head   claimed state (phase, price, …)   must match the final state of the replay             (head)
+//!   header  fixed data (terms, seller, …)     must match the digest in the `open` event    (exported_event)
+//!   events  integrity                         each hash follows from the previous one      (exported_event)
+//!           validity                          each follows from the rules and earlier ones (replay)
+//!   header  claimed state (phase, price, …)   must match the final state of the replay     (header)
 //! ```
 //!
 //! The replay uses the published values. It shares only the increment and deadline arithmetic with the server, which

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Generated logs cover what the model's clusters never produce: out-of-range timestamps, ids reused with another body,
-//! entries out of sequence and long-lagging watermarks. A failure is shrunk and printed as a story.
+//! entries out of sequence and long-lagging watermarks. A failure is shrunk and printed as a scenario.
 //!
 //! To prove that the comparison can fail, the model is also run with each of its injected bugs.
 use super::replay_scenario;
@@ -24,7 +24,7 @@ fn python(args: &[&str]) -> Command {
     python
 }
 
-/// A long-running model process that handles one story after another.
+/// A long-running model process that handles one scenario after another.
 struct Model {
     child: Child,
     stdin: ChildStdin,
@@ -47,7 +47,7 @@ impl Model {
         }
     }
 
-    /// Returns the story with the model's verdicts and events added.
+    /// Returns the scenario with the model's verdicts and events added.
     fn annotate(&mut self, scenario: &str) -> String {
         self.stdin.write_all(scenario.as_bytes()).unwrap();
         self.stdin.flush().unwrap();
@@ -217,7 +217,7 @@ fn scenarios() -> impl Strategy<Value = String> {
     (auctions, steps).prop_map(|(auctions, steps)| scenario(&auctions, &steps))
 }
 
-/// The first difference, shrunk, between `Shard` and the model (with an optional injected bug) on generated stories.
+/// The first difference, shrunk, between `Shard` and the model (with an optional injected bug) on generated scenarios.
 fn first_difference(mutant: Option<&str>, cases: u32) -> Option<String> {
     let model = std::cell::RefCell::new(Model::start(mutant));
     let config = ProptestConfig {
@@ -227,7 +227,7 @@ fn first_difference(mutant: Option<&str>, cases: u32) -> Option<String> {
         ..ProptestConfig::default()
     };
     let mut runner = match std::env::var("RUSHROOM_SEED") {
-        // The stories are the same on every run unless a seed is set.
+        // The scenarios are the same on every run unless a seed is set.
         Ok(seed) => TestRunner::new_with_rng(config, rng(seed.parse().expect("RUSHROOM_SEED is a number"))),
         Err(_) => TestRunner::new_with_rng(config, rng(0)),
     };
@@ -248,11 +248,11 @@ fn from_env(variable: &str, default: u32) -> u32 {
     std::env::var(variable).map_or(default, |text| text.parse().expect(variable))
 }
 
-/// `RUSHROOM_SEEDS=n` sets the number of stories, and `RUSHROOM_SEED=n` selects different ones.
+/// `RUSHROOM_SEEDS=n` sets the number of scenarios, and `RUSHROOM_SEED=n` selects different ones.
 #[test]
 fn generated_logs_match_the_model() {
     let difference = first_difference(None, from_env("RUSHROOM_SEEDS", 400));
-    assert_eq!(difference, None, "(RUSHROOM_SEED chooses the stories)");
+    assert_eq!(difference, None, "(RUSHROOM_SEED chooses the scenarios)");
 }
 
 /// Simulates whole clusters in the model, with other seeds than the recorded runs.
@@ -288,6 +288,6 @@ fn each_model_mutant_is_detected() {
         "refusals_per_bidder",
     ] {
         let difference = first_difference(Some(mutant), 400);
-        assert!(difference.is_some(), "{mutant} went unseen in 400 stories");
+        assert!(difference.is_some(), "{mutant} was not detected in 400 scenarios");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   m-ann   linked: { m-eve: issuer, subject }     the account; its list is authoritative
-//!   m-eve   leads: m-ann                           an alias that only points to the account
+//!   m-eve   alias_of: m-ann                        an alias that only points to the account
 //! ```
 //!
 //! The two records can be in different shards, which cannot be updated atomically. A sign-in as `m-eve` is therefore

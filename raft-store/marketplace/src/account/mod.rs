@@ -3,18 +3,18 @@
 //! An account's id is derived from its identity provider and subject (`issuer`, `subject`) and selects its shard, so
 //! sign-in needs no directory. `Accounts::apply` is deterministic: the time is an argument.
 //!
-//! Sessions use refresh token rotation with reuse detection. A `turn` is a token's generation:
+//! Sessions use refresh token rotation with reuse detection. Each rotation starts a new token generation:
 //!
 //! ```text
-//!   SignIn --> session, turn 0 --Turn{0}--> turn 1 --Turn{1}--> turn 2 …      one refresh token per turn
+//!   SignIn --> generation 0 --Refresh{0}--> generation 1 --Refresh{1}--> generation 2 …
 //!                                             |
-//!                      Turn{0} again: soon --> turn 1 again (the response was lost)
+//!                   Refresh{0} again: soon --> generation 1 again (the response was lost)
 //!                                     later -> the token was copied: the session is revoked
 //! ```
 //!
-//! A refresh token is (account, session, turn), signed by the cluster. The shard stores only the counter, so a log or
-//! backup is not enough to sign in. The edge handles signatures and identity providers, display names reach other users
-//! in tokens, and there are no passwords.
+//! A refresh token is (account, session, generation), signed by the cluster. The shard stores only the counter, so a
+//! log or backup is not enough to sign in. The edge handles signatures and identity providers, display names reach
+//! other users in tokens, and there are no passwords.
 
 mod link;
 mod push;
@@ -241,7 +241,7 @@ impl Account {
         }
         match op {
             AccountOp::Read => {}
-            // An alias: the response's `leads` names the account to sign in to.
+            // An alias: the response's `alias_of` names the account to sign in to.
             AccountOp::SignIn { .. } if self.alias_of.is_some() => {}
             AccountOp::SignIn {
                 issuer,

@@ -1,4 +1,4 @@
-//! Sessions and refresh token rotation. Each token generation (`turn`) can be used once (see `people`).
+//! Sessions and refresh token rotation. Each token generation can be used once (see `account`).
 
 use super::{Account, AccountError, PushSubscription};
 use alloc::string::String;

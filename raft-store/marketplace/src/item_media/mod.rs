@@ -1,11 +1,11 @@
 //! Item media: an auction's images and videos, and a replicated job queue with leases for processing them.
 //!
 //! ```text
-//!   Add --> working, on the node that received the upload --Ready--> ready
-//!              |-- Fail, PutOff, or the lease expires --> waiting --Take--> working, on any node
-//!              |-- permanent Fail --> refused
-//!              '-- too many attempts --> given up --Again, by an operator--> waiting, with attempts reset
-//!   any stage --Drop--> gone --permanent Fail, by the node that deleted its files--> removed
+//!   Add --> working, on the node that received the upload --Complete--> ready
+//!              |-- Fail, Postpone, or the lease expires --> waiting --Claim--> working, on any node
+//!              |-- permanent Fail --> rejected
+//!              '-- too many attempts --> failed --Retry, by an operator--> waiting, with attempts reset
+//!   any status --Delete--> deleted --permanent Fail, by the node that deleted its files--> removed
 //! ```
 //!
 //! This module records which files exist, their display order and who holds each job, so that another node can take
@@ -18,13 +18,13 @@ use core::cmp::Ordering;
 
 /// Maximum number of images and videos per item.
 pub const MEDIA_PER_ITEM_MAX: usize = 24;
-/// Attempts before a job is given up. With backoff they span a minute, which outlasts a restart or an election.
+/// Attempts before a job is marked `Failed`. With backoff they span a minute, which outlasts a restart or an election.
 pub const ATTEMPTS_MAX: u32 = 5;
 /// Base of the exponential backoff. The first retry waits twice this long.
 pub const BACKOFF_BASE_MS: u64 = 2_000;
-/// How long an operator can retry a job that was given up: thirty days.
+/// How long an operator can retry a failed job: thirty days.
 pub const RETRY_WINDOW_MS: u64 = 2_592_000_000;
-/// The error recorded when a job is given up because its last lease expired.
+/// The error recorded when a job fails because its last lease expired.
 const LEASE_EXPIRED: &str = "silent";
 /// Maximum length of a worker's lease.
 pub const LEASE_MAX_MS: u64 = 600_000;
@@ -214,7 +214,7 @@ pub enum MediaAction {
         /// The worker.
         node: u64,
     },
-    /// Retries a job that was given up, with its attempts reset.
+    /// Retries a failed job, with its attempts reset.
     Retry {
         /// The media id.
         id: Id,
@@ -265,14 +265,14 @@ impl ItemMedia {
         ) && self.until_ms <= now_ms
     }
 
-    /// Whether the upload must be kept: the job is pending, or was given up recently enough for an operator to retry.
+    /// Whether the upload must be kept: the job is pending, or failed recently enough for an operator to retry.
     #[must_use]
     pub fn needs_upload(&self, now_ms: u64) -> bool {
         let since_ms = now_ms.saturating_sub(self.until_ms);
         JobStatus::UNFINISHED.contains(&self.status) && (self.status != JobStatus::Failed || since_ms < RETRY_WINDOW_MS)
     }
 
-    /// The sort key for job lists: given-up jobs first, newest first. Active jobs have no stable time and sort by id.
+    /// The sort key for job lists: failed jobs first, newest first. Active jobs have no stable time and sort by id.
     #[must_use]
     pub fn sort_key(&self) -> (u64, &Id) {
         let since_ms = if self.status == JobStatus::Failed {
@@ -571,7 +571,7 @@ impl Galleries {
             )
         {
             let result = apply_worker_action(&mut items, command.now_ms, &command.action);
-            // A `Claim` that finds the attempts exhausted gives the job up. Store that despite the rejection.
+            // A `Claim` that finds the attempts exhausted fails the job. Store that despite the rejection.
             if result == Err(Reason::Stale)
                 && self
                     .0

@@ -31,7 +31,7 @@ fn claim(node: u64) -> MediaAction {
 /// (time, actor, action, expected rejection or the first media item's stage and node).
 type TestStep = (u64, &'static str, MediaAction, Result<(JobStatus, u64), Reason>);
 
-/// Steps in which every worker's lease expires until the job is given up.
+/// Steps in which every worker's lease expires until the job fails.
 fn steps_until_failed() -> Vec<TestStep> {
     let mut steps = vec![(0, "sel", add("a"), Ok((Working, 1)))];
     steps.extend((1..u64::from(ATTEMPTS_MAX)).map(|n| (n * 100, "node", claim(2), Ok((Working, 2)))));
@@ -118,7 +118,7 @@ fn failed_job_is_retried_with_backoff_until_attempts_run_out() {
     }
     assert_eq!(at, 60_000, "the backoff outlasts a transient failure");
     run_steps(&steps);
-    // A file that crashes every worker is given up too.
+    // A file that crashes every worker fails too.
     let galleries = run_steps(&steps_until_failed());
     let media = &galleries.get(&id("lot")).unwrap().items[0];
     assert_eq!(
@@ -247,7 +247,7 @@ fn operator_retry_resets_attempts() {
         detail: "{}".into(),
     };
     let mut steps = steps_until_failed();
-    // No worker can claim a job that was given up.
+    // No worker can claim a failed job.
     steps.push((99_000, "node", claim(3), Err(Reason::Stale)));
     steps.extend(["sel", "mod", "node"].map(|who| (99_000, who, retry("a"), Err(Reason::Auth))));
     steps.push((99_000, "op", retry("b"), Err(Reason::NotFound)));

@@ -160,7 +160,8 @@ mod tests {
         format!("shard 1: {name} {node} of ann is ignored: it has expired")
     }
 
-    /// Checks whether an override that expires at `until_ms` is active at `now_ms`, in both `holding` and `explain`.
+    /// Checks whether an override that expires at `until_ms` is active at `now_ms`, in both `active_constraints` and
+    /// `explain`.
     fn check(constraint: Constraint, until_ms: u64, now_ms: u64, is_active: bool) {
         let what = format!("{constraint:?} until {until_ms}, at {now_ms}");
         let mut map = initial_map();

@@ -1,8 +1,8 @@
-//! The rebalancing state: node states, the target placement (`goal`) and the progress of each replica move.
+//! The rebalancing state: node states, the target placement and the progress of each replica move.
 //!
 //! ```text
-//!   planned --> learner --> caught up --> joint --> handed over --> removed --> (done: the old replica is tombstoned)
-//!      '----------'------------'           '------------'
+//!   planned --> learner --> caught up --> promoted --> leadership transferred --> removed --> (old replica deleted)
+//!      '----------'------------'            '-----------------'
 //!        cancel: leaves no trace        cancel: rolled back while the old replica is still a voter
 //! ```
 //!
@@ -12,7 +12,7 @@
 //! `version` increases with every change, and writers use it for compare-and-set. `ClusterMap::epoch` increases only
 //! for changes that affect routing, so a move of six steps makes edges fetch one new map, not six.
 //!
-//! `plan` sets the targets and `mover` executes them.
+//! `plan` sets the targets and `reconciler` executes them.
 
 use crate::{NodeId, Override, ReplicaId, ShardId};
 use std::collections::BTreeMap;
@@ -230,7 +230,7 @@ impl RebalanceState {
         self.audit_log.push(entry);
     }
 
-    /// Transfers a shard's move from `moves` to `ended`.
+    /// Transfers a shard's move from `moves` to `finished`.
     pub fn finish_move(&mut self, shard: ShardId, now_ms: u64) -> Option<ReplicaMove> {
         let state = self.moves.remove(&shard)?;
         if self.finished.len() >= FINISHED_MOVES_MAX {

@@ -1,15 +1,15 @@
 //! Turns a requested change into a plan that an operator can review before it is applied.
 //!
 //! ```text
-//!   map + Change --plan--> Plan { map with the targets, moves and reasons, warnings } --compare-and-set--> shard 0
-//!                   '----> Refusal: what the change would break, and whether it can be forced
+//!   map + MapChange --plan--> Plan { map with the targets, moves and reasons, warnings } --compare-and-set--> shard 0
+//!                      '----> ChangeRejection: what the change would break, and whether it can be forced
 //! ```
 //!
 //! A plan is tied to one map version and is rejected on any other, so what the operator reviewed is what happens.
-//! Targets (`goal`) are stored, not recomputed, so a node that restarts with another build cannot change them.
+//! Targets are stored, not recomputed, so a node that restarts with another build cannot change them.
 //!
-//! A shard changes one replica at a time. Planning ignores node liveness and auctions: `mover` decides when each step
-//! is safe.
+//! A shard changes one replica at a time. Planning ignores node liveness and auctions: `reconciler` decides when each
+//! step is safe.
 
 mod recovery;
 
@@ -265,7 +265,8 @@ fn join(next: &mut ClusterMap, node: &Node) -> Result<Scope, ChangeRejection> {
     Ok(Scope::All)
 }
 
-/// The fresh meta replica starts as a learner. If the node was a voter, the mover then replaces the lost voter by it.
+/// The fresh meta replica starts as a learner. If the node was a voter, the reconciler then replaces the lost voter by
+/// it.
 fn rejoin(next: &mut ClusterMap, node: &Node, replaces: ReplicaId) -> Result<Scope, ChangeRejection> {
     let state = existing_node_state(next, node.id)?;
     if next.newest_meta_replica(node.id) != Some(replaces) {

@@ -1,8 +1,8 @@
 //! Map changes for recovering a shard: fence it on every node, then make one restored replica its only member.
 //!
 //! ```text
-//!   seal: no node may open it; new replica id; no target, no move --> (the node writes the replica's data)
-//!     found: that replica is the only one --> an ordinary target: the mover adds the other replicas
+//!   fence: no node may open it; new replica id; no target, no move --> (the node writes the replica's data)
+//!   finish: that replica is the only one --> an ordinary target: the reconciler adds the other replicas
 //! ```
 //!
 //! Fencing again resumes an interrupted recovery. On the same node it reuses the replica id, which is safe because that

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   shard 0 (ClusterMap) --.                        .--> the next map version, stored by compare-and-set
-//!                          +--> decide --Decision---+--> work for group leaders, which may fail or be repeated
-//!   nodes (Facts) ---------'                        '--> what each shard is waiting for
+//!                          +--> reconcile_once -----+--> work for group leaders, which may fail or be repeated
+//!   ObservedCluster -------'                        '--> what each shard is waiting for
 //! ```
 //!
 //! A step is recorded only after it is observed, and work is only ever the step after the recorded one. A crash at any
@@ -17,8 +17,8 @@
 //!   meta leader therefore cannot undo its successor's work.
 //! - A replica is dropped from the map only after it has left the membership, and only then does its node delete it.
 //!
-//! Three more limit disruption: a node takes part in at most `moves_per_node` moves, planned work waits a bounded time for a
-//! moment without an imminent close (`quiet`), and nothing starts while rebalancing is paused.
+//! Three more limit disruption: a node takes part in at most `moves_per_node` moves, planned work waits a bounded time
+//! for a moment without an imminent close (`quiet`), and nothing starts while rebalancing is paused.
 
 mod advance;
 mod begin;

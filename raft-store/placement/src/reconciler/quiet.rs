@@ -1,9 +1,11 @@
-//! When the mover waits for a quiet moment: one in which no auction of the shard closes within `MoveLimits::close_guard_ms`.
+//! When the reconciler waits for a quiet moment: one in which no auction of the shard closes within
+//! `MoveLimits::close_guard_ms`.
 //!
-//! A repair never waits. Planned work waits at most `MoveLimits::quiet_wait_ms` per shard, summed over all its steps. The
-//! budgets of all shards run concurrently, including those of shards that are queued behind other moves.
+//! A repair never waits. Planned work waits at most `MoveLimits::quiet_wait_ms` per shard, summed over all its steps.
+//! The budgets of all shards run concurrently, including those of shards that are queued behind other moves.
 //!
-//! The time spent is kept in the mover's memory and not in the cluster map, so a new leader of shard 0 starts from zero.
+//! The time spent is kept in the reconciler's memory and not in the cluster map, so a new leader of shard 0 starts from
+//! zero.
 
 use super::{MoveLimits, ObservedCluster, ReconcileOutput, ReconcilePass};
 use crate::{ClusterMap, NodeId, NodeState, ReplicaId, ShardId};
@@ -16,7 +18,7 @@ pub struct QuietWaits {
 }
 
 impl QuietWaits {
-    /// Accounts for the `elapsed_ms` before the poll that produced `facts` and `decision`.
+    /// Accounts for the `elapsed_ms` before the poll that produced `observed` and `decision`.
     pub fn record(
         &mut self,
         map: &ClusterMap,
@@ -26,7 +28,7 @@ impl QuietWaits {
         elapsed_ms: u64,
     ) {
         let state = &map.rebalance;
-        // A shard keeps its total through an election, when it is missing from `facts`.
+        // A shard keeps its total through an election, when it is missing from `observed`.
         for (shard, group) in &observed.groups {
             let planned = state.target.contains_key(shard) || state.moves.contains_key(shard);
             let unfinished = (planned && !state.paused)

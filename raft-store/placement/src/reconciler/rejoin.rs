@@ -1,13 +1,13 @@
-//! The mover's steps for a node that has rejoined after losing its data (`Change::Rejoin`).
+//! The reconciler's steps for a node that has rejoined after losing its data (`MapChange::Rejoin`).
 //!
-//! Such a node never opens the replicas that it had before, so `replace_corrupt_replicas` rebuilds those of the auction shards. This
-//! file handles the rest: its vote in the meta shard, and moves that were in flight to it.
+//! Such a node never opens the replicas that it had before, so `replace_corrupt_replicas` rebuilds those of the auction
+//! shards. This file handles the rest: its vote in the meta shard, and moves that were in flight to it.
 
 use super::ReconcilePass;
 use crate::{ClusterMap, MoveStep, ShardId};
 
 impl ReconcilePass<'_> {
-    /// Reverts each move whose new replica is lost or corrupt. The goal stays, so the move restarts with a fresh id.
+    /// Reverts each move whose new replica is lost or corrupt. The target stays, so the move restarts with a fresh id.
     pub(super) fn revert_moves_to_lost_replicas(&mut self, stored: &ClusterMap) {
         for (shard, pending) in &stored.rebalance.moves {
             let (Some((node, replica)), Some(group)) = (pending.to, self.observed.groups.get(shard)) else {
@@ -43,7 +43,7 @@ impl ReconcilePass<'_> {
                 continue;
             };
             let running = self.observed.open_replicas.get(&node).and_then(|open| open.get(&META));
-            // If the goal moves the vote to another node, the ordinary move removes the lost voter.
+            // If the target moves the vote to another node, the ordinary move removes the lost voter.
             let stays = stored
                 .rebalance
                 .target

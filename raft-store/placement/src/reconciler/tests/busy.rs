@@ -4,7 +4,7 @@ use super::*;
 
 const POLL_MS: u64 = 100;
 
-/// Four settled nodes, with an imminent close on every auction shard.
+/// Four balanced nodes, with an imminent close on every auction shard.
 fn busy_cluster() -> SimCluster {
     let mut cluster = SimCluster::new(1);
     cluster.join_4(None);
@@ -31,7 +31,7 @@ fn apply(cluster: &mut SimCluster, change: &MapChange) {
     cluster.map.rebalance.forced = None;
 }
 
-/// One round of the mover's loop.
+/// One round of the reconciler's loop.
 fn poll(cluster: &mut SimCluster, waits: &mut QuietWaits) -> ReconcileOutput {
     cluster.apply_map_everywhere();
     cluster.catch_up();

@@ -4,7 +4,7 @@
 //! Reconcilers act on stale polls. The reconciler's three safety rules are checked after every event. At the end all
 //! nodes are started, faults stop, and the cluster must converge to the map.
 //!
-//! `RUSHROOM_SEEDS=<n>` runs more seeds. Replay one with `RUSHROOM_SEED=<n> cargo test -p placement mover`.
+//! `RUSHROOM_SEEDS=<n>` runs more seeds. Replay one with `RUSHROOM_SEED=<n> cargo test -p placement reconciler`.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod busy;
@@ -55,10 +55,10 @@ struct SimCluster {
     hosts: BTreeMap<NodeId, SimNode>,
     groups: BTreeMap<ShardId, SimGroup>,
     limits: MoveLimits,
-    /// The node on which each replica id was opened. `buried` holds the deleted ids.
+    /// The node on which each replica id was opened. `deleted` holds the deleted ids.
     opened: BTreeMap<ReplicaId, NodeId>,
     deleted: BTreeSet<ReplicaId>,
-    /// The ids in `buried` that were lost to corruption.
+    /// The ids in `deleted` that were lost to corruption.
     corrupted: BTreeSet<ReplicaId>,
     /// The most recent polls, so that a decision can use a stale one.
     polls: Vec<(ClusterMap, ObservedCluster, BTreeMap<ShardId, u64>)>,
@@ -589,7 +589,7 @@ fn moves_converge_safely_under_crashes() {
         match std::panic::catch_unwind(|| run(seed)) {
             Ok(more) => ended = [ended[0] + more[0], ended[1] + more[1], ended[2] + more[2]],
             Err(why) => {
-                eprintln!("replay: RUSHROOM_SEED={seed} cargo test -p placement mover");
+                eprintln!("replay: RUSHROOM_SEED={seed} cargo test -p placement reconciler");
                 std::panic::resume_unwind(why);
             }
         }
