@@ -1,16 +1,21 @@
 //! The `rushroom` binary, which runs every role and is the composition root of the workspace.
 //!
-//! Shards (`raft-store`), the edge (`router`) and media (`sfu`) do not depend on each other. `process` assembles them
-//! into a node, `wiring` implements the edge's ports, and `grpc` extends those ports to other nodes. `demo` starts
-//! three nodes with a simulated workload.
+//! Shards (`raft-store`), the edge (`router`) and media (`sfu`) do not depend on each other. This crate assembles them
+//! into a node. Each module imports only from the rows below it:
 //!
 //! ```text
-//!   main -> config -> process -> { telemetry, health, raft-store, sfu, wiring -> router, grpc }
-//!        -> admin   -> cluster.v1 of any node: an operator's commands
-//!        -> demo    -> three `rushroom node` children, bots and a seller over the public protocol
+//!   cli             the command line: `node`, `admin`, `wal`, `verify`, `config`, `demo`
+//!   app             starts a node's components, and shuts them down
+//!   admin           the admin API, for gRPC and HTTP
+//!   tasks           background tasks: archiver, stream reaper, readiness, joining
+//!   adapters        the edge's ports, over local components or another node
+//!   grpc            node-to-node calls
+//!   observability   logs, traces, health endpoints
+//!   config          keys, sources and validation
+//!   storage, tls    object stores; mutual TLS and authorization
 //! ```
 //!
-//! Business rules and client protocols belong in those crates, not here.
+//! Business rules and client protocols belong in the other crates, not here.
 
 mod adapters;
 mod admin;
@@ -24,6 +29,7 @@ mod observability;
 mod storage;
 mod tasks;
 mod tls;
+mod wall_clock;
 
 use std::process::ExitCode;
 

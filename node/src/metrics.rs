@@ -182,9 +182,9 @@ pub(crate) fn tls_failed(at: &'static str, code: &'static str) {
 }
 
 /// Exports all TLS failure counters at zero. An alert sees no increase in a series that starts with its first failure.
-pub(crate) fn initialize_tls() {
+pub(crate) fn initialize_tls(codes: &[&'static str]) {
     for at in ["dial", "accept", "rotate"] {
-        for code in crate::tls::CODES {
+        for &code in codes {
             metrics::counter!(TLS_FAILED, "at" => at, "code" => code).increment(0);
         }
     }

@@ -1,16 +1,14 @@
-//! Adapters that implement the edge's ports, using local components or, through `grpc`, those of another node.
+//! Adapters that implement the edge's ports (`router::ports`) with this node's components, or with a peer over gRPC.
 //!
 //! ```text
-//!   router::Shards ----> local: Host (raft-store)    remote: Peer (gRPC)
-//!   router::Chats -----> local: ChatRegistry         remote: Peer (gRPC)
-//!   router::Streams ---> Media (sfu)  --Up/Down--> commands to the auction's shard, as SYSTEM
-//!                          ^-- set_origin ---------- the auction's stream events
-//!   router::Recordings -> a directory or a bucket <-- RecordingStore -- Media
-//!   router::Admin -----> status of Host and Media, cluster changes, backup and restore, stop (demo)
-//!   archive <----------- Archivist: changes in the Host's shards
+//!   shards ------> local: Host (raft-store)    remote: PeerClient
+//!   chats -------> local: ChatRegistry         remote: PeerClient
+//!   streams -----> Media (sfu)
+//!   recordings --> a directory or a bucket
+//!   map ---------> the local copy of the cluster map
 //! ```
 //!
-//! The adapters choose between a local and a remote call. Auction rules belong elsewhere.
+//! An adapter chooses between a local and a remote call, and converts types. `crate::admin` implements the admin port.
 
 mod chats;
 mod host;
@@ -19,12 +17,9 @@ mod recordings;
 mod shards;
 mod streams;
 
-pub(crate) use crate::admin::node_admin::{NodeAdmin, TransferOptions};
-pub(crate) use crate::tasks::archiver::{Archiver, archive_audit_log};
-pub(crate) use crate::tasks::stream_reaper::run_stream_reaper;
 pub(crate) use chats::ChatAdapter;
 pub(crate) use host::{HostBackend, LeaderCache};
-pub(crate) use map::{MapAdapter, sync_relay_peers};
+pub(crate) use map::MapAdapter;
 pub(crate) use recordings::RecordingAdapter;
-pub(crate) use shards::{ShardAdapter, sample_local_clocks};
+pub(crate) use shards::ShardAdapter;
 pub(crate) use streams::StreamAdapter;

@@ -2,14 +2,14 @@
 
 use super::ShardAdapter;
 use crate::config::Config;
-use crate::storage::recordings::{RecordingStorage, run_retention};
+use crate::storage::recordings::RecordingStorage;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use auction::{AuctionId, ShardTime};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use placement::ClusterMap;
-use router::ports::{Freshness, PortError, Recordings, Shards as _};
+use router::ports::{PortError, Recordings, Shards as _};
 use router::recordings::{ClockMark, InitSegment, Recording, Segment};
 use sfu::record::AuctionClock;
 use sfu::record::manifest::{Entry, Manifest};
@@ -31,7 +31,7 @@ const QUEUED_PACKETS: usize = 4_096;
 /// This node's access to recordings.
 pub(crate) struct RecordingAdapter {
     /// `None` if this node neither records nor has a shared location.
-    store: Option<Arc<RecordingStorage>>,
+    pub(crate) store: Option<Arc<RecordingStorage>>,
     /// Whether all nodes use the same location.
     shared: bool,
 }
@@ -74,37 +74,6 @@ impl RecordingAdapter {
             packets: QUEUED_PACKETS,
         })
     }
-
-    /// The sweep task, or `None` if this node does not record.
-    pub(crate) fn upkeep(
-        &self,
-        config: &Config,
-        shards: &ShardAdapter,
-        map: &watch::Receiver<Arc<ClusterMap>>,
-    ) -> Option<impl Future<Output = ()> + Send + 'static> {
-        let store = self.store.clone().filter(|_| config.media_record)?;
-        let (shards, map) = (shards.clone(), map.clone());
-        let is_deleted = move |auction| is_deleted(shards.clone(), map.borrow().clone(), auction);
-        Some(run_retention(
-            store,
-            config.node_id,
-            config.media_record_days,
-            is_deleted,
-        ))
-    }
-}
-
-/// Whether an auction is a deleted draft. Returns false if the read fails, and the next sweep checks again.
-async fn is_deleted(shards: ShardAdapter, map: Arc<ClusterMap>, auction: String) -> bool {
-    let Some(auction) = AuctionId::parse(&auction) else {
-        return false;
-    };
-    let shard = map.shard_of(auction.as_str());
-    let Some(node) = shards.read_replica(&map, shard) else {
-        return false;
-    };
-    let view = shards.read(node, shard, &auction, Freshness::AtLeast(0)).await;
-    view.is_ok_and(|view| view.definition.is_deleted())
 }
 
 fn port_error(error: object_store::Error) -> PortError {

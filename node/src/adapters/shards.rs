@@ -32,7 +32,7 @@ pub(crate) struct ShardAdapter {
 
 impl ShardAdapter {
     /// A node that can serve a read that need not be linearizable: this one, the leader, or any live replica.
-    pub(super) fn read_replica(&self, map: &ClusterMap, shard: ShardId) -> Option<NodeId> {
+    pub(crate) fn read_replica(&self, map: &ClusterMap, shard: ShardId) -> Option<NodeId> {
         let mut holders = map.replicas_of(shard).iter().map(|(node, _)| *node);
         let local = map.replica_on(shard, self.me).map(|_| self.me);
         local
@@ -201,21 +201,5 @@ impl Shards for ShardAdapter {
             (Some(own), Some(remote)) => Some(if remote.1 > own.1 { remote.0 } else { own.0 }),
             (own, remote) => own.or(remote).map(|(node, _)| node),
         }
-    }
-}
-
-/// Feeds the clocks of the shards that this node leads into `clocks`, like a ping with zero RTT.
-pub(crate) async fn sample_local_clocks(me: NodeId, local: Arc<dyn ShardBackend>, clocks: Arc<ClockEstimates>) {
-    loop {
-        match local.quiesced() {
-            // The timeout lets the loop notice a host shutdown.
-            Some(mut woken) => {
-                let _ = tokio::time::timeout(crate::grpc::QUIESCED_PONG_DELAY, woken.changed()).await;
-            }
-            None => tokio::time::sleep(crate::grpc::PING_INTERVAL).await,
-        }
-        let sent = clocks.local_us();
-        let readings = local.clock_readings();
-        clocks.record(me, &readings, sent, clocks.local_us());
     }
 }

@@ -4,8 +4,8 @@
 //! and otherwise names the leader. It restores a shard only onto itself. Requests are never forwarded, because a backup
 //! includes hidden maximum bids and node certificates are not authorized to request one.
 
-use crate::adapters::NodeAdmin;
-use crate::admin::{force_reason, json as admin_json, spawn_restore};
+use super::grpc::{force_reason, spawn_restore};
+use super::{NodeAdmin, json as admin_json};
 use crate::metrics;
 use futures_util::future::join_all;
 use futures_util::stream::{BoxStream, StreamExt as _};

@@ -5,7 +5,7 @@
 //! certificate may request only the node's own join or address change. The edge authorizes admin requests over HTTP.
 
 use super::convert::{decode_change, encode_overview, encode_plan, refusal_reply};
-use crate::adapters::{NodeAdmin, TransferOptions};
+use super::node_admin::{NodeAdmin, TransferOptions};
 use crate::metrics;
 use crate::tls::{Caller, Identity};
 use async_trait::async_trait;

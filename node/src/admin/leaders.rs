@@ -3,7 +3,7 @@
 //! A node learns a shard's leader from its own replica, or from the clock readings of an active shard. For an idle shard
 //! without a local replica it knows nothing, so it asks the nodes that hold the replicas.
 
-use crate::adapters::NodeAdmin;
+use super::NodeAdmin;
 use futures_util::future::join_all;
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::cluster::v1::{Replica, StatusReply};

@@ -2,7 +2,10 @@
 
 use super::leaders::ReplicaReports;
 use crate::adapters::ShardAdapter;
-use crate::admin::{ClusterOverview, apply_change, json as admin_json, to_refusal, wall_ms};
+use super::convert::{ClusterOverview, decode_overview, encode_change};
+use super::grpc::{apply_change, to_refusal};
+use super::json as admin_json;
+use crate::wall_clock::wall_ms;
 use crate::grpc::PeerPool;
 use crate::tasks::settings_monitor::SettingsMonitor;
 use async_trait::async_trait;
@@ -93,7 +96,8 @@ impl NodeAdmin {
         if let (false, Some(leader)) = (own, leader.filter(|leader| *leader != self.shards.me)) {
             let theirs = async {
                 let peer = self.peers.get(leader).ok()?;
-                tokio::time::timeout(PEER_TIMEOUT, peer.overview()).await.ok()?.ok()
+                let reply = tokio::time::timeout(PEER_TIMEOUT, peer.overview()).await.ok()?.ok()?;
+                decode_overview(reply).map_err(|error| peer.malformed(error)).ok()
             };
             match theirs.await {
                 Some(theirs) => {
@@ -376,7 +380,7 @@ impl Admin for NodeAdmin {
     }
 
     async fn change(&self, ask: AdminChange) -> Result<Value, Value> {
-        let Some((wanted, who)) = crate::admin::encode_change(&ask.change, &ask.who) else {
+        let Some((wanted, who)) = encode_change(&ask.change, &ask.who) else {
             return Err(
                 json!({"refused": {"code": "invalid", "why": "not an operator change", "may_be_forced": false}}),
             );

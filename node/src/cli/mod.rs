@@ -1,14 +1,15 @@
 //! The `rushroom` command line: argument parsing, subcommand dispatch and terminal output.
 
-pub(crate) mod admin;
-pub(crate) mod reset;
+mod admin;
+mod certs;
+mod reset;
 pub(crate) mod verify;
-pub(crate) mod wal;
+mod wal;
 
-use self::admin::args::AdminArgs;
+use self::admin::AdminArgs;
+use self::certs::CertCommand;
 use crate::config::{self, Environment, Flags, Source, TomlFile};
 use crate::demo::{self, DemoArgs};
-use crate::tls::{self, CertCommand};
 use crate::{app, observability::telemetry};
 use anyhow::{Context as _, Result};
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
@@ -70,7 +71,7 @@ enum Command {
 #[derive(Subcommand)]
 enum NodeCommand {
     #[command(flatten)]
-    Issue(CertCommand),
+    Certs(CertCommand),
     /// Set a stopped node's corrupt Raft data aside. At its next start, the node is rebuilt from the other replicas.
     Reset(ConfigArgs),
 }
@@ -101,9 +102,9 @@ pub(crate) fn run() -> Result<ExitCode> {
     client::tls::ready();
     match Cli::parse().command {
         Command::Node { what: Some(what), .. } => match what {
-            NodeCommand::Issue(what) => print_stdout(&tls::issue::issue(&what)?),
+            NodeCommand::Certs(what) => print_stdout(&certs::run(&what)?),
             NodeCommand::Reset(settings) => match load_config(&settings)? {
-                Some(config) => print_stdout(&crate::cli::reset::run(&config)?),
+                Some(config) => print_stdout(&reset::run(&config)?),
                 None => Ok(ExitCode::FAILURE),
             },
         },
@@ -116,7 +117,7 @@ pub(crate) fn run() -> Result<ExitCode> {
         }
         Command::Verify { file } => run_verify(&file),
         Command::Wal(what) => wal::run(&what),
-        Command::Admin(args) => runtime()?.block_on(admin::run::run(*args, |shell| {
+        Command::Admin(args) => runtime()?.block_on(admin::run(*args, |shell| {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "rushroom", &mut script);
             String::from_utf8_lossy(&script).into_owned()

@@ -20,7 +20,7 @@ pub(crate) use address::is_wildcard;
 pub(crate) use keys::{Config, KEYS};
 pub(crate) use preflight::preflight;
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
-pub(crate) use validate::{MAX_SHARDS, parse_operators, split_list};
+pub(crate) use validate::{parse_operators, split_list};
 pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
 use placement::{Node, NodeId};

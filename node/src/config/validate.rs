@@ -5,10 +5,9 @@
 
 use super::{Config, ConfigError};
 use crate::storage::location;
+use placement::MAX_SHARDS;
 use std::collections::BTreeSet;
 
-/// The most auction shards that a cluster can have.
-pub(crate) const MAX_SHARDS: u32 = 4096;
 
 /// Parses a comma-separated list of account ids. Returns `None` if one is invalid.
 pub(crate) fn parse_operators(list: &str) -> Option<Vec<auction::Id>> {

@@ -5,7 +5,7 @@
 
 use super::crowd::ClientFactory;
 use super::video::DemoPublisher;
-use crate::admin::wall_ms;
+use crate::wall_clock::wall_ms;
 use anyhow::{Context as _, Result};
 use client::bots::{Bidder, BidderOptions, Chatter, ChatterOptions, Watcher};
 use client::wire::{NewAuction, Rush, SoftClose};

@@ -25,7 +25,7 @@ use super::contender::{BidLog, RecordingBidder};
 use super::crowd::ClientFactory;
 use super::report::{ClockSample, Report, clock_step};
 use super::video::{DemoPublisher, FrameCounter};
-use crate::admin::wall_ms;
+use crate::wall_clock::wall_ms;
 use anyhow::{Context as _, Result, bail};
 use client::bots::{Watcher, WatcherReport};
 use client::wire::{NewAuction, Rush};

@@ -16,7 +16,7 @@ use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::cluster::v1::admin_client::AdminClient;
 use proto::cluster::v1::cluster_client::ClusterClient;
-use proto::cluster::v1::{SettingsReport, StatusReply, StatusRequest, StopRequest};
+use proto::cluster::v1::{OverviewReply, OverviewRequest, SettingsReport, StatusReply, StatusRequest, StopRequest};
 use proto::shard::v1::{self as pb, chats_client::ChatsClient, shards_client::ShardsClient};
 use raft_store::{Connector, codec::ProtoCodec as _};
 use router::{
@@ -105,7 +105,8 @@ impl PeerClient {
         }
     }
 
-    fn malformed<T>(&self, error: T) -> PortError
+    /// Logs a response that cannot be decoded, and treats the peer as unreachable.
+    pub(crate) fn malformed<T>(&self, error: T) -> PortError
     where
         T: std::fmt::Display,
     {
@@ -432,11 +433,10 @@ impl PeerClient {
     }
 
     /// Fetches the peer's own view of the cluster.
-    pub(crate) async fn overview(&self) -> Result<crate::admin::ClusterOverview, PortError> {
-        let request = self.request(proto::cluster::v1::OverviewRequest { own: true });
+    pub(crate) async fn overview(&self) -> Result<OverviewReply, PortError> {
+        let request = self.request(OverviewRequest { own: true });
         let reply = AdminClient::new(self.channel.clone()).overview(request).await;
-        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
-        crate::admin::decode_overview(reply).map_err(|e| self.malformed(e))
+        Ok(reply.map_err(|s| self.port_error(&s))?.into_inner())
     }
 
     /// Kills the peer's process. Allowed only in demo mode.

@@ -11,9 +11,11 @@ use opentelemetry_otlp::WithExportConfig as _;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
-use tracing::{Level, Metadata, Subscriber};
+use tracing::field::Field;
+use tracing::subscriber::Interest;
+use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::filter::{EnvFilter, FilterExt as _, LevelFilter, filter_fn};
-use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::layer::{Context, Filter, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, Registry};
 
@@ -47,6 +49,7 @@ fn subscriber(
     let filter = EnvFilter::try_new(filter).context("telemetry.log")?;
     // Without the level hint, every `trace!` in every library would be checked at run time.
     let filter = filter.and(filter_fn(is_logged).with_max_level_hint(LevelFilter::TRACE));
+    let filter = filter.and(SkipRaftShutdownErrors);
     let plain = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let logs = match format {
         LogFormat::Text => plain.with_ansi(false).with_filter(filter).boxed(),
@@ -79,6 +82,47 @@ pub(crate) fn init_logging(filter: &str) -> Result<()> {
 /// collector. DEBUG and TRACE spans stay, as context for debug logs.
 fn is_logged(meta: &Metadata<'_>) -> bool {
     !meta.is_span() || *meta.level() > Level::INFO
+}
+
+/// Drops the errors that openraft logs for calls that race with a group's shutdown, which happens on every graceful
+/// stop and replica move. If a group stops because of a fault, openraft and `raft-store` log that fault separately.
+struct SkipRaftShutdownErrors;
+
+impl Filter<Registry> for SkipRaftShutdownErrors {
+    fn enabled(&self, _: &Metadata<'_>, _: &Context<'_, Registry>) -> bool {
+        true
+    }
+
+    fn callsite_enabled(&self, _: &'static Metadata<'static>) -> Interest {
+        Interest::always()
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(LevelFilter::TRACE)
+    }
+
+    fn event_enabled(&self, event: &Event<'_>, _: &Context<'_, Registry>) -> bool {
+        let (meta, mut skip) = (event.metadata(), false);
+        if *meta.level() == Level::ERROR && meta.target().starts_with("openraft::") {
+            event.record(&mut |field: &Field, value: &dyn std::fmt::Debug| {
+                skip |= field.name() == "message" && is_shutdown_error(&format!("{value:?}"));
+            });
+        }
+        !skip
+    }
+}
+
+/// Whether an openraft message reports only that its core task, or a channel to it, is gone.
+fn is_shutdown_error(message: &str) -> bool {
+    const CLOSED_CHANNEL: [&str; 6] = [
+        "failed to receive from RaftCore",
+        " to RaftCore; when:",
+        "to-Raft tx send error",
+        "rx recv error",
+        "failed to send apply complete event",
+        "sm::Worker may have shutdown",
+    ];
+    message.ends_with("raft stopped") || CLOSED_CHANNEL.iter().any(|text| message.contains(text))
 }
 
 fn is_traced(target: &str) -> bool {
@@ -135,6 +179,22 @@ mod tests {
             assert!(tracing::enabled!(Level::INFO));
             assert!(!tracing::enabled!(target: "h2", Level::TRACE));
         });
+    }
+
+    #[test]
+    fn openraft_errors_are_logged_unless_a_shutdown_caused_them() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let logs = tracing_subscriber::fmt::layer().with_writer(file.reopen().unwrap());
+        let filter = EnvFilter::new("info").and(SkipRaftShutdownErrors);
+        tracing::subscriber::with_default(Registry::default().with(logs.with_filter(filter)), || {
+            for cause in ["raft stopped", "disk error"] {
+                tracing::error!(target: "openraft::raft", "stream_append: RaftCore stopped: {cause}");
+            }
+            tracing::error!(target: "raft_store", "ours: raft stopped");
+        });
+        let logged = std::fs::read_to_string(file.path()).unwrap();
+        assert_eq!(logged.lines().count(), 2, "{logged}");
+        assert!(logged.contains("disk error") && logged.contains("ours"), "{logged}");
     }
 
     #[test]

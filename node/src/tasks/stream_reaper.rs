@@ -4,15 +4,15 @@
 //! would keep running, and a closed auction would never settle.
 //!
 //! ```text
-//!   a node is down for GONE     each shard's leader reports that node's streams in its shard
+//!   a node is down for 3 s      each shard's leader reports that node's streams in its shard
 //!   a node has just started     it reports the streams that are still attributed to it, since it has lost them
 //! ```
 //!
 //! A seller's browser republishes elsewhere within two or three seconds, which replaces the stream before it is reaped.
 //! The command has the idempotency key that the origin would have used, so it applies once. A node that was only
-//! partitioned sees the event in the auction's feed, and stops its publisher (`streams`).
+//! partitioned sees the event in the auction's feed, and stops its publisher (`stream_sync`).
 
-use crate::adapters::StreamAdapter;
+use super::stream_sync::StreamSync;
 use futures_util::StreamExt as _;
 use placement::NodeId;
 use raft_store::Host;
@@ -45,11 +45,11 @@ impl DownSince {
 }
 
 /// Runs the stream reaper. Never returns.
-pub(crate) async fn run_stream_reaper(host: Host, streams: StreamAdapter) {
+pub(crate) async fn run(host: Host, streams: StreamSync) {
     let (started, mut down_since) = (Instant::now(), DownSince::default());
-    let mut look = tokio::time::interval(POLL_INTERVAL);
+    let mut ticker = tokio::time::interval(POLL_INTERVAL);
     loop {
-        look.tick().await;
+        ticker.tick().await;
         let map = host.map().borrow().clone();
         let others = map.nodes.keys().filter(|node| **node != host.node());
         let dead = down_since.observe(others.map(|node| (*node, host.is_peer_alive(*node))), Instant::now());
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn a_node_is_dead_after_being_down_for_the_whole_grace_period() {
         let (mut down_since, start) = (DownSince::default(), Instant::now());
-        let mut look = |after_ms: u64, is_alive: bool| {
+        let mut ticker = |after_ms: u64, is_alive: bool| {
             let nodes = [(NodeId(1), true), (NodeId(2), is_alive)];
             down_since.observe(nodes.into_iter(), start + Duration::from_millis(after_ms))
         };

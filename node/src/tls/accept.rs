@@ -115,31 +115,33 @@ async fn establish(
         }),
         Some(tls) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &tls)).await {
             Ok(result) => result,
-            Err(_) => Err(TlsError::new("tls_handshake", "the handshake timed out")),
+            Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "the handshake timed out")),
         },
     };
     match established {
         // The send fails only if the server has stopped.
         Ok(conn) => drop(out.send(conn).await),
-        Err(error) => {
+        Err(cause) => {
+            let error = error::from_io(&cause).unwrap_or_else(|| TlsError::new("tls_handshake", cause.to_string()));
             crate::metrics::tls_failed("accept", error.code);
-            tracing::warn!(code = error.code, %from, %error, "a connection was refused");
+            if error::is_disconnect(&cause) {
+                tracing::debug!(%from, %error, "a client closed the connection during the TLS handshake");
+            } else {
+                tracing::warn!(code = error.code, %from, %error, "rejected a gRPC connection");
+            }
         }
     }
     drop(permit);
 }
 
-async fn handshake(stream: TcpStream, tls: &Tls) -> Result<Conn, TlsError> {
+async fn handshake(stream: TcpStream, tls: &Tls) -> io::Result<Conn> {
     let ours = tls.current();
     let acceptor = TlsAcceptor::from(ours.server.clone());
-    let stream = acceptor
-        .accept(stream)
-        .await
-        .map_err(|error| error::from_io(&error).unwrap_or_else(|| TlsError::new("tls_handshake", error.to_string())))?;
+    let stream = acceptor.accept(stream).await?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let certificate =
-        certificate.ok_or_else(|| TlsError::new("tls_no_certificate", "the client presented no certificate"))?;
-    let (identity, not_after) = Identity::from_certificate(certificate)?;
+    let missing = || TlsError::new("tls_no_certificate", "the client presented no certificate");
+    let identified = certificate.ok_or_else(missing).and_then(Identity::from_certificate);
+    let (identity, not_after) = identified.map_err(io::Error::other)?;
     let lifetime = ConnectionDeadline::new([ours.not_after, not_after]);
     Ok(Conn {
         io: Io::Tls(Box::new(stream), lifetime),

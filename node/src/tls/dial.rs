@@ -98,9 +98,15 @@ impl tower::Service<Uri> for Connector {
         let this = self.clone();
         Box::pin(async move {
             let dialled = this.dial(&to).await;
-            if let Some(fault) = dialled.as_ref().err().and_then(error::from_io) {
-                crate::metrics::tls_failed("dial", fault.code);
-                tracing::warn!(code = fault.code, %to, %fault, "no connection to a node");
+            if let Err(cause) = &dialled
+                && let Some(error) = error::from_io(cause)
+            {
+                crate::metrics::tls_failed("dial", error.code);
+                if error::is_disconnect(cause) {
+                    tracing::debug!(%to, %error, "a node closed the connection during the TLS handshake");
+                } else {
+                    tracing::warn!(code = error.code, %to, %error, "the TLS handshake with a node failed");
+                }
             }
             dialled.map(TokioIo::new)
         })
@@ -131,8 +137,8 @@ impl Connector {
         let mut buffered = BufReader::new(session);
         match buffered.fill_buf().await {
             Ok([]) => {
-                let fault = TlsError::new("tls_handshake", "the peer closed the connection after the handshake");
-                Err(io::Error::new(io::ErrorKind::UnexpectedEof, fault))
+                let error = TlsError::new("tls_handshake", "the peer closed the connection after the handshake");
+                Err(io::Error::new(io::ErrorKind::UnexpectedEof, error))
             }
             Ok(_) => Ok(ClientStream {
                 stream: buffered,

@@ -95,6 +95,13 @@ pub(super) fn from_io(error: &std::io::Error) -> Option<TlsError> {
     inner.downcast_ref::<Error>().map(TlsError::from)
 }
 
+/// Whether the peer just closed the connection. A node does that when it stops, or when it times out dialing a peer
+/// that is still starting. So does a TCP health probe.
+pub(super) fn is_disconnect(error: &std::io::Error) -> bool {
+    use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
+}
+
 /// Prefixes a TLS error with its code. Other I/O errors are returned unchanged.
 pub(super) fn with_code(error: std::io::Error) -> std::io::Error {
     match from_io(&error) {

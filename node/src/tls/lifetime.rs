@@ -8,7 +8,7 @@
 //! This module logs no expiry warning. The alert on `rushroom_node_tls_expiry_days` covers that.
 
 use super::TlsError;
-use super::load::unix_time;
+use crate::wall_clock::unix_time;
 use rand::RngExt as _;
 use std::io;
 use std::pin::Pin;

@@ -2,6 +2,7 @@
 
 use super::error::TlsError;
 use super::identity::Identity;
+use crate::wall_clock::unix_time;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -9,7 +10,6 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 /// Maximum size of a PEM file.
@@ -100,11 +100,6 @@ impl LoadedCerts {
         time::OffsetDateTime::from_unix_timestamp(self.not_after)
             .map_or_else(|_| self.not_after.to_string(), |at| at.date().to_string())
     }
-}
-
-/// Wall-clock time since the Unix epoch.
-pub(super) fn unix_time() -> Duration {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {

@@ -35,9 +35,8 @@ mod tests;
 pub(crate) use accept::{Caller, Incoming};
 pub(crate) use authz::AuthzLayer;
 pub(crate) use dial::{channel, connect, member_channel};
-pub(crate) use error::{CODES, TlsError};
+pub(crate) use error::TlsError;
 pub(crate) use identity::Identity;
-pub(crate) use issue::CertCommand;
 
 use arc_swap::ArcSwap;
 use load::{LoadedCerts, TlsFiles};
@@ -57,7 +56,7 @@ impl Tls {
     pub(crate) fn open(ca: PathBuf, cert: PathBuf, key: PathBuf, node: Option<u64>) -> Result<Tls, TlsError> {
         let files = TlsFiles { ca, cert, key, node };
         let loaded = LoadedCerts::read(&files)?;
-        crate::metrics::initialize_tls();
+        crate::metrics::initialize_tls(&error::CODES);
         loaded.update_gauges();
         Ok(Tls {
             files: Arc::new(files),

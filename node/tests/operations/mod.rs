@@ -2,6 +2,7 @@
 
 pub(crate) mod config;
 pub(crate) mod monitoring;
+pub(crate) mod quiet_logs;
 pub(crate) mod readiness;
 pub(crate) mod redis;
 pub(crate) mod service_outages;

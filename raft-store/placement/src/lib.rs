@@ -30,7 +30,7 @@ pub use explain::{Candidate, PlacementExplanation, explain};
 pub use overrides::{Constraint, Override};
 pub use place::{PlacementRules, place};
 pub use plan::{Plan, PlannedMove, plan};
-pub use rank::{rank, shard_of};
+pub use rank::{MAX_SHARDS, rank, shard_of};
 pub use rebalance_state::{
     AuditEntry, FinishedMove, MoveStep, NodeState, RebalanceState, RecoveryFence, RecoverySource, ReplicaMove,
 };

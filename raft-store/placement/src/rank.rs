@@ -15,6 +15,9 @@ const SHARD_SEED: u64 = 0x5253_4841_5244_0001;
 /// The seed for ranking nodes.
 const RANK_SEED: u64 = 0x5252_414e_4b00_0001;
 
+/// The largest number of auction shards in a cluster.
+pub const MAX_SHARDS: u32 = 4096;
+
 /// The shard (1..=`shards`) of an auction: a stable hash of its id, reduced by multiply-shift instead of modulo.
 #[must_use]
 pub fn shard_of(auction: &str, shards: u32) -> ShardId {

@@ -1,10 +1,19 @@
-//! The `rushroom admin` command line.
+//! `rushroom admin`: a gRPC client for the admin API of any node (`crate::admin`).
+//!
+//! The workflow is plan, review, apply. Every write accepts `--dry-run`, and `plan show` is the dry run of a rebalance.
+//! `--version` makes a change conditional on the map version that was reviewed. An unsafe change is rejected with a
+//! reason. `--force REASON` overrides some checks and is recorded in the audit log.
+//!
+//! Exit codes: 0 success, 1 rejected or failed, 2 usage error (from clap), 3 node unreachable, 4 `--wait` timed out.
 
-pub(crate) mod args;
-pub(crate) mod backup;
-pub(crate) mod client;
-pub(crate) mod restore;
-pub(crate) mod restore_all;
-pub(crate) mod rolling_restart;
-pub(crate) mod run;
-pub(crate) mod tables;
+mod args;
+mod backup;
+mod client;
+mod restore;
+mod restore_all;
+mod rolling_restart;
+mod run;
+mod tables;
+
+pub(super) use args::AdminArgs;
+pub(super) use run::run;

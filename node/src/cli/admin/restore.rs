@@ -64,7 +64,7 @@ pub(crate) async fn restore(
     check_compatible(&manifest, &overview, shard)?;
     let node = target_node(&overview, shard, request.on)?;
     let (auctions, index) = (manifest.auctions, manifest.index);
-    let age = tables::ago(manifest.taken_ms, crate::admin::wall_ms());
+    let age = tables::ago(manifest.taken_ms, crate::wall_clock::wall_ms());
     print_stderr(&format!(
         "restoring shard {} on node {} from a backup taken {age} ({auctions} auctions, log index {index})",
         shard.0, node.0

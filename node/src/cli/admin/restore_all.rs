@@ -6,7 +6,7 @@
 use super::args::{AdminArgs, RestoreArgs};
 use super::client::NodeClient;
 use super::{restore, tables};
-use crate::admin::wall_ms;
+use crate::wall_clock::wall_ms;
 use crate::cli::{print_stderr, print_stdout};
 use crate::storage::backup::{BackupStore, shard_ranges};
 use anyhow::{Result, ensure};

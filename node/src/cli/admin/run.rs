@@ -9,11 +9,12 @@ use super::{backup, restore, restore_all, rolling_restart, tables};
 use crate::admin::convert::{ClusterOverview, encode_change};
 use crate::admin::json;
 use crate::cli::{print_stderr, print_stdout};
+use crate::wall_clock::wall_ms;
 use anyhow::Result;
 use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
 use proto::cluster::v1 as pb;
 use std::process::ExitCode;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// Exit code for an unreachable node.
 const EXIT_UNREACHABLE: u8 = 3;
@@ -25,12 +26,6 @@ const FRESH_MAP_TIMEOUT: Duration = Duration::from_secs(2);
 const MAP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Poll interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// Wall-clock time in Unix milliseconds, for display and for expiry times.
-pub(crate) fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
-}
 
 /// Runs one admin command and maps its errors to exit codes.
 pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::Shell) -> String) -> Result<ExitCode> {

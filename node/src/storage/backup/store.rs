@@ -2,7 +2,8 @@
 
 use super::manifest::{FORMAT, MAX_MANIFEST_BYTES, sha256};
 use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, cluster};
-use crate::{config::MAX_SHARDS, storage::location};
+use crate::storage::location;
+use placement::MAX_SHARDS;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use object_store::path::Path;

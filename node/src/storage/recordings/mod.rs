@@ -1,8 +1,8 @@
 //! Storage for recordings of sellers' streams, as fMP4 segments with a manifest.
 //!
 //! ```text
-//!   sfu --RecordingStore::put--> Store: a directory or a bucket --of, file--> edge
-//!                         ^-- sweep: finalizes recordings after a crash, deletes expired ones
+//!   sfu --RecordingStore::put--> RecordingStorage: a directory or a bucket --list, file--> edge
+//!                                  ^-- sweep: finalizes recordings after a crash, deletes expired ones
 //!
 //!   LOCATION/AUCTION/STREAM/manifest.json  init-0.mp4  000001.m4s …
 //! ```
@@ -16,4 +16,4 @@ mod sweep;
 mod tests;
 
 pub(crate) use store::RecordingStorage;
-pub(crate) use sweep::run_retention;
+pub(crate) use sweep::SweepStats;

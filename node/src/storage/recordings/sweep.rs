@@ -1,4 +1,4 @@
-//! Periodic cleanup of recordings: finalizes those left open by a crash, and deletes expired ones and those of deleted
+//! Cleanup of recordings: finalizes those left open by a crash, and deletes expired ones and those of deleted
 //! drafts.
 //!
 //! Only the node that made a recording finalizes it, after a restart, because other nodes cannot tell whether it is
@@ -9,60 +9,20 @@ use futures_util::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _, PutPayload};
 use sfu::record::MANIFEST;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
-/// Sweep interval.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
-const DAY_MS: u64 = 24 * 3_600_000;
 
 /// The result of one sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct SweepStats {
+pub(crate) struct SweepStats {
     /// Recordings finalized after a crash.
-    pub(super) finalized: usize,
+    pub(crate) finalized: usize,
     /// Recordings deleted because they expired or their draft was deleted.
-    pub(super) deleted: usize,
-}
-
-fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    since.as_millis() as u64
-}
-
-/// Sweeps at startup and then periodically. `days` is the retention period, and 0 keeps recordings forever.
-/// `is_deleted` returns whether an auction is a deleted draft.
-pub(crate) async fn run_retention<F: Future<Output = bool>>(
-    store: Arc<RecordingStorage>,
-    node: u64,
-    days: u32,
-    is_deleted: impl Fn(String) -> F,
-) {
-    let started_ms = now_ms();
-    let mut every = tokio::time::interval(SWEEP_INTERVAL);
-    loop {
-        every.tick().await;
-        let oldest_ms = (days > 0).then(|| now_ms().saturating_sub(u64::from(days) * DAY_MS));
-        let swept = async {
-            let mut swept = store.sweep(node, started_ms, oldest_ms).await?;
-            swept.deleted += store.delete_drafts(&is_deleted).await?;
-            Ok::<_, object_store::Error>(swept)
-        };
-        match swept.await {
-            Ok(swept) if swept == SweepStats::default() => {}
-            Ok(SweepStats {
-                finalized: ended,
-                deleted,
-            }) => tracing::info!(ended, deleted, "cleaned up recordings"),
-            Err(error) => tracing::warn!(%error, "cannot clean up recordings; will retry at the next sweep"),
-        }
-    }
+    pub(crate) deleted: usize,
 }
 
 impl RecordingStorage {
     /// Finalizes the open recordings of `node` that began before `started_ms`, and deletes all recordings that were
     /// last written before `oldest_ms`.
-    pub(super) async fn sweep(
+    pub(crate) async fn sweep(
         &self,
         node: u64,
         started_ms: u64,
@@ -85,7 +45,7 @@ impl RecordingStorage {
     }
 
     /// Deletes the recordings of all auctions for which `is_deleted` is true, and returns their number.
-    pub(super) async fn delete_drafts<F: Future<Output = bool>>(
+    pub(crate) async fn delete_drafts<F: Future<Output = bool>>(
         &self,
         is_deleted: impl Fn(String) -> F,
     ) -> object_store::Result<usize> {

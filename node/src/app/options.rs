@@ -1,0 +1,239 @@
+//! Translates the node's configuration into the options of each component.
+
+use crate::config::{Config, PaymentsProvider, parse_operators, secrets, split_list};
+use crate::grpc::GrpcLimits;
+use anyhow::Result;
+use placement::NodeId;
+use raft_store::Connector;
+use router::payments::Payments;
+use router::{LoginProtocol, ProviderOptions, SecretString};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(super) fn grpc_limits(config: &Config) -> GrpcLimits {
+    GrpcLimits {
+        deadline: Duration::from_millis(config.grpc_deadline_ms),
+        message_max: config.grpc_message_max as usize,
+        in_flight: config.grpc_in_flight as usize,
+        clock_stale_after: Duration::from_millis(config.clock_max_lead_ms),
+    }
+}
+
+pub(super) fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Connector) -> raft_store::Options {
+    let mut options = raft_store::Options {
+        node: NodeId(config.node_id),
+        dir: config.node_dir.join("raft"),
+        shards: config.cluster_shards,
+        initial_members: if joined.is_some() {
+            Vec::new()
+        } else {
+            config.initial_members()
+        },
+        joined_replica: joined,
+        connector: dial,
+        ..raft_store::Options::default()
+    };
+    options.moves.dead_after_ms = config.cluster_dead_after_ms;
+    options.moves.quiet_wait_ms = config.cluster_quiet_wait_ms;
+    options.wal.segment_bytes = config.log_segment_bytes;
+    options.wal.low_water_bytes = config.log_low_water_bytes;
+    options.disk_stall.after = Duration::from_millis(config.log_stall_ms);
+    options.raft.heartbeat = Duration::from_millis(config.raft_heartbeat_ms);
+    options.raft.election_min = Duration::from_millis(config.raft_election_min_ms);
+    options.raft.election_max = Duration::from_millis(config.raft_election_max_ms);
+    options.raft.snapshot_bytes_per_s = config.raft_snapshot_bytes_per_s;
+    options.raft.snapshot_chunk_bytes = config.raft_snapshot_chunk_bytes as usize;
+    options.raft.snapshot_bytes = config.raft_snapshot_after_bytes;
+    options.raft.snapshot_age = Duration::from_secs(config.raft_snapshot_after_s);
+    options.raft.cold_after = Duration::from_millis(config.raft_cold_after_ms);
+    options.raft.cold_cache_bytes = config.raft_cold_cache_bytes;
+    options.raft.log_memory_bytes = config.raft_log_memory_bytes;
+    options.raft.quiesce_after = Duration::from_millis(config.raft_quiesce_after_ms);
+    options.clock.max_lead_ms = config.clock_max_lead_ms;
+    options.clock.max_step_ms = config.clock_step_ms;
+    options.clock.grace_ms = config.clock_grace_ms;
+    options.clock.tick_ms = config.clock_tick_ms;
+    options.queue.queue_ms = config.proposer_queue_ms;
+    options.queue.max_in_flight = config.proposer_max_in_flight as usize;
+    options.queue.max_batch = config.proposer_max_batch as usize;
+    options.queue.pipeline_depth = config.proposer_pipeline_depth as usize;
+    options
+}
+
+/// The number of SFU workers, which send to viewers. The default leaves half the cores for media ingest (handshakes,
+/// kernel receive, publishers, trunks) and for bids, whose clock must not wait behind video.
+fn media_send_threads(wanted: u32, cores: usize) -> usize {
+    match wanted {
+        0 => (cores / 2).clamp(1, 64),
+        wanted => wanted as usize,
+    }
+}
+
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}
+
+pub(super) fn media_options(config: &Config, record: Option<sfu::record::RecordingOptions>) -> sfu::Options {
+    sfu::Options {
+        node: config.node_id,
+        region: config.node_region.clone(),
+        ip: config.media_ip,
+        secondary_ip: config.media_secondary_ip,
+        announce: config.media_announce,
+        udp_port: config.media_udp_port,
+        tcp_port: config.media_tcp.then_some(config.media_tcp_port),
+        publisher_port: config.media_publisher_port,
+        trunk_port: config.media_trunk_port,
+        send_threads: media_send_threads(config.media_send_threads, cores()),
+        record,
+        ..sfu::Options::default()
+    }
+}
+
+pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
+    let mut secrets = secrets::load(config)?;
+    Ok(router::Options {
+        region: config.node_region.clone(),
+        demo: config.demo_enabled,
+        admin: config.demo_enabled || config.admin_http,
+        token_secret: secrets.remove(0),
+        previous_token_secrets: secrets,
+        proxies: config.http_proxies.clone(),
+        origins: split_list(&config.http_origins).map(Into::into).collect(),
+        media_cdn_url: config.items_url.clone(),
+        signed_url_hours: config.items_signed_url_hours,
+        providers: providers(config),
+        public_url: config.auth_url.clone(),
+        guest_sellers: config.auth_guest_sellers,
+        operators: parse_operators(&config.auth_operators).unwrap_or_default(),
+        push_services: split_list(&config.push_services).map(Into::into).collect(),
+        push_contact: config.push_contact.clone(),
+        access_token_ttl_ms: config.auth_token_s * 1_000,
+        session_ttl_ms: config.auth_session_days * 86_400_000,
+        bids_per_s: config.limits_bids_per_s,
+        frames_per_s: config.limits_frames_per_s,
+        reads_per_s: config.limits_reads_per_s,
+        address_sockets_max: config.limits_address_sockets as usize,
+        scheduler_lag_ms: config.limits_scheduler_lag_ms,
+        cache_bytes: config.http_cache_bytes as usize,
+        ice_servers: router::IceServers {
+            urls: config.turn_urls.0.clone(),
+            secret: config.turn_secret.clone(),
+            ttl_s: config.turn_ttl_s,
+        },
+        ..router::Options::default()
+    })
+}
+
+/// The identity providers that have a client id configured.
+fn providers(config: &Config) -> Vec<ProviderOptions> {
+    let oidc_with_scope = |issuer: &str, scope: &str| LoginProtocol::Oidc {
+        issuer: issuer.into(),
+        scope: scope.into(),
+    };
+    let oidc = |issuer| oidc_with_scope(issuer, "openid profile");
+    let naver = LoginProtocol::Naver {
+        login: "https://nid.naver.com".into(),
+        api: "https://openapi.naver.com".into(),
+    };
+    let table = [
+        (
+            "google",
+            "Google",
+            oidc("https://accounts.google.com"),
+            &config.auth_google,
+            &config.auth_google_secret,
+        ),
+        (
+            "kakao",
+            "Kakao",
+            oidc_with_scope("https://kauth.kakao.com", "openid profile_nickname"),
+            &config.auth_kakao,
+            &config.auth_kakao_secret,
+        ),
+        ("naver", "Naver", naver, &config.auth_naver, &config.auth_naver_secret),
+        (
+            "oidc",
+            &config.auth_oidc_label,
+            oidc(&config.auth_oidc_issuer),
+            &config.auth_oidc,
+            &config.auth_oidc_secret,
+        ),
+    ];
+    let offered = table.into_iter().filter(|(.., client, _)| !client.is_empty());
+    let provider =
+        |(id, label, protocol, client, secret): (&str, &str, LoginProtocol, &String, &String)| ProviderOptions {
+            id: id.into(),
+            label: label.into(),
+            protocol,
+            client_id: client.clone(),
+            secret: SecretString(secret.clone()),
+        };
+    offered.map(provider).collect()
+}
+
+pub(super) fn payments(config: &Config) -> Arc<dyn Payments> {
+    match config.payments_provider {
+        PaymentsProvider::Direct => Arc::new(router::payments::Direct),
+        PaymentsProvider::Fake => Arc::new(router::payments::Fake),
+    }
+}
+
+/// The normalized words that are banned in all chats.
+pub(super) fn banned_words(config: &Config) -> Arc<[String]> {
+    config
+        .chat_banned_words
+        .split(',')
+        .filter_map(router::chat::word_filter::normalize_word)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::config::{TomlFile, read};
+
+    #[test]
+    fn each_provider_gets_its_endpoints_and_scopes() {
+        let settings = "[auth]\ngoogle = 'g1'\ngoogle_secret = 'g2'\nkakao = 'k1'\nkakao_secret = 'k2'\nnaver = 'n1'\nnaver_secret = 'n2'\n\
+                        oidc = 'o1'\noidc_secret = 'o2'\noidc_label = 'Ours'\noidc_issuer = 'https://id.example/x'";
+        let offered = |settings: &str| -> Vec<String> {
+            let config = read(&[&TomlFile::parse("file", settings)]).unwrap();
+            let row = |one: ProviderOptions| {
+                let asked = match one.protocol {
+                    LoginProtocol::Oidc { issuer, scope } => format!("{issuer} for {scope}"),
+                    LoginProtocol::Naver { login, api } => format!("{login} and {api}"),
+                };
+                format!(
+                    "{}, {}, {}, {}: {asked}",
+                    one.id, one.label, one.client_id, one.secret.0
+                )
+            };
+            providers(&config).into_iter().map(row).collect()
+        };
+        let all = [
+            "google, Google, g1, g2: https://accounts.google.com for openid profile",
+            "kakao, Kakao, k1, k2: https://kauth.kakao.com for openid profile_nickname",
+            "naver, Naver, n1, n2: https://nid.naver.com and https://openapi.naver.com",
+            "oidc, Ours, o1, o2: https://id.example/x for openid profile",
+        ];
+        assert_eq!(offered(settings), all);
+        assert!(offered("").is_empty());
+    }
+
+    #[test]
+    fn default_send_threads_use_half_the_cores() {
+        for (wanted, cores, expect) in [
+            (0, 1, 1),
+            (0, 2, 1),
+            (0, 3, 1),
+            (0, 8, 4),
+            (0, 512, 64),
+            (1, 8, 1),
+            (5, 2, 5),
+        ] {
+            assert_eq!(media_send_threads(wanted, cores), expect, "{wanted} of {cores} cores");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! A healthy cluster logs no warnings or errors, so that operators can alert on those levels.
+
+use crate::common::{Cluster, NO_ELECTIONS, auction, create_users};
+use std::process::Command;
+
+/// Parallel tests share the disk, and an fsync that they delay would rightly be reported as a stall.
+const TOLERATE_SLOW_DISK: &str = "stall_ms = 10000";
+
+/// Sends SIGTERM to a node, and waits until it has exited cleanly.
+async fn stop_gracefully(cluster: &mut Cluster, index: usize) {
+    let log = cluster.nodes[index].read_log();
+    let pid = log.split_whitespace().rev().find_map(|field| field.strip_prefix("pid="));
+    let pid = pid.expect("the node logs its pid at startup");
+    assert!(Command::new("kill").args(["-TERM", pid]).status().unwrap().success());
+    let (status, log) = cluster.wait_for_exit(index).await;
+    assert!(status.success(), "{status}\n{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_first_start_and_a_graceful_restart_log_no_warnings() {
+    let mut cluster = Cluster::start(&format!("{TOLERATE_SLOW_DISK}\n{NO_ELECTIONS}")).await;
+    let (seller, bidders) = create_users(&cluster.api(0), 1).await;
+    let api = cluster.api(0).with_token(&seller.token);
+    api.create(&auction("lamp", 600_000)).await.unwrap();
+    api.start("lamp").await.unwrap();
+    let bidder = cluster.api(0).with_token(&bidders[0].token);
+    assert!(bidder.bid("lamp", 1_000, "first").await.unwrap().ok);
+    // The node that restarts must have leaderships to transfer.
+    cluster.wait_for_preferred_leaders().await;
+
+    stop_gracefully(&mut cluster, 1).await;
+    cluster.start_all().await;
+    cluster.wait_for_preferred_leaders().await;
+
+    for node in &cluster.nodes {
+        let log = node.read_log();
+        let levels = || log.lines().map(|line| (line.split_whitespace().nth(1), line));
+        assert!(levels().any(|(level, _)| level == Some("INFO")), "unknown log format: {log}");
+        let loud: Vec<_> = levels().filter(|(level, _)| matches!(level, Some("WARN" | "ERROR"))).collect();
+        assert!(loud.is_empty(), "node {}: {loud:#?}", node.id);
+    }
+}
