@@ -37,7 +37,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("placement", &[]),
     ("forward", &[]),
     ("proto", &[]),
-    ("client", &[]),
+    ("api", &[]),
+    ("client", &["api"]),
     ("archive", &[]),
     ("goods", &[]),
     ("emulator", &[]),
@@ -47,7 +48,15 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("sfu", &["forward", "placement", "proto"]),
     (
         "router",
-        &["archive", "auction", "goods", "marketplace", "placement", "proto"],
+        &[
+            "api",
+            "archive",
+            "auction",
+            "goods",
+            "marketplace",
+            "placement",
+            "proto",
+        ],
     ),
     (
         "chaos",
@@ -502,7 +511,7 @@ fn what_is_named_as_evidence_exists() {
 #[test]
 fn each_claim_about_the_clock_has_code_and_a_test() {
     let root = root().join("raft-store");
-    let story = std::fs::read_to_string(root.join("src/clock.rs")).unwrap();
+    let story = std::fs::read_to_string(root.join("src/clock/mod.rs")).unwrap();
     let tests: Vec<String> = sources().into_iter().map(|source| source.text).collect();
     let rows: Vec<Vec<&str>> = story
         .lines()

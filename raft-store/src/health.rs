@@ -4,10 +4,10 @@
 //! checks report problems through `NodeHealth::set`, and the consequences follow from that one set:
 //!
 //! ```text
-//!   disk: low, full, stalled, errors --.                .--> heartbeats: peers avoid it, and campaign first
-//!                                      +--> Fitness ----+--> it transfers its leaderships (`host::care`)
-//!   clock: rate, step, wall time ------'                +--> readiness, metrics
-//!                                                       '--> Intake: which commands are admitted (`clock::office`)
+//!   disk: low, full, stalled, errors --.                  .--> heartbeats: peers avoid it, and campaign first
+//!                                      +--> NodeHealth ---+--> it transfers its leaderships (`host::health_monitor`)
+//!   clock: rate, step, wall time ------'                  +--> readiness, metrics
+//!                                                         '--> AdmissionLevel: which commands the proposers admit
 //! ```
 //!
 //! This is a preference, not a fence: if no other node is healthy, an unhealthy one keeps leading. A failed WAL write
@@ -16,92 +16,10 @@
 //! `DiskProbe` is the sans-IO disk probe. It keeps reporting a stall for a while after it ends (hysteresis), or
 //! leaderships would flap with every slow fsync.
 
-use crate::storage::wal::DiskPressure;
+use crate::{error::HealthProblem, metrics, storage::wal::DiskPressure};
 use auction::Action;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::Instant};
-
-/// A health problem that disqualifies a node from leading.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum HealthProblem {
-    /// The WAL disk is nearly full.
-    DiskLow,
-    /// The WAL disk is full, and the reserve is in use.
-    DiskFull,
-    /// A WAL batch is taking too long, or recently did.
-    DiskStalled,
-    /// Preparing a WAL segment failed with an I/O error. No acknowledged data is affected yet.
-    DiskErrors,
-    /// The monotonic clock runs at a different rate from the peers'.
-    ClockRate,
-    /// The monotonic clock jumped.
-    ClockStep,
-    /// The wall clock is far from the peers'.
-    WallTime,
-}
-
-impl HealthProblem {
-    /// The disk problems.
-    pub const DISK: [HealthProblem; 4] = [
-        HealthProblem::DiskLow,
-        HealthProblem::DiskFull,
-        HealthProblem::DiskStalled,
-        HealthProblem::DiskErrors,
-    ];
-
-    /// All problems.
-    pub const ALL: [HealthProblem; 7] = [
-        HealthProblem::DiskLow,
-        HealthProblem::DiskFull,
-        HealthProblem::DiskStalled,
-        HealthProblem::DiskErrors,
-        HealthProblem::ClockRate,
-        HealthProblem::ClockStep,
-        HealthProblem::WallTime,
-    ];
-
-    /// The code used in metrics and APIs.
-    #[must_use]
-    pub fn code(self) -> &'static str {
-        match self {
-            HealthProblem::DiskLow => "disk_low",
-            HealthProblem::DiskFull => "disk_full",
-            HealthProblem::DiskStalled => "disk_stalled",
-            HealthProblem::DiskErrors => "disk_ailing",
-            HealthProblem::ClockRate => "clock_rate",
-            HealthProblem::ClockStep => "clock_step",
-            HealthProblem::WallTime => "wall_time",
-        }
-    }
-
-    /// A description for operators.
-    #[must_use]
-    pub fn description(self) -> &'static str {
-        match self {
-            HealthProblem::DiskLow => "the log's disk is nearly full: no new auctions, leaderships go elsewhere",
-            HealthProblem::DiskFull => {
-                "the log's disk is full and its reserve in use: no bids, leaderships go elsewhere"
-            }
-            HealthProblem::DiskStalled => "the log's disk hangs: leaderships go elsewhere",
-            HealthProblem::DiskErrors => "the log's disk fails to prepare a file: leaderships go elsewhere",
-            HealthProblem::ClockRate => {
-                "the monotonic clock runs at another rate than the peers': leaderships go elsewhere"
-            }
-            HealthProblem::ClockStep => "the monotonic clock jumped: leaderships go elsewhere",
-            HealthProblem::WallTime => "the wall clock is far from the peers': leaderships go elsewhere",
-        }
-    }
-
-    /// Whether clients should be routed to another node. Low disk space or a faulty clock does not require that,
-    /// because shards led elsewhere use their leader's clock.
-    #[must_use]
-    pub fn affects_readiness(self) -> bool {
-        matches!(
-            self,
-            HealthProblem::DiskFull | HealthProblem::DiskStalled | HealthProblem::DiskErrors
-        )
-    }
-}
 
 /// The admission level: which commands a shard accepts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -182,12 +100,16 @@ impl NodeHealth {
                 problems.remove(&problem)
             };
             if changed {
-                crate::metrics::degraded(problem, present);
+                metrics::degraded(problem, present);
                 let why = problem.description();
                 if present {
-                    tracing::warn!(reason = problem.code(), why, "this node had better not lead");
+                    tracing::warn!(
+                        reason = problem.code(),
+                        why,
+                        "this node is unhealthy and avoids leadership"
+                    );
                 } else {
-                    tracing::info!(reason = problem.code(), "a reason not to lead is gone");
+                    tracing::info!(reason = problem.code(), "a health problem has cleared");
                 }
             }
             changed
@@ -242,8 +164,8 @@ impl DiskProbe {
         }
     }
 
-    /// The disk's problems at `now`. `stalled` is the age of the WAL batch in progress. `ailing` is whether preparing a
-    /// segment failed for a reason other than lack of space.
+    /// The disk's problems at `now`. `stalled` is the age of the WAL batch in progress. `has_errors` is whether
+    /// preparing a segment failed for a reason other than lack of space.
     pub(crate) fn check(
         &mut self,
         now: Instant,

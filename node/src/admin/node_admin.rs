@@ -301,6 +301,7 @@ impl NodeAdmin {
             .unwrap_or_default();
         let clock = self.shards.clock(shard);
         let any = own.or(reports.get(shard));
+        let backlog = backlog(&self.host, shard);
         json!({
             "id": shard.0,
             "leader": self.leader_from(reports, shard).map(|n| n.0),
@@ -311,14 +312,16 @@ impl NodeAdmin {
             "held_total_ms": any.map(|r| r.held_total_ms),
             "role": own.map(|r| r.role.clone()),
             "applied": own.map(|r| r.applied),
-            "behind": behind(&self.host, shard),
+            "backlog": backlog,
+            // The deprecated name of `backlog`.
+            "behind": backlog,
         })
     }
 }
 
 /// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
 /// timestamps around those changes.
-fn behind(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
+fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
     let word = |b: raft_store::EpochBacklog| {
         json!({
             "term": b.epoch.term, "turn": b.epoch.sub_epoch, "base": b.base.0,

@@ -158,7 +158,7 @@ impl PeerClient {
         after: Option<&AuctionId>,
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
-        let request = self.request(pb::OverRequest {
+        let request = self.request(pb::ListFinishedRequest {
             shard: shard.0,
             after: after.map_or_else(String::new, Into::into),
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
@@ -237,7 +237,7 @@ impl PeerClient {
             now_ms: 0,
             op: action,
         };
-        let request = self.request(pb::PersonRequest {
+        let request = self.request(pb::AccountRequest {
             shard: shard.0,
             ask: Some(command.to_proto()),
         });
@@ -252,7 +252,7 @@ impl PeerClient {
         auction: &AuctionId,
         command: Option<order::OrderCommand>,
     ) -> Result<OrderResult, PortError> {
-        let request = self.request(pb::DealRequest {
+        let request = self.request(pb::OrderCommandRequest {
             shard: shard.0,
             auction: auction.into(),
             ask: command.map(|command| command.to_proto()),
@@ -268,7 +268,7 @@ impl PeerClient {
         auction: &AuctionId,
         command: Option<item_media::MediaCommand>,
     ) -> Result<item_media::MediaResult, PortError> {
-        let request = self.request(pb::GoodsRequest {
+        let request = self.request(pb::ItemMediaRequest {
             shard: shard.0,
             auction: auction.into(),
             ask: command.map(|command| command.to_proto()),
@@ -296,7 +296,7 @@ impl PeerClient {
         line: ChatMessage,
     ) -> Result<ChatMessage, PortError> {
         let line = Some(convert::encode_chat_message(line));
-        let request = self.request(pb::SayRequest {
+        let request = self.request(pb::PostMessageRequest {
             shard: shard.0,
             auction: auction.into(),
             line,
@@ -333,7 +333,7 @@ impl PeerClient {
 
     /// Executes a chat moderation command.
     pub(crate) async fn moderate(&self, shard: ShardId, order: ChatCommand) -> Result<ModerationResult, PortError> {
-        let request = self.request(pb::OrderRequest {
+        let request = self.request(pb::ModerationRequest {
             shard: shard.0,
             order: Some(convert::encode_moderation(&order)),
         });
@@ -350,7 +350,7 @@ impl PeerClient {
         limit: usize,
     ) -> Result<Vec<Record>, PortError> {
         let (after_ms, after_id) = after.unwrap_or_default();
-        let request = self.request(pb::NotesRequest {
+        let request = self.request(pb::RecordsRequest {
             list: list.to_owned(),
             after_ms,
             after_id,
@@ -369,7 +369,7 @@ impl PeerClient {
         limit: usize,
     ) -> Result<Vec<Vec<ListEntry>>, PortError> {
         let (after_ms, after_id) = after.unzip();
-        let request = self.request(pb::ListedRequest {
+        let request = self.request(pb::ArchiveListsRequest {
             lists: lists.to_vec(),
             after_ms,
             after_id: after_id.unwrap_or_default(),

@@ -2,7 +2,8 @@
 //!
 //! Within a shard the log is the clock. That leaves two assumptions: the leader's monotonic clock runs at the right
 //! *rate*, and scheduled starts have a correct wall time. A node cannot check either alone. So each heartbeat carries a
-//! sample (`ClockSample`): the sender's clocks, and an echo of the receiver's latest sample, which completes a round trip.
+//! sample (`ClockSample`): the sender's clocks, and an echo of the receiver's latest sample, which completes a round
+//! trip.
 //!
 //! ```text
 //!      A ----{mono 7}----------------------------------> B       by A's clock: sent 7, back at 29, B held it 10
@@ -27,14 +28,14 @@
 //! Offsets are relative to the local monotonic clock, so setting the wall clock does not look like drift. A restart of
 //! either node discards the samples. An echo from a previous incarnation has another origin, and is ignored.
 //!
-//! Times are in microseconds unless a name says otherwise. `fleet` acts on the results.
+//! Times are in microseconds unless a name says otherwise. `cluster_time` acts on the results.
 
 use placement::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Thresholds for skew detection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Options {
+pub struct SkewOptions {
     /// Window over which samples are compared.
     pub window_ms: u64,
     /// Length of a slot. Each slot keeps its best sample.
@@ -49,7 +50,7 @@ pub struct Options {
     pub sample_expiry_ms: u64,
 }
 
-impl Default for Options {
+impl Default for SkewOptions {
     fn default() -> Self {
         Self {
             window_ms: 10_000,
@@ -159,16 +160,16 @@ pub struct MedianWallTime {
 /// The skew detector: recent clock samples of all peers.
 #[derive(Debug)]
 pub struct SkewDetector {
-    options: Options,
+    options: SkewOptions,
     /// This process's incarnation.
     incarnation: u64,
     peers: BTreeMap<NodeId, PeerSamples>,
 }
 
 impl SkewDetector {
-    /// Creates an empty detector for incarnation `life` of this process.
+    /// Creates an empty detector for this incarnation of the process.
     #[must_use]
-    pub fn new(options: Options, incarnation: u64) -> Self {
+    pub fn new(options: SkewOptions, incarnation: u64) -> Self {
         Self {
             options,
             incarnation,
@@ -188,7 +189,7 @@ impl SkewDetector {
         })
     }
 
-    /// Records a sample from incarnation `life` of a peer.
+    /// Records a sample from one incarnation of a peer.
     pub fn record_sample(&mut self, node: NodeId, incarnation: u64, now: ClockPair, sample: ClockSample) {
         let latest = (sample.clocks.mono, now.mono);
         let fresh = || PeerSamples {
@@ -310,7 +311,7 @@ impl SkewDetector {
 }
 
 impl PeerSamples {
-    fn add(&mut self, offset: OffsetSample, options: &Options) {
+    fn add(&mut self, offset: OffsetSample, options: &SkewOptions) {
         let (began, samples) = self.slot;
         let over = offset.at.abs_diff(began) >= options.slot_ms * 1_000 || samples >= SLOT_SAMPLES;
         // A definite change starts a new slot, so that the slot's best sample cannot hide a step.

@@ -1,4 +1,4 @@
-//! Shard backups (`image`): the complete state of one shard at one applied index.
+//! Shard backups: the complete state of one shard at one applied index.
 //!
 //! ```text
 //!   leader: ReadIndex (linearizable read) --> state with cold auctions, encoded as a snapshot body --> bytes
@@ -10,19 +10,10 @@
 //!
 //! `node::backup` stores the backups.
 
-use crate::{
-    error::ReadError,
-    host::Host,
-    state::{ReplicatedState, machine::run_blocking},
-    storage::snapshot::{self, StateSnapshot as Taken},
-};
+use crate::{error::ReadError, state::ReplicatedState, storage::snapshot};
 use auction::verify;
 use bytes::Bytes;
-use placement::ShardId;
-use std::{io, time::Duration};
-
-/// Timeout for confirming leadership.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+use std::io;
 
 /// The summary of a verified backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,28 +30,6 @@ pub struct VerifiedBackup {
     pub digest: [u8; 32],
 }
 
-impl Host {
-    /// Takes a backup of a shard that this node leads. It includes every write acknowledged before the call.
-    ///
-    /// # Errors
-    /// If this node does not lead the shard, or its state fails verification.
-    pub async fn backup(&self, shard: ShardId) -> Result<(VerifiedBackup, Bytes), BackupError> {
-        let group = self.group(shard).ok_or(ReadError::NoLocalReplica)?;
-        group.renew_lease().await;
-        group.read_index(CONFIRM_TIMEOUT).await.map_err(|hint| match hint {
-            Some(hint) => ReadError::NotLeader { hint: Some(hint) },
-            None => ReadError::Unavailable,
-        })?;
-        let captured = Taken::capture(&group.replica.state.read());
-        let cold = group.replica.cold.clone();
-        let made = run_blocking(move || {
-            let body = Bytes::from(captured.load_cold(&cold)?.encode());
-            verify_backup(body.clone()).map(|verified| (verified, body))
-        });
-        made.await.map_err(|error| BackupError::Invalid(error.to_string()))
-    }
-}
-
 /// Why a backup could not be taken.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BackupError {
@@ -68,7 +37,7 @@ pub enum BackupError {
     #[error("{0}")]
     Read(#[from] ReadError),
     /// The state could not be loaded or failed verification.
-    #[error("the state is not sound: {0}")]
+    #[error("the shard's state failed verification: {0}")]
     Invalid(String),
 }
 
@@ -80,11 +49,11 @@ pub fn verify_backup(body: Bytes) -> io::Result<VerifiedBackup> {
     decode_backup(body).map(|(verified, _)| verified)
 }
 
-/// Like `prove`, but also returns the decoded state.
+/// Like `verify_backup`, but also returns the decoded state.
 pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, ReplicatedState)> {
     let state = snapshot::decode(body, auction::RejectionLimits::default())?;
     if state.shard.cold().count > 0 {
-        let what = "the image leaves settled auctions out";
+        let what = "the backup omits the shard's cold auctions";
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
     let mut verified = VerifiedBackup {

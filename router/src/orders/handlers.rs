@@ -16,53 +16,23 @@ use crate::{
     },
     push,
 };
-use auction::{AuctionId, Id, Reason};
+use auction::{AuctionId, Reason};
 use axum::extract::State;
 use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus, PAYMENT_PERIOD_MS};
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use utoipa::ToSchema;
 
-/// An order, as its parties see it.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Order)]
-pub(crate) struct OrderBody {
-    auction: String,
-    seller: String,
-    /// The current or last buyer.
-    to: String,
-    /// In minor units.
-    amount: u64,
-    currency: String,
-    /// `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
-    stage: &'static str,
-    /// 1 for the winner, and one more for each second-chance offer.
-    offer: u32,
-    /// The payment deadline in Unix milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    due_ms: Option<u64>,
-    /// The number of bidders left for second-chance offers. Hidden from the buyer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<usize>,
-}
-
-impl OrderBody {
-    pub(crate) fn is_to(&self, who: &Id) -> bool {
-        self.to == who.as_str()
-    }
-
-    pub(crate) fn of(auction: &AuctionId, order: &Order, user: &User) -> OrderBody {
-        OrderBody {
-            auction: auction.into(),
-            seller: (&order.seller).into(),
-            to: (&order.buyer).into(),
-            amount: order.amount,
-            currency: order.currency.as_str().into(),
-            stage: order.status.as_str(),
-            offer: order.offer,
-            due_ms: order.due_ms.filter(|_| order.status == OrderStatus::AwaitingPayment),
-            next: (user.id != order.buyer).then_some(order.runners_up.len()),
-        }
+/// An order, as `user` sees it.
+pub(crate) fn order_body(auction: &AuctionId, order: &Order, user: &User) -> api::Order {
+    api::Order {
+        auction: auction.into(),
+        seller: (&order.seller).into(),
+        to: (&order.buyer).into(),
+        amount: order.amount,
+        currency: order.currency.as_str().into(),
+        stage: order.status.as_str().into(),
+        offer: order.offer,
+        due_ms: order.due_ms.filter(|_| order.status == OrderStatus::AwaitingPayment),
+        next: (user.id != order.buyer).then_some(order.runners_up.len() as u64),
     }
 }
 
@@ -91,58 +61,30 @@ async fn order_command(
 
 /// Get an auction's order. For its buyer, its seller and operators.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)),
-    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn order(
     State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
-) -> Result<axum::Json<OrderBody>, Problem> {
+) -> Result<axum::Json<api::Order>, Problem> {
     let order = read_order(&state, &auction, &user).await?;
-    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
-}
-
-/// An action on an order.
-#[derive(Deserialize, ToSchema)]
-#[serde(tag = "step", rename_all = "snake_case", deny_unknown_fields)]
-#[schema(as = OrderStep)]
-pub(crate) enum OrderActionRequest {
-    /// The buyer pays. The amount is held until the seller delivers.
-    Pay {
-        /// The payment method, as the provider's page names it.
-        #[serde(default)]
-        method: String,
-    },
-    /// The buyer declines the purchase.
-    Decline {},
-    /// The seller sets a payment deadline, after which the item may be offered to the next bidder.
-    Due {
-        #[schema(minimum = 1, maximum = 720)]
-        hours: u32,
-    },
-    /// The seller offers the item to the next bidder, at that bidder's highest bid.
-    Offer {},
-    /// The seller ends an overdue offer, which can then no longer be paid.
-    End {},
-    /// The seller has delivered, and the payment is paid out.
-    Settle {},
-    /// The seller cannot deliver, and the payment is refunded.
-    Release {},
+    Ok(axum::Json(order_body(&auction, &order, &user)))
 }
 
 /// Advance an order: pay, decline, offer, settle or refund.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = OrderActionRequest,
-    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 402, body = Problem),
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = api::OrderAction,
+    responses((status = 200, body = api::Order), (status = 401, body = Problem), (status = 402, body = Problem),
         (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn advance(
     State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
-    Json(request): Json<OrderActionRequest>,
-) -> Result<axum::Json<OrderBody>, Problem> {
+    Json(request): Json<api::OrderAction>,
+) -> Result<axum::Json<api::Order>, Problem> {
     state.limit_command(&user)?;
     let before = read_order(&state, &auction, &user).await?;
-    if matches!(request, OrderActionRequest::Pay { .. }) && is_paid(&before, &user) {
-        return Ok(axum::Json(OrderBody::of(&auction, &before, &user)));
+    if matches!(request, api::OrderAction::Pay { .. }) && is_paid(&before, &user) {
+        return Ok(axum::Json(order_body(&auction, &before, &user)));
     }
     let command = |step: &OrderAction| OrderCommand {
         auction: auction.clone(),
@@ -152,15 +94,15 @@ pub(crate) async fn advance(
         action: step.clone(),
     };
     let step = match &request {
-        OrderActionRequest::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
-        OrderActionRequest::Decline {} => OrderAction::Decline,
-        OrderActionRequest::Due { hours } => OrderAction::SetDeadline {
+        api::OrderAction::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
+        api::OrderAction::Decline => OrderAction::Decline,
+        api::OrderAction::Due { hours } => OrderAction::SetDeadline {
             for_ms: u64::from(*hours) * PAYMENT_PERIOD_MS.start(),
         },
-        OrderActionRequest::Offer {} if before.runners_up.is_empty() => {
+        api::OrderAction::Offer if before.runners_up.is_empty() => {
             return Err(Problem::reason(Reason::WrongPhase).with_detail("there is no next bidder"));
         }
-        OrderActionRequest::Offer {} => {
+        api::OrderAction::Offer => {
             // Refund the previous buyer before the next one can pay.
             let ended = order_command(&state, &auction, Some(command(&OrderAction::EndOffer))).await?;
             settle_payment(&state, &auction, &ended)
@@ -168,9 +110,9 @@ pub(crate) async fn advance(
                 .map_err(payment_problem)?;
             OrderAction::OfferToNext
         }
-        OrderActionRequest::End {} => OrderAction::EndOffer,
-        OrderActionRequest::Settle {} => OrderAction::Settle,
-        OrderActionRequest::Release {} => OrderAction::Refund,
+        api::OrderAction::End => OrderAction::EndOffer,
+        api::OrderAction::Settle => OrderAction::Settle,
+        api::OrderAction::Release => OrderAction::Refund,
     };
     let order = match order_command(&state, &auction, Some(command(&step))).await {
         Err(problem) if problem.status == 409 || problem.status == 403 => {
@@ -187,7 +129,7 @@ pub(crate) async fn advance(
             .await
             .map_err(payment_problem)?,
     }
-    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
+    Ok(axum::Json(order_body(&auction, &order, &user)))
 }
 
 /// After a rejection, returns the order if the same step had already succeeded (a double click or a lost response).
