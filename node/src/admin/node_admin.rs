@@ -1,13 +1,13 @@
 //! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
 
-use super::leaders::ReplicaReports;
-use crate::adapters::ShardAdapter;
 use super::convert::{ClusterOverview, decode_overview, encode_change};
 use super::grpc::{apply_change, to_refusal};
 use super::json as admin_json;
-use crate::wall_clock::wall_ms;
+use super::leaders::ReplicaReports;
+use crate::adapters::ShardAdapter;
 use crate::grpc::PeerPool;
 use crate::tasks::settings_monitor::SettingsMonitor;
+use crate::wall_clock::wall_ms;
 use async_trait::async_trait;
 use auction::ShardTime;
 use futures_util::stream::BoxStream;

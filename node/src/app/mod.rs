@@ -16,7 +16,9 @@ pub(crate) mod permissions;
 use self::departed::DepartedNodes;
 use self::listen::{listen, raise_open_file_limit};
 use self::options::{banned_words, edge_options, grpc_limits, host_options, media_options, payments};
-use crate::adapters::{ChatAdapter, HostBackend, LeaderCache, MapAdapter, RecordingAdapter, ShardAdapter, StreamAdapter};
+use crate::adapters::{
+    ChatAdapter, HostBackend, LeaderCache, MapAdapter, RecordingAdapter, ShardAdapter, StreamAdapter,
+};
 use crate::admin::{AdminService, NodeAdmin};
 use crate::config::{Config, secrets};
 use crate::grpc::{ChatsService, ClockEstimates, ClusterService, GrpcLimits, PeerPool, ShardBackend, ShardsService};
@@ -138,9 +140,7 @@ pub(crate) async fn run(
     tracing::info!(in_time = drained.is_ok(), "stopped");
     serving.abort();
     exit_marker.end(failed.as_deref());
-    failed.map_or(Ok(()), |why| {
-        Err(exit_error(&why, host.disk_failed()))
-    })
+    failed.map_or(Ok(()), |why| Err(exit_error(&why, host.disk_failed())))
 }
 
 /// Optional services: the node keeps running auctions while they are unavailable.

@@ -19,7 +19,11 @@ pub(super) fn grpc_limits(config: &Config) -> GrpcLimits {
     }
 }
 
-pub(super) fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Connector) -> raft_store::Options {
+pub(super) fn host_options(
+    config: &Config,
+    joined: Option<placement::ReplicaId>,
+    dial: Connector,
+) -> raft_store::Options {
     let mut options = raft_store::Options {
         node: NodeId(config.node_id),
         dir: config.node_dir.join("raft"),

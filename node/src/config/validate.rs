@@ -8,7 +8,6 @@ use crate::storage::location;
 use placement::MAX_SHARDS;
 use std::collections::BTreeSet;
 
-
 /// Parses a comma-separated list of account ids. Returns `None` if one is invalid.
 pub(crate) fn parse_operators(list: &str) -> Option<Vec<auction::Id>> {
     split_list(list).map(auction::Id::parse).collect()

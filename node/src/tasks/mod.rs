@@ -2,10 +2,10 @@
 
 pub(crate) mod archiver;
 pub(crate) mod join;
-pub(crate) mod readiness;
-pub(crate) mod settings_monitor;
-pub(crate) mod stream_reaper;
 pub(crate) mod local_clocks;
+pub(crate) mod readiness;
 pub(crate) mod recording_retention;
 pub(crate) mod relay_peers;
+pub(crate) mod settings_monitor;
+pub(crate) mod stream_reaper;
 pub(crate) mod stream_sync;

@@ -1,7 +1,7 @@
 //! Decides whether this node should get traffic, for `/readyz` and `rushroom_node_ready`.
 
-use crate::observability::health::ReadinessState;
 use super::settings_monitor::SettingsMonitor;
+use crate::observability::health::ReadinessState;
 use parking_lot::Mutex;
 use raft_store::Host;
 use router::Edge;

@@ -9,7 +9,10 @@ const TOLERATE_SLOW_DISK: &str = "stall_ms = 10000";
 /// Sends SIGTERM to a node, and waits until it has exited cleanly.
 async fn stop_gracefully(cluster: &mut Cluster, index: usize) {
     let log = cluster.nodes[index].read_log();
-    let pid = log.split_whitespace().rev().find_map(|field| field.strip_prefix("pid="));
+    let pid = log
+        .split_whitespace()
+        .rev()
+        .find_map(|field| field.strip_prefix("pid="));
     let pid = pid.expect("the node logs its pid at startup");
     assert!(Command::new("kill").args(["-TERM", pid]).status().unwrap().success());
     let (status, log) = cluster.wait_for_exit(index).await;
@@ -35,8 +38,13 @@ async fn a_first_start_and_a_graceful_restart_log_no_warnings() {
     for node in &cluster.nodes {
         let log = node.read_log();
         let levels = || log.lines().map(|line| (line.split_whitespace().nth(1), line));
-        assert!(levels().any(|(level, _)| level == Some("INFO")), "unknown log format: {log}");
-        let loud: Vec<_> = levels().filter(|(level, _)| matches!(level, Some("WARN" | "ERROR"))).collect();
+        assert!(
+            levels().any(|(level, _)| level == Some("INFO")),
+            "unknown log format: {log}"
+        );
+        let loud: Vec<_> = levels()
+            .filter(|(level, _)| matches!(level, Some("WARN" | "ERROR")))
+            .collect();
         assert!(loud.is_empty(), "node {}: {loud:#?}", node.id);
     }
 }

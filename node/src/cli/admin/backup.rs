@@ -6,9 +6,9 @@
 use super::args::{BackupArgs, BackupCommand};
 use super::client::{NodeClient, RequestError};
 use crate::admin::json;
-use crate::wall_clock::wall_ms;
 use crate::cli::{print_stderr, print_stdout};
 use crate::storage::backup::{BackupEntry, BackupManifest, BackupStore, missing_shards, shard_ranges};
+use crate::wall_clock::wall_ms;
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use placement::ShardId;

@@ -6,9 +6,9 @@
 use super::args::{AdminArgs, RestoreArgs};
 use super::client::NodeClient;
 use super::{restore, tables};
-use crate::wall_clock::wall_ms;
 use crate::cli::{print_stderr, print_stdout};
 use crate::storage::backup::{BackupStore, shard_ranges};
+use crate::wall_clock::wall_ms;
 use anyhow::{Result, ensure};
 use placement::ShardId;
 use serde::Serialize;

@@ -3,11 +3,11 @@
 use super::manifest::{FORMAT, MAX_MANIFEST_BYTES, sha256};
 use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, cluster};
 use crate::storage::location;
-use placement::MAX_SHARDS;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
+use placement::MAX_SHARDS;
 use raft_store::VerifiedBackup;
 use std::collections::BTreeMap;
 use std::sync::Arc;
