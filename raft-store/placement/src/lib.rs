@@ -33,6 +33,6 @@ pub use map::rebalance_state::{
 pub use map::{ClusterMap, Node, Placement};
 pub use place::{PlacementRules, place};
 pub use plan::{Plan, PlannedMove, plan};
-pub use rank::{rank, shard_of};
+pub use rank::{MAX_SHARDS, rank, shard_of};
 pub use reconciler::{GroupOp, ObservedCluster, ObservedGroup, ReconcileOutput, reconcile_once};
 pub use restart::{check_safe_to_stop, check_safe_to_transfer};

@@ -7,7 +7,7 @@
 //! file computes the leader's *reading*, which becomes the timestamp of the next command or entry.
 //!
 //! ```text
-//!                            <= hold_ms
+//!                          <= max_lead_ms
 //!            top             reading          real time
 //!   ----------|-----------------|-----------------|------->  ms
 //!   committed ^                 ^ bids get this   ^ the leader's
@@ -21,29 +21,30 @@
 //! **It never goes back.** Steps within a leader epoch are non-negative. A new epoch starts at `base`, the value of
 //! `top` once its marker entry is applied, which is at least every committed timestamp.
 //!
-//! **An outage consumes at most `max_lead_ms`.** The reading never leads the latest *applied* timestamp by more. A leader
-//! without a quorum advances for `max_lead_ms` and then stalls. When the quorum returns the clock resumes from there, so
-//! the remainder of the outage costs no bidding time.
+//! **An outage consumes at most `max_lead_ms`.** The reading never leads the latest *applied* timestamp by more. A
+//! leader without a quorum advances for `max_lead_ms` and then stalls. When the quorum returns the clock resumes from
+//! there, so the remainder of the outage costs no bidding time.
 //!
-//! **A process freeze consumes at most `max_step_ms`.** One read advances the clock by at most that much. *Every* read must
-//! take this bounded step, under one lock, whether it timestamps a bid or a batch. If only the proposer's reads were
-//! bounded, the first bid after a one-second freeze would be timestamped a second late (`ClockMutant::UnboundedAdmissionRead`).
+//! **A process freeze consumes at most `max_step_ms`.** One read advances the clock by at most that much. *Every* read
+//! must take this bounded step, under one lock, whether it timestamps a bid or a batch. If only the proposer's reads
+//! were bounded, the first bid after a one-second freeze would be timestamped a second late
+//! (`ClockMutant::UnboundedAdmissionRead`).
 //!
 //! **At a bound, the clock re-anchors.** It discards the time that it may not count. The obvious formula, `min(base +
-//! elapsed, top + hold_ms)`, keeps that time. Once `top` advances, it jumps by up to `hold_ms` per entry until it has
-//! consumed the whole outage (`ClockMutant::Clamp`).
+//! elapsed, top + max_lead_ms)`, keeps that time. Once `top` advances, it jumps by up to `max_lead_ms` per entry until
+//! it has consumed the whole outage (`ClockMutant::Clamp`).
 //!
 //! **A leader change consumes nothing.** For the first `grace_ms` of an epoch the clock stays at `base`, while edges
 //! retry commands that got no response. Those commands execute at `base`, as if there had been no failover. Real time
 //! counts from the *end* of the grace period, or the clock would jump when it ends (`ClockMutant::ElapsedInGrace`).
 //!
-//! **Stalls are logged.** Discarded time is accumulated, and logged as a `ClockStall` once it exceeds `stall_threshold_ms` and the
-//! clock advances again. It must be accumulated because a slow quorum loses a few milliseconds on every read, each
-//! below the threshold (`ClockMutant::StallsNotSummed`). It counts only while a timer is pending or a command is in flight, as
-//! reported by the caller.
+//! **Stalls are logged.** Discarded time is accumulated, and logged as a `ClockStall` once it exceeds
+//! `stall_threshold_ms` and the clock advances again. It must be accumulated because a slow quorum loses a few
+//! milliseconds on every read, each below the threshold (`ClockMutant::StallsNotSummed`). It counts only while a timer
+//! is pending or a command is in flight, as reported by the caller.
 //!
 //! The remaining assumption is that one machine's monotonic clock is roughly right over the tens of milliseconds
-//! between entries. `compare` checks that.
+//! between entries. `skew` checks that.
 //!
 //! This module reads no clock. Callers pass monotonic milliseconds from any origin, so tests run in virtual time.
 
@@ -51,7 +52,7 @@ use auction::{ClockStall, ShardTime};
 
 /// The bounds of the clock, all in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Options {
+pub struct ClockOptions {
     /// Maximum lead of the reading over the latest applied timestamp. Bounds the time that an outage consumes.
     pub max_lead_ms: u64,
     /// Maximum advance per read. Bounds the time that a process freeze consumes.
@@ -60,7 +61,8 @@ pub struct Options {
     pub grace_ms: u64,
     /// Maximum interval between entries while a timer is pending. Tick entries fill the gaps.
     pub tick_ms: u64,
-    /// Replaces `tick_ms` while commits take longer than `slow_commit_ms`, so that the reading rarely reaches `max_lead_ms`.
+    /// Replaces `tick_ms` while commits take longer than `slow_commit_ms`, so that the reading rarely reaches
+    /// `max_lead_ms`.
     pub slow_tick_ms: u64,
     /// Commit latency above which `slow_tick_ms` applies.
     pub slow_commit_ms: u64,
@@ -74,7 +76,7 @@ pub struct Options {
     pub max_stall_percent: u64,
 }
 
-impl Default for Options {
+impl Default for ClockOptions {
     fn default() -> Self {
         Self {
             max_lead_ms: 200,
@@ -94,7 +96,7 @@ impl Default for Options {
 /// The bounded clock of one leader epoch. The module docs give its invariants.
 #[derive(Clone, Debug)]
 pub struct LeaderClock {
-    options: Options,
+    options: ClockOptions,
     base: ShardTime,
     reading: ShardTime,
     /// Monotonic time of the last read.
@@ -117,7 +119,7 @@ pub struct LeaderClock {
 /// Tracks the share of time that the clock was stalled, in fixed windows.
 #[derive(Clone, Copy, Debug)]
 struct StallRatio {
-    /// Monotonic start of the current window. `held` is the total stall time at that point.
+    /// Monotonic start of the current window. `stalled_before` is the total stall time at that point.
     since: u64,
     stalled_before: u64,
     /// Whether the previous window exceeded the limit.
@@ -125,7 +127,7 @@ struct StallRatio {
 }
 
 impl StallRatio {
-    fn update(&mut self, options: &Options, mono: u64, stalled: u64) {
+    fn update(&mut self, options: &ClockOptions, mono: u64, stalled: u64) {
         let length = mono.saturating_sub(self.since);
         if length >= options.stall_window_ms {
             self.exceeded = (stalled - self.stalled_before) * 100 > length * options.max_stall_percent;
@@ -142,7 +144,7 @@ const STALLS_MAX: usize = 64;
 #[cfg(test)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ClockMutant {
-    /// `min(base + elapsed, top + hold_ms)` instead of re-anchoring.
+    /// `min(base + elapsed, top + max_lead_ms)` instead of re-anchoring.
     Clamp,
     /// Reads at admission are not bounded by `max_step_ms`.
     UnboundedAdmissionRead,
@@ -156,7 +158,7 @@ impl LeaderClock {
     /// Starts an epoch's clock at `base`, at monotonic time `mono`. `lost_ms` is the real time since this replica
     /// received `base`, or `None` if no timer was pending.
     #[must_use]
-    pub fn start(options: Options, base: ShardTime, mono: u64, lost_ms: Option<u64>) -> Self {
+    pub fn start(options: ClockOptions, base: ShardTime, mono: u64, lost_ms: Option<u64>) -> Self {
         let lost = lost_ms.map_or(0, |ms| ms.saturating_add(options.grace_ms));
         #[cfg(feature = "sim")]
         let base = match () {
@@ -186,7 +188,7 @@ impl LeaderClock {
         }
     }
 
-    /// Advances the clock by one bounded step and returns it. `top` is the latest applied timestamp. `counts` is
+    /// Advances the clock by one bounded step and returns it. `top` is the latest applied timestamp. `stall_matters` is
     /// whether a stall matters now, because a timer is pending or a command is in flight.
     pub fn read(&mut self, mono: u64, top: ShardTime, stall_matters: bool) -> ShardTime {
         self.advance(mono, top, stall_matters, self.options.max_step_ms)
@@ -290,7 +292,8 @@ impl LeaderClock {
         self.reading
     }
 
-    /// Whether the stall ratio exceeded the limit in the last full `stall_window_ms` window. If so, leadership should move.
+    /// Whether the stall ratio exceeded the limit in the last full `stall_window_ms` window. If so, leadership should
+    /// move.
     #[must_use]
     pub fn stalls_too_often(&self) -> bool {
         self.stall_ratio.exceeded
@@ -327,7 +330,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const O: Options = Options {
+    const O: ClockOptions = ClockOptions {
         max_lead_ms: 200,
         max_step_ms: 50,
         grace_ms: 150,
@@ -442,7 +445,7 @@ mod tests {
             }
             clock.stalls_too_often()
         };
-        assert!(!run_reads(2_000, 5), "ten seconds without a loss");
+        assert!(!run_reads(2_000, 5), "ten seconds without a stall");
         assert!(run_reads(200, 60), "10 of each 60 ms lost");
         assert!(!run_reads(4_000, 5));
     }
@@ -473,10 +476,10 @@ mod tests {
                 return Err(format!("fast: {step} in {passed}"));
             }
             if step > O.max_step_ms {
-                return Err(format!("one look ate {step}"));
+                return Err(format!("one read advanced by {step}"));
             }
             if now > top.plus(O.max_lead_ms) {
-                return Err(format!("{now:?} is over hold_ms ahead of {top:?}"));
+                return Err(format!("{now:?} is over max_lead_ms ahead of {top:?}"));
             }
             declared += clock.take_stalls().iter().map(|h| h.lost_ms).sum::<u64>();
             moved += step;
@@ -510,7 +513,7 @@ mod tests {
             (ClockMutant::StallsNotSummed, &slow[..]),
         ] {
             assert_eq!(run_reads(reads, None), Ok(()));
-            assert!(run_reads(reads, Some(mutant)).is_err(), "{mutant:?} went unseen");
+            assert!(run_reads(reads, Some(mutant)).is_err(), "{mutant:?} was not caught");
         }
     }
 }
