@@ -402,7 +402,11 @@ fn stays_rejected(verdicts: &[(Command, Verdict)]) -> bool {
 fn every_batching_gives_the_same_history() {
     for seed in seeds(250) {
         let violations = violations(seed, None);
-        assert!(violations.is_empty(), "{violations:?}; {}", replay_hint(seed, "batching"));
+        assert!(
+            violations.is_empty(),
+            "{violations:?}; {}",
+            replay_hint(seed, "batching")
+        );
     }
 }
 

@@ -329,12 +329,7 @@ fn paging_does_not_affect_verdicts_or_digest() {
     let mut cold = 0;
     for seed in seeds(300) {
         let (difference, paged) = difference(seed, false);
-        assert_eq!(
-            difference,
-            None,
-            "{}",
-            replay_hint(seed, "paging_does_not_affect")
-        );
+        assert_eq!(difference, None, "{}", replay_hint(seed, "paging_does_not_affect"));
         cold += paged;
     }
     assert!(
