@@ -1,5 +1,5 @@
-//! Black-box tests of the `rushroom` binary, mostly on a three-process cluster (`common`). `tidy` holds the
-//! repository's structural checks.
+//! Black-box tests of the `rushroom` binary, mostly on a three-process cluster (`common`). `tidy` and `layers` hold
+//! the repository's structural checks.
 //!
 //! All files form one test binary, so shared code is compiled and linked once. `cargo test -p node NAME::` runs one
 //! file.
@@ -10,6 +10,7 @@ mod admin;
 mod auctions;
 mod common;
 mod docs;
+mod layers;
 mod media;
 mod operations;
 mod recovery;
