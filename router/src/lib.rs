@@ -5,22 +5,33 @@
 //! and idempotent retries (a command with an unknown outcome is resent under the same id until it has a verdict).
 //!
 //! ```text
-//!   browser --HTTP--> api --> handlers --.                 .--> Shards (in process or gRPC)
+//!   browser --HTTP--> api --> handlers --.                 .--> Auctions, Accounts, Orders (in process or gRPC)
 //!   browser <--WS---> ws ----------------+--> routing -----+--> Chats, Streams, Admin
 //!                      ^                 '--> auth, rate limits
 //!                      '-- room <-- feed, clock and chat of one auction, encoded once for all viewers
 //! ```
 //!
 //! Access tokens are verified locally by signature, so a reconnect storm loads only this process.
+//!
+//! A module imports only the modules listed before it:
+//!
+//! 1. `util`, `metrics`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
+//! 2. `routing`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`
+//! 3. The features, each with its own state: `room`, `chat`, `auctions`, `ws`, `video`, `recordings`, `item_media`,
+//!    `push`, `orders`, `search`, `history`, `accounts`, `admin`, `redis_sync`
+//! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
 
+mod account_store;
 mod accounts;
 mod admin;
 mod api;
+mod app_state;
 mod auctions;
 pub mod auth;
 pub mod chat;
 mod dto;
 mod edge;
+mod frames;
 mod history;
 mod http;
 mod item_media;
@@ -28,9 +39,13 @@ pub mod metrics;
 mod options;
 mod orders;
 pub mod ports;
+pub mod presence;
 mod push;
-pub mod recordings;
+mod rate_limits;
+mod recordings;
+pub mod records;
 mod redis_state;
+mod redis_sync;
 mod room;
 mod routing;
 mod search;
@@ -39,13 +54,11 @@ mod util;
 mod video;
 mod ws;
 
-pub use api::{asyncapi, openapi};
-pub use auth::login::{LoginProtocol, ProviderOptions, SecretString};
-pub use edge::{Edge, Ports};
-pub use history::records;
+pub use self::api::{asyncapi, openapi};
+pub use app_state::Ports;
+pub use edge::Edge;
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};
-pub use options::{Options, Secret};
+pub use options::{IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString};
 pub use orders::payments;
 pub use redis_state::RedisState;
-pub use room::{RoomStats, presence};
-pub use video::ice_servers::IceServers;
+pub use room::RoomStats;

@@ -3,7 +3,7 @@
 //! Every queue is bounded, and its field describes what happens when it is full. `node` fills these options from its
 //! configuration. Nothing in this crate reads the environment.
 
-use crate::{auth::login::ProviderOptions, http::trusted_proxies::Proxies, video::ice_servers::IceServers};
+use crate::{http::trusted_proxies::Proxies, options::IceServers};
 use auction::Id;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
@@ -266,5 +266,67 @@ impl Default for Options {
             loopback_unlimited: true,
             limit_keys_max: 100_000,
         }
+    }
+}
+
+/// A string that is redacted in `Debug` output.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct SecretString(pub String);
+
+impl fmt::Debug for SecretString {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SecretString(..)")
+    }
+}
+
+/// Configuration of an identity provider.
+#[derive(Clone, Debug)]
+pub struct ProviderOptions {
+    /// The `{id}` in `/auth/{id}`.
+    pub id: String,
+    /// The label of the login button.
+    pub label: String,
+    /// The protocol and its endpoints.
+    pub protocol: LoginProtocol,
+    /// The OAuth client id.
+    pub client_id: String,
+    /// The OAuth client secret. Empty for a public client that relies on PKCE alone.
+    pub secret: SecretString,
+}
+
+/// An identity provider's protocol.
+#[derive(Clone, Debug)]
+pub enum LoginProtocol {
+    /// OpenID Connect, configured by the issuer's discovery document.
+    Oidc {
+        /// The issuer URL, exactly as it appears in ID tokens.
+        issuer: String,
+        /// The requested scopes: `openid` and the one that grants the display name.
+        scope: String,
+    },
+    /// OAuth 2 with Naver's profile API.
+    Naver {
+        /// Base URL of the authorization and token endpoints.
+        login: String,
+        /// Base URL of the profile API.
+        api: String,
+    },
+}
+
+/// STUN and TURN configuration.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct IceServers {
+    /// `stun:`, `turn:` and `turns:` URLs.
+    pub urls: Vec<String>,
+    /// The secret shared with the TURN servers.
+    pub secret: String,
+    /// Lifetime of a TURN credential.
+    pub ttl_s: u64,
+}
+
+impl fmt::Debug for IceServers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (urls, ttl_s) = (&self.urls, self.ttl_s);
+        write!(f, "IceServers {{ urls: {urls:?}, secret: .., ttl_s: {ttl_s} }}")
     }
 }

@@ -1,12 +1,13 @@
-//! The HTTP accept loop and the edge's background tasks.
+//! The HTTP accept loop .
 //!
 //! It replaces `axum::serve` to add a header timeout against slow or silent clients (Slowloris) and a connection limit
 //! that applies before memory is allocated. Accept errors, such as running out of file descriptors, never end the loop.
 
-use crate::{
-    admin::dependency_probe, edge::AppState, item_media::worker, metrics, orders::settlement, push, redis_state,
+use crate::{metrics, options::Options};
+use axum::{
+    Router,
+    extract::{ConnectInfo, Request},
 };
-use axum::{Router, extract::ConnectInfo, extract::Request};
 use hyper::body::Incoming;
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -24,7 +25,7 @@ use std::{
 };
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::Semaphore,
+    sync::{Semaphore, watch},
     time,
 };
 use tower::ServiceExt;
@@ -35,9 +36,12 @@ const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// Backoff after a failed accept, because causes such as `EMFILE` persist for a while.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-pub(crate) async fn serve(state: &Arc<AppState>, listener: TcpListener, app: Router) -> io::Result<()> {
-    let options = &state.options;
-    spawn_background_tasks(state);
+pub(crate) async fn serve(
+    options: &Options,
+    mut draining: watch::Receiver<bool>,
+    listener: TcpListener,
+    app: Router,
+) -> io::Result<()> {
     let mut http = auto::Builder::new(TokioExecutor::new());
     let head = Duration::from_millis(options.header_timeout_ms);
     http.http1()
@@ -50,7 +54,7 @@ pub(crate) async fn serve(state: &Arc<AppState>, listener: TcpListener, app: Rou
         .keep_alive_timeout(KEEP_ALIVE);
     let permits = Arc::new(Semaphore::new(options.connections_max));
     let graceful = GracefulShutdown::new();
-    let mut draining = state.draining.subscribe();
+
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -96,22 +100,6 @@ pub(crate) async fn serve(state: &Arc<AppState>, listener: TcpListener, app: Rou
         tracing::warn!("closing connections that outlasted the drain timeout");
     }
     Ok(())
-}
-
-/// Spawns the tasks that run for the lifetime of the edge.
-fn spawn_background_tasks(state: &Arc<AppState>) {
-    let push_interval = Duration::from_millis(state.options.push_poll_ms);
-    tokio::spawn(push::run(Arc::downgrade(state), push_interval));
-    if let Some(goods) = state.ports.media_store.clone() {
-        // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
-        tokio::spawn(async move { goods.presign("none", 0).await });
-        tokio::spawn(worker::run(Arc::downgrade(state)));
-    }
-    tokio::spawn(dependency_probe::run(Arc::downgrade(state)));
-    tokio::spawn(settlement::run(Arc::downgrade(state)));
-    if state.redis.is_configured() {
-        tokio::spawn(redis_state::run(Arc::downgrade(state)));
-    }
 }
 
 fn nodelay(stream: TcpStream) -> TcpStream {

@@ -1,7 +1,7 @@
 //! Adapters that implement the edge's ports, using local components or, through `grpc`, those of another node.
 //!
 //! ```text
-//!   router::Shards ----> local: Host (raft-store)    remote: Peer (gRPC)
+//!   shard ports -------> local: Host (raft-store)    remote: Peer (gRPC)
 //!   router::Chats -----> local: ChatRegistry         remote: Peer (gRPC)
 //!   router::Streams ---> Media (sfu)  --Up/Down--> commands to the auction's shard, as SYSTEM
 //!                          ^-- set_origin ---------- the auction's stream events

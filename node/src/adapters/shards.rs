@@ -1,4 +1,4 @@
-//! The edge's `Shards` port: calls local replicas in process, and remote ones over gRPC.
+//! The edge's shard ports: calls local replicas in process, and remote ones over gRPC.
 
 use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend};
@@ -11,7 +11,7 @@ use marketplace::{
     order::{self, OrderResult},
 };
 use placement::{ClusterMap, NodeId, ShardId};
-use router::ports::{ClockEstimate, Freshness, PortError, Shards};
+use router::ports::{Accounts, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, ShardClocks};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -42,7 +42,7 @@ impl ShardAdapter {
 }
 
 #[async_trait]
-impl Shards for ShardAdapter {
+impl Auctions for ShardAdapter {
     async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply {
         if node == self.me {
             return self.local.submit(shard, epoch, command).await;
@@ -127,7 +127,10 @@ impl Shards for ShardAdapter {
         }
         self.peers.get(node)?.events(shard, auction, after, limit).await
     }
+}
 
+#[async_trait]
+impl Accounts for ShardAdapter {
     async fn account_command(
         &self,
         node: NodeId,
@@ -141,6 +144,13 @@ impl Shards for ShardAdapter {
         self.peers.get(node)?.account_command(shard, account, action).await
     }
 
+    fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.local.push_subscribers()
+    }
+}
+
+#[async_trait]
+impl Orders for ShardAdapter {
     async fn order_command(
         &self,
         node: NodeId,
@@ -154,17 +164,13 @@ impl Shards for ShardAdapter {
         self.peers.get(node)?.order_command(shard, auction, command).await
     }
 
-    fn pending_jobs(&self) -> Vec<MediaJob> {
-        self.local.pending_jobs()
+    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+        self.local.uncleared()
     }
+}
 
-    async fn jobs(&self, node: NodeId, query: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
-        if node == self.me {
-            return Ok(self.local.jobs(query, limit));
-        }
-        self.peers.get(node)?.jobs(query, limit).await
-    }
-
+#[async_trait]
+impl MediaJobs for ShardAdapter {
     async fn media_command(
         &self,
         node: NodeId,
@@ -178,14 +184,19 @@ impl Shards for ShardAdapter {
         self.peers.get(node)?.media_command(shard, auction, command).await
     }
 
-    fn push_subscribers(&self) -> Vec<Arc<Account>> {
-        self.local.push_subscribers()
+    fn pending_jobs(&self) -> Vec<MediaJob> {
+        self.local.pending_jobs()
     }
 
-    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
-        self.local.uncleared()
+    async fn jobs(&self, node: NodeId, query: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
+        if node == self.me {
+            return Ok(self.local.jobs(query, limit));
+        }
+        self.peers.get(node)?.jobs(query, limit).await
     }
+}
 
+impl ShardClocks for ShardAdapter {
     fn clock(&self, shard: ShardId) -> Option<ClockEstimate> {
         self.clocks.estimate(shard, self.clocks.local_us())
     }

@@ -18,7 +18,7 @@ use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Reply,
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
-use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Shards as _, Streams};
+use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Auctions as _, ShardClocks as _, Streams};
 use sfu::{LayerPreference, Media, MediaError, StreamEvent};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::adapters::NodeAdmin;
 use futures_util::future::join_all;
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::cluster::v1::{Replica, StatusReply};
-use router::ports::Shards as _;
+use router::ports::ShardClocks as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

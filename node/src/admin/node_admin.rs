@@ -12,7 +12,7 @@ use placement::{ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_
 use proto::cluster::v1::{Replica, SettingsReport, StatusReply, Stream};
 use raft_store::{ChangeError, ChangeRequest, Host};
 use router::ports::{
-    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup, Shards as _,
+    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup, ShardClocks as _,
 };
 use serde_json::{Value, json};
 use sfu::Media;

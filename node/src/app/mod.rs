@@ -257,13 +257,14 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let server = grpc_server(&host, &media, local, &chats, admin.clone(), limits, me);
     spawn_maintenance(config, tls.clone(), &recordings, &shards, &map, &mut tasks);
     let grpc_stop = serve_grpc(server, Incoming::new(grpc, tls));
-    let ports = Ports {
+    let shards = Arc::new(shards);
+let ports = Ports {
         redis: services.redis,
         archive: Some(services.archive),
         journal: services.outbox,
         media_store: Some(services.item_media),
         payments: payments(config),
-        shards: Arc::new(shards),
+        auctions: shards.clone(), accounts: shards.clone(), orders: shards.clone(), media_jobs: shards.clone(), clocks: shards,
         map: Arc::new(MapAdapter { me, map }),
         chats: Arc::new(chats),
         streams: Arc::new(streams),

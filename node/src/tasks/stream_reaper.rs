@@ -16,7 +16,7 @@ use crate::adapters::StreamAdapter;
 use futures_util::StreamExt as _;
 use placement::NodeId;
 use raft_store::Host;
-use router::ports::Shards as _;
+use router::ports::ShardClocks as _;
 use sfu::StreamEvent;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

@@ -5,15 +5,15 @@
 
 use super::profile;
 use crate::{
-    edge::AppState,
-    history::{
-        self,
-        records::{OwnChatRecord, SaleRecord},
-    },
-    http::{AuthUser, problem::Problem},
+    account_store::AccountStore,
+    auctions::lists::AuctionLists,
+    auth::AuthUser,
+    history::{self, HistoryState},
+    http::problem::Problem,
     ports::Freshness,
-    routing::RouteError,
-    search::{handlers::archive_unavailable, scatter_gather::ListReader},
+    records::{OwnChatRecord, SaleRecord},
+    routing::{RouteError, ShardRouter},
+    search::{SearchState, handlers::archive_unavailable, scatter_gather::ListReader},
 };
 use auction::{EventKind, Id};
 use axum::{
@@ -34,6 +34,15 @@ use utoipa::ToSchema;
 const PAGE_SIZE: u32 = 100;
 /// Events per read.
 const EVENT_BATCH: usize = 500;
+
+/// State of the export endpoint.
+pub(crate) struct ExportState {
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) auction_lists: Arc<AuctionLists>,
+    pub(crate) search: Arc<SearchState>,
+    pub(crate) history: Arc<HistoryState>,
+}
 
 /// An account and all of its data.
 #[derive(ToSchema)]
@@ -97,10 +106,10 @@ pub(crate) struct BidBody {
     responses((status = 200, body = ExportBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn export(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ExportState>>,
     AuthUser(user): AuthUser,
 ) -> Result<impl IntoResponse, Problem> {
-    let person = profile::own_account_command(&state, &user, AccountOp::Read).await?;
+    let person = state.accounts.own_command(&user, AccountOp::Read).await?;
     let (out, mut chunks) = mpsc::channel(1);
     tokio::spawn(write(state, person, out));
     // A failure before the first chunk can still be an ordinary error response.
@@ -116,7 +125,7 @@ pub(crate) async fn export(
 }
 
 /// Streams the export until it is complete or the client disconnects.
-async fn write(state: Arc<AppState>, person: Arc<Account>, out: mpsc::Sender<Result<Bytes, Problem>>) {
+async fn write(state: Arc<ExportState>, person: Arc<Account>, out: mpsc::Sender<Result<Bytes, Problem>>) {
     let mut file = ExportWriter {
         state,
         person,
@@ -136,7 +145,7 @@ async fn write(state: Arc<AppState>, person: Arc<Account>, out: mpsc::Sender<Res
 
 /// Incremental writer of the JSON document.
 struct ExportWriter {
-    state: Arc<AppState>,
+    state: Arc<ExportState>,
     person: Arc<Account>,
     out: mpsc::Sender<Result<Bytes, Problem>>,
     /// Output that is not yet sent.
@@ -199,7 +208,8 @@ impl ExportWriter {
             }
         }
         for (kind, ties) in [("seller", Relations::SELLS), ("bidder", Relations::BIDS)] {
-            let (list, mut lists, mut after) = ([format!("{kind}/{}", person.id)], ListReader::of(&state)?, None);
+            let (list, mut lists, mut after) =
+                ([format!("{kind}/{}", person.id)], ListReader::of(&state.search)?, None);
             loop {
                 let chunk = lists.next_batch(&list, after.as_ref(), PAGE_SIZE as usize).await?;
                 if !lists.missing.is_empty() {
@@ -244,7 +254,7 @@ impl ExportWriter {
         let mut next: Option<String> = None;
         loop {
             let (rows, more) =
-                history::handlers::page::<T>(&self.state, list, Some(PAGE_SIZE), next.as_deref(), true).await?;
+                history::handlers::page::<T>(&self.state.history, list, Some(PAGE_SIZE), next.as_deref(), true).await?;
             rows.iter()
                 .filter(|row| belongs_to(row, &person.id))
                 .for_each(|row| self.row(row));
@@ -269,7 +279,7 @@ impl ExportWriter {
         let (mut after_seq, mut epoch_ms) = (0, None);
         while after_seq < view.seq {
             // Share the permits with list requests, so that an export cannot starve them.
-            let permit = state.page_permits.acquire().await.ok();
+            let permit = state.auction_lists.page_permits.acquire().await.ok();
             let events = state.routes.events(auction, after_seq, EVENT_BATCH, view.seq).await?;
             drop(permit);
             for event in &events {

@@ -1,14 +1,14 @@
 //! Guest tokens. A guest has no account, only a token that the cluster signed. For registered users see
 //! [`crate::auth::login`].
 
-use super::name_cache::is_guest;
+use super::AccountsState;
 use crate::{
-    auth::User,
-    edge::AppState,
+    auth::{Caller, User},
     http::{
-        Caller, Json, Peer,
+        Json, Peer,
         problem::{EdgeCode, Problem},
     },
+    util::ids::{base32, is_guest},
 };
 use auction::{Id, Reason, Rights};
 use axum::extract::State;
@@ -47,12 +47,12 @@ const NAMES: [&str; 16] = [
 #[utoipa::path(post, path = "/api/v1/auth/guest", request_body = Guest,
     responses((status = 200, body = TokenBody), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn guest(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
     Caller(caller): Caller,
     Json(request): Json<Guest>,
 ) -> Result<axum::Json<TokenBody>, Problem> {
-    state.limit_guest(peer)?;
+    state.limits.check_guest(peer)?;
     // Auctions outlast tokens, and the leading bidder must keep the same id until the close.
     if let Some(User { id, name, rights, .. }) = caller.filter(|caller| is_guest(&caller.id)) {
         return token(&state, &id, &name, rights);
@@ -73,7 +73,7 @@ pub(crate) async fn guest(
     token(&state, &id, &name, rights)
 }
 
-fn token(state: &AppState, id: &Id, name: &str, rights: Rights) -> Result<axum::Json<TokenBody>, Problem> {
+fn token(state: &AccountsState, id: &Id, name: &str, rights: Rights) -> Result<axum::Json<TokenBody>, Problem> {
     let minted = state.tokens.mint(id, name, rights);
     let (token, user) = minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     Ok(axum::Json(TokenBody {
@@ -107,14 +107,6 @@ fn guest_id(name: &str) -> Option<Id> {
         plain.push_str("anon");
     }
     Id::parse(&format!("guest-{plain}-{}", base32(rand::random::<u64>(), 8)))
-}
-
-/// Encodes the low bits of `n` as `digits` characters of Crockford's base 32.
-pub(crate) fn base32(n: u64, digits: u32) -> String {
-    const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
-    (0..digits)
-        .map(|i| char::from(ALPHABET[(n >> (5 * i)) as usize & 31]))
-        .collect()
 }
 
 #[cfg(test)]

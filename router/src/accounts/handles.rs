@@ -8,14 +8,14 @@
 //! As with linked identities, the two records live in different shards, and a handle is owned only if both agree. A
 //! half-finished claim blocks others for at most `CLAIM_GRACE_MS`.
 
-use super::{identities, profile};
+use super::{AccountsState, identities, profile};
 use crate::{
-    auth::wall_ms,
-    edge::AppState,
+    auth::AuthUser,
     http::{
-        AuthUser, Json, Peer,
+        Json, Peer,
         problem::{EdgeCode, Problem},
     },
+    util::time::wall_ms,
 };
 use auction::{Id, Reason};
 use axum::extract::{Path, State};
@@ -75,7 +75,7 @@ pub(crate) fn from_record_id(record: &Id) -> String {
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn take(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
     Json(request): Json<HandleRequest>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
@@ -88,25 +88,27 @@ pub(crate) async fn take(
         Some(handle) => Some(record_id(handle).ok_or_else(invalid)?),
         None => None,
     };
-    let before = profile::own_account_command(&state, &user, AccountOp::Read).await?;
+    let before = state.accounts.own_command(&user, AccountOp::Read).await?;
     if before.handle == requested {
         return Ok(axum::Json(profile::AccountBody::from(&*before)));
     }
     if let Some(record) = &requested {
         claim(&state, record, &user.id).await?;
     }
-    let account =
-        profile::own_account_command(&state, &user, AccountOp::Link(LinkOp::SetHandle { handle: requested })).await?;
+    let account = state
+        .accounts
+        .own_command(&user, AccountOp::Link(LinkOp::SetHandle { handle: requested }))
+        .await?;
     identities::release(&state, &user.id, &before.handle).await;
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
 /// Points a handle's record at `who`, unless another account owns it.
-async fn claim(state: &Arc<AppState>, record: &Id, who: &Id) -> Result<(), Problem> {
+async fn claim(state: &Arc<AccountsState>, record: &Id, who: &Id) -> Result<(), Problem> {
     if try_point_to(state, record, who, None).await? {
         return Ok(());
     }
-    let pointer = state.account_command(record, AccountOp::Read).await?;
+    let pointer = state.accounts.command(record, AccountOp::Read).await?;
     let is_free = owner(state, record, &pointer).await?.is_none() && wall_ms() >= pointer.created_ms + CLAIM_GRACE_MS;
     // Compare and swap against the owner just read, because another user may be claiming it too.
     if is_free && try_point_to(state, record, who, pointer.alias_of.clone()).await? {
@@ -117,10 +119,11 @@ async fn claim(state: &Arc<AppState>, record: &Id, who: &Id) -> Result<(), Probl
 
 /// Tries to point a handle's record at `who`, replacing the expected previous owner `from`. Returns whether it
 /// succeeded.
-async fn try_point_to(state: &AppState, record: &Id, who: &Id, from: Option<Id>) -> Result<bool, Problem> {
+async fn try_point_to(state: &AccountsState, record: &Id, who: &Id, from: Option<Id>) -> Result<bool, Problem> {
     let to = Some(who.clone());
     match state
-        .account_command(record, AccountOp::Link(LinkOp::SetAlias { to, from }))
+        .accounts
+        .command(record, AccountOp::Link(LinkOp::SetAlias { to, from }))
         .await
     {
         Ok(_) => Ok(true),
@@ -130,11 +133,11 @@ async fn try_point_to(state: &AppState, record: &Id, who: &Id, from: Option<Id>)
 }
 
 /// The account that the record points to, if that account points back.
-async fn owner(state: &Arc<AppState>, record: &Id, pointer: &Account) -> Result<Option<Arc<Account>>, Problem> {
+async fn owner(state: &Arc<AccountsState>, record: &Id, pointer: &Account) -> Result<Option<Arc<Account>>, Problem> {
     let Some(leads) = &pointer.alias_of else {
         return Ok(None);
     };
-    match state.account_command(leads, AccountOp::Read).await {
+    match state.accounts.command(leads, AccountOp::Read).await {
         Ok(person) => Ok(Some(person).filter(|person| person.handle.as_ref() == Some(record))),
         Err(problem) if problem.code == "no_account" => Ok(None),
         Err(problem) => Err(problem),
@@ -145,14 +148,14 @@ async fn owner(state: &Arc<AppState>, record: &Id, pointer: &Account) -> Result<
 #[utoipa::path(get, path = "/api/v1/handles/{id}", operation_id = "handle", params(("id" = String, Path)),
     responses((status = 200, body = HandleBody), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn find(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
     Path(handle): Path<String>,
 ) -> Result<axum::Json<HandleBody>, Problem> {
-    state.limit_names(peer)?;
+    state.limits.check_names(peer)?;
     let not_found = || Problem::edge(EdgeCode::NoAccount);
     let record = record_id(&handle).ok_or_else(not_found)?;
-    let pointer = state.account_command(&record, AccountOp::Read).await?;
+    let pointer = state.accounts.command(&record, AccountOp::Read).await?;
     let person = owner(&state, &record, &pointer).await?.ok_or_else(not_found)?;
     Ok(axum::Json(HandleBody {
         handle,

@@ -1,14 +1,14 @@
 //! Endpoints that link additional login identities to an account and unlink them. See [`crate::auth::login::link`] for
 //! the protocol.
 
-use super::profile;
+use super::{AccountsState, profile};
 use crate::{
-    auth::{login::link, wall_ms},
-    edge::AppState,
+    auth::{AuthUser, login::link},
     http::{
-        AuthUser, Json,
+        Json,
         problem::{EdgeCode, Problem},
     },
+    util::time::wall_ms,
 };
 use auction::Id;
 use axum::extract::{Path, State};
@@ -57,10 +57,10 @@ pub(crate) struct Ticket {
     responses((status = 200, body = Ticket), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn create_ticket(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<Ticket>, Problem> {
-    let account = profile::own_account_command(&state, &user, AccountOp::Read).await?;
+    let account = state.accounts.own_command(&user, AccountOp::Read).await?;
     let ticket = link::ticket(&state.signer, &account.id, wall_ms());
     Ok(axum::Json(Ticket { ticket }))
 }
@@ -80,11 +80,11 @@ pub(crate) struct Proof {
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn add(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
     Json(body): Json<Proof>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
-    let account = profile::own_account_command(&state, &user, AccountOp::Read).await?;
+    let account = state.accounts.own_command(&user, AccountOp::Read).await?;
     let stale =
         || Problem::reason(auction::Reason::Invalid).with_detail("proof: invalid, expired or for another account");
     let verified = link::verify_proof(&state.signer, &body.proof, &user.id, wall_ms()).ok_or_else(stale)?;
@@ -95,14 +95,15 @@ pub(crate) async fn add(
     // Update the identity first: a rejection leaves nothing to undo, and its pointer alone grants no access.
     let to = Some(user.id.clone());
     state
-        .account_command(&identity, AccountOp::Link(LinkOp::SetAlias { to, from: None }))
+        .accounts
+        .command(&identity, AccountOp::Link(LinkOp::SetAlias { to, from: None }))
         .await?;
     let add = LinkOp::Add {
         identity,
         issuer: verified.issuer,
         subject: verified.subject,
     };
-    let account = profile::own_account_command(&state, &user, AccountOp::Link(add)).await?;
+    let account = state.accounts.own_command(&user, AccountOp::Link(add)).await?;
     tracing::info!(person = %user.id, "linked an identity");
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
@@ -113,34 +114,37 @@ pub(crate) async fn add(
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn remove(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
     Path(id): Path<String>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
-    let before = profile::own_account_command(&state, &user, AccountOp::Read).await?;
+    let before = state.accounts.own_command(&user, AccountOp::Read).await?;
     // Unlinking would let the user evade the ban or restriction with a fresh account.
     if before.ban_reason.is_some() || !before.rights.has(DEFAULT_RIGHTS) {
         return Err(Problem::edge(EdgeCode::Blocked));
     }
     let known = Id::parse(&id).filter(|id| before.linked.contains_key(id));
     let identity = known.ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let account = profile::own_account_command(
-        &state,
-        &user,
-        AccountOp::Link(LinkOp::Remove {
-            identity: identity.clone(),
-        }),
-    )
-    .await?;
+    let account = state
+        .accounts
+        .own_command(
+            &user,
+            AccountOp::Link(LinkOp::Remove {
+                identity: identity.clone(),
+            }),
+        )
+        .await?;
     release(&state, &user.id, [&identity]).await;
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
 /// Clears the identities' pointers to an account. A failure is repaired at the identity's next login.
-pub(crate) async fn release(state: &AppState, from: &Id, identities: impl IntoIterator<Item = &Id>) {
+pub(crate) async fn release(state: &AccountsState, from: &Id, identities: impl IntoIterator<Item = &Id>) {
     for identity in identities {
         let from = Some(from.clone());
-        let result = state.account_command(identity, AccountOp::Link(LinkOp::SetAlias { to: None, from }));
+        let result = state
+            .accounts
+            .command(identity, AccountOp::Link(LinkOp::SetAlias { to: None, from }));
         if let Err(problem) = result.await {
             tracing::warn!(%identity, code = problem.code, "failed to release an identity; its next login repairs it");
         }

@@ -1,10 +1,58 @@
-//! User accounts: guests, profiles, handles, linked identities, data export and the per-user auction index.
+//! Account endpoints: guests, login, profiles, handles, linked identities, a user's auctions and data export.
 
-pub(crate) mod auction_index;
 pub(crate) mod export;
 pub(crate) mod guest;
 pub(crate) mod handles;
 pub(crate) mod identities;
+pub(crate) mod login;
 pub(crate) mod my_auctions;
-pub(crate) mod name_cache;
 pub(crate) mod profile;
+
+use crate::{
+    account_store::AccountStore,
+    auctions::AuctionsState,
+    auth::{Tokens, login::ProviderEntry, signer::Signer},
+    options::Options,
+    rate_limits::RateLimits,
+    records::AuditLog,
+    redis_state::RedisState,
+    routing::ShardRouter,
+    util::time::wall_ms,
+};
+use auction::{Id, Rights};
+use marketplace::account;
+use std::sync::Arc;
+
+/// State of the login and profile endpoints.
+pub(crate) struct AccountsState {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) signer: Arc<Signer>,
+    pub(crate) providers: Arc<Vec<ProviderEntry>>,
+    pub(crate) redis: RedisState,
+    pub(crate) audit: AuditLog,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) auctions: Arc<AuctionsState>,
+}
+
+impl AccountsState {
+    /// An account's stored rights, plus the operator role if the configuration grants it.
+    fn rights_of(&self, account: &account::Account) -> Rights {
+        let rights = account.rights;
+        if self.options.operators.contains(&account.id) {
+            rights.and(Rights::OPERATOR)
+        } else {
+            rights
+        }
+    }
+
+    /// Revokes all of a user's access tokens: immediately on this edge, and within a second on edges that share Redis.
+    fn revoke_tokens(&self, account: &Id) {
+        let until_ms = wall_ms() + self.options.access_token_ttl_ms;
+        self.tokens.revoke(account, until_ms);
+        let (redis, account) = (self.redis.clone(), account.clone());
+        tokio::spawn(async move { redis.publish_revocations(&[(account, until_ms)]).await });
+    }
+}

@@ -1,18 +1,22 @@
 //! The caller's auctions: watched, bid on, sold and bought.
 //!
-//! The account stores the auction ids (see [`super::auction_index`]), and the auctions' shards supply their state.
+//! The account stores the auction ids (see [`crate::account_store`]), and the auctions' shards supply their state.
 //! Guests have no such lists.
 
-use super::profile;
 use crate::{
-    auctions::queries::{body, query, read_visible},
+    account_store::AccountStore,
+    auctions::queries::auction_body,
+    auth::{AuthUser, visibility::read_visible},
     dto::AuctionBody,
-    edge::AppState,
-    http::{AuctionPath, AuthUser, Json, problem::Problem},
-    orders,
+    http::{
+        AuctionPath, Json,
+        pagination::{decode_cursor, encode_cursor},
+        problem::Problem,
+        query,
+    },
+    orders::{self, service::OrderService},
     ports::Freshness,
-    routing::RouteError,
-    search,
+    routing::{RouteError, ShardRouter},
 };
 use auction::{Id, Outcome, Phase};
 use axum::{
@@ -27,6 +31,13 @@ use utoipa::{IntoParams, ToSchema};
 
 const PAGE_MAX: usize = 50;
 const MAX_CONCURRENT_READS: usize = 8;
+
+/// State of these endpoints.
+pub(crate) struct MyAuctionsState {
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) orders: Arc<OrderService>,
+}
 
 /// Filter and pagination.
 #[derive(Deserialize, IntoParams)]
@@ -70,7 +81,7 @@ pub(crate) struct MyAuctionPage {
     responses((status = 200, body = MyAuctionPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn list(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<MyAuctionsState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<MyAuctionsQuery>, QueryRejection>,
 ) -> Result<axum::Json<MyAuctionPage>, Problem> {
@@ -84,7 +95,7 @@ pub(crate) async fn list(
         Some("sales") => Relations::SELLS,
         Some(_) => return Err(invalid("what: watching, bids, sales or bought")),
     };
-    let person = profile::own_account_command(&state, &user, AccountOp::Read).await?;
+    let person = state.accounts.own_command(&user, AccountOp::Read).await?;
     let mut lots: Vec<(&Id, &AuctionRef)> = person
         .auctions
         .iter()
@@ -92,7 +103,7 @@ pub(crate) async fn list(
         .collect();
     lots.sort_by(|a, b| (b.1.since_ms, b.0).cmp(&(a.1.since_ms, a.0)));
     // Search by position, because the cursor's auction may have left the list.
-    let from = search::handlers::after(params.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
+    let from = decode_cursor(params.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
         lots.partition_point(|(id, lot)| (lot.since_ms, id.as_str()) >= (at_ms, after.as_str()))
     });
     let limit = params
@@ -112,12 +123,12 @@ pub(crate) async fn list(
             };
             let sold = view.phase == Phase::Closed(Outcome::Sold);
             let order = if sold {
-                orders::handlers::read_order(&state, &id, &user).await.ok()
+                state.orders.read(&id, &user.actor()).await.ok()
             } else {
                 None
             };
             Ok(MyAuctionRow {
-                auction: body(&state, &view),
+                auction: auction_body(&state.routes, &view),
                 watching: ties.any(Relations::WATCHES),
                 bid: ties.any(Relations::BIDS),
                 sells: ties.any(Relations::SELLS),
@@ -139,7 +150,7 @@ pub(crate) async fn list(
         }
     }
     let last = lots[..upto].last().filter(|_| upto < lots.len());
-    let next = last.map(|(id, lot)| search::handlers::cursor(lot.since_ms, id.as_str()));
+    let next = last.map(|(id, lot)| encode_cursor(lot.since_ms, id.as_str()));
     Ok(axum::Json(MyAuctionPage { items, next, missing }))
 }
 
@@ -154,20 +165,23 @@ pub(crate) struct Watch {
 #[utoipa::path(put, path = "/api/v1/me/auctions/{id}", params(("id" = String, Path)), request_body = Watch,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn watch(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<MyAuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     Json(watch): Json<Watch>,
 ) -> Result<StatusCode, Problem> {
     // Only adding requires that the auction exists.
     if watch.watching {
-        read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+        read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     }
     let (add, drop) = if watch.watching {
         (Relations::WATCHES, Relations::default())
     } else {
         (Relations::default(), Relations::WATCHES)
     };
-    profile::own_account_command(&state, &user, AccountOp::Relate { auction, add, drop }).await?;
+    state
+        .accounts
+        .own_command(&user, AccountOp::Relate { auction, add, drop })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -1,17 +1,18 @@
 //! Account endpoints: read, rename and delete one's own account, look up names, and administer other accounts.
 
 use super::{
+    AccountsState,
     guest::display_name,
     handles,
     identities::{self, IdentityBody},
-    name_cache::is_registered,
 };
 use crate::{
-    edge::AppState,
+    auth::AuthUser,
     http::{
-        AuthUser, Json, Peer,
+        Json, Peer,
         problem::{EdgeCode, Problem},
     },
+    util::ids::is_registered,
 };
 use auction::{Id, Reason, Rights};
 use axum::{
@@ -85,27 +86,15 @@ impl From<&Account> for AccountBody {
     }
 }
 
-pub(crate) async fn own_account_command(
-    state: &Arc<AppState>,
-    user: &crate::auth::User,
-    command: AccountOp,
-) -> Result<Arc<Account>, Problem> {
-    state.limit_command(user)?;
-    if !user.rights.has(Rights::MEMBER) {
-        return Err(Problem::reason(Reason::Auth).with_detail("guests have no account"));
-    }
-    state.account_command(&user.id, command).await
-}
-
 /// Get the caller's account.
 #[utoipa::path(get, path = "/api/v1/me",
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn get(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<AccountBody>, Problem> {
-    let person = own_account_command(&state, &user, AccountOp::Read).await?;
+    let person = state.accounts.own_command(&user, AccountOp::Read).await?;
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
@@ -127,22 +116,25 @@ pub(crate) struct RenameRequest {
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn change(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
     Json(command): Json<RenameRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
     let name = display_name(&command.name)?;
-    let person = own_account_command(&state, &user, AccountOp::Rename { name }).await?;
-    state.renamed(&user.id, Some(person.name.clone()));
+    let person = state.accounts.own_command(&user, AccountOp::Rename { name }).await?;
+    state.accounts.cache_name(&user.id, Some(person.name.clone()));
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
 /// Delete the caller's account and end its sessions. Bids and chat messages remain under an anonymous id.
 #[utoipa::path(delete, path = "/api/v1/me",
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
-pub(crate) async fn erase(State(state): State<Arc<AppState>>, AuthUser(user): AuthUser) -> Result<StatusCode, Problem> {
-    let before = own_account_command(&state, &user, AccountOp::Read).await?;
-    let after = own_account_command(&state, &user, AccountOp::Erase).await?;
+pub(crate) async fn erase(
+    State(state): State<Arc<AccountsState>>,
+    AuthUser(user): AuthUser,
+) -> Result<StatusCode, Problem> {
+    let before = state.accounts.own_command(&user, AccountOp::Read).await?;
+    let after = state.accounts.own_command(&user, AccountOp::Erase).await?;
     // A banned account keeps its identities, so that they stay banned.
     let released: Vec<&Id> = before
         .linked
@@ -151,7 +143,7 @@ pub(crate) async fn erase(State(state): State<Arc<AppState>>, AuthUser(user): Au
         .chain(&before.handle)
         .collect();
     identities::release(&state, &user.id, released).await;
-    state.renamed(&user.id, None);
+    state.accounts.cache_name(&user.id, None);
     state.revoke_tokens(&user.id);
     Ok(StatusCode::NO_CONTENT)
 }
@@ -172,16 +164,16 @@ pub(crate) struct Names {
 #[utoipa::path(get, path = "/api/v1/users", params(("id" = String, Query)),
     responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn names(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
     query: Result<Query<NamesQuery>, QueryRejection>,
 ) -> Result<axum::Json<Names>, Problem> {
-    state.limit_names(peer)?;
+    state.limits.check_names(peer)?;
     let invalid = || Problem::reason(Reason::Invalid).with_detail("id: must be 1 to 50 comma-separated ids");
     let Query(query) = query.map_err(|_| invalid())?;
     let ids: Option<Vec<Id>> = query.id.split(',').map(Id::parse).collect();
     let ids = ids.filter(|ids| ids.len() <= NAMES_MAX).ok_or_else(invalid)?;
-    let names = state.names_of(ids).await;
+    let names = state.accounts.names_of(ids).await;
     Ok(axum::Json(Names { names }))
 }
 
@@ -190,16 +182,16 @@ pub(crate) async fn names(
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn get_any(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<AccountBody>, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     if !user.can_audit() {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
     let id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let person = state.account_command(&id, AccountOp::Read).await?;
+    let person = state.accounts.command(&id, AccountOp::Read).await?;
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
@@ -220,19 +212,19 @@ pub(crate) struct AdministerRequest {
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn administer(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
     Json(request): Json<AdministerRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     if !user.rights.has(Rights::OPERATOR) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
     let person = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
     // A token outlives a revoked role. Check the stored account, so that a demoted operator cannot restore the role.
     if is_registered(&user.id) {
-        let own = state.account_command(&user.id, AccountOp::Read).await?;
+        let own = state.accounts.command(&user.id, AccountOp::Read).await?;
         if own.ban_reason.is_some() || !state.rights_of(&own).has(Rights::OPERATOR) {
             return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
         }
@@ -257,18 +249,18 @@ pub(crate) async fn administer(
     let mut account = None;
     for (command, what, why) in commands {
         tracing::info!(who = %user.id, %person, ?command, "an operator changes an account");
-        account = Some(state.account_command(&person, command).await?);
-        state.audit(&user, &what, why.as_deref());
+        account = Some(state.accounts.command(&person, command).await?);
+        state.audit.record(&user, &what, why.as_deref());
     }
     let account = match account {
         Some(account) => account,
-        None => state.account_command(&person, AccountOp::Read).await?,
+        None => state.accounts.command(&person, AccountOp::Read).await?,
     };
     if blocked == Some(true) {
         state.revoke_tokens(&person);
     }
     if let Some(blocked) = blocked {
-        crate::auctions::bidders::set_banned_everywhere(&state, &user, &person, blocked).await?;
+        crate::auctions::bidders::set_banned_everywhere(&state.auctions, &user, &person, blocked).await?;
     }
     Ok(axum::Json(AccountBody::from(&*account)))
 }

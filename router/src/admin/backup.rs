@@ -12,14 +12,17 @@
 //!
 //! Nodes do not store backups, so they need no credentials for the backup store.
 
-use super::handlers::{Access, authorize, parse_shard};
+use super::{
+    AdminState,
+    handlers::{Access, authorize, parse_shard},
+};
 use crate::{
-    auctions::queries::query,
-    edge::AppState,
+    auth::Caller,
     http::{
-        Caller, Json,
+        Json,
         extract::has_content_type,
         problem::{EdgeCode, Problem},
+        query,
     },
     ports::{AdminProgress, RestoreRequest},
 };
@@ -78,14 +81,14 @@ fn conflict(why: Value) -> Response {
     responses((status = 200, content((Vec<u8> = "application/octet-stream"), (Value = "application/json"))), (status = 403, body = Problem),
         (status = 409, body = Value)))]
 pub(crate) async fn download(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
     params: Result<Query<BackupQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
     let who = authorize(&state, user.as_ref(), Access::Write)?;
     let params = query(params)?;
-    let image = match state.ports.admin.backup(parse_shard(&id)?, &who, params.dry_run).await {
+    let image = match state.admin.backup(parse_shard(&id)?, &who, params.dry_run).await {
         Ok(image) => image,
         Err(why) => return Ok(conflict(why)),
     };
@@ -113,7 +116,7 @@ pub(crate) async fn download(
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value),
         (status = 413, body = Problem)))]
 pub(crate) async fn restore(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
     request: Request,
@@ -142,7 +145,7 @@ pub(crate) async fn restore(
         backup: Some(image),
         drop_unreadable: false,
     };
-    Ok(respond_with_progress(&parts.headers, state.ports.admin.restore(restore_request)).await)
+    Ok(respond_with_progress(&parts.headers, state.admin.restore(restore_request)).await)
 }
 
 /// Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
@@ -151,7 +154,7 @@ pub(crate) async fn restore(
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", params(("id" = u32, Path)), request_body = RecoverRequest,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn recover(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
     headers: HeaderMap,
@@ -166,11 +169,11 @@ pub(crate) async fn recover(
         backup: None,
         drop_unreadable: params.give_up_unreadable,
     };
-    Ok(respond_with_progress(&headers, state.ports.admin.restore(restore_request)).await)
+    Ok(respond_with_progress(&headers, state.admin.restore(restore_request)).await)
 }
 
 /// Reads an uploaded backup into memory, within the size limit and idle timeout.
-async fn read_backup(state: &AppState, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+async fn read_backup(state: &AdminState, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
     let max = state.options.backup_bytes_max;
     let too_large = || Problem::edge(EdgeCode::TooLarge).with_detail(format!("a backup may have at most {max} bytes"));
     let length = headers

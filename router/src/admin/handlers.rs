@@ -4,14 +4,15 @@
 //! The API is disabled unless the configuration or demo mode enables it. Outside demo mode, operators have full access
 //! and auditors have read access. Every change is audited with the caller's id.
 
+use super::AdminState;
 use crate::{
-    auth::{User, wall_ms},
-    edge::AppState,
+    auth::{Caller, User},
     http::{
-        Caller, Json,
+        Json,
         problem::{EdgeCode, Problem},
     },
     ports::{Admin, AdminChange, AdminTransfer},
+    util::time::wall_ms,
 };
 use auction::{Reason, Rights};
 use axum::{
@@ -194,7 +195,7 @@ pub(crate) enum Access {
 }
 
 /// Checks that the admin API is enabled and the caller is authorized. Returns the caller's name for the audit log.
-pub(crate) fn authorize(state: &AppState, user: Option<&User>, access: Access) -> Result<String, Problem> {
+pub(crate) fn authorize(state: &AdminState, user: Option<&User>, access: Access) -> Result<String, Problem> {
     if !state.options.admin {
         return Err(Problem::edge(EdgeCode::NoSuchPath));
     }
@@ -222,19 +223,19 @@ pub(crate) fn parse_shard(text: &str) -> Result<ShardId, Problem> {
 /// Get the cluster map, node liveness, leaders, moves in progress, history and audit entries.
 #[utoipa::path(get, path = "/api/v1/admin/overview", responses((status = 200, body = Value), (status = 403, body = Problem)))]
 pub(crate) async fn overview(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    Ok(axum::Json(state.ports.admin.overview().await))
+    Ok(axum::Json(state.admin.overview().await))
 }
 
 /// Stream the overview as server-sent events, one per change.
 #[utoipa::path(get, path = "/api/v1/admin/events",
     responses((status = 200, content_type = "text/event-stream", body = String), (status = 403, body = Problem)))]
-pub(crate) async fn events(State(state): State<Arc<AppState>>, Caller(user): Caller) -> Result<Response, Problem> {
+pub(crate) async fn events(State(state): State<Arc<AdminState>>, Caller(user): Caller) -> Result<Response, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    let admin = state.ports.admin.clone();
+    let admin = state.admin.clone();
     let events_stream = stream::unfold(
         (admin, None),
         |(admin, last): (Arc<dyn Admin>, Option<Value>)| async move {
@@ -255,12 +256,12 @@ pub(crate) async fn events(State(state): State<Arc<AppState>>, Caller(user): Cal
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}", params(("id" = u32, Path)),
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn explain(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    let result = state.ports.admin.explain(parse_shard(&id)?).await;
+    let result = state.admin.explain(parse_shard(&id)?).await;
     result
         .map(axum::Json)
         .ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such shard"))
@@ -270,7 +271,7 @@ pub(crate) async fn explain(
 #[utoipa::path(post, path = "/api/v1/admin/changes", request_body = ChangeRequest,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn change(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
     Json(request): Json<ChangeRequest>,
 ) -> Result<Response, Problem> {
@@ -287,7 +288,7 @@ pub(crate) async fn change(
         version: request.version,
         dry_run: request.dry_run,
     };
-    Ok(match state.ports.admin.change(request).await {
+    Ok(match state.admin.change(request).await {
         Ok(result) => axum::Json(result).into_response(),
         Err(why) => (StatusCode::CONFLICT, axum::Json(why)).into_response(),
     })
@@ -296,18 +297,18 @@ pub(crate) async fn change(
 /// List the nodes' builds and the highest cluster version that each supports.
 #[utoipa::path(get, path = "/api/v1/admin/versions", responses((status = 200, body = Value), (status = 403, body = Problem)))]
 pub(crate) async fn versions(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    Ok(axum::Json(state.ports.admin.versions().await))
+    Ok(axum::Json(state.admin.versions().await))
 }
 
 /// Transfer a shard's leadership. Returns 409 with the reason if rejected.
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/leader", params(("id" = u32, Path)), request_body = TransferRequest,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn transfer(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
     Json(request): Json<TransferRequest>,
@@ -319,7 +320,7 @@ pub(crate) async fn transfer(
         force: request.force,
         dry_run: request.dry_run,
     };
-    let moved = state.ports.admin.transfer(shard, request.to.map(NodeId), options).await;
+    let moved = state.admin.transfer(shard, request.to.map(NodeId), options).await;
     Ok(match moved {
         Ok(leader) => {
             let result = serde_json::json!({"shard": shard.0, "leader": leader.0, "done": !request.dry_run});

@@ -10,49 +10,48 @@ mod openapi;
 mod problem_catalog;
 
 use crate::{
-    accounts::{export, guest, handles, identities, my_auctions, profile},
+    accounts::{export, guest, handles, identities, login, my_auctions, profile},
     admin::{self, backup, cluster},
+    app_state::AppState,
     auctions::{bidders, commands, queries},
-    auth::login,
     chat::moderation,
-    edge::{AppState, REQUEST_QUOTA},
     history,
     http::{
-        Peer,
         problem::{EdgeCode, Problem},
         static_files,
     },
     item_media::{self, jobs, tus},
-    orders::{self, receipt},
-    push, recordings, search,
-    util::rate_limit::Quota,
+    orders, push,
+    rate_limits::rate_limit_headers,
+    recordings::{self, receipt},
+    search,
     video::{stream_key, whip_whep},
     ws,
 };
 pub use asyncapi::asyncapi;
 use axum::{
     Router,
-    extract::{Request, State, ws::WebSocketUpgrade, ws::rejection::WebSocketUpgradeRejection},
+    extract::{Request, State},
     handler::Handler,
-    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header},
+    http::{HeaderName, HeaderValue, Method, StatusCode, Uri, header},
     middleware::{self, Next},
     response::{IntoResponse, Response},
     routing::{delete, get, post, put},
 };
 use deprecated::RenamedRoute;
 pub use openapi::openapi;
-use std::{cell::Cell, sync::Arc, time::Duration};
+use std::time::Duration;
 use tower_http::compression::CompressionLayer;
 
 /// Builds the edge's router.
-pub(crate) fn app(state: Arc<AppState>, extra: Router) -> Router {
+pub(crate) fn app(state: AppState, extra: Router) -> Router {
     Router::new()
         .route("/api/v1/openapi.json", get(openapi::serve))
         .route("/api/v1/asyncapi.json", get(asyncapi::serve))
         .route("/api/v1/problems", get(problem_catalog::list))
         .route("/api/v1/auth/guest", post(guest::guest))
-        .route("/api/v1/auth/providers", get(login::handlers::providers))
-        .route("/.well-known/jwks.json", get(login::handlers::jwks))
+        .route("/api/v1/auth/providers", get(login::providers))
+        .route("/.well-known/jwks.json", get(login::jwks))
         .route("/api/v1/cluster", get(cluster::status))
         .route("/api/v1/admin/nodes/{id}/stop", post(cluster::stop))
         .route("/api/v1/admin/overview", get(admin::handlers::overview))
@@ -76,7 +75,7 @@ pub(crate) fn app(state: Arc<AppState>, extra: Router) -> Router {
 }
 
 /// Backup and restore routes, which are exempt from the request timeout.
-fn backup_routes(state: &Arc<AppState>) -> Router {
+fn backup_routes(state: &AppState) -> Router {
     Router::new()
         .renamed_route("/api/v1/admin/shards/{id}/backup", get(backup::download))
         .route("/api/v1/admin/shards/{id}/restore", post(backup::restore))
@@ -86,7 +85,7 @@ fn backup_routes(state: &Arc<AppState>) -> Router {
 }
 
 /// Upload routes, which are exempt from the request timeout.
-fn upload_routes(state: &Arc<AppState>) -> Router {
+fn upload_routes(state: &AppState) -> Router {
     Router::new()
         .route(
             "/api/v1/uploads/{upload}",
@@ -102,7 +101,7 @@ fn upload_routes(state: &Arc<AppState>) -> Router {
 }
 
 /// Routes that address an auction or an account. They need the cluster map to find its shard.
-fn sharded_routes(state: &Arc<AppState>) -> Router<Arc<AppState>> {
+fn sharded_routes(state: &AppState) -> Router<AppState> {
     Router::new()
         .route("/api/v1/auctions", get(queries::list).post(commands::create))
         .route("/api/v1/me/history", get(search::handlers::history))
@@ -165,19 +164,19 @@ fn sharded_routes(state: &Arc<AppState>) -> Router<Arc<AppState>> {
         .route("/api/v1/auctions/{id}/stream-key", post(stream_key::create))
         .route("/whip/{id}", post(whip_whep::publish))
         .route("/whep/{id}", post(whip_whep::watch))
-        .route("/ws", get(ws))
+        .route("/ws", get(ws::handshake::connect))
         .merge(account_routes())
         .merge(item_media_routes())
         .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
 }
 
 /// Routes for login and the caller's own account.
-fn account_routes() -> Router<Arc<AppState>> {
+fn account_routes() -> Router<AppState> {
     Router::new()
-        .route("/auth/{provider}", get(login::handlers::begin))
-        .route("/auth/{provider}/callback", get(login::handlers::callback))
-        .route("/api/v1/auth/refresh", post(login::handlers::refresh))
-        .route("/api/v1/auth/sign-out", post(login::handlers::sign_out))
+        .route("/auth/{provider}", get(login::begin))
+        .route("/auth/{provider}/callback", get(login::callback))
+        .route("/api/v1/auth/refresh", post(login::refresh))
+        .route("/api/v1/auth/sign-out", post(login::sign_out))
         .renamed_route("/api/v1/users", get(profile::names))
         .route(
             "/api/v1/me",
@@ -195,7 +194,7 @@ fn account_routes() -> Router<Arc<AppState>> {
 }
 
 /// Routes for item images and videos.
-fn item_media_routes() -> Router<Arc<AppState>> {
+fn item_media_routes() -> Router<AppState> {
     Router::new()
         .renamed_route(
             "/api/v1/auctions/{id}/media",
@@ -220,8 +219,8 @@ fn item_media_routes() -> Router<Arc<AppState>> {
 
 /// Returns 503 until the node has the cluster map. Without it every auction would map to shard 1, which would return a
 /// final `not_found` for a bid that may have been accepted, or create an auction in the wrong shard.
-async fn require_cluster_map(State(state): State<Arc<AppState>>, request: Request, next: Next) -> Response {
-    if state.routes.map().shards > 0 {
+async fn require_cluster_map(State(state): State<AppState>, request: Request, next: Next) -> Response {
+    if state.services.routes.map().shards > 0 {
         return next.run(request).await;
     }
     let problem = Problem {
@@ -229,28 +228,6 @@ async fn require_cluster_map(State(state): State<Arc<AppState>>, request: Reques
         ..Problem::edge(EdgeCode::Unavailable)
     };
     problem.into_response()
-}
-
-async fn ws(
-    State(state): State<Arc<AppState>>,
-    Peer(peer): Peer,
-    headers: HeaderMap,
-    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
-) -> Response {
-    let origin = headers.get(header::ORIGIN).map(HeaderValue::to_str);
-    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    if let Some(origin) = origin
-        && !origin.is_ok_and(|origin| state.is_origin_allowed(origin, host))
-    {
-        let problem = Problem::reason(auction::Reason::Auth).with_detail("this origin may not open a WebSocket");
-        return problem.into_response();
-    }
-    match upgrade {
-        Ok(upgrade) => ws::upgrade(state, peer, upgrade),
-        Err(why) => Problem::edge(EdgeCode::BadRequest)
-            .with_detail(why.body_text())
-            .into_response(),
-    }
 }
 
 /// Serves the web app, compressed. API responses are small and latency-sensitive, so they are not compressed.
@@ -274,39 +251,10 @@ async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
     static_files::page(uri.path(), request.headers())
 }
 
-/// Adds `RateLimit` headers for the limit that applied to the request.
-async fn rate_limit_headers(request: Request, next: Next) -> Response {
-    let scoped = REQUEST_QUOTA.scope(Cell::new(None), async {
-        let response = next.run(request).await;
-        (response, REQUEST_QUOTA.with(Cell::get))
-    });
-    let (mut response, rate) = scoped.await;
-    if let Some((
-        kind,
-        Quota {
-            tokens,
-            burst,
-            refill_s,
-        },
-    )) = rate
-    {
-        let fields = [
-            ("ratelimit-policy", format!("\"{kind}\";q={burst};w={refill_s}")),
-            ("ratelimit", format!("\"{kind}\";r={tokens}")),
-        ];
-        for (name, value) in fields {
-            if let Ok(value) = HeaderValue::from_str(&value) {
-                response.headers_mut().insert(HeaderName::from_static(name), value);
-            }
-        }
-    }
-    response
-}
-
 /// Limits the time until the response headers to `request_timeout_ms`. A streamed body may take longer.
-async fn request_timeout(State(state): State<Arc<AppState>>, request: Request, next: Next) -> Response {
+async fn request_timeout(State(state): State<AppState>, request: Request, next: Next) -> Response {
     match tokio::time::timeout(
-        Duration::from_millis(state.options.request_timeout_ms),
+        Duration::from_millis(state.services.options.request_timeout_ms),
         next.run(request),
     )
     .await
@@ -343,7 +291,7 @@ const SECURITY: [(&str, &str); 5] = [
     ("x-frame-options", "DENY"),
 ];
 
-async fn common_headers(State(state): State<Arc<AppState>>, request: Request, next: Next) -> Response {
+async fn common_headers(State(state): State<AppState>, request: Request, next: Next) -> Response {
     let preflight =
         request.method() == Method::OPTIONS && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
     let tus = tus::version(&request);
@@ -367,8 +315,8 @@ async fn common_headers(State(state): State<Arc<AppState>>, request: Request, ne
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     let bucket = state
-        .ports
-        .media_store
+        .item_media
+        .store
         .as_ref()
         .and_then(::goods::MediaStore::presign_origin);
     if let Ok(policy) = HeaderValue::from_str(&content_security_policy(&extra_origins(&state), bucket)) {
@@ -383,8 +331,8 @@ async fn common_headers(State(state): State<Arc<AppState>>, request: Request, ne
 
 /// Other origins that pages load from: the cluster's nodes and the CDN.
 fn extra_origins(state: &AppState) -> Vec<String> {
-    let cdn = Some(state.options.media_cdn_url.clone()).filter(|url| !url.is_empty());
-    state.edges().into_iter().chain(cdn).collect()
+    let cdn = Some(state.services.options.media_cdn_url.clone()).filter(|url| !url.is_empty());
+    state.services.routes.peer_urls().into_iter().chain(cdn).collect()
 }
 
 /// Builds the Content-Security-Policy. It allows scripts and styles from this origin only, connections and media from

@@ -5,17 +5,16 @@
 
 use super::{asyncapi::ClientFrame, deprecated, problem_catalog as problems};
 use crate::{
-    accounts::{export, guest as people, handles, identities, my_auctions as mine, profile as me},
+    accounts::{export, guest as people, handles, identities, login as signin, my_auctions as mine, profile as me},
     admin::{backup as copies, cluster, handlers as admin},
     auctions::{bidders, commands as auctions, queries as read},
-    auth::login::handlers as signin,
     chat::moderation as house,
-    dto::ServerFrame,
+    frames::ServerFrame,
     history::handlers as notes,
     item_media::{handlers as goods, jobs as work, tus as uploads},
-    orders::{handlers as orders, receipt},
+    orders::handlers as orders,
     push::handlers as push,
-    recordings::handlers as recordings,
+    recordings::{handlers as recordings, receipt},
     search::handlers as search,
     video::{stream_key, whip_whep as media},
 };

@@ -1,16 +1,15 @@
 //! Bidder approval: bidders request it, and the seller, moderators and operators approve or ban them.
 
-use super::{commands::submit_action, queries::active_auctions};
+use super::{AuctionsState, commands::submit_action};
 use crate::{
-    auth::User,
+    auth::{AuthUser, User},
     dto::Amount,
-    edge::AppState,
     http::{
-        AuctionPath, AuthUser, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
-    util::renamed_fields::with_standard_names,
+    util::{ids::base32, renamed_fields::with_standard_names},
 };
 use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};
@@ -64,7 +63,7 @@ fn row(who: &Id, standing: ApprovalStatus) -> BidderRow {
 }
 
 async fn visible_bidders(
-    state: &Arc<AppState>,
+    state: &Arc<AuctionsState>,
     auction: &AuctionId,
     user: &User,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
@@ -81,7 +80,7 @@ async fn visible_bidders(
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn list(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
@@ -93,7 +92,7 @@ pub(crate) async fn list(
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn request_approval(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -149,7 +148,7 @@ impl TryFrom<Map<String, Value>> for StatusBody {
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn set_status(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     Path((auction, who)): Path<(String, String)>,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -184,14 +183,14 @@ pub(crate) async fn set_status(
 
 /// Bans or unbans a user in every active auction, because the user's tokens may stay valid for a while.
 pub(crate) async fn set_banned_everywhere(
-    state: &Arc<AppState>,
+    state: &Arc<AuctionsState>,
     user: &User,
     who: &Id,
     barred: bool,
 ) -> Result<(), Problem> {
     // Bypass the cache, which may lack an auction that just started.
-    *state.active_list.lock().await = None;
-    let active = active_auctions(state).await?;
+    state.auction_lists.invalidate().await;
+    let active = state.auction_lists.active().await?;
     let mut updates = Vec::new();
     for view in active.views.iter() {
         if view.phase == Phase::Draft || view.definition.seller == *who {
@@ -200,7 +199,7 @@ pub(crate) async fn set_banned_everywhere(
         let command = auction::Command {
             auction: view.id.clone(),
             actor: user.actor(),
-            id: Id::parse(&format!("edge-{}", crate::accounts::guest::base32(rand::random(), 12))),
+            id: Id::parse(&format!("edge-{}", base32(rand::random(), 12))),
             first_sent: None,
             action: Action::SetApproval {
                 bidder: who.clone(),
@@ -208,7 +207,7 @@ pub(crate) async fn set_banned_everywhere(
             },
         };
         let state = state.clone();
-        updates.push(async move { state.submit(command).await });
+        updates.push(async move { state.submitter.submit(command).await });
     }
     let results: Vec<Result<auction::Verdict, Problem>> = stream::iter(updates)
         .buffer_unordered(MAX_CONCURRENT_UPDATES)

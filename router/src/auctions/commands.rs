@@ -1,15 +1,15 @@
 //! Endpoints that change an auction. Each request becomes one command, which is retried until it has a verdict.
 
+use super::{AuctionsState, submit::max_bid};
 use crate::{
-    accounts::guest::base32,
-    auth::User,
+    auth::{AuthUser, User},
     dto::{Amount, AuctionBody, VerdictBody},
-    edge::AppState,
     http::{
-        AuctionPath, AuthUser, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
+    util::ids::base32,
 };
 use auction::{
     Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
@@ -159,7 +159,7 @@ fn step_for(price: Money) -> Money {
 }
 
 /// Converts the input and rejects relisting another seller's auction. An unreadable earlier auction passes the check.
-async fn to_definition(state: &AppState, input: AuctionInput, user: &User) -> Result<Box<Definition>, Problem> {
+async fn to_definition(state: &AuctionsState, input: AuctionInput, user: &User) -> Result<Box<Definition>, Problem> {
     let definition = input.definition(user)?;
     if let Some(earlier) = &definition.relist_of
         && let Ok(view) = state.routes.read(earlier, Freshness::AtLeast(0)).await
@@ -172,18 +172,19 @@ async fn to_definition(state: &AppState, input: AuctionInput, user: &User) -> Re
 
 /// Submits an action and turns a rejection into a problem.
 pub(crate) async fn submit_action(
-    state: &Arc<AppState>,
+    state: &Arc<AuctionsState>,
     user: &User,
     auction: AuctionId,
     key: IdempotencyKey,
     action: Action,
 ) -> Result<Verdict, Problem> {
-    state.limit_command(user)?;
+    state.limits.check_command(user)?;
     // Generate a key if the client sent none, so that the edge's own retries are idempotent.
     let id = key
         .0
         .or_else(|| Id::parse(&format!("edge-{}", base32(rand::random(), 12))));
     let verdict = state
+        .submitter
         .submit(Command {
             auction,
             actor: user.actor(),
@@ -201,7 +202,11 @@ pub(crate) async fn submit_action(
 
 /// Reads the auction after an accepted command. A failure is reported as a timeout and not as a rejection, so that the
 /// client retries with the same key.
-async fn read_after(state: &Arc<AppState>, auction: &AuctionId, verdict: &Verdict) -> Result<AuctionBody, Problem> {
+async fn read_after(
+    state: &Arc<AuctionsState>,
+    auction: &AuctionId,
+    verdict: &Verdict,
+) -> Result<AuctionBody, Problem> {
     // Before the auction is live it has no sequence number to wait for, so only the leader is known to be current.
     let fresh = if verdict.seq > 0 {
         Freshness::AtLeast(verdict.seq)
@@ -214,12 +219,12 @@ async fn read_after(state: &Arc<AppState>, auction: &AuctionId, verdict: &Verdic
     Ok(AuctionBody::of(
         &view,
         shard.0,
-        state.ports.shards.clock(shard).map(|c| c.now),
+        state.routes.clocks.clock(shard).map(|c| c.now),
     ))
 }
 
 async fn submit_and_read(
-    state: Arc<AppState>,
+    state: Arc<AuctionsState>,
     user: User,
     auction: AuctionId,
     key: IdempotencyKey,
@@ -230,7 +235,7 @@ async fn submit_and_read(
     let body = read_after(&state, &auction, &verdict).await;
     let is_own = body.as_ref().is_ok_and(|body| body.seller == user.id.as_str());
     if let Some((what, why)) = what.filter(|_| !is_own) {
-        state.audit(&user, &format!("{what} {auction}"), why.as_deref());
+        state.audit.record(&user, &format!("{what} {auction}"), why.as_deref());
     }
     body.map(axum::Json)
 }
@@ -258,7 +263,7 @@ fn require_seller(user: &User) -> Result<(), Problem> {
     responses((status = 201, body = AuctionBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn create(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
     Json(input): Json<AuctionInput>,
@@ -274,7 +279,7 @@ pub(crate) async fn create(
         auction.ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("id: 1 to 64 of A-Z a-z 0-9 _ -"))?;
     let definition = to_definition(&state, input, &user).await?;
     let verdict = submit_action(&state, &user, auction.clone(), key, Action::Create(definition)).await?;
-    state.index_auction(&user.id, &auction, Relations::SELLS);
+    state.accounts.index_auction(&user.id, &auction, Relations::SELLS);
     let body = read_after(&state, &auction, &verdict).await?;
     let location = format!("/api/v1/auctions/{auction}");
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], axum::Json(body)).into_response())
@@ -304,7 +309,7 @@ fn new_id(user: &User, IdempotencyKey(key): &IdempotencyKey) -> String {
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem),
         (status = 412, body = Problem), (status = 428, body = Problem)))]
 pub(crate) async fn edit(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -344,7 +349,7 @@ fn as_precondition_failure(tag: Option<u32>, problem: Problem) -> Problem {
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem), (status = 412, body = Problem)))]
 pub(crate) async fn delete(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -356,7 +361,7 @@ pub(crate) async fn delete(
     let deleted = submit_action(&state, &user, auction.clone(), key, Action::Delete { version }).await;
     deleted.map_err(|problem| as_precondition_failure(version, problem))?;
     // The seller is likely to reload the list next.
-    *state.active_list.lock().await = None;
+    state.auction_lists.invalidate().await;
     // The tombstone keeps the seller's id, so this also works for a retry.
     let tombstone = state.routes.find(&auction, Freshness::AtLeast(0)).await;
     let seller = tombstone
@@ -364,9 +369,9 @@ pub(crate) async fn delete(
         .definition
         .seller;
     if seller != user.id {
-        state.audit(&user, &format!("delete {auction}"), None);
+        state.audit.record(&user, &format!("delete {auction}"), None);
     }
-    state.unindex_auction(seller, auction);
+    state.accounts.unindex_auction(seller, auction);
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -385,7 +390,7 @@ pub(crate) struct ScheduleInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/schedule", params(("id" = String, Path)), request_body = ScheduleInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn schedule(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -411,7 +416,7 @@ pub(crate) async fn schedule(
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/start", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn start(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -424,7 +429,7 @@ pub(crate) async fn start(
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/resume", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn resume(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -444,7 +449,7 @@ pub(crate) struct PauseInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/pause", params(("id" = String, Path)), request_body = PauseInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn pause(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -465,7 +470,7 @@ pub(crate) struct ExtendInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/extend", params(("id" = String, Path)), request_body = ExtendInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn extend(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -486,7 +491,7 @@ pub(crate) struct CancelInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/cancel", params(("id" = String, Path)), request_body = CancelInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cancel(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -517,7 +522,7 @@ pub(crate) struct BidInput {
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
         (status = 429, body = Problem), (status = 504, body = Problem)))]
 pub(crate) async fn bid(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     IdempotencyKey(key): IdempotencyKey,
@@ -528,21 +533,21 @@ pub(crate) async fn bid(
     let id = Some(key.ok_or_else(missing)?);
     let amount = money(input.amount)?;
     debug_assert!(amount <= MONEY_MAX);
-    state.limit_bid(&user)?;
+    state.limits.check_bid(&user)?;
     let command = Command {
         auction,
         actor: user.actor(),
         id,
         first_sent: input.sent.map(ShardTime),
         action: if input.max {
-            crate::edge::max_bid(amount)
+            max_bid(amount)
         } else {
             Action::Bid { amount }
         },
     };
-    let verdict = match state.local_verdict(&command) {
+    let verdict = match state.submitter.local_verdict(&command) {
         Some(verdict) => verdict,
-        None => state.bid(command, trace_parent(&headers)).await?,
+        None => state.submitter.bid(command, trace_parent(&headers)).await?,
     };
     if verdict.outcome.is_err() {
         Err(Problem::from(&verdict))

@@ -1,5 +1,33 @@
-//! The auction HTTP API: commands, queries and bidder approval.
+//! Auctions: the submission of commands and bids, cached lists, and the HTTP endpoints built on them.
 
 pub(crate) mod bidders;
 pub(crate) mod commands;
+pub(crate) mod lists;
 pub(crate) mod queries;
+pub(crate) mod submit;
+
+use crate::{
+    account_store::AccountStore,
+    options::Options,
+    ports::{Admin, Chats},
+    rate_limits::RateLimits,
+    records::AuditLog,
+    routing::ShardRouter,
+};
+use lists::AuctionLists;
+use std::sync::Arc;
+use submit::CommandSubmitter;
+
+/// State of the auction endpoints.
+pub(crate) struct AuctionsState {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) audit: AuditLog,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) submitter: Arc<CommandSubmitter>,
+    pub(crate) auction_lists: Arc<AuctionLists>,
+    pub(crate) chats: Arc<dyn Chats>,
+    /// Reports the replica's position for a local export.
+    pub(crate) admin: Arc<dyn Admin>,
+}

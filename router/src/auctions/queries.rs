@@ -1,16 +1,24 @@
 //! Endpoints that read auctions: the list, one auction, its events, its export and its recent chat.
 
+use super::{
+    AuctionsState,
+    lists::{CLOSED, group},
+};
 use crate::{
-    auth::User,
+    auth::{
+        Caller,
+        visibility::{authorize_view, read_visible},
+    },
     dto::{AuctionBody, ChatBody, EventBody, event_body},
-    edge::{ActiveList, AppState, ClosedPage, authorize_view},
     http::{
-        AuctionPath, Caller, Peer,
+        AuctionPath, Peer,
         problem::{EdgeCode, Problem},
+        query,
     },
     ports::Freshness,
+    routing::ShardRouter,
 };
-use auction::{AuctionId, AuctionView, Event, Id, Phase, Reason};
+use auction::{AuctionId, AuctionView, Event, Id, Reason};
 use axum::{
     body::{Body, Bytes},
     extract::{Query, State, rejection::QueryRejection},
@@ -18,23 +26,13 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use futures_util::{future::join_all, stream};
+use futures_util::stream;
 use placement::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
-/// Converts a malformed query string into a problem response.
-pub(crate) fn query<T>(query: Result<Query<T>, QueryRejection>) -> Result<T, Problem> {
-    query
-        .map(|Query(q)| q)
-        .map_err(|why| Problem::edge(EdgeCode::BadRequest).with_detail(why.body_text()))
-}
-
-fn page_size(state: &AppState, requested: Option<u32>, default: usize) -> usize {
+fn page_size(state: &AuctionsState, requested: Option<u32>, default: usize) -> usize {
     requested
         .map_or(default, |requested| requested as usize)
         .clamp(1, state.options.page_max)
@@ -70,27 +68,14 @@ pub(crate) struct Page {
 /// The sections of the list, in order.
 const GROUPS: [&str; 4] = ["live", "scheduled", "draft", "closed"];
 
-/// Index of the last section, which is unbounded and is read page by page.
-const CLOSED: usize = 3;
 /// Closed auctions scanned per page when filtering by seller. Such a page may be short.
 const SCAN: usize = 200;
-/// Pages of closed auctions that may be read concurrently.
-pub(crate) const MAX_CONCURRENT_PAGES: usize = 16;
-
-fn group(phase: Phase) -> usize {
-    match phase {
-        Phase::Live | Phase::Paused => 0,
-        Phase::Scheduled => 1,
-        Phase::Draft => 2,
-        Phase::Closed(_) => CLOSED,
-    }
-}
 
 /// List auctions: live first, then scheduled, then closed.
 #[utoipa::path(get, path = "/api/v1/auctions", params(ListQuery),
     responses((status = 200, body = Page), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     Peer(peer): Peer,
     Caller(caller): Caller,
     params: Result<Query<ListQuery>, QueryRejection>,
@@ -107,14 +92,14 @@ pub(crate) async fn list(
     }
     // Active auctions come from a shared cache and need no limit, which matters for many users behind one address.
     if groups[CLOSED] {
-        state.limit_read(peer, caller.as_ref())?;
+        state.limits.check_read(peer, caller.as_ref())?;
     }
     let after = match params.cursor.as_deref().filter(|c| !c.is_empty()) {
         None => None,
         Some(text) => Some(cursor(text).ok_or_else(|| bad("invalid cursor"))?),
     };
     let limit = page_size(&state, params.limit, 50);
-    let cached = active_auctions(&state).await?;
+    let cached = state.auction_lists.active().await?;
     let seller = params.seller.as_deref();
     let sold_by = |v: &AuctionView| seller.is_none_or(|s| s == v.definition.seller.as_str());
     let is_visible = |v: &AuctionView| authorize_view(v, caller.as_ref().map(|u| (&u.id, u.rights))).is_ok();
@@ -134,7 +119,7 @@ pub(crate) async fn list(
         let from = after.filter(|(g, _)| *g == CLOSED).map(|(_, id)| id);
         let remaining = limit - page.len();
         let scan = params.seller.as_ref().map_or(remaining, |_| remaining.max(SCAN));
-        let closed = closed_page(&state, from, scan).await;
+        let closed = state.auction_lists.closed_page(from, scan).await;
         missing.extend(closed.missing.iter().filter(|shard| !cached.missing.contains(shard)));
         more = closed.more;
         for (id, view) in closed.found.iter() {
@@ -154,7 +139,7 @@ pub(crate) async fn list(
     }
     let next = last.filter(|_| more);
     let next = next.map(|(group, id)| URL_SAFE_NO_PAD.encode(format!("{group}:{id}")));
-    let items = page.iter().map(|v| body(&state, v)).collect();
+    let items = page.iter().map(|v| auction_body(&state.routes, v)).collect();
     Ok(axum::Json(Page { items, next, missing }))
 }
 
@@ -165,103 +150,9 @@ fn cursor(text: &str) -> Option<(usize, Id)> {
     Some((group.parse().ok()?, Id::parse(id)?))
 }
 
-pub(crate) fn body(state: &AppState, view: &AuctionView) -> AuctionBody {
-    let shard = state.routes.shard_of(&view.id);
-    AuctionBody::of(view, shard.0, state.ports.shards.clock(shard).map(|c| c.now))
-}
-
-/// Returns a page of closed auctions from all shards, sorted by id and cached for `list_cache_ms`.
-async fn closed_page(state: &Arc<AppState>, after: Option<Id>, limit: usize) -> ClosedPage {
-    let ttl = Duration::from_millis(state.options.list_cache_ms);
-    let fetch = async {
-        // The semaphore is never closed.
-        let _permit = state.page_permits.acquire().await.ok();
-        fetch_closed_page(state, after.as_ref(), limit).await
-    };
-    state.closed_pages.get((after.clone(), limit), ttl, fetch).await
-}
-
-/// Fetches the ids first, with one extra to learn whether another page follows, and then reads only the auctions on the
-/// page.
-async fn fetch_closed_page(state: &Arc<AppState>, after: Option<&Id>, limit: usize) -> ClosedPage {
-    let request = |shard| async move {
-        let shards = &state.ports.shards;
-        let result = state
-            .routes
-            .nearest(ShardId(shard), |node| {
-                shards.closed_ids(node, ShardId(shard), after, limit + 1)
-            })
-            .await;
-        (shard, result)
-    };
-    let (mut ids, mut missing) = (Vec::new(), Vec::new());
-    for (shard, result) in join_all((1..=state.routes.map().shards).map(request)).await {
-        match result {
-            Ok(batch) => ids.extend(batch),
-            Err(_) => missing.push(shard),
-        }
-    }
-    ids.sort_unstable();
-    let more = ids.len() > limit;
-    ids.truncate(limit);
-    let read = |id: AuctionId| async move {
-        let (shards, shard) = (&state.ports.shards, state.routes.shard_of(&id));
-        let request = |node| shards.read(node, shard, &id, Freshness::AtLeast(0));
-        let view = state.routes.nearest(shard, request).await.ok();
-        (id, view)
-    };
-    let found = join_all(ids.into_iter().map(read)).await;
-    ClosedPage {
-        found: Arc::new(found),
-        more,
-        missing: Arc::new(missing),
-    }
-}
-
-/// Returns the auctions of all shards that are not closed, cached for `list_cache_ms`.
-pub(crate) async fn active_auctions(state: &Arc<AppState>) -> Result<ActiveList, Problem> {
-    let mut cache = state.active_list.lock().await;
-    let ttl = Duration::from_millis(state.options.list_cache_ms);
-    if let Some(active) = cache.as_ref().filter(|l| l.at.elapsed() < ttl) {
-        return Ok(active.clone());
-    }
-    let shards = state.routes.map().shards;
-    let request = |shard| async move {
-        let result = state
-            .routes
-            .nearest(ShardId(shard), |node| state.ports.shards.list(node, ShardId(shard)))
-            .await;
-        (shard, result)
-    };
-    let (mut views, mut missing) = (Vec::new(), Vec::new());
-    for (shard, result) in join_all((1..=shards).map(request)).await {
-        match result {
-            Ok(batch) => views.extend(batch),
-            Err(_) => missing.push(shard),
-        }
-    }
-    if missing.len() == shards as usize {
-        return Err(Problem {
-            retry_after_s: Some(1),
-            ..Problem::edge(EdgeCode::Unavailable)
-        });
-    }
-    views.sort_by(|a, b| (group(a.phase), &a.id).cmp(&(group(b.phase), &b.id)));
-    let active = ActiveList {
-        at: Instant::now(),
-        views: Arc::new(views),
-        missing: Arc::new(missing),
-    };
-    *cache = Some(active.clone());
-    Ok(active)
-}
-
-/// Finds a live or scheduled auction in the list.
-pub(crate) fn find_active<'l>(active: &'l ActiveList, id: &Id) -> Option<&'l AuctionView> {
-    [Phase::Live, Phase::Scheduled].into_iter().find_map(|phase| {
-        let order = |view: &AuctionView| (group(view.phase), &view.id).cmp(&(group(phase), id));
-        active.views.get(active.views.binary_search_by(order).ok()?)
-    })
+pub(crate) fn auction_body(routes: &ShardRouter, view: &AuctionView) -> AuctionBody {
+    let shard = routes.shard_of(&view.id);
+    AuctionBody::of(view, shard.0, routes.clocks.clock(shard).map(|c| c.now))
 }
 
 /// Read consistency.
@@ -272,25 +163,12 @@ pub(crate) struct GetQuery {
     at_least: Option<u64>,
 }
 
-/// Reads an auction and checks that the caller may see it.
-pub(crate) async fn read_visible(
-    state: &AppState,
-    auction: &AuctionId,
-    freshness: Freshness,
-    user: Option<&User>,
-) -> Result<AuctionView, Problem> {
-    let user = user.map(|user| (&user.id, user.rights));
-    state
-        .authorize_read(auction, freshness, |view| authorize_view(view, user))
-        .await
-}
-
 /// Get an auction.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}", params(("id" = String, Path), GetQuery),
     responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-Match` of an edit, and `If-None-Match`"))),
         (status = 304), (status = 404, body = Problem)))]
 pub(crate) async fn get(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
     headers: HeaderMap,
@@ -299,7 +177,7 @@ pub(crate) async fn get(
     let freshness = query(params)?
         .at_least
         .map_or(Freshness::Linearizable, Freshness::AtLeast);
-    let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
+    let view = read_visible(&state.routes, &auction, freshness, user.as_ref()).await?;
     let tag = etag(&view);
     if headers
         .get(header::IF_NONE_MATCH)
@@ -307,7 +185,7 @@ pub(crate) async fn get(
     {
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
     }
-    Ok(([(header::ETAG, tag)], axum::Json(body(&state, &view))).into_response())
+    Ok(([(header::ETAG, tag)], axum::Json(auction_body(&state.routes, &view))).into_response())
 }
 
 /// The ETag: the definition's version and the latest event's sequence number.
@@ -337,7 +215,7 @@ pub(crate) struct EventPage {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/events", params(("id" = String, Path), EventsQuery),
     responses((status = 200, body = EventPage), (status = 404, body = Problem)))]
 pub(crate) async fn events(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
     params: Result<Query<EventsQuery>, QueryRejection>,
@@ -345,7 +223,7 @@ pub(crate) async fn events(
     let params = query(params)?;
     let (after, limit) = (params.after.unwrap_or(0), page_size(&state, params.limit, 500));
     let freshness = params.at_least.map_or(Freshness::Linearizable, Freshness::AtLeast);
-    let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
+    let view = read_visible(&state.routes, &auction, freshness, user.as_ref()).await?;
     let events = state.routes.events(&auction, after, limit, view.seq).await?;
     let next = (events.len() == limit).then(|| events.last().map(|e| e.seq)).flatten();
     Ok(axum::Json(EventPage {
@@ -370,23 +248,23 @@ const EXPORT_PAGE: usize = 500;
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/export", params(("id" = String, Path), ExportQuery),
     responses((status = 200, content_type = "application/jsonl"), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn export(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     Peer(peer): Peer,
     Caller(user): Caller,
     params: Result<Query<ExportQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    state.limit_read(peer, user.as_ref())?;
+    state.limits.check_read(peer, user.as_ref())?;
     let local = match query(params)?.replica.as_deref() {
         None => false,
         Some("local") => true,
         Some(_) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("replica: must be local or absent")),
     };
     let shard = state.routes.shard_of(&auction);
-    let me = state.ports.map.me();
+    let me = state.routes.me();
     let view = if local {
         let freshness = Freshness::AtLeast(0);
-        let read = state.ports.shards.read(me, shard, &auction, freshness).await;
+        let read = state.routes.auctions.read(me, shard, &auction, freshness).await;
         read.map_err(|_| Problem::reason(Reason::NotFound).with_detail("this node has no replica of it"))?
     } else {
         state.routes.read(&auction, Freshness::Linearizable).await?
@@ -438,9 +316,9 @@ pub(crate) async fn export(
 
 /// The export's first line: the auction without the fields that its events cannot prove (such as shard, time and
 /// stream), the revealed maximum bids, and the points where its history was truncated.
-fn head(state: &AppState, view: &AuctionView) -> serde_json::Value {
+fn head(state: &AuctionsState, view: &AuctionView) -> serde_json::Value {
     // Verifiers reject unknown fields, so the export has only the names of release 0.1.0.
-    let mut auction = serde_json::json!(body(state, view).0);
+    let mut auction = serde_json::json!(auction_body(&state.routes, view).0);
     if let Some(fields) = auction.as_object_mut() {
         for field in ["shard", "now", "stream", "frozen", "cancel_reason", "again_of"] {
             fields.remove(field);
@@ -466,7 +344,7 @@ fn head(state: &AppState, view: &AuctionView) -> serde_json::Value {
 }
 
 struct Export {
-    state: Arc<AppState>,
+    state: Arc<AuctionsState>,
     auction: AuctionId,
     shard: ShardId,
     /// Set to read only from this node's replica.
@@ -476,7 +354,7 @@ struct Export {
 
 impl Export {
     async fn page(&self, after: u64) -> Result<Vec<Arc<Event>>, Problem> {
-        let (shards, routes) = (&self.state.ports.shards, &self.state.routes);
+        let (shards, routes) = (&self.state.routes.auctions, &self.state.routes);
         let request = |node| shards.events(node, self.shard, &self.auction, after, EXPORT_PAGE);
         let mut events = match self.me {
             Some(me) => request(me).await.map_err(|_| Problem::reason(Reason::NotFound))?,
@@ -488,8 +366,8 @@ impl Export {
 }
 
 /// The trailer of a local export: the replica's node, term and applied index.
-async fn replica(state: &AppState, me: NodeId, shard: ShardId) -> serde_json::Value {
-    let status = state.ports.admin.status().await;
+async fn replica(state: &AuctionsState, me: NodeId, shard: ShardId) -> serde_json::Value {
+    let status = state.admin.status().await;
     let of_shard = status["shards"]
         .as_array()
         .and_then(|all| all.iter().find(|s| s["id"] == shard.0));
@@ -517,13 +395,13 @@ pub(crate) struct ChatPage {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat", params(("id" = String, Path)),
     responses((status = 200, body = ChatPage), (status = 404, body = Problem)))]
 pub(crate) async fn chat(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AuctionsState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<ChatPage>, Problem> {
-    read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    read_visible(&state.routes, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
     let shard = state.routes.shard_of(&auction);
-    let request = |node| state.ports.chats.recent(node, &auction, 50);
+    let request = |node| state.chats.recent(node, &auction, 50);
     let lines = state.routes.at_leader(shard, request).await?;
     Ok(axum::Json(ChatPage {
         items: lines.iter().map(ChatBody::from).collect(),

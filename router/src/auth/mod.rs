@@ -10,10 +10,12 @@
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
 //! - No token can carry the `SYSTEM` right.
 
+pub(crate) mod extract;
 mod jwt_crypto;
 pub(crate) mod login;
 mod revocation;
 pub(crate) mod signer;
+pub(crate) mod visibility;
 pub(crate) use jwt_crypto::install;
 pub(crate) mod refresh_token;
 mod signing_key;
@@ -21,17 +23,19 @@ mod stream_key;
 
 use crate::{
     options::{Options, Secret},
-    util::bounded::{CacheCapacity, make_room},
+    util::{
+        bounded::{CacheCapacity, make_room},
+        time::wall_ms,
+    },
 };
 use arc_swap::ArcSwap;
 use auction::{Actor, AuctionId, Id, Rights};
+pub(crate) use extract::{AuthUser, Caller};
 use jsonwebtoken::Algorithm;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use signing_key::SigningKey;
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{collections::HashMap, sync::Arc};
 
 /// The issuer and audience of access tokens. Other audiences are rejected even if the signature is valid.
 const AUDIENCE: &str = "rushroom";
@@ -341,11 +345,14 @@ fn reason(error: &jsonwebtoken::errors::Error) -> TokenError {
     }
 }
 
-/// Unix time in milliseconds. For display and token lifetimes only, never for auction timing.
-pub(crate) fn wall_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |d| d.as_millis() as u64)
+impl From<&User> for api::User {
+    fn from(user: &User) -> api::User {
+        api::User {
+            id: (&user.id).into(),
+            name: user.name.clone(),
+            roles: user.roles().into_iter().map(String::from).collect(),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! and increments it on each use. A refresh token is never accepted as an access token.
 
 use super::signer::Signer;
+use crate::http::problem::{EdgeCode, Problem};
 use auction::Id;
 
 const PURPOSE: &str = "session";
@@ -23,6 +24,11 @@ impl RefreshToken {
             rotation: turn,
         } = self;
         signer.sign(PURPOSE, &format!("{person}.{session}.{turn}"))
+    }
+
+    /// Parses a token from a request. An invalid one is reported as an ended session.
+    pub(crate) fn parse(signer: &Signer, token: &str) -> Result<RefreshToken, Problem> {
+        RefreshToken::decode(signer, token).ok_or_else(|| Problem::edge(EdgeCode::SessionEnded))
     }
 
     pub(crate) fn decode(signer: &Signer, key: &str) -> Option<RefreshToken> {

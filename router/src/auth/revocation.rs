@@ -6,7 +6,8 @@
 //! An entry is never evicted before it expires, because that would make revoked tokens valid again. The map is bounded by
 //! the number of accounts that were revoked within one token lifetime.
 
-use super::{User, wall_ms};
+use super::User;
+use crate::util::time::wall_ms;
 use auction::Id;
 use parking_lot::Mutex;
 use std::{

@@ -4,6 +4,7 @@
 //! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
 
 use super::{TokenError, Tokens, User};
+use crate::options::Options;
 use auction::{AuctionId, Id, Rights};
 
 pub(super) const AUDIENCE: &str = "rushroom-publish";

@@ -1,7 +1,7 @@
 //! Bounds the memory of chats that have no subscriber. The least recently used chats of finished auctions are evicted.
 
 use super::{ChatRegistry, OpenChat};
-use crate::{ports::ChatMessage, room::presence::REGISTERS};
+use crate::{ports::ChatMessage, presence::REGISTERS, redis_state::RedisState};
 use auction::AuctionId;
 use tokio::sync::broadcast;
 

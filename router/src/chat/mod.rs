@@ -14,15 +14,19 @@
 mod evict;
 mod history_cache;
 pub(crate) mod moderation;
+pub(crate) mod service;
 pub mod word_filter;
 
 use crate::{
-    ports::{ChatEvent, ChatMessage, ReactionCounts},
+    ports::{ChatEvent, ChatMessage, PortError, ReactionCounts},
+    presence::{PresenceReport, PresenceTally, RemotePresence},
     redis_state::RedisState,
-    room::presence::{PresenceReport, PresenceTally, RemotePresence},
 };
 use auction::{AuctionId, Id};
-use futures_util::{StreamExt, stream, stream::BoxStream};
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use marketplace::moderation::ChatModeration;
 use parking_lot::Mutex;
 use std::{
@@ -467,6 +471,12 @@ impl ChatRegistry {
             subscribers: broadcast::channel(1).0,
             idle_since: Some(self.started.elapsed()),
         }))
+    }
+}
+
+impl From<ChatError> for PortError {
+    fn from(refusal: ChatError) -> PortError {
+        PortError::Refused(refusal.to_string())
     }
 }
 

@@ -1,17 +1,15 @@
 //! Chat moderation endpoints, for the seller, the chat's own moderators, site moderators and operators.
 
-use super::{TEXT_MAX, word_filter};
+use super::{TEXT_MAX, service::ChatService, word_filter};
 use crate::{
-    accounts::guest::base32,
-    auctions::queries::read_visible,
-    auth::{User, wall_ms},
+    auth::{AuthUser, User, visibility::read_visible},
     dto::ChatSettingsBody,
-    edge::AppState,
     http::{
-        AuctionPath, AuthUser, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
     ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
+    util::{ids::base32, time::wall_ms},
 };
 use auction::{AuctionId, Id, Reason};
 use axum::extract::State;
@@ -132,16 +130,16 @@ impl From<&ChatCommand> for api::ModerationAction {
     responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn moderate(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ChatService>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
     Json(request): Json<api::ModerationAction>,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     let shard = state.routes.shard_of(&auction);
     let order = to_command(request, &auction, &user, key.0)?;
-    let chats = &state.ports.chats;
+    let chats = &state.chats;
     let result = state
         .routes
         .at_leader(shard, |node| chats.moderate(node, order.clone()))
@@ -161,13 +159,13 @@ const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation", params(("id" = String, Path)),
     responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn settings(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ChatService>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
-    let (shard, chats) = (state.routes.shard_of(&auction), &state.ports.chats);
+    let (shard, chats) = (state.routes.shard_of(&auction), &state.chats);
     // Fail fast for an unknown auction, which would otherwise wait for the timeout.
-    read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     // A subscription starts with the settings.
     let mut event = state
         .routes

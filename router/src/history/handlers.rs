@@ -3,17 +3,18 @@
 //! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
 //! all nodes are queried and the results merged.
 
-use super::records::{AuditRecord, ChatRecord, ChatRecordBody, ModerationRecord, SaleRecord};
+use super::HistoryState;
 use crate::{
-    auctions::queries::{query, read_visible},
-    auth::User,
-    edge::AppState,
+    auth::{AuthUser, Caller, User, visibility::read_visible},
     http::{
-        AuctionPath, AuthUser, Caller, Peer,
+        AuctionPath, Peer,
+        pagination::{PageQuery, decode_cursor, encode_cursor},
         problem::{EdgeCode, Problem},
+        query,
     },
     ports::Freshness,
-    search::{self, handlers::PageQuery},
+    records::{AuditRecord, ChatRecord, ChatRecordBody, ModerationRecord, SaleRecord},
+    search,
 };
 use archive::{Cursor, Record};
 use auction::{Id, Reason, Rights};
@@ -31,16 +32,15 @@ const PAGE_MAX: usize = 100;
 
 /// Reads a page of a list, newest first, and the next cursor. With `require_all`, an unreachable node is an error.
 pub(crate) async fn page<T: DeserializeOwned>(
-    state: &Arc<AppState>,
+    state: &Arc<HistoryState>,
     list: &str,
     limit: Option<u32>,
     cursor: Option<&str>,
     require_all: bool,
 ) -> Result<(Vec<T>, Option<String>), Problem> {
-    let after = search::handlers::after(cursor)?;
+    let after = decode_cursor(cursor)?;
     let limit = limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
     let archive = state
-        .ports
         .archive
         .as_ref()
         .ok_or_else(search::handlers::archive_unavailable)?;
@@ -51,20 +51,20 @@ pub(crate) async fn page<T: DeserializeOwned>(
         merge_from_all_nodes(state, list, after, limit, require_all).await?
     };
     let next = notes.last().filter(|_| notes.len() == limit);
-    let next = next.map(|note| search::handlers::cursor(note.at_ms, &note.id));
+    let next = next.map(|note| encode_cursor(note.at_ms, &note.id));
     let items = notes.iter().filter_map(|note| serde_json::from_str(&note.body).ok());
     Ok((items.collect(), next))
 }
 
 /// Merges the records of all reachable nodes, keeping the latest version of each.
 async fn merge_from_all_nodes(
-    state: &Arc<AppState>,
+    state: &Arc<HistoryState>,
     list: &str,
     after: Option<Cursor>,
     limit: usize,
     require_all: bool,
 ) -> Result<Vec<Record>, Problem> {
-    let (map, chats) = (state.routes.map(), &state.ports.chats);
+    let (map, chats) = (state.routes.map(), &state.chats);
     let nodes = map.nodes.keys();
     let responses = join_all(nodes.map(|node| chats.archive_records(*node, list, after.clone(), limit))).await;
     let failed = responses.iter().filter(|responses| responses.is_err()).count();
@@ -101,21 +101,21 @@ pub(crate) struct ChatHistoryPage {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", params(("id" = String, Path), PageQuery),
     responses((status = 200, body = ChatHistoryPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn chat(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<HistoryState>>,
     AuctionPath(auction): AuctionPath,
     Peer(peer): Peer,
     Caller(user): Caller,
     params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<ChatHistoryPage>, Problem> {
     let params = query(params)?;
-    state.limit_read(peer, user.as_ref())?;
-    let view = read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    state.limits.check_read(peer, user.as_ref())?;
+    let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
     let list = format!("chat/{auction}");
     let (mut items, next) = page::<ChatRecord>(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
     let is_moderator = user.is_some_and(|user| can_moderate(&user, &view.definition.seller));
     items.retain(|line| is_moderator || line.gone_by.is_none());
     let people: BTreeSet<Id> = items.iter().filter_map(|line| Id::parse(&line.from)).collect();
-    let names = state.names_of(people).await;
+    let names = state.accounts.names_of(people).await;
     for line in &mut items {
         if let Some(name) = names.get(&line.from) {
             line.name.clone_from(name);
@@ -139,13 +139,13 @@ pub(crate) struct ModerationPage {
     responses((status = 200, body = ModerationPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn moderation_log(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<HistoryState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<ModerationPage>, Problem> {
     let params = query(params)?;
-    let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     if !can_moderate(&user, &view.definition.seller) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the seller or a moderator"));
     }
@@ -181,12 +181,12 @@ pub(crate) struct SalePage {
     responses((status = 200, body = SalePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn sales(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<HistoryState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<SalesQuery>, QueryRejection>,
 ) -> Result<axum::Json<SalePage>, Problem> {
     let params = query(params)?;
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     let who = match params.who.as_deref().map(Id::parse) {
         None => user.id.clone(),
         Some(Some(who)) => who,
@@ -222,7 +222,7 @@ pub(crate) struct AuditPage {
     responses((status = 200, body = AuditPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn audit(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<HistoryState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<AuditPage>, Problem> {

@@ -1,4 +1,16 @@
-//! Archived records (chat history, sales, the audit log): their formats and the endpoints that page through them.
+//! Endpoints that page through archived [`records`](crate::records): chat history, sales and the audit log.
 
 pub(crate) mod handlers;
-pub mod records;
+
+use crate::{account_store::AccountStore, ports::Chats, rate_limits::RateLimits, routing::ShardRouter};
+use std::sync::Arc;
+
+/// State of the history endpoints.
+pub(crate) struct HistoryState {
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) archive: Option<archive::Archive>,
+    /// Reads other nodes' archives.
+    pub(crate) chats: Arc<dyn Chats>,
+}

@@ -1,98 +1,38 @@
-//! Axum extractors for the caller, client address, auction id, idempotency key and JSON body. All reject with a
+//! Axum extractors for the client address, auction id, idempotency key, query string and JSON body. All reject with a
 //! [`Problem`].
 
-use super::problem::{EdgeCode, Problem};
-use crate::{
-    auth::{TokenError, User},
-    edge::AppState,
+use super::{
+    problem::{EdgeCode, Problem},
+    trusted_proxies::Proxies,
 };
 use auction::{AuctionId, Id, Reason};
 use axum::{
     body::{Bytes, to_bytes},
-    extract::{ConnectInfo, FromRequest, FromRequestParts, Path, Request},
+    extract::{ConnectInfo, FromRequest, FromRequestParts, Path, Query, Request, rejection::QueryRejection},
     http::{HeaderMap, header, request::Parts},
 };
 use serde::de::DeserializeOwned;
-use std::{
-    net::{IpAddr, Ipv4Addr, SocketAddr},
-    sync::Arc,
-};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
-    let Some(value) = headers.get(header::AUTHORIZATION) else {
-        return Ok(None);
-    };
-    let token = value.to_str().ok().and_then(|v| {
-        let (scheme, token) = v.split_once(' ')?;
-        scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
-    });
-    let invalid = || Problem::unauthenticated("Authorization must be a bearer token");
-    token.map(Some).ok_or_else(invalid)
-}
-
-fn invalid_token(why: TokenError) -> Problem {
-    tracing::debug!(%why, "a token was refused");
-    Problem::unauthenticated(&why.to_string())
-}
-
-/// The caller, if authenticated. An invalid token is rejected even where none is required.
-pub(crate) struct Caller(pub(crate) Option<User>);
-
-impl FromRequestParts<Arc<AppState>> for Caller {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<Caller, Problem> {
-        let user = bearer(&parts.headers)?.map(|token| state.tokens.verify(token));
-        user.transpose().map(Caller).map_err(invalid_token)
-    }
-}
-
-/// A caller that must be authenticated.
-pub(crate) struct AuthUser(pub(crate) User);
-
-impl FromRequestParts<Arc<AppState>> for AuthUser {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<AuthUser, Problem> {
-        let Caller(user) = Caller::from_request_parts(parts, state).await?;
-        user.map(AuthUser)
-            .ok_or_else(|| Problem::unauthenticated("a token is needed"))
-    }
-}
-
-/// A publisher to the auction in the path, authenticated by an access token or by a stream key for that auction.
-pub(crate) struct Publisher(pub(crate) User);
-
-impl FromRequestParts<Arc<AppState>> for Publisher {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<Publisher, Problem> {
-        let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
-        let token = bearer(&parts.headers)?.ok_or_else(|| Problem::unauthenticated("a token is needed"))?;
-        let (user, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
-        if let Some(scope) = scope {
-            if scope != auction {
-                return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
-            }
-            state.check_seller_account(&user.id).await?;
-        }
-        Ok(Publisher(user))
-    }
+/// The settings that the extractors read from the router's state.
+pub(crate) struct ExtractorConfig {
+    pub(crate) proxies: Proxies,
+    pub(crate) body_max: usize,
 }
 
 /// The client's address, for rate limits.
 pub(crate) struct Peer(pub(crate) IpAddr);
 
-impl FromRequestParts<Arc<AppState>> for Peer {
+impl<S: AsRef<ExtractorConfig> + Send + Sync> FromRequestParts<S> for Peer {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<Peer, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Peer, Problem> {
         let address = parts
             .extensions
             .get::<ConnectInfo<SocketAddr>>()
             .map(|info| info.0.ip());
         let address = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let client = state.options.proxies.client(address, &parts.headers);
+        let client = state.as_ref().proxies.client(address, &parts.headers);
         // Loopback is exempt from limits. Clients behind an untrusted local proxy must not inherit that, so they share
         // one limited address.
         let is_forwarded = client.to_canonical().is_loopback() && parts.headers.contains_key("x-forwarded-for");
@@ -107,10 +47,10 @@ impl FromRequestParts<Arc<AppState>> for Peer {
 /// The auction id in the path. A malformed id is a 404.
 pub(crate) struct AuctionPath(pub(crate) AuctionId);
 
-impl FromRequestParts<Arc<AppState>> for AuctionPath {
+impl<S: Send + Sync> FromRequestParts<S> for AuctionPath {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<AuctionPath, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<AuctionPath, Problem> {
         let path = Path::<String>::from_request_parts(parts, state).await;
         let id = path.ok().and_then(|Path(text)| Id::parse(&text));
         id.map(AuctionPath).ok_or_else(|| Problem::reason(Reason::NotFound))
@@ -120,10 +60,10 @@ impl FromRequestParts<Arc<AppState>> for AuctionPath {
 /// The `Idempotency-Key`, if any.
 pub(crate) struct IdempotencyKey(pub(crate) Option<Id>);
 
-impl FromRequestParts<Arc<AppState>> for IdempotencyKey {
+impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<AppState>) -> Result<IdempotencyKey, Problem> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<IdempotencyKey, Problem> {
         let Some(value) = parts.headers.get("idempotency-key") else {
             return Ok(IdempotencyKey(None));
         };
@@ -194,12 +134,12 @@ fn strip_zero_fractions(json: &[u8]) -> Vec<u8> {
 /// A JSON object body. An empty body counts as `{}`.
 pub(crate) struct Json<T>(pub(crate) T);
 
-impl<T: DeserializeOwned> FromRequest<Arc<AppState>> for Json<T> {
+impl<S: AsRef<ExtractorConfig> + Send + Sync, T: DeserializeOwned> FromRequest<S> for Json<T> {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, state: &Arc<AppState>) -> Result<Json<T>, Problem> {
+    async fn from_request(request: Request, state: &S) -> Result<Json<T>, Problem> {
         let json = has_content_type(request.headers(), "application/json");
-        let bytes = body(request, state.options.body_max).await?;
+        let bytes = body(request, state.as_ref().body_max).await?;
         if !json && !bytes.is_empty() {
             return Err(Problem::edge(EdgeCode::Unsupported).with_detail("send application/json"));
         }
@@ -217,6 +157,13 @@ impl<T: DeserializeOwned> FromRequest<Arc<AppState>> for Json<T> {
             .map(Json)
             .map_err(|error| Problem::json(&error))
     }
+}
+
+/// Converts a malformed query string into a problem response.
+pub(crate) fn query<T>(query: Result<Query<T>, QueryRejection>) -> Result<T, Problem> {
+    query
+        .map(|Query(q)| q)
+        .map_err(|why| Problem::edge(EdgeCode::BadRequest).with_detail(why.body_text()))
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
-//! HTTP plumbing shared by all features: extractors, error responses, client addresses and static files.
+//! HTTP plumbing shared by all features: extractors, error responses, pagination, byte ranges and static files.
 
 pub(crate) mod extract;
+pub(crate) mod pagination;
 pub(crate) mod problem;
+pub(crate) mod range;
 pub(crate) mod static_files;
 pub(crate) mod trusted_proxies;
 
-pub(crate) use extract::{AuctionPath, AuthUser, Caller, IdempotencyKey, Json, Peer, Publisher};
+pub(crate) use extract::{AuctionPath, IdempotencyKey, Json, Peer, query};

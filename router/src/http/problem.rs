@@ -5,10 +5,7 @@
 
 mod codes;
 
-use crate::{
-    dto::VerdictBody,
-    routing::{RouteError, admission::Busy},
-};
+use crate::dto::VerdictBody;
 use auction::{Reason, Verdict};
 use axum::{
     body::Body,
@@ -18,9 +15,6 @@ use axum::{
 pub(crate) use codes::{EdgeCode, ProblemCode};
 use serde::Serialize;
 use utoipa::ToSchema;
-
-/// `Retry-After` for a full disk. It is long because an operator has to free space.
-const DISK_FULL_RETRY_S: u32 = 10;
 
 /// A problem's `type` URI, serialized from its code.
 #[derive(Clone, Copy, Debug)]
@@ -132,16 +126,6 @@ impl Problem {
     }
 }
 
-impl From<Busy> for Problem {
-    fn from(busy: Busy) -> Problem {
-        Problem {
-            retry_after_ms: Some(busy.retry_after_ms),
-            retry_after_s: Some(busy.retry_after_ms.div_ceil(1000)),
-            ..Problem::edge(EdgeCode::Busy)
-        }
-    }
-}
-
 impl From<&Verdict> for Problem {
     /// Converts a rejection. Must not be called with an accepted verdict, which would become `invalid`.
     fn from(verdict: &Verdict) -> Problem {
@@ -149,24 +133,6 @@ impl From<&Verdict> for Problem {
         Problem {
             verdict: Some(Box::new(verdict.into())),
             ..Problem::reason(reason)
-        }
-    }
-}
-
-impl From<RouteError> for Problem {
-    fn from(why: RouteError) -> Problem {
-        match why {
-            RouteError::Timeout => Problem::edge(EdgeCode::Timeout),
-            RouteError::Unavailable => Problem {
-                retry_after_s: Some(1),
-                ..Problem::edge(EdgeCode::Unavailable)
-            },
-            RouteError::DiskFull => Problem {
-                retry_after_s: Some(DISK_FULL_RETRY_S),
-                ..Problem::edge(EdgeCode::DiskFull)
-            },
-            RouteError::NotFound => Problem::reason(Reason::NotFound),
-            RouteError::Lost => Problem::reason(Reason::Lost),
         }
     }
 }

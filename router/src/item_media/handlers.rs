@@ -4,21 +4,18 @@
 //! an expiring signature. It is part of the path, so that relative URLs in a playlist inherit it, and it is the same on
 //! all nodes for hours, so that caches stay effective.
 
-use super::worker;
+use super::{ItemMediaState, worker};
 use crate::{
-    auctions::queries::read_visible,
-    auth::wall_ms,
-    edge::AppState,
+    auth::{AuthUser, Caller, visibility::read_visible},
     http::{
-        AuctionPath, AuthUser, Caller, Json,
+        AuctionPath, Json,
         problem::{EdgeCode, Problem},
+        range::{
+            RangeRequest, etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers,
+        },
     },
     ports::Freshness,
-    recordings::{
-        RangeRequest,
-        handlers::{etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers},
-    },
-    util::renamed_fields::with_standard_names,
+    util::{renamed_fields::with_standard_names, time::wall_ms},
 };
 use auction::{Id, Reason, Rights};
 use axum::{
@@ -92,13 +89,9 @@ pub(crate) struct Gallery {
 }
 
 impl Gallery {
-    fn of(state: &AppState, auction: &Id, goods: &[ItemMedia], own: bool) -> Gallery {
-        let shared = state
-            .ports
-            .media_store
-            .as_ref()
-            .is_none_or(goods::MediaStore::is_shared);
-        let (map, me) = (state.routes.map(), state.ports.map.me());
+    fn of(state: &ItemMediaState, auction: &Id, goods: &[ItemMedia], own: bool) -> Gallery {
+        let shared = state.store.as_ref().is_none_or(goods::MediaStore::is_shared);
+        let (map, me) = (state.routes.map(), state.routes.me());
         let items = goods
             .iter()
             .filter(|good| good.status == JobStatus::Ready || own && good.status != JobStatus::Deleted)
@@ -131,7 +124,7 @@ impl Gallery {
 }
 
 /// The base URL of an image's or video's files, signed if URLs expire.
-fn base_url(state: &AppState, host: &str, auction: &Id, good: &Id) -> String {
+fn base_url(state: &ItemMediaState, host: &str, auction: &Id, good: &Id) -> String {
     // CDNs are configured to fetch and cache this prefix, so URLs use it instead of `/item-media/`.
     let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
     let period_ms = u64::from(state.options.signed_url_hours) * 3_600_000;
@@ -156,11 +149,11 @@ fn signing_purpose(auction: &str, good: &str) -> String {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/media", params(("id" = String, Path)),
     responses((status = 200, body = Gallery), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn list(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<Gallery>, Problem> {
-    let view = read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
     let own = user.is_some_and(|user| user.id == view.definition.seller);
     let goods = worker::read_gallery(&state, &auction).await?;
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, own)))
@@ -181,12 +174,12 @@ pub(crate) struct ReorderRequest {
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn arrange(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     Json(order): Json<ReorderRequest>,
 ) -> Result<axum::Json<Gallery>, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     if order.ids.len() > marketplace::item_media::MEDIA_PER_ITEM_MAX {
         return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
     }
@@ -201,11 +194,11 @@ pub(crate) async fn arrange(
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}/media/{media}", params(("id" = String, Path), ("media" = String, Path)),
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn delete(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path((auction, good)): Path<(String, String)>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<Gallery>, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     let not_found = || Problem::reason(Reason::NotFound);
     let (auction, id) = (
         Id::parse(&auction).ok_or_else(not_found)?,
@@ -214,7 +207,7 @@ pub(crate) async fn delete(
     let step = MediaAction::Delete { id: id.clone() };
     let goods = match worker::command(&state, &auction, user.actor(), step).await? {
         Err(Reason::NotFound) => {
-            let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+            let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
             let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
             if !staff && view.definition.seller != user.id {
                 return Err(Problem::reason(Reason::Auth));
@@ -224,7 +217,7 @@ pub(crate) async fn delete(
         result => result.map_err(Problem::reason)?,
     };
     // Without a shared store, the node that has the files deletes them on its next poll.
-    if let Some(store) = &state.ports.media_store {
+    if let Some(store) = &state.store {
         worker::delete_files(store, &auction, &id).await;
     }
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
@@ -234,12 +227,12 @@ pub(crate) async fn delete(
 #[utoipa::path(get, path = "/item-media/{id}/cover", params(("id" = String, Path)),
     responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cover(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     // Drafts have no public cover. Their seller uses the media list.
-    read_visible(&state, &auction, Freshness::AtLeast(0), None).await?;
+    read_visible(&state.routes, &auction, Freshness::AtLeast(0), None).await?;
     let goods = worker::read_gallery(&state, &auction).await?;
     let first = Gallery::of(&state, &auction, &goods, false).items.into_iter().next();
     let accepts = headers.get(header::ACCEPT).and_then(|accepts| accepts.to_str().ok());
@@ -270,7 +263,7 @@ fn cover_width(shown: &MediaInfo) -> Option<u32> {
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
 pub(crate) async fn file(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path((auction, good, name)): Path<(String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -286,7 +279,7 @@ pub(crate) async fn file(
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
 pub(crate) async fn signed_file(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path((auction, good, signature, name)): Path<(String, String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -302,7 +295,7 @@ pub(crate) async fn signed_file(
 /// Serves a file or a byte range, cacheable for `max_age_s`. AVIF is encoded later, if at all, so a missing AVIF file
 /// falls back to WebP for an hour. Browsers that accept AVIF also accept WebP and sniff the format.
 async fn send(
-    state: &AppState,
+    state: &ItemMediaState,
     auction: &str,
     good: &str,
     name: &str,
@@ -320,7 +313,7 @@ async fn send(
 }
 
 async fn send_one(
-    state: &AppState,
+    state: &ItemMediaState,
     auction: &str,
     good: &str,
     name: &str,
@@ -346,7 +339,7 @@ async fn send_one(
         tracing::warn!(%why, "failed to read an item media file");
         Problem::edge(EdgeCode::Unavailable).with_detail("the media store is unavailable")
     };
-    let store = state.ports.media_store.as_ref().ok_or_else(not_found)?;
+    let store = state.store.as_ref().ok_or_else(not_found)?;
     let size = store
         .size(auction, good, name)
         .await

@@ -3,15 +3,14 @@
 //! Jobs are stored in the shards, so each node is queried for the shards that it leads. The jobs of a shard without a
 //! leader are missing until the next request.
 
-use super::worker;
+use super::{ItemMediaState, worker};
 use crate::{
-    auctions::queries::query,
-    edge::AppState,
+    auth::AuthUser,
     http::{
-        AuthUser,
+        pagination::{PageQuery, decode_cursor, encode_cursor},
         problem::{EdgeCode, Problem},
+        query,
     },
-    search::{self, handlers::PageQuery},
 };
 use auction::{Id, Reason, Rights};
 use axum::{
@@ -81,19 +80,19 @@ pub(crate) struct JobPage {
     responses((status = 200, body = JobPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn list(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<JobPage>, Problem> {
     let params = query(params)?;
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     if !user.can_audit() {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
     let limit = params.limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
-    let after = search::handlers::after(params.cursor.as_deref())?;
+    let after = decode_cursor(params.cursor.as_deref())?;
     let filter = JobFilter::UnfinishedAfter(after.and_then(|(since_ms, id)| Some((since_ms, Id::parse(&id)?))));
-    let (map, shards) = (state.routes.map(), &state.ports.shards);
+    let (map, shards) = (state.routes.map(), &state.jobs);
     let result = join_all(map.nodes.keys().map(|node| shards.jobs(*node, &filter, limit))).await;
     if result.iter().all(Result::is_err) {
         return Err(Problem::edge(EdgeCode::Unavailable).with_detail("no node is reachable"));
@@ -103,7 +102,7 @@ pub(crate) async fn list(
         .last()
         .filter(|_| jobs.len() == limit)
         .map(|job| job.media.sort_key());
-    let next = last.map(|(since_ms, id)| search::handlers::cursor(since_ms, id.as_str()));
+    let next = last.map(|(since_ms, id)| encode_cursor(since_ms, id.as_str()));
     let items = jobs.into_iter().map(JobBody::from).collect();
     Ok(axum::Json(JobPage { items, next }))
 }
@@ -113,11 +112,11 @@ pub(crate) async fn list(
 #[utoipa::path(post, path = "/api/v1/admin/media-jobs/{id}/{media}/retry", params(("id" = String, Path), ("media" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn retry(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path((auction, good)): Path<(String, String)>,
     AuthUser(user): AuthUser,
 ) -> Result<StatusCode, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     if !user.rights.has(Rights::OPERATOR) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
@@ -130,6 +129,6 @@ pub(crate) async fn retry(
         Reason::Stale => Problem::edge(EdgeCode::JobNotFailed),
         reason => Problem::reason(reason),
     })?;
-    state.audit(&user, &format!("retry {id} of {auction}"), None);
+    state.audit.record(&user, &format!("retry {id} of {auction}"), None);
     Ok(StatusCode::NO_CONTENT)
 }

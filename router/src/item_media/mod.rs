@@ -4,3 +4,21 @@ pub(crate) mod handlers;
 pub(crate) mod jobs;
 pub(crate) mod tus;
 pub(crate) mod worker;
+
+use crate::{
+    auth::signer::Signer, options::Options, ports::MediaJobs, rate_limits::RateLimits, records::AuditLog,
+    routing::ShardRouter,
+};
+use std::sync::Arc;
+
+/// State of the item media endpoints and of the worker.
+pub(crate) struct ItemMediaState {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) signer: Arc<Signer>,
+    pub(crate) audit: AuditLog,
+    pub(crate) jobs: Arc<dyn MediaJobs>,
+    /// `None` disables uploads and downloads on this node.
+    pub(crate) store: Option<goods::MediaStore>,
+}

@@ -11,16 +11,15 @@
 //! The file type is sniffed from the first bytes. Uploads are never served as they are: [`super::worker`] converts
 //! them.
 
-use super::worker;
+use super::{ItemMediaState, worker};
 use crate::{
-    auctions::queries::read_visible,
-    auth::{User, wall_ms},
-    edge::AppState,
+    auth::{AuthUser, User, visibility::read_visible},
     http::{
-        AuctionPath, AuthUser, Json,
+        AuctionPath, Json,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
+    util::time::wall_ms,
 };
 use auction::{
     Id, Reason,
@@ -114,9 +113,9 @@ fn file_name(headers: &HeaderMap) -> Option<String> {
     Some(printable.take(NAME_MAX).collect())
 }
 
-fn store(state: &AppState) -> Result<&MediaStore, Problem> {
+fn store(state: &ItemMediaState) -> Result<&MediaStore, Problem> {
     let none = || Problem::edge(EdgeCode::Unavailable).with_detail("this node does not accept uploads");
-    state.ports.media_store.as_ref().ok_or_else(none)
+    state.store.as_ref().ok_or_else(none)
 }
 
 /// On a local disk, free space for the Raft log takes priority over uploads.
@@ -137,15 +136,15 @@ fn store_unavailable(why: object_store::Error) -> Problem {
     responses((status = 201), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 413, body = Problem)))]
 pub(crate) async fn create(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     let store = store(&state)?;
     let bytes = number(&headers, &LENGTH)?;
-    let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     if view.definition.seller != user.id {
         return Err(Problem::reason(Reason::Auth).with_detail("only the seller may upload images and videos"));
     }
@@ -180,7 +179,7 @@ pub(crate) async fn create(
     let here = if store.is_shared() || is_alone {
         String::new()
     } else {
-        state.node_url()
+        state.routes.node_url()
     };
     if let Ok(at) = HeaderValue::from_str(&format!("{here}/api/v1/uploads/{upload}")) {
         response.headers_mut().insert(header::LOCATION, at);
@@ -212,7 +211,7 @@ async fn current_offset(store: &MediaStore, upload: &str, head: &UploadMeta) -> 
 #[utoipa::path(head, path = "/api/v1/uploads/{upload}", params(("upload" = String, Path)),
     responses((status = 200), (status = 401), (status = 404), (status = 413)))]
 pub(crate) async fn offset(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
     AuthUser(user): AuthUser,
 ) -> Result<Response, Problem> {
@@ -239,7 +238,7 @@ pub(crate) async fn offset(
     responses((status = 204), (status = 400, body = Problem), (status = 401, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem), (status = 413, body = Problem), (status = 415, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn append(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
     AuthUser(user): AuthUser,
     headers: HeaderMap,
@@ -293,7 +292,7 @@ async fn sniff_kind(store: &MediaStore, upload: &str, head: &UploadMeta) -> Resu
 }
 
 /// Whether the auction's shard already knows this upload.
-async fn is_registered(state: &AppState, upload: &str, head: &UploadMeta) -> Result<bool, Problem> {
+async fn is_registered(state: &ItemMediaState, upload: &str, head: &UploadMeta) -> Result<bool, Problem> {
     let auction = Id::parse(&head.auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let goods = worker::read_gallery(state, &auction).await?;
     Ok(goods.iter().any(|good| good.id.as_str() == upload))
@@ -301,7 +300,7 @@ async fn is_registered(state: &AppState, upload: &str, head: &UploadMeta) -> Res
 
 /// Registers a complete upload with the auction's shard and starts processing it. Idempotent.
 async fn complete(
-    state: &Arc<AppState>,
+    state: &Arc<ItemMediaState>,
     store: &MediaStore,
     upload: &str,
     head: &UploadMeta,
@@ -323,7 +322,7 @@ async fn complete(
         id: id.clone(),
         kind,
         name: head.name.clone(),
-        node: state.ports.map.me().0,
+        node: state.routes.me().0,
         lease_ms: worker::LEASE.as_millis() as u64,
     };
     if let Err(reason) = worker::command(state, &auction, user.actor(), step).await? {
@@ -338,7 +337,7 @@ async fn complete(
 #[utoipa::path(delete, path = "/api/v1/uploads/{upload}", params(("upload" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn terminate(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
     AuthUser(user): AuthUser,
 ) -> Result<Response, Problem> {
@@ -353,7 +352,7 @@ pub(crate) async fn terminate(
     params(("upload" = String, Path), ("x-http-method-override" = String, Header, pattern = "^(HEAD|PATCH|DELETE)$")),
     responses((status = 200), (status = 204), (status = 401, body = Problem), (status = 404, body = Problem), (status = 405, body = Problem)))]
 pub(crate) async fn method_override(
-    state: State<Arc<AppState>>,
+    state: State<Arc<ItemMediaState>>,
     upload: Path<String>,
     user: AuthUser,
     headers: HeaderMap,
@@ -388,7 +387,7 @@ pub(crate) struct PresignedUrl {
 #[utoipa::path(post, path = "/api/v1/uploads/{upload}/presign", params(("upload" = String, Path)), request_body = ChunkRequest,
     responses((status = 200, body = PresignedUrl), (status = 401, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn presign(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
     AuthUser(user): AuthUser,
     Json(chunk): Json<ChunkRequest>,

@@ -12,8 +12,13 @@
 //! store is unreachable no job is claimed and failures do not count as attempts, so an outage of any length loses
 //! nothing.
 
-use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
-use auction::{Actor, AuctionId, Id, Reason, Rights};
+use super::ItemMediaState;
+use crate::{
+    http::problem::Problem,
+    metrics,
+    util::{ids::system_actor, time::wall_ms},
+};
+use auction::{Actor, AuctionId, Id, Reason};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use goods::{MediaStore, ProcessError};
@@ -59,12 +64,12 @@ struct ManifestEntry {
 
 /// Applies a media command at the shard's leader and saves the resulting manifest.
 pub(crate) async fn command(
-    state: &AppState,
+    state: &ItemMediaState,
     auction: &AuctionId,
     actor: Actor,
     step: MediaAction,
 ) -> Result<MediaResult, Problem> {
-    let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
+    let (shard, shards) = (state.routes.shard_of(auction), &state.jobs);
     let request = MediaCommand {
         auction: auction.clone(),
         actor,
@@ -77,15 +82,15 @@ pub(crate) async fn command(
         async move { shards.media_command(node, shard, auction, request).await }
     });
     let result = response.await?;
-    if let (Ok(goods), Some(store)) = (&result, &state.ports.media_store) {
+    if let (Ok(goods), Some(store)) = (&result, &state.store) {
         save_manifest(store, auction, goods).await;
     }
     Ok(result)
 }
 
 /// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
-pub(crate) async fn read_gallery(state: &AppState, auction: &AuctionId) -> Result<Arc<Vec<ItemMedia>>, Problem> {
-    let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
+pub(crate) async fn read_gallery(state: &ItemMediaState, auction: &AuctionId) -> Result<Arc<Vec<ItemMedia>>, Problem> {
+    let (shard, shards) = (state.routes.shard_of(auction), &state.jobs);
     let response = state
         .routes
         .nearest(shard, |node| shards.media_command(node, shard, auction, None));
@@ -112,9 +117,9 @@ async fn save_manifest(store: &MediaStore, auction: &AuctionId, goods: &[ItemMed
     }
 }
 
-async fn load_manifest(state: &AppState, auction: &AuctionId) -> Option<Vec<ItemMedia>> {
+async fn load_manifest(state: &ItemMediaState, auction: &AuctionId) -> Option<Vec<ItemMedia>> {
     use futures_util::TryStreamExt as _;
-    let (store, auction) = (state.ports.media_store.as_ref()?, auction.as_str());
+    let (store, auction) = (state.store.as_ref()?, auction.as_str());
     let size = store.size(auction, MANIFEST.0, MANIFEST.1).await.ok()??;
     let text = store.read(auction, MANIFEST.0, MANIFEST.1, 0..size.max(1)).await.ok()?;
     let text: Vec<Bytes> = text.try_collect().await.ok()?;
@@ -135,15 +140,9 @@ async fn load_manifest(state: &AppState, auction: &AuctionId) -> Option<Vec<Item
     Some(entries.into_iter().filter_map(good).collect())
 }
 
-/// The actor for commands that a node issues itself.
-pub(crate) fn system_actor() -> Option<Actor> {
-    let rights = Rights::SYSTEM;
-    Id::parse("system").map(|id| Actor { id, rights })
-}
-
 /// Reports on a job. Returns the rejection if this node has lost the lease. An unreachable leader is ignored, because
 /// the lease outlasts an election.
-async fn report(state: &AppState, auction: &AuctionId, step: MediaAction) -> Option<Reason> {
+async fn report(state: &ItemMediaState, auction: &AuctionId, step: MediaAction) -> Option<Reason> {
     command(state, auction, system_actor()?, step).await.ok()?.err()
 }
 
@@ -159,27 +158,27 @@ pub(crate) async fn delete_files(store: &MediaStore, auction: &AuctionId, good: 
 
 /// Removes an entry from the manifest of an auction whose shard no longer has it. Returns the remaining entries.
 pub(crate) async fn remove_from_manifest(
-    state: &AppState,
+    state: &ItemMediaState,
     auction: &AuctionId,
     good: &Id,
 ) -> Result<Arc<Vec<ItemMedia>>, Problem> {
     let mut goods = load_manifest(state, auction).await.unwrap_or_default();
     let at = goods.iter().position(|one| one.id == *good);
     goods.remove(at.ok_or_else(|| Problem::reason(Reason::NotFound))?);
-    if let Some(store) = &state.ports.media_store {
+    if let Some(store) = &state.store {
         save_manifest(store, auction, &goods).await;
     }
     Ok(Arc::new(goods))
 }
 
 /// Runs a job that this node has claimed, in the background.
-pub(crate) fn spawn_job(state: &Arc<AppState>, auction: AuctionId, good: Id, kind: MediaKind) {
+pub(crate) fn spawn_job(state: &Arc<ItemMediaState>, auction: AuctionId, good: Id, kind: MediaKind) {
     let state = state.clone();
     tokio::spawn(async move {
-        let Some(store) = state.ports.media_store.clone() else {
+        let Some(store) = state.store.clone() else {
             return;
         };
-        let (node, done) = (state.ports.map.me().0, AtomicU32::new(0));
+        let (node, done) = (state.routes.me().0, AtomicU32::new(0));
         let lease = async {
             loop {
                 time::sleep(HEARTBEAT_INTERVAL).await;
@@ -229,13 +228,13 @@ async fn process(
 }
 
 async fn finish(
-    state: &Arc<AppState>,
+    state: &Arc<ItemMediaState>,
     store: &MediaStore,
     auction: &AuctionId,
     id: Id,
     outcome: Result<goods::MediaInfo, ProcessError>,
 ) {
-    let node = state.ports.map.me().0;
+    let node = state.routes.me().0;
     let is_transient = outcome.as_ref().is_err_and(|failed| !failed.permanent);
     let is_store_down = is_transient && store.ping().await.is_err();
     let (step, is_final) = match outcome {
@@ -291,13 +290,13 @@ async fn finish(
 }
 
 /// Deletes the files and upload of removed media, and then lets the shard drop its entry.
-async fn purge(state: &AppState, store: &MediaStore, auction: &AuctionId, id: Id) {
+async fn purge(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, id: Id) {
     if !delete_files(store, auction, &id).await || store.delete_upload(id.as_str()).await.is_err() {
         return;
     }
     let step = MediaAction::Fail {
         id,
-        node: state.ports.map.me().0,
+        node: state.routes.me().0,
         error: String::new(),
         permanent: true,
     };
@@ -306,14 +305,14 @@ async fn purge(state: &AppState, store: &MediaStore, auction: &AuctionId, id: Id
 
 /// Lists unclaimed jobs. Without a shared store, a job for this node may be in a shard that it does not replicate, so
 /// every other node is queried once for the shards that it leads. A leaderless shard is picked up by a later poll.
-async fn unclaimed_jobs(state: &AppState, store: &MediaStore) -> Vec<MediaJob> {
-    let mut jobs = state.ports.shards.pending_jobs();
-    let (map, me) = (state.routes.map(), state.ports.map.me());
+async fn unclaimed_jobs(state: &ItemMediaState, store: &MediaStore) -> Vec<MediaJob> {
+    let mut jobs = state.jobs.pending_jobs();
+    let (map, me) = (state.routes.map(), state.routes.me());
     let is_here = |shard: ShardId| map.replica_on(shard, me).is_some();
     if store.is_shared() || (1..=map.shards).map(ShardId).all(is_here) {
         return jobs;
     }
-    let (filter, shards) = (JobFilter::ClaimableOn(me.0), &state.ports.shards);
+    let (filter, shards) = (JobFilter::ClaimableOn(me.0), &state.jobs);
     let others = map.nodes.keys().filter(|node| **node != me);
     let response = join_all(others.map(|node| shards.jobs(*node, &filter, state.options.jobs_max))).await;
     let response = response.into_iter().flatten().flatten();
@@ -322,7 +321,7 @@ async fn unclaimed_jobs(state: &AppState, store: &MediaStore) -> Vec<MediaJob> {
 }
 
 /// Whether a job may still need this upload.
-async fn is_wanted(state: &AppState, store: &MediaStore, upload: &str) -> object_store::Result<bool> {
+async fn is_wanted(state: &ItemMediaState, store: &MediaStore, upload: &str) -> object_store::Result<bool> {
     let head = store.upload_meta(upload).await?;
     let Some(auction) = head.and_then(|head| Id::parse(&head.auction)) else {
         return Ok(false);
@@ -336,7 +335,7 @@ async fn is_wanted(state: &AppState, store: &MediaStore, upload: &str) -> object
 }
 
 /// Deletes abandoned uploads.
-async fn sweep(state: &AppState, store: &MediaStore) -> object_store::Result<()> {
+async fn sweep(state: &ItemMediaState, store: &MediaStore) -> object_store::Result<()> {
     for upload in store.stale_uploads(wall_ms().saturating_sub(UPLOAD_TTL_MS)).await? {
         if !is_wanted(state, store, &upload).await? {
             store.delete_upload(&upload).await?;
@@ -357,15 +356,15 @@ fn should_claim(good: &ItemMedia, me: NodeId, shared: bool, leader: Option<NodeI
 }
 
 /// Polls for jobs until the edge is dropped.
-pub(crate) async fn run(state: Weak<AppState>) {
+pub(crate) async fn run(state: Weak<ItemMediaState>) {
     let mut swept = time::Instant::now();
     loop {
         time::sleep(POLL_INTERVAL).await;
         let Some(state) = state.upgrade() else { return };
-        let Some(store) = state.ports.media_store.clone() else {
+        let Some(store) = state.store.clone() else {
             return;
         };
-        let me = state.ports.map.me();
+        let me = state.routes.me();
         let mut jobs = unclaimed_jobs(&state, &store).await;
         if !jobs.is_empty() && store.ping().await.is_err() {
             jobs.clear();
@@ -374,7 +373,7 @@ pub(crate) async fn run(state: Weak<AppState>) {
             auction, media: good, ..
         } in jobs
         {
-            let leader = state.ports.shards.leader(state.routes.shard_of(&auction));
+            let leader = state.routes.clocks.leader(state.routes.shard_of(&auction));
             let ours = should_claim(&good, me, store.is_shared(), leader, wall_ms());
             if ours && good.status == JobStatus::Deleted {
                 purge(&state, &store, &auction, good.id).await;

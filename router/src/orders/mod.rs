@@ -1,6 +1,6 @@
-//! Orders that follow a sale: the buyer and seller API, payments, settlement and receipts.
+//! Orders that follow a sale: the endpoints, the payment flow behind them, and settlement.
 
 pub(crate) mod handlers;
 pub mod payments;
-pub(crate) mod receipt;
+pub(crate) mod service;
 pub(crate) mod settlement;

@@ -1,11 +1,10 @@
 //! Endpoints that manage a browser's Web Push subscription.
 
+use super::PushService;
 use crate::{
-    accounts::profile,
-    auth::login,
-    edge::AppState,
+    auth::{AuthUser, refresh_token::RefreshToken},
     http::{
-        AuthUser, Json,
+        Json,
         problem::{EdgeCode, Problem},
     },
 };
@@ -27,11 +26,8 @@ pub(crate) struct KeyBody {
 /// Get the key for push subscriptions. Returns 404 if push is disabled.
 #[utoipa::path(get, path = "/api/v1/push", operation_id = "push_key",
     responses((status = 200, body = KeyBody), (status = 404, body = Problem)))]
-pub(crate) async fn key(State(state): State<Arc<AppState>>) -> Result<axum::Json<KeyBody>, Problem> {
-    let key = state
-        .push_sender
-        .key()
-        .ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
+pub(crate) async fn key(State(state): State<Arc<PushService>>) -> Result<axum::Json<KeyBody>, Problem> {
+    let key = state.sender.key().ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
     Ok(axum::Json(KeyBody { key }))
 }
 
@@ -67,11 +63,11 @@ pub(crate) struct SubscribeRequest {
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn subscribe(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<PushService>>,
     AuthUser(user): AuthUser,
     Json(request): Json<SubscribeRequest>,
 ) -> Result<StatusCode, Problem> {
-    let refresh_token = login::handlers::parse_refresh_token(&state, &request.refresh_token)?;
+    let refresh_token = RefreshToken::parse(&state.signer, &request.refresh_token)?;
     if refresh_token.account != user.id {
         return Err(Problem::edge(EdgeCode::SessionEnded));
     }
@@ -81,11 +77,14 @@ pub(crate) async fn subscribe(
         auth: to.auth,
         vapid_key: to.server_key,
     });
-    if to.as_ref().is_some_and(|to| !state.push_sender.accepts(to)) {
+    if to.as_ref().is_some_and(|to| !state.sender.accepts(to)) {
         let why = "to: must be a subscription with this cluster's key at an allowed push service";
         return Err(Problem::reason(Reason::Invalid).with_detail(why));
     }
     let session = refresh_token.session;
-    profile::own_account_command(&state, &user, AccountOp::SetPush { session, to }).await?;
+    state
+        .accounts
+        .own_command(&user, AccountOp::SetPush { session, to })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -8,7 +8,7 @@
 //! `push_poll_ms` coalesces a burst of bids into one notification. Delivery is best effort: nothing waits for it, and
 //! changes during a leader election may be missed.
 //!
-//! Second-chance offers are not polled, because an order can be idle for weeks. The order handler sends that
+//! Second-chance offers are not polled, because an order can be idle for weeks. The order service sends that
 //! notification once. An open page shows the same notifications immediately (`notices.ts`), and the browser suppresses
 //! the duplicates.
 
@@ -18,7 +18,10 @@ mod triggers;
 
 pub(crate) use sender::PushSender;
 
-use crate::{auth::wall_ms, edge::AppState, metrics, ports::Freshness};
+use crate::{
+    account_store::AccountStore, auth::signer::Signer, metrics, ports::Freshness, routing::ShardRouter,
+    util::time::wall_ms,
+};
 use auction::{AuctionId, AuctionView, Id, Money, Phase};
 use futures_util::{StreamExt, future::join_all, stream};
 use marketplace::{
@@ -54,6 +57,14 @@ const MAX_ATTEMPTS: u32 = 4;
 /// Limits concurrent offer notifications. Further ones are dropped.
 static OFFER_PERMITS: Semaphore = Semaphore::const_new(256);
 
+/// Sends notifications. Also the state of the subscription endpoints.
+pub(crate) struct PushService {
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) signer: Arc<Signer>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) sender: PushSender,
+}
+
 /// A notification for one browser.
 struct Notification {
     person: Id,
@@ -69,7 +80,7 @@ struct TrackedAuction {
 }
 
 /// Polls and notifies until the edge is dropped.
-pub(crate) async fn run(state: Weak<AppState>, interval: Duration) {
+pub(crate) async fn run(state: Weak<PushService>, interval: Duration) {
     let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let sender_state = state.clone();
     tokio::spawn(async move {
@@ -82,14 +93,14 @@ pub(crate) async fn run(state: Weak<AppState>, interval: Duration) {
     loop {
         time::sleep(interval).await;
         let Some(state) = state.upgrade() else { return };
-        let people = state.ports.shards.push_subscribers();
+        let people = state.accounts.port.push_subscribers();
         poll(&state, &people, &mut tracked, &queue).await;
     }
 }
 
 /// Polls the subscribers' auctions that are due.
 async fn poll(
-    state: &Arc<AppState>,
+    state: &Arc<PushService>,
     people: &[Arc<Account>],
     tracked: &mut HashMap<AuctionId, TrackedAuction>,
     queue: &mpsc::Sender<Notification>,
@@ -146,7 +157,7 @@ async fn poll(
 }
 
 /// Reads an auction and its leading bidders since the previous poll. `None` if it is unreadable.
-async fn read(state: &AppState, auction: &AuctionId, before: Option<&PollState>) -> Option<(AuctionView, Vec<Id>)> {
+async fn read(state: &PushService, auction: &AuctionId, before: Option<&PollState>) -> Option<(AuctionView, Vec<Id>)> {
     let since = before.map_or(0, |polled| polled.seq);
     let view = state.routes.read(auction, Freshness::AtLeast(since)).await.ok()?;
     let from = since.max(view.seq.saturating_sub(MAX_EVENTS as u64));
@@ -192,7 +203,7 @@ fn notifications(person: &Account, view: &AuctionView, kind: NotificationKind, p
 }
 
 /// Notifies the next bidder of a second-chance offer, in the background.
-pub(crate) fn offered(state: &Arc<AppState>, auction: &AuctionId, order: &Arc<Order>) {
+pub(crate) fn offered(state: &Arc<PushService>, auction: &AuctionId, order: &Arc<Order>) {
     let Ok(permit) = OFFER_PERMITS.try_acquire() else {
         return metrics::push("full");
     };
@@ -210,28 +221,33 @@ pub(crate) fn offered(state: &Arc<AppState>, auction: &AuctionId, order: &Arc<Or
 }
 
 /// `None` if the bidder has no account or a read fails.
-async fn offer_notifications(state: &Weak<AppState>, auction: &AuctionId, order: &Order) -> Option<Vec<Notification>> {
+async fn offer_notifications(
+    state: &Weak<PushService>,
+    auction: &AuctionId,
+    order: &Order,
+) -> Option<Vec<Notification>> {
     let state = state.upgrade()?;
-    let person = state.account_command(&order.buyer, AccountOp::Read).await.ok()?;
+    let person = state.accounts.command(&order.buyer, AccountOp::Read).await.ok()?;
     let view = state.routes.read(auction, Freshness::AtLeast(0)).await.ok()?;
     Some(notifications(&person, &view, NotificationKind::Offered, order.amount))
 }
 
 /// Sends a notification, with retries. Removes a subscription that the service reports as gone.
-async fn deliver(state: &Weak<AppState>, notification: Notification) {
+async fn deliver(state: &Weak<PushService>, notification: Notification) {
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
             time::sleep(Duration::from_secs(1 << (attempt - 1))).await;
         }
         let Some(state) = state.upgrade() else { return };
-        match state.push_sender.send(&notification.to, &notification.text).await {
+        match state.sender.send(&notification.to, &notification.text).await {
             SendOutcome::Accepted => return metrics::push("sent"),
             SendOutcome::Gone => {
                 metrics::push("gone");
                 let session = notification.session.clone();
                 // This fails if the session has ended, which removed the subscription anyway.
                 let _ = state
-                    .account_command(&notification.person, AccountOp::SetPush { session, to: None })
+                    .accounts
+                    .command(&notification.person, AccountOp::SetPush { session, to: None })
                     .await;
                 return;
             }

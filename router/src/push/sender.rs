@@ -6,8 +6,9 @@
 //! that it was created with, so old keys keep signing for their subscriptions after a rotation.
 
 use crate::{
-    auth::{login::client::HttpClient, wall_ms},
+    auth::login::client::HttpClient,
     options::{Options, Secret},
+    util::time::wall_ms,
 };
 use arc_swap::ArcSwap;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};

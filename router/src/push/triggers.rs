@@ -13,7 +13,7 @@ pub(super) enum NotificationKind {
     StartingSoon,
     Started,
     Won,
-    /// A second-chance offer. Sent by the order handler, not by polling.
+    /// A second-chance offer. Sent by the order service, not by polling.
     Offered,
 }
 

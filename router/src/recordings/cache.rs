@@ -1,11 +1,12 @@
 //! Loads an auction's events and recording manifests, and caches them briefly for concurrent viewers.
 
-use super::{Clip, Recording, RecordingStatus, Segment, Timeline};
+use super::{Clip, RecordingStatus, Timeline};
 use crate::{
-    auth::{User, wall_ms},
-    edge::AppState,
+    auth::User,
     http::problem::{EdgeCode, Problem},
-    ports::{Freshness, PortError},
+    ports::{Freshness, PortError, Recording, Recordings, Segment},
+    routing::ShardRouter,
+    util::time::wall_ms,
 };
 use auction::{AuctionId, AuctionView, Event, Phase, Rights};
 use parking_lot::Mutex;
@@ -31,6 +32,13 @@ pub(crate) struct AuctionRecordings {
     /// The latest events.
     pub(crate) tail: Vec<Arc<Event>>,
     pub(crate) recordings: Vec<Recording>,
+}
+
+/// State of the recording and receipt endpoints.
+pub(crate) struct RecordingsState {
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) recordings: Arc<dyn Recordings>,
+    pub(crate) cache: RecordingCache,
 }
 
 pub(crate) struct RecordingCache {
@@ -79,11 +87,11 @@ pub(crate) fn now_us() -> u64 {
 
 /// Loads an auction's recordings, at auction version `at_least` or later.
 pub(crate) async fn load(
-    state: &AppState,
+    state: &RecordingsState,
     auction: &AuctionId,
     at_least: u64,
 ) -> Result<Arc<AuctionRecordings>, Problem> {
-    let cache = &state.recording_cache;
+    let cache = &state.cache;
     if let Some(loaded) = cache.get(auction, at_least) {
         return Ok(loaded);
     }
@@ -107,7 +115,7 @@ pub(crate) async fn load(
     let first = state.routes.events(auction, 0, 1, view.seq.min(1)).await?;
     let before = view.seq.saturating_sub(TAIL as u64);
     let tail = state.routes.events(auction, before, TAIL, view.seq).await?;
-    let recordings = state.ports.recordings.list(auction).await.map_err(store_error)?;
+    let recordings = state.recordings.list(auction).await.map_err(store_error)?;
     let all = first.iter().chain(&tail).map(|event| &**event);
     let loaded = Arc::new(AuctionRecordings {
         timeline: Timeline::of(all),

@@ -4,23 +4,27 @@
 //! Files are immutable, with their digests as ETags. Playlists are revalidated on every request.
 
 use super::{
-    RangeRequest, Recording, Segment, Source,
-    cache::{load, now_us, store_error},
-    parse_range, split_range,
+    Source,
+    cache::{RecordingsState, load, now_us, store_error},
+    receipt::SaleBody,
+    split_range,
 };
 use crate::{
-    edge::AppState,
+    auth::Caller,
     http::{
-        AuctionPath, Caller,
+        AuctionPath,
         problem::{EdgeCode, Problem},
+        range::{
+            RangeRequest, etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers,
+        },
     },
-    orders::receipt::SaleBody,
+    ports::{Recording, Segment},
 };
 use auction::{AuctionId, Id, Reason};
 use axum::{
     body::Body,
     extract::{Path, State},
-    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
+    http::{HeaderMap, HeaderName, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -94,7 +98,7 @@ pub(crate) struct RecordingList {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", params(("id" = String, Path)),
     responses((status = 200, body = RecordingList), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<RecordingsState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<RecordingList>, Problem> {
@@ -126,24 +130,8 @@ pub(crate) async fn list(
         });
     Ok(axum::Json(RecordingList {
         items: items.collect(),
-        shared: state.ports.recordings.is_shared(),
+        shared: state.recordings.is_shared(),
     }))
-}
-
-/// Whether `If-None-Match` matches the ETag.
-pub(crate) fn etag_matches(headers: &HeaderMap, etag: &str) -> bool {
-    let header_value = headers.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok());
-    header_value.is_some_and(|header_value| header_value.contains(etag))
-}
-
-/// Sets `ETag` and `Cache-Control`.
-pub(crate) fn with_cache_headers(mut response: Response, etag: &str, cache: &str) -> Response {
-    for (name, value) in [(header::CACHE_CONTROL, cache), (header::ETAG, &format!("\"{etag}\""))] {
-        if let Ok(value) = HeaderValue::from_str(value) {
-            response.headers_mut().insert(name, value);
-        }
-    }
-    response
 }
 
 fn digest(bytes: impl Iterator<Item = u8>) -> String {
@@ -174,7 +162,7 @@ fn parse_auction_id(id: &str) -> Result<AuctionId, Problem> {
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
         (status = 404, body = Problem)))]
 pub(crate) async fn playlist(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<RecordingsState>>,
     Path((id, stream)): Path<(String, String)>,
     Caller(user): Caller,
     headers: HeaderMap,
@@ -192,7 +180,7 @@ pub(crate) async fn playlist(
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
         (status = 404, body = Problem)))]
 pub(crate) async fn sale(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<RecordingsState>>,
     Path((id, stream)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -209,7 +197,7 @@ pub(crate) async fn sale(
     responses((status = 200, content_type = "video/mp4"), (status = 206, content_type = "video/mp4"), (status = 304),
         (status = 404, body = Problem), (status = 416, body = Problem)))]
 pub(crate) async fn file(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<RecordingsState>>,
     Path((id, stream, name)): Path<(String, String, String)>,
     Caller(user): Caller,
     headers: HeaderMap,
@@ -265,7 +253,7 @@ pub(crate) async fn file(
 /// Streams the parts in order. The first is opened eagerly, so that its failure is an error response and not a broken
 /// stream.
 async fn read(
-    state: &Arc<AppState>,
+    state: &Arc<RecordingsState>,
     auction: AuctionId,
     stream: String,
     parts: Vec<(Source, Range<u64>)>,
@@ -274,7 +262,7 @@ async fn read(
     let Some(first) = parts.next() else {
         return Ok(Body::empty());
     };
-    let recordings = state.ports.recordings.clone();
+    let recordings = state.recordings.clone();
     let open = move |(source, part): (Source, Range<u64>)| {
         let (recordings, auction, stream) = (recordings.clone(), auction.clone(), stream.clone());
         async move {
@@ -290,38 +278,4 @@ async fn read(
     let first = open(first).await.map_err(store_error)?;
     let rest = stream::iter(parts).then(open).map_err(std::io::Error::other);
     Ok(Body::from_stream(first.chain(rest.try_flatten())))
-}
-
-/// The requested byte range. `Range` is ignored unless `If-Range` matches.
-pub(crate) fn requested_range(headers: &HeaderMap, sha256: &str, size: u64) -> RangeRequest {
-    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let same = text(header::IF_RANGE).is_none_or(|etag| etag.trim_matches('"') == sha256);
-    parse_range(text(header::RANGE).filter(|_| same), size)
-}
-
-pub(crate) fn range_not_satisfiable(size: u64) -> Response {
-    let mut response = Problem::edge(EdgeCode::NoSuchRange).into_response();
-    if let Ok(range) = HeaderValue::from_str(&format!("bytes */{size}")) {
-        response.headers_mut().insert(header::CONTENT_RANGE, range);
-    }
-    response
-}
-
-/// Builds a 200 or 206 response for a file.
-pub(crate) fn file_response(body: Body, kind: &'static str, size: u64, range: Range<u64>, part: bool) -> Response {
-    let mut response = Response::new(body);
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-    headers.insert(header::CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
-    headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
-    if part {
-        let range = format!("bytes {}-{}/{size}", range.start, range.end - 1);
-        headers.extend(
-            HeaderValue::from_str(&range)
-                .ok()
-                .map(|range| (header::CONTENT_RANGE, range)),
-        );
-        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
-    }
-    response
 }

@@ -11,67 +11,23 @@
 //! only what it could have watched live, so footage from before the opening or after the close stays private to the
 //! seller.
 
+use crate::ports::{InitSegment, Recording, Segment};
 use auction::{Event, EventKind, Outcome, ShardTime};
 use bytes::Bytes;
-use std::fmt::Write as _;
-use std::ops::Range;
+use std::{fmt::Write as _, ops::Range};
 
 pub(crate) mod cache;
 pub(crate) mod handlers;
 mod mp4_metadata;
+pub(crate) mod receipt;
 pub(crate) use mp4_metadata::metadata_box;
 
 /// Length of a clip before the close.
-pub const BEFORE_US: u64 = 10_000_000;
+const BEFORE_US: u64 = 10_000_000;
 /// How much stays public after the close. A segment that starts within this time is shown in full.
-pub const AFTER_US: u64 = 3_000_000;
+const AFTER_US: u64 = 3_000_000;
 /// An incomplete recording without a new segment for this long counts as interrupted.
 const INTERRUPTED_AFTER_US: u64 = 30_000_000;
-
-/// One instant on both the wall clock and the shard clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClockMark {
-    /// Unix time on the recording node.
-    pub at_us: u64,
-    /// The shard time.
-    pub stamp: ShardTime,
-}
-
-/// An initialization segment, which describes the tracks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InitSegment {
-    /// The file name.
-    pub name: String,
-    /// The codecs (RFC 6381).
-    pub codecs: String,
-    /// The file size.
-    pub bytes: u64,
-    /// SHA-256 in hex.
-    pub sha256: String,
-}
-
-/// A media segment of a few seconds that can be decoded independently.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Segment {
-    /// The file name.
-    pub name: String,
-    /// Index into [`Recording::inits`].
-    pub init: usize,
-    /// Start in Unix time.
-    pub start_us: u64,
-    /// The duration.
-    pub duration_us: u64,
-    /// The file size.
-    pub bytes: u64,
-    /// SHA-256 in hex.
-    pub sha256: String,
-    /// Media was lost in or just before this segment.
-    pub lossy: bool,
-    /// The file never reached the store.
-    pub missing: bool,
-    /// An instant within the segment, on both clocks.
-    pub mark: Option<ClockMark>,
-}
 
 impl Segment {
     fn end_us(&self) -> u64 {
@@ -95,23 +51,6 @@ impl InitSegment {
             sha256: self.sha256.clone(),
         }
     }
-}
-
-/// The recording of one publishing session.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recording {
-    /// The stream's id.
-    pub stream: String,
-    /// The node that recorded it.
-    pub node: u64,
-    /// No more segments will be added.
-    pub complete: bool,
-    /// The node stopped before the stream ended.
-    pub interrupted: bool,
-    /// Initialization segments.
-    pub inits: Vec<InitSegment>,
-    /// Media segments, in order.
-    pub segments: Vec<Segment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -353,45 +292,6 @@ pub(crate) fn split_range(parts: &[Part], range: Range<u64>) -> Vec<(Source, Ran
         begins = ends;
     }
     found
-}
-
-/// A parsed `Range` header (RFC 9110, section 14.2).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum RangeRequest {
-    /// No range, or one that the server may ignore.
-    Whole,
-    /// A satisfiable range.
-    Part(Range<u64>),
-    /// A range beyond the end of the file.
-    Unsatisfiable,
-}
-
-/// Parses a `Range` header for a file of `size` bytes.
-pub(crate) fn parse_range(range: Option<&str>, size: u64) -> RangeRequest {
-    let number = |text: &str| -> Option<u64> { text.parse().ok().filter(|_| text.bytes().all(|b| b.is_ascii_digit())) };
-    let recording = range.and_then(|text| text.strip_prefix("bytes="));
-    let Some((first, last)) = recording.and_then(|recording| recording.split_once('-')) else {
-        return RangeRequest::Whole;
-    };
-    let (from, until) = match (first, last) {
-        ("", last) => match number(last) {
-            Some(count) => (size.saturating_sub(count), if count == 0 { 0 } else { size }),
-            None => return RangeRequest::Whole,
-        },
-        (first, "") => match number(first) {
-            Some(first) => (first, size),
-            None => return RangeRequest::Whole,
-        },
-        (first, last) => match (number(first), number(last)) {
-            (Some(first), Some(last)) if first <= last => (first, last.saturating_add(1).min(size)),
-            _ => return RangeRequest::Whole,
-        },
-    };
-    if from < until {
-        RangeRequest::Part(from..until)
-    } else {
-        RangeRequest::Unsatisfiable
-    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
+use crate::ports::ClockMark;
 use auction::Id;
 
 const S: u64 = 1_000_000;
@@ -276,24 +277,4 @@ fn metadata_follows_the_init_segment_and_supports_ranges() {
     check(12..15, &[("label", 2..5)]);
     check(9 + long..11 + long, &[("label", long - 1..long), (first, 0..1)]);
     check(10 + long..11 + long, &[(first, 0..1)]);
-}
-
-#[test]
-fn range_headers_are_parsed() {
-    #[track_caller]
-    fn check(text: &str, expect: RangeRequest) {
-        assert_eq!(parse_range(Some(text), 100), expect, "{text}");
-    }
-    check("bytes=0-", RangeRequest::Part(0..100));
-    check("bytes=10-19", RangeRequest::Part(10..20));
-    check("bytes=90-200", RangeRequest::Part(90..100));
-    check("bytes=-7", RangeRequest::Part(93..100));
-    check("bytes=-700", RangeRequest::Part(0..100));
-    check("bytes=100-", RangeRequest::Unsatisfiable);
-    check("bytes=-0", RangeRequest::Unsatisfiable);
-    check("bytes=5-2", RangeRequest::Whole);
-    check("bytes=0-1,5-6", RangeRequest::Whole);
-    check("bytes=+1-2", RangeRequest::Whole);
-    check("lines=0-1", RangeRequest::Whole);
-    assert_eq!(parse_range(None, 100), RangeRequest::Whole);
 }

@@ -12,14 +12,12 @@
 //! revocations and chat history are written again, because Redis may have lost them.
 
 mod connection;
-mod sync;
-
-pub(crate) use sync::run;
 
 use crate::{
-    auth::wall_ms,
     metrics,
     ports::{ChatEvent, ChatMessage},
+    presence::PRESENCE_TTL_MS,
+    util::time::wall_ms,
 };
 use auction::{AuctionId, Id};
 use connection::RedisConnection;
@@ -47,8 +45,6 @@ const WRITE_BATCH: usize = 64;
 /// Messages kept per auction, and their TTL after the last write.
 const HISTORY_LEN: i64 = 200;
 const HISTORY_TTL_S: u64 = 86_400;
-/// TTL of an edge's viewer count.
-pub(crate) const PRESENCE_TTL_MS: u64 = 7_000;
 /// TTL of an auction's unique viewer estimate.
 const UNIQUE_VIEWERS_TTL_S: u64 = 30 * 86_400;
 /// How long revocations are kept. No registered user's access token lasts longer.
@@ -191,7 +187,7 @@ impl RedisState {
     }
 
     /// Adds usage worth `taken_us` of refill time and returns the total debt across all edges.
-    async fn add_debt(&self, kind: &str, who: &str, taken_us: u64) -> Option<u64> {
+    pub(crate) async fn add_debt(&self, kind: &str, who: &str, taken_us: u64) -> Option<u64> {
         let inner = self.0.as_ref()?;
         let mut connection = inner.connection.clone();
         let mut request = ADD_DEBT.key(format!("rushroom:limit:{kind}:{who}"));
@@ -223,7 +219,7 @@ impl RedisState {
     }
 
     /// Fetches the revocations published after `since_ms`, and the time of the latest one.
-    async fn fetch_revocations(&self, since_ms: u64) -> Option<(Vec<(Id, u64)>, u64)> {
+    pub(crate) async fn fetch_revocations(&self, since_ms: u64) -> Option<(Vec<(Id, u64)>, u64)> {
         let mut request = redis::cmd("ZRANGEBYSCORE");
         request
             .arg(REVOCATIONS_KEY)
@@ -240,7 +236,7 @@ impl RedisState {
     }
 
     /// Publishes this node's viewer count and new viewers, and returns the totals over `nodes`.
-    async fn sync_viewers(
+    pub(crate) async fn sync_viewers(
         &self,
         auction: &AuctionId,
         (me, here): (NodeId, usize),

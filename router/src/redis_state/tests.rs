@@ -2,11 +2,12 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::{sync::RevocationSync, *};
+use super::*;
 use crate::{
-    Options,
     auth::Tokens,
     chat::{ChatLimits, ChatRegistry, SenderRules},
+    options::Options,
+    redis_sync::RevocationSync,
 };
 use service::Service;
 use std::time::Instant;

@@ -11,7 +11,7 @@
 //!                     slow viewer   viewer (cursors)
 //! ```
 
-use crate::dto::ServerFrame;
+use crate::frames::ServerFrame;
 use auction::{AuctionId, AuctionView, Event, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
 use std::{cell::OnceCell, collections::VecDeque, sync::Arc};
@@ -240,7 +240,7 @@ impl LatestState {
 
     fn frame(&self) -> Utf8Bytes {
         let encode = || {
-            super::encode(&ServerFrame::State {
+            crate::frames::encode(&ServerFrame::State {
                 a: self.auction.as_str(),
                 price: self.price,
                 least: self.min_next_bid,

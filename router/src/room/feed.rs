@@ -11,7 +11,8 @@ use super::{
     names,
 };
 use crate::{
-    dto::{AuctionBody, ChatBody, ChatSettingsBody, ServerFrame, event_body},
+    dto::{AuctionBody, ChatBody, ChatSettingsBody, event_body},
+    frames::ServerFrame,
     metrics,
     ports::{ChatEvent, ChatMessage, Freshness, PortError},
     routing::RouteError,
@@ -69,14 +70,14 @@ enum FeedEnd {
 }
 
 async fn follow(room: Arc<Room>) {
-    let state = room.state.clone();
+    let registry = room.registry.clone();
     for attempt in 0usize.. {
-        let replicas = state.routes.replicas_by_preference(room.shard);
+        let replicas = registry.routes.replicas_by_preference(room.shard);
         if let Some(node) = replicas.get(attempt % replicas.len().max(1)) {
             // Changes before the first event have no sequence number, so offset 0 needs a new snapshot.
             let from = room.buffers.lock().events.position().filter(|at| at.offset > 0);
-            let shards = &state.ports.shards;
-            let wait = Duration::from_millis(state.options.node_timeout_ms);
+            let shards = &registry.routes.auctions;
+            let wait = Duration::from_millis(registry.options.node_timeout_ms);
             let followed = time::timeout(wait, shards.follow(*node, room.shard, &room.id, from)).await;
             let end = match followed.unwrap_or(Err(PortError::Unreachable(node.0))) {
                 Ok(items) => drain(&room, items).await,
@@ -90,7 +91,7 @@ async fn follow(room: Arc<Room>) {
             if matches!(end, FeedEnd::Missing)
                 && let Some(why) = confirm_missing(&room).await
             {
-                state.rooms.close(&room, why);
+                registry.close(&room, why);
                 return;
             }
         }
@@ -100,7 +101,7 @@ async fn follow(room: Arc<Room>) {
 
 /// Confirms at the leader that the auction does not exist, because a replica may just be behind.
 async fn confirm_missing(room: &Room) -> Option<RouteError> {
-    let read = room.state.routes.read(&room.id, Freshness::Linearizable).await;
+    let read = room.registry.routes.read(&room.id, Freshness::Linearizable).await;
     read.err()
         .filter(|why| matches!(why, RouteError::NotFound | RouteError::Lost))
 }
@@ -187,13 +188,18 @@ async fn apply_snapshot(room: &Arc<Room>, position: FeedPosition, view: AuctionV
 
 /// Fetches the events just before a snapshot, for display. Empty on failure.
 async fn history(room: &Room, offset: u64) -> Vec<(Arc<Event>, axum::extract::ws::Utf8Bytes)> {
-    let n = (room.state.options.snapshot_events_max as u64).min(offset);
+    let n = (room.registry.options.snapshot_events_max as u64).min(offset);
     if n == 0 {
         return Vec::new();
     }
-    let shards = &room.state.ports.shards;
+    let shards = &room.registry.routes.auctions;
     let request = |node| shards.events(node, room.shard, &room.id, offset - n, n as usize);
-    let events = room.state.routes.nearest(room.shard, request).await.unwrap_or_default();
+    let events = room
+        .registry
+        .routes
+        .nearest(room.shard, request)
+        .await
+        .unwrap_or_default();
     let frame = |e: &Arc<Event>| {
         room.encode(&ServerFrame::Event {
             a: room.id.as_str(),
@@ -209,7 +215,7 @@ async fn history(room: &Room, offset: u64) -> Vec<(Arc<Event>, axum::extract::ws
 
 /// Publishes a definition change from before the auction went live.
 fn publish_change(room: &Arc<Room>, view: AuctionView) {
-    let now = room.state.ports.shards.clock(room.shard).map(|c| c.now);
+    let now = room.registry.routes.clocks.clock(room.shard).map(|c| c.now);
     let message = ServerFrame::Changed {
         a: room.id.as_str(),
         auction: AuctionBody::of(&view, room.shard.0, now),
@@ -264,7 +270,7 @@ fn publish(room: &Arc<Room>, event: Arc<Event>) -> bool {
 
 /// Publishes the current clock frame and returns whether the clock is stalled.
 fn publish_clock(room: &Arc<Room>) -> bool {
-    let estimate = room.state.ports.shards.clock(room.shard);
+    let estimate = room.registry.routes.clocks.clock(room.shard);
     let stalled = estimate.is_none_or(|c| c.stalled);
     let cached = room.cached_view.lock();
     let Some(view) = cached.as_ref().map(|v| &v.view) else {
@@ -279,7 +285,7 @@ fn publish_clock(room: &Arc<Room>) -> bool {
         // Without a clock sample, fall back to the latest event's time.
         now: estimate.map_or(view.shard_time.0, |c| c.now.0),
         ends_at,
-        s: room.state.monotonic_ms(),
+        s: room.registry.uptime.fractional_ms(),
         err_ms: estimate.map_or(0, |c| c.err_ms),
         held: stalled,
     };
@@ -291,21 +297,21 @@ fn publish_clock(room: &Arc<Room>) -> bool {
 
 /// Follows the chat at the shard's leader, resuming after the last message.
 async fn follow_chat(room: Arc<Room>) {
-    let state = room.state.clone();
+    let registry = room.registry.clone();
     let mut status = room.status.subscribe();
     if status.wait_for(|d| *d != RoomStatus::Opening).await.is_err() {
         return;
     }
     loop {
-        if let Some(node) = state.routes.leader(room.shard) {
+        if let Some(node) = registry.routes.leader(room.shard) {
             let after = room.buffers.lock().chat.last;
-            if let Ok(mut lines) = state.ports.chats.follow(node, &room.id, after).await {
+            if let Ok(mut lines) = registry.chats.follow(node, &room.id, after).await {
                 loop {
                     match time::timeout(STALL_TIMEOUT, lines.next()).await {
                         Ok(Some(line)) => publish_chat(&room, &line),
                         Ok(None) => break,
                         // The stream is idle and the leader has changed.
-                        Err(_) if state.routes.leader(room.shard) != Some(node) => break,
+                        Err(_) if registry.routes.leader(room.shard) != Some(node) => break,
                         Err(_) => {}
                     }
                 }
@@ -367,22 +373,22 @@ fn publish_chat(room: &Room, line: &ChatMessage) {
 
 /// Periodically reports reactions to the leader, and also viewer counts while Redis is unavailable.
 async fn report_presence(room: Arc<Room>) {
-    let state = room.state.clone();
+    let registry = room.registry.clone();
     let (mut counted, mut reported) = (None::<Instant>, 0);
     loop {
-        time::sleep(Duration::from_millis(state.options.counts_interval_ms)).await;
+        time::sleep(Duration::from_millis(registry.options.counts_interval_ms)).await;
         let (reactions, viewers) = (room.take_reactions(), room.viewers());
-        let counts = !state.redis.is_healthy();
+        let counts = !registry.redis.is_healthy();
         // An empty room is reported only once.
         let due = counts && viewers + reported > 0 && counted.is_none_or(|at| at.elapsed() >= PRESENCE_INTERVAL);
         if reactions.is_none() && !due {
             continue;
         }
-        if let Some(node) = state.routes.leader(room.shard) {
+        if let Some(node) = registry.routes.leader(room.shard) {
             // Reactions are best effort and are not retried.
             let report = room.presence_report(reactions.unwrap_or_default());
-            let request = state.ports.chats.report_presence(node, &room.id, report);
-            let response = time::timeout(Duration::from_millis(state.options.node_timeout_ms), request).await;
+            let request = registry.chats.report_presence(node, &room.id, report);
+            let response = time::timeout(Duration::from_millis(registry.options.node_timeout_ms), request).await;
             if let Ok(Ok(others)) = response
                 && counts
             {
@@ -396,18 +402,18 @@ async fn report_presence(room: Arc<Room>) {
 /// Reads the leader's version while a live auction has viewers, to detect a stale feed. The read is local to the leader
 /// and needs no quorum.
 async fn check_lag(room: Arc<Room>) {
-    let state = room.state.clone();
+    let registry = room.registry.clone();
     loop {
         time::sleep(LAG_CHECK_INTERVAL).await;
         let watched = room.live.load(Ordering::Relaxed) && room.viewers() > 0;
-        let Some(node) = state.routes.leader(room.shard).filter(|_| watched) else {
+        let Some(node) = registry.routes.leader(room.shard).filter(|_| watched) else {
             continue;
         };
-        let read = state
-            .ports
-            .shards
+        let read = registry
+            .routes
+            .auctions
             .read(node, room.shard, &room.id, Freshness::AtLeast(0));
-        if let Ok(Ok(view)) = time::timeout(Duration::from_millis(state.options.node_timeout_ms), read).await {
+        if let Ok(Ok(view)) = time::timeout(Duration::from_millis(registry.options.node_timeout_ms), read).await {
             room.expect(view.seq);
             *room.reserve_met.lock() = view.reserve_met;
         }
@@ -416,15 +422,15 @@ async fn check_lag(room: Arc<Room>) {
 
 /// Publishes clock and viewer count frames, and closes the room when it is idle.
 async fn tick(room: Arc<Room>) {
-    let options = &room.state.options;
-    let mut clock_changes = room.state.ports.shards.clock_changes();
+    let options = &room.registry.options;
+    let mut clock_changes = room.registry.routes.clocks.clock_changes();
     let (mut was_stalled, mut last_sent_at) = (None, Instant::now());
     let mut sent: Option<(u64, Instant)> = None;
     let mut clock_changed = false;
     let (mut reported, mut counted) = ((0, 0, None), None::<Instant>);
     let mut idle_since = None;
     loop {
-        let estimate = room.state.ports.shards.clock(room.shard);
+        let estimate = room.registry.routes.clocks.clock(room.shard);
         let stalled = estimate.is_none_or(|c| c.stalled);
         // A stall may end before this edge notices it, leaving viewers' countdowns ahead. An announced clock change is
         // passed on immediately. Unannounced drift is corrected at most eight times per `clock_interval_ms`.
@@ -472,7 +478,7 @@ async fn tick(room: Arc<Room>) {
         if room.guards.load(Ordering::Relaxed) > 0 {
             idle_since = None;
         } else if idle_since.get_or_insert_with(Instant::now).elapsed() >= Duration::from_millis(options.room_linger_ms)
-            && room.state.rooms.close_idle(&room)
+            && room.registry.close_idle(&room)
         {
             return;
         }

@@ -14,15 +14,19 @@ mod event_buffer;
 mod fanout;
 mod feed;
 mod names;
-pub mod presence;
 
 use crate::{
-    dto::{AuctionBody, ServerFrame, event_body},
-    edge::AppState,
+    account_store::AccountStore,
+    dto::{AuctionBody, event_body},
+    frames::{ServerFrame, encode},
     http::problem::{EdgeCode, Problem},
     metrics,
-    ports::{Freshness, ReactionCounts},
-    routing::RouteError,
+    options::Options,
+    ports::{Chats, Freshness, ReactionCounts},
+    presence::{HyperLogLog, PresenceReport, RemotePresence},
+    redis_state::RedisState,
+    routing::{RouteError, ShardRouter},
+    util::time::Uptime,
 };
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
@@ -31,7 +35,6 @@ pub(crate) use event_buffer::{Cursor, ReadOutcome};
 use fanout::Fanout;
 use parking_lot::Mutex;
 use placement::ShardId;
-use presence::{HyperLogLog, PresenceReport, RemotePresence};
 use std::{
     collections::HashMap,
     sync::{
@@ -83,7 +86,7 @@ pub(crate) struct StartPoint {
 pub(crate) struct Room {
     pub(crate) id: AuctionId,
     pub(crate) shard: ShardId,
-    state: Arc<AppState>,
+    registry: Arc<Rooms>,
     status: watch::Sender<RoomStatus>,
     buffers: Mutex<RoomState>,
     cached_view: Mutex<Option<CachedView>>,
@@ -119,8 +122,8 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    fn new(state: Arc<AppState>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
-        let options = &state.options;
+    fn new(registry: Arc<Rooms>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
+        let options = &registry.options;
         let buffers = RoomState {
             events: EventBuffer::new(options.event_buffer_len),
             latest: None,
@@ -133,9 +136,9 @@ impl Room {
             chat: ChatRing::new(options.chat_buffer_len),
         };
         Room {
-            shard: state.routes.shard_of(&id),
+            shard: registry.routes.shard_of(&id),
             id,
-            state,
+            registry,
             status: watch::channel(RoomStatus::Opening).0,
             buffers: Mutex::new(buffers),
             cached_view: Mutex::new(None),
@@ -193,7 +196,7 @@ impl Room {
     /// This edge's presence report for the leader.
     fn presence_report(&self, reactions: ReactionCounts) -> PresenceReport {
         PresenceReport {
-            edge: self.state.ports.map.me(),
+            edge: self.registry.routes.me(),
             reactions,
             viewers: self.viewers() as u64,
             unique_viewers: self.sketch.lock().clone(),
@@ -210,7 +213,7 @@ impl Room {
     pub(crate) fn add_viewer(&self, who: u64) {
         self.sketch.lock().add(who);
         let mut new_viewers = self.new_viewers.lock();
-        if self.state.redis.is_configured() && new_viewers.len() < MAX_NEW_VIEWERS {
+        if self.registry.redis.is_configured() && new_viewers.len() < MAX_NEW_VIEWERS {
             new_viewers.push(who);
         }
     }
@@ -305,9 +308,9 @@ impl Room {
         if n > RESUME_MAX {
             return None;
         }
-        let shards = &self.state.ports.shards;
+        let shards = &self.registry.routes.auctions;
         let request = |node| shards.events(node, self.shard, &self.id, seq, n as usize);
-        let events = self.state.routes.nearest(self.shard, request).await.ok()?;
+        let events = self.registry.routes.nearest(self.shard, request).await.ok()?;
         let complete = events.len() as u64 == n && events.iter().zip(seq + 1..).all(|(e, s)| e.seq == s);
         complete.then_some(events)
     }
@@ -333,7 +336,7 @@ impl Room {
             } else {
                 Freshness::AtLeast(last)
             };
-            match self.state.routes.read(&self.id, fresh).await {
+            match self.registry.routes.read(&self.id, fresh).await {
                 Ok(view) => self.cache_view(view),
                 // An older view will do if the buffer still has all events since.
                 Err(why) if known.is_none_or(|(seq, _)| seq < base.max(at_least)) => return Err(why.into()),
@@ -351,7 +354,7 @@ impl Room {
         let buffers = self.buffers.lock();
         let seq = cached.view.seq;
         let frame = cached.snap.get_or_insert_with(|| {
-            let now = self.state.ports.shards.clock(self.shard).map(|c| c.now);
+            let now = self.registry.routes.clocks.clock(self.shard).map(|c| c.now);
             self.encode(&ServerFrame::Snap {
                 a: self.id.as_str(),
                 epoch: buffers.events.epoch,
@@ -359,7 +362,7 @@ impl Room {
                 auction: AuctionBody::of(&cached.view, self.shard.0, now),
                 recent: buffers
                     .events
-                    .recent(seq, self.state.options.snapshot_events_max)
+                    .recent(seq, self.registry.options.snapshot_events_max)
                     .map(event_body)
                     .collect(),
             })
@@ -369,11 +372,6 @@ impl Room {
             frames: vec![frame.clone()],
         })
     }
-}
-
-/// Serializes a frame, which cannot fail for these types.
-pub(crate) fn encode(frame: &ServerFrame<'_>) -> Utf8Bytes {
-    serde_json::to_string(frame).unwrap_or_else(|_| "{}".into()).into()
 }
 
 /// Keeps a room open.
@@ -459,21 +457,24 @@ pub struct RoomStats {
     pub encoded: u64,
 }
 
-/// All rooms of an edge.
-#[derive(Default)]
+/// All rooms of an edge, and the services that they share.
 pub(crate) struct Rooms {
-    rooms: Mutex<HashMap<AuctionId, Arc<Room>>>,
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) chats: Arc<dyn Chats>,
+    pub(crate) redis: RedisState,
+    pub(crate) uptime: Uptime,
+    pub(crate) rooms: Mutex<HashMap<AuctionId, Arc<Room>>>,
 }
 
 impl Rooms {
     /// Returns a guard for the auction's room, opening the room if necessary.
-    pub(crate) async fn enter(&self, state: &Arc<AppState>, id: &AuctionId) -> Result<RoomGuard, Problem> {
-        let guard = self
-            .guard(state, id)
-            .ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    pub(crate) async fn enter(self: &Arc<Self>, id: &AuctionId) -> Result<RoomGuard, Problem> {
+        let guard = self.guard(id).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
         let mut status = guard.0.status.subscribe();
         let opened = status.wait_for(|d| *d != RoomStatus::Opening);
-        let wait = Duration::from_millis(state.options.deadline_ms);
+        let wait = Duration::from_millis(self.options.deadline_ms);
         let status = match time::timeout(wait, opened).await {
             Ok(Ok(status)) => *status,
             Ok(Err(_)) | Err(_) => return Err(Problem::edge(EdgeCode::Unavailable)),
@@ -509,14 +510,14 @@ impl Rooms {
         rooms.iter().map(stats).collect()
     }
 
-    fn guard(&self, state: &Arc<AppState>, id: &AuctionId) -> Option<RoomGuard> {
+    fn guard(self: &Arc<Self>, id: &AuctionId) -> Option<RoomGuard> {
         let mut rooms = self.rooms.lock();
         let room = match rooms.get(id) {
             Some(room) => room.clone(),
-            None if rooms.len() >= state.options.rooms_max => return None,
+            None if rooms.len() >= self.options.rooms_max => return None,
             None => {
                 let (name_lookups, lookup_queue) = mpsc::channel(names::QUEUE_CAPACITY);
-                let room = Arc::new(Room::new(state.clone(), id.clone(), name_lookups));
+                let room = Arc::new(Room::new(self.clone(), id.clone(), name_lookups));
                 rooms.insert(id.clone(), room.clone());
                 metrics::rooms(rooms.len());
                 feed::open(&room, lookup_queue);

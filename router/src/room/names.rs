@@ -3,7 +3,7 @@
 //! Guests are skipped, because their ids contain their names.
 
 use super::Room;
-use crate::{accounts::name_cache::is_registered, dto::ServerFrame};
+use crate::{frames::ServerFrame, util::ids::is_registered};
 use auction::{Event, Id};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -42,7 +42,7 @@ impl Room {
 pub(super) async fn publish_names(room: Arc<Room>, mut lookups: mpsc::Receiver<Id>) {
     let mut published: VecDeque<(Id, Option<String>)> = VecDeque::new();
     while let Some(id) = lookups.recv().await {
-        let Ok(name) = room.state.name_of(&id).await else {
+        let Ok(name) = room.registry.accounts.name_of(&id).await else {
             tokio::time::sleep(RETRY_DELAY).await;
             room.queue_name(Some(&id));
             continue;

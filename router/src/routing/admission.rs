@@ -20,7 +20,10 @@
 //! Other commands bypass admission, so that a seller's pause never waits behind bids. A bid keeps its permit across
 //! retries.
 
-use crate::metrics;
+use crate::{
+    http::problem::{EdgeCode, Problem},
+    metrics,
+};
 use auction::AuctionId;
 use parking_lot::Mutex;
 use placement::ShardId;
@@ -173,6 +176,16 @@ impl Drop for Permit {
         if let Some(gate) = self.0.take() {
             gate.state.lock().in_flight -= 1;
             gate.dispatch();
+        }
+    }
+}
+
+impl From<Busy> for Problem {
+    fn from(busy: Busy) -> Problem {
+        Problem {
+            retry_after_ms: Some(busy.retry_after_ms),
+            retry_after_s: Some(busy.retry_after_ms.div_ceil(1000)),
+            ..Problem::edge(EdgeCode::Busy)
         }
     }
 }

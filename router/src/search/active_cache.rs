@@ -4,10 +4,8 @@
 //! (`docs/design/storage.md`). The shards already know the members. Only each start time comes from the archive, and it
 //! never changes, so an edge reads the list once and then looks up new auctions by id.
 
-use super::handlers::archive_unavailable;
-use crate::{
-    auctions::queries::active_auctions, edge::AppState, http::problem::Problem, util::single_flight::SingleFlight,
-};
+use super::{SearchState, handlers::archive_unavailable};
+use crate::{http::problem::Problem, util::single_flight::SingleFlight};
 use archive::{Archive, Cursor, ListEntry, SearchFields};
 use auction::{AuctionView, Phase};
 use futures_util::future::try_join_all;
@@ -39,7 +37,7 @@ pub(crate) struct ActiveCache {
 
 /// Up to `limit` rows of one of [`LISTS`], after a position.
 pub(crate) async fn list(
-    state: &Arc<AppState>,
+    state: &Arc<SearchState>,
     archive: &Archive,
     list: &str,
     after: Option<&Cursor>,
@@ -54,8 +52,8 @@ pub(crate) async fn list(
     Ok(rows[from..].iter().take(limit).cloned().collect())
 }
 
-async fn fetch_list(state: &Arc<AppState>, archive: &Archive, list: &str) -> Result<Arc<Vec<ListEntry>>, Problem> {
-    let active = active_auctions(state).await?;
+async fn fetch_list(state: &Arc<SearchState>, archive: &Archive, list: &str) -> Result<Arc<Vec<ListEntry>>, Problem> {
+    let active = state.auction_lists.active().await?;
     let of = |phases: &[Phase]| -> Vec<&AuctionView> {
         active
             .views

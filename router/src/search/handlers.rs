@@ -3,16 +3,21 @@
 //! Closed auctions come from the archive. For active ones the archive only supplies the id, and the shards supply the
 //! current state.
 
-use super::scatter_gather::ListReader;
+use super::{SearchState, scatter_gather::ListReader};
 use crate::{
-    auctions::queries::{active_auctions, body, find_active, query},
-    dto::AuctionBody,
-    edge::{ActiveList, AppState},
-    history::records::add_standard_names,
-    http::{
-        AuthUser, Caller, Peer,
-        problem::{EdgeCode, Problem},
+    auctions::{
+        lists::{ActiveList, find_active},
+        queries::auction_body,
     },
+    auth::{AuthUser, Caller},
+    dto::AuctionBody,
+    http::{
+        Peer,
+        pagination::{PageQuery, decode_cursor, encode_cursor},
+        problem::{EdgeCode, Problem},
+        query,
+    },
+    records::add_standard_names,
     util::single_flight::SingleFlight,
 };
 use archive::{Cursor, ListEntry, SearchFields, TextQuery};
@@ -22,7 +27,6 @@ use axum::{
     http::header,
     response::{IntoResponse, Response},
 };
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -195,34 +199,17 @@ pub(crate) fn archive_unavailable() -> Problem {
     Problem::edge(EdgeCode::Unavailable).with_detail("the archive is unavailable")
 }
 
-/// Encodes a list position as an opaque cursor.
-pub(crate) fn cursor(at_ms: u64, id: &str) -> String {
-    URL_SAFE_NO_PAD.encode(format!("{at_ms}:{id}"))
-}
-
-/// Decodes a cursor. `None` means the start of the list.
-pub(crate) fn after(cursor: Option<&str>) -> Result<Option<Cursor>, Problem> {
-    let decode = |text: &str| {
-        let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
-        let (at_ms, id) = text.split_once(':')?;
-        Some((at_ms.parse().ok()?, String::from(&Id::parse(id)?)))
-    };
-    let cursor = cursor.filter(|cursor| !cursor.is_empty());
-    let unknown = || bad_request("invalid cursor");
-    cursor.map(|text| decode(text).ok_or_else(unknown)).transpose()
-}
-
 /// Search auctions, newest first. All filters must match.
 #[utoipa::path(get, path = "/api/v1/search", params(SearchQuery),
     responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn search(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<SearchState>>,
     Peer(peer): Peer,
     Caller(user): Caller,
     params: Result<Query<SearchQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
     let params = query(params)?;
-    state.limit_read(peer, user.as_ref())?;
+    state.limits.check_read(peer, user.as_ref())?;
     if params.q.as_ref().is_some_and(|q| q.chars().count() > MAX_QUERY_CHARS) {
         return Err(bad_request("q: at most 100 characters"));
     }
@@ -240,7 +227,7 @@ pub(crate) async fn search(
     {
         return Err(bad_request("seller: must be a user id"));
     }
-    let mut after = after(params.cursor.as_deref())?;
+    let mut after = decode_cursor(params.cursor.as_deref())?;
     // Start at `to_ms` if the cursor is newer.
     if let Some(to_ms) = params.to_ms
         && after.as_ref().is_none_or(|(at_ms, _)| *at_ms >= to_ms)
@@ -254,28 +241,18 @@ pub(crate) async fn search(
     Ok(([(header::CONTENT_TYPE, "application/json")], found).into_response())
 }
 
-/// Pagination.
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-pub(crate) struct PageQuery {
-    /// At most 100.
-    pub(crate) limit: Option<u32>,
-    /// The previous page's `next`.
-    pub(crate) cursor: Option<String>,
-}
-
 /// List all closed auctions that the caller bid on.
 #[utoipa::path(get, path = "/api/v1/me/history", params(PageQuery),
     responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn history(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<SearchState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<SearchPage>, Problem> {
     let params = query(params)?;
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     let own = QueryPlan::all(format!("bidder/{}", user.id));
-    let found = page(&state, &own, params.limit, after(params.cursor.as_deref())?).await;
+    let found = page(&state, &own, params.limit, decode_cursor(params.cursor.as_deref())?).await;
     found.map(axum::Json)
 }
 
@@ -288,7 +265,7 @@ struct Hit {
 
 /// Executes a query plan for one page.
 async fn page(
-    state: &Arc<AppState>,
+    state: &Arc<SearchState>,
     plan: &QueryPlan<'_>,
     limit: Option<u32>,
     mut after: Option<Cursor>,
@@ -344,7 +321,7 @@ async fn page(
         let (at_ms, auction) = (hit.at_ms, RawValue::from_string(add_standard_names(body)).ok()?);
         Some(SearchResult { at_ms, auction })
     });
-    let next = next.map(|(at_ms, id)| cursor(at_ms, &id));
+    let next = next.map(|(at_ms, id)| encode_cursor(at_ms, &id));
     let mut missing = lists.missing;
     missing.extend(active.iter().flat_map(|active| active.missing.iter()));
     Ok(SearchPage {
@@ -356,7 +333,7 @@ async fn page(
 
 /// Applies the filter to one row.
 async fn hit(
-    state: &Arc<AppState>,
+    state: &Arc<SearchState>,
     lists: &ListReader<'_>,
     plan: &QueryPlan<'_>,
     active: &mut Option<ActiveList>,
@@ -374,7 +351,7 @@ async fn hit(
         };
         let price = Some(view.price);
         let is_match = plan.matches(&SearchFields { price, ..fields }, phase);
-        let body = is_match.then(|| serde_json::to_string(&body(state, view).0).ok());
+        let body = is_match.then(|| serde_json::to_string(&auction_body(&state.routes, view).0).ok());
         (is_match, body.flatten())
     } else {
         // The auction closed since the list was read, or is no longer visible.
@@ -397,13 +374,13 @@ async fn hit(
 
 /// The current view of an active auction, or `None` if it has closed.
 async fn active_view<'s>(
-    state: &Arc<AppState>,
+    state: &Arc<SearchState>,
     active: &'s mut Option<ActiveList>,
     auction: &str,
 ) -> Result<Option<&'s AuctionView>, Problem> {
     let active = match active {
         Some(active) => active,
-        None => active.insert(active_auctions(state).await?),
+        None => active.insert(state.auction_lists.active().await?),
     };
     Ok(Id::parse(auction).and_then(|id| find_active(active, &id)))
 }

@@ -5,12 +5,11 @@
 //! call. A node's rows for other shards are stale and are ignored. If a node does not respond, another replica takes
 //! its place.
 
-use super::{active_cache, handlers::archive_unavailable};
+use super::{SearchState, active_cache, handlers::archive_unavailable};
 use crate::{
-    edge::AppState,
-    history::records,
     http::problem::Problem,
     ports::Freshness,
+    records,
     util::bounded::{CacheCapacity, make_room},
 };
 use archive::{Archive, Cursor, ListEntry};
@@ -52,7 +51,7 @@ impl RowBatch {
 
 /// Reads lists for one request.
 pub(crate) struct ListReader<'s> {
-    state: &'s Arc<AppState>,
+    state: &'s Arc<SearchState>,
     archive: &'s Archive,
     /// The node chosen for each shard.
     sources: BTreeMap<ShardId, NodeId>,
@@ -63,10 +62,10 @@ pub(crate) struct ListReader<'s> {
 }
 
 impl<'s> ListReader<'s> {
-    pub(crate) fn of(state: &'s Arc<AppState>) -> Result<ListReader<'s>, Problem> {
+    pub(crate) fn of(state: &'s Arc<SearchState>) -> Result<ListReader<'s>, Problem> {
         let mut lists = ListReader {
             state,
-            archive: state.ports.archive.as_ref().ok_or_else(archive_unavailable)?,
+            archive: state.archive.as_ref().ok_or_else(archive_unavailable)?,
             sources: BTreeMap::new(),
             failed: BTreeSet::new(),
             missing: BTreeSet::new(),
@@ -76,7 +75,7 @@ impl<'s> ListReader<'s> {
     }
 
     fn me(&self) -> NodeId {
-        self.state.ports.map.me()
+        self.state.routes.me()
     }
 
     /// Chooses a node for each shard.
@@ -154,7 +153,7 @@ impl<'s> ListReader<'s> {
             let reads: Vec<_> = lists.iter().map(|list| self.read_local(list, after, limit)).collect();
             try_join_all(reads).await.ok()?
         } else {
-            let chats = &self.state.ports.chats;
+            let chats = &self.state.chats;
             chats.archive_lists(node, lists, after.cloned(), limit).await.ok()?
         };
         let map = self.state.routes.map();
@@ -195,7 +194,7 @@ impl<'s> ListReader<'s> {
             return known;
         }
         let id = Id::parse(auction)?;
-        let (routes, shards) = (&self.state.routes, &self.state.ports.shards);
+        let (routes, shards) = (&self.state.routes, &self.state.routes.auctions);
         let shard = routes.shard_of(&id);
         let read = |node| shards.read(node, shard, &id, Freshness::AtLeast(0));
         let view = routes.nearest(shard, read).await.ok()?;

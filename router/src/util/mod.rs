@@ -1,6 +1,8 @@
-//! General-purpose building blocks: bounded maps, rate limiters and request coalescing.
+//! General-purpose building blocks that depend on nothing else in this crate.
 
 pub(crate) mod bounded;
+pub(crate) mod ids;
 pub(crate) mod rate_limit;
 pub(crate) mod renamed_fields;
 pub(crate) mod single_flight;
+pub(crate) mod time;

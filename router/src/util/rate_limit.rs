@@ -5,52 +5,7 @@
 //! With Redis, limits apply across edges: the sync task collects the usage of heavy users and applies the cluster-wide
 //! debt to the local buckets.
 
-use crate::options::Options;
-use auction::Id;
-use parking_lot::Mutex;
-use std::{collections::HashMap, hash::Hash, net::IpAddr};
-
-/// An edge's rate limiters. Each has its own lock, which is held for microseconds.
-pub(crate) struct RateLimits {
-    pub(crate) bids: Mutex<TokenBuckets<Id>>,
-    pub(crate) commands: Mutex<TokenBuckets<Id>>,
-    pub(crate) chats: Mutex<TokenBuckets<Id>>,
-    pub(crate) guests: Mutex<TokenBuckets<IpAddr>>,
-    pub(crate) offers: Mutex<TokenBuckets<IpAddr>>,
-    pub(crate) names: Mutex<TokenBuckets<IpAddr>>,
-    pub(crate) reads: Mutex<TokenBuckets<IpAddr>>,
-}
-
-impl RateLimits {
-    /// `shared` enables usage tracking for other edges.
-    pub(crate) fn new(o: &Options, shared: bool) -> RateLimits {
-        fn buckets<K: Hash + Eq + Clone>(
-            o: &Options,
-            shared: bool,
-            per_minute: u32,
-            burst: u32,
-        ) -> Mutex<TokenBuckets<K>> {
-            let buckets = TokenBuckets::new(u64::from(per_minute), u64::from(burst), o.limit_keys_max);
-            Mutex::new(TokenBuckets { shared, ..buckets })
-        }
-        let each_second = |rate: u32| buckets(o, shared, rate.saturating_mul(60), rate.saturating_mul(4));
-        let address = |per_minute: u32| buckets(o, shared, per_minute, per_minute);
-        RateLimits {
-            bids: each_second(o.bids_per_s),
-            commands: each_second(o.commands_per_s),
-            chats: buckets(o, shared, o.chats_per_10s.saturating_mul(6), o.chats_per_10s),
-            guests: address(o.guests_per_min),
-            offers: address(o.offers_per_min),
-            names: address(o.names_per_min),
-            reads: buckets(
-                o,
-                shared,
-                o.reads_per_s.saturating_mul(60),
-                o.reads_per_s.saturating_mul(4),
-            ),
-        }
-    }
-}
+use std::{collections::HashMap, hash::Hash};
 
 /// One token bucket per key, with capacity `burst` and refill rate `per_minute`.
 #[derive(Debug)]
@@ -100,6 +55,11 @@ impl<K: Hash + Eq + Clone> TokenBuckets<K> {
             shared: false,
             heavy_users: Vec::new(),
         }
+    }
+
+    /// Turns usage tracking for other edges on or off.
+    pub(crate) fn shared(self, shared: bool) -> TokenBuckets<K> {
+        TokenBuckets { shared, ..self }
     }
 
     /// Takes a token, or returns the milliseconds until one is available.

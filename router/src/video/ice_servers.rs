@@ -8,27 +8,9 @@
 //! with the TURN servers (coturn's `use-auth-secret`), so those need no user list. The browser decides whether to use a
 //! relay.
 
+use crate::options::IceServers;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ring::hmac;
-use std::fmt;
-
-/// STUN and TURN configuration.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct IceServers {
-    /// `stun:`, `turn:` and `turns:` URLs.
-    pub urls: Vec<String>,
-    /// The secret shared with the TURN servers.
-    pub secret: String,
-    /// Lifetime of a TURN credential.
-    pub ttl_s: u64,
-}
-
-impl fmt::Debug for IceServers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (urls, ttl_s) = (&self.urls, self.ttl_s);
-        write!(f, "IceServers {{ urls: {urls:?}, secret: .., ttl_s: {ttl_s} }}")
-    }
-}
 
 impl IceServers {
     /// Builds one `Link` header per server. TURN servers use the user name to group one user's relays. It is a digest,

@@ -1,10 +1,10 @@
 //! The endpoint that issues stream keys, which a seller enters in an encoder such as OBS instead of an access token.
 
-use super::whip_whep::authorize;
+use super::{VideoState, whip_whep::authorize};
 use crate::{
-    edge::AppState,
+    auth::{AuthUser, visibility::authorize_read},
     http::{
-        AuctionPath, AuthUser,
+        AuctionPath,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
@@ -32,18 +32,16 @@ pub(crate) struct StreamKeyBody {
     responses((status = 200, body = StreamKeyBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn create(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<StreamKeyBody>, Problem> {
-    state.limit_command(&user)?;
+    state.limits.check_command(&user)?;
     let publish = |view: &_| authorize(view, Some(&user), Access::Publish);
-    state.authorize_read(&auction, Freshness::AtLeast(0), publish).await?;
+    authorize_read(&state.routes, &auction, Freshness::AtLeast(0), publish).await?;
     let key = state.tokens.mint_stream_key(&user, &auction);
     let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     tracing::info!(%auction, seller = %user.id, expires_ms, "issued a stream key");
-    let (map, me) = (state.routes.map(), state.ports.map.me());
-    let here = map.nodes.get(&me).map_or("", |node| node.http.trim_end_matches('/'));
-    let url = format!("{here}/whip/{auction}");
+    let url = format!("{}/whip/{auction}", state.routes.node_url());
     Ok(axum::Json(StreamKeyBody { url, token, expires_ms }))
 }

@@ -3,28 +3,56 @@
 //! Only an auction's seller may publish. The seller may publish to and watch a draft, to test the camera, and others
 //! may watch only once it is public. A closed auction allows neither.
 
-use super::ice_session;
+use super::{VideoState, ice_session};
 use crate::{
-    auth::{User, wall_ms},
-    edge::{AppState, parse_reason},
+    auth::{
+        Caller, User,
+        extract::{bearer, invalid_token},
+        visibility::authorize_read,
+    },
     http::{
-        AuctionPath, Caller, Json, Peer, Publisher,
+        AuctionPath, Json, Peer,
         extract::{body, has_content_type},
         problem::{EdgeCode, Problem},
     },
-    ports::{Freshness, LayerLimit, MediaAnswer, PortError},
+    ports::{Freshness, LayerLimit, MediaAnswer, PortError, parse_reason},
+    util::time::wall_ms,
 };
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
     rules::phase::{Access, check_access},
 };
 use axum::{
-    extract::{Path, Request, State},
-    http::{HeaderValue, StatusCode, header},
+    extract::{FromRef, FromRequestParts, Path, Request, State},
+    http::{HeaderValue, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
 use placement::NodeId;
 use std::{net::IpAddr, sync::Arc};
+
+/// A publisher to the auction in the path, authenticated by an access token or by a stream key for that auction.
+pub(crate) struct Publisher(pub(crate) User);
+
+impl<S: Send + Sync> FromRequestParts<S> for Publisher
+where
+    Arc<VideoState>: FromRef<S>,
+{
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Publisher, Problem> {
+        let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
+        let state = Arc::<VideoState>::from_ref(state);
+        let token = bearer(&parts.headers)?.ok_or_else(|| Problem::unauthenticated("a token is needed"))?;
+        let (user, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
+        if let Some(scope) = scope {
+            if scope != auction {
+                return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
+            }
+            state.check_seller_account(&user.id).await?;
+        }
+        Ok(Publisher(user))
+    }
+}
 
 /// Checks that the caller may watch or publish.
 pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access) -> Result<(), Problem> {
@@ -39,18 +67,18 @@ pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access)
 
 /// Handles a WHIP or WHEP offer: rate limit, authorization, then the SFU.
 async fn offer(
-    state: &AppState,
+    state: &VideoState,
     auction: &AuctionId,
     user: Option<&User>,
     peer: IpAddr,
     (action, request): (Access, Request),
 ) -> Result<Response, Problem> {
-    state.limit_offer(peer)?;
+    state.limits.check_offer(peer)?;
     let sdp = text(state, request, "application/sdp").await?;
     let check = |view: &AuctionView| authorize(view, user, action);
-    let view = state.authorize_read(auction, Freshness::AtLeast(0), check).await?;
+    let view = authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?;
     let tag = ice_session::tag(&sdp);
-    let streams = &state.ports.streams;
+    let streams = &state.streams;
     let result = if action == Access::Publish {
         streams.publish(auction, sdp).await
     } else {
@@ -65,7 +93,7 @@ async fn offer(
 }
 
 /// Reads a non-empty, size-limited text body of the given content type.
-async fn text(state: &AppState, request: Request, kind: &str) -> Result<String, Problem> {
+async fn text(state: &VideoState, request: Request, kind: &str) -> Result<String, Problem> {
     if !has_content_type(request.headers(), kind) {
         return Err(Problem::edge(EdgeCode::Unsupported).with_detail(format!("send {kind}")));
     }
@@ -119,7 +147,7 @@ fn to_problem(error: PortError) -> Problem {
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 415, body = Problem)))]
 pub(crate) async fn publish(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,
     Publisher(user): Publisher,
     Peer(peer): Peer,
@@ -134,7 +162,7 @@ pub(crate) async fn publish(
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
         (status = 415, body = Problem)))]
 pub(crate) async fn watch(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
     Peer(peer): Peer,
@@ -160,14 +188,14 @@ fn session(text: &str) -> Result<&str, Problem> {
     responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
         (status = 428, body = Problem)))]
 pub(crate) async fn patch(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<VideoState>>,
     Path(id): Path<String>,
     request: Request,
 ) -> Result<Response, Problem> {
     const KIND: &str = "application/trickle-ice-sdpfrag";
     let condition = request.headers().get(header::IF_MATCH).cloned();
     let mut fragment = text(&state, request, KIND).await?;
-    let (session, streams) = (session(&id)?, &state.ports.streams);
+    let (session, streams) = (session(&id)?, &state.streams);
     if let Some(name) = ice_session::required_ufrag(condition.as_ref())? {
         match streams.patch(session, ice_session::probe_fragment(&name)).await {
             Ok(_) => fragment = ice_session::without_restart(fragment, &name),
@@ -201,7 +229,7 @@ pub(crate) struct LayerChoice {
 #[utoipa::path(put, path = "/media/{session}/layer", params(("session" = String, Path)), request_body = LayerChoice,
     responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn select_layer(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<VideoState>>,
     Path(id): Path<String>,
     Json(action): Json<LayerChoice>,
 ) -> Result<StatusCode, Problem> {
@@ -213,7 +241,7 @@ pub(crate) async fn select_layer(
             return Err(Problem::edge(EdgeCode::BadRequest).with_detail("max_height or name, not both"));
         }
     };
-    let streams = &state.ports.streams;
+    let streams = &state.streams;
     streams.select_layer(session(&id)?, choice).await.map_err(to_problem)?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -221,8 +249,8 @@ pub(crate) async fn select_layer(
 /// End a media session.
 #[utoipa::path(delete, path = "/media/{session}", params(("session" = String, Path)),
     responses((status = 200), (status = 404, body = Problem)))]
-pub(crate) async fn end(State(state): State<Arc<AppState>>, Path(id): Path<String>) -> Result<StatusCode, Problem> {
-    state.ports.streams.end(session(&id)?).await.map_err(to_problem)?;
+pub(crate) async fn end(State(state): State<Arc<VideoState>>, Path(id): Path<String>) -> Result<StatusCode, Problem> {
+    state.streams.end(session(&id)?).await.map_err(to_problem)?;
     Ok(StatusCode::OK)
 }
 

@@ -4,16 +4,21 @@
 //! its own id. A malformed frame counts as a strike, and too many strikes close the connection.
 
 use super::{
-    Close, Flow, Joined, Session,
+    Close, Flow, Joined, Session, SocketState,
     reply_queue::{InFlightGuard, Reply, ReplyQueue},
 };
 use crate::{
-    auth::User,
-    dto::{Amount, REACTIONS, ServerFrame, VerdictBody},
-    edge::{AppState, authorize_view},
+    auctions::submit::max_bid,
+    auth::{
+        User,
+        visibility::{authorize_read, authorize_view},
+    },
+    dto::{Amount, REACTIONS, VerdictBody},
+    frames::{ServerFrame, encode},
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Freshness},
-    room::{RoomGuard, encode, presence},
+    presence,
+    room::RoomGuard,
 };
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime,
@@ -89,7 +94,7 @@ impl Session {
             Some(Value::Number(c)) => {
                 self.send(&ServerFrame::Pong {
                     c,
-                    s: self.state.monotonic_ms(),
+                    s: self.state.uptime.fractional_ms(),
                 });
                 Flow::Continue
             }
@@ -108,7 +113,7 @@ impl Session {
                 Flow::Continue
             }
             Err(why) => {
-                tracing::debug!(%why, "a token was refused");
+                tracing::debug!(%why, "rejected a token");
                 self.refuse(None, None, Problem::unauthenticated(&why.to_string()));
                 Flow::Close(Close::Token)
             }
@@ -200,7 +205,7 @@ impl Session {
         let amount = amount.and_then(|amount| sent.map(|_| amount).map_err(|()| invalid()));
         let action = match fields.get("max") {
             None | Some(Value::Bool(false)) => amount.map(|amount| Action::Bid { amount }),
-            Some(Value::Bool(true)) => amount.map(crate::edge::max_bid),
+            Some(Value::Bool(true)) => amount.map(max_bid),
             Some(_) => Err(Problem::reason(Reason::Invalid).with_detail("max must be true or false")),
         };
         self.bid(a, id, action, sent.unwrap_or_default().map(ShardTime))
@@ -222,7 +227,7 @@ impl Session {
             first_sent,
             action,
         };
-        if let Some(local) = self.state.local_verdict(&command) {
+        if let Some(local) = self.state.submitter.local_verdict(&command) {
             let local = verdict(&command.auction, &id, Ok(VerdictBody::from(&local)));
             self.replies.push_without_wake(local);
             return Flow::Continue;
@@ -253,7 +258,7 @@ impl Session {
 
     fn admit_bid(&self) -> Result<(Actor, InFlightGuard), Problem> {
         let user = self.authenticated_user()?;
-        self.state.limit_bid(user)?;
+        self.state.limits.check_bid(user)?;
         let max = self.state.options.socket_bids_max;
         let in_flight = InFlightGuard::begin(&self.replies.bids, max).ok_or_else(|| Problem::rate(1_000))?;
         Ok((user.actor(), in_flight))
@@ -321,7 +326,7 @@ impl Session {
 /// Spawns the task that runs all of a session's bids concurrently, which is cheaper than a task per bid. It is separate
 /// from the session, so that a client that stops reading cannot hold admission permits. It ends after the session's
 /// last verdict.
-fn spawn_bid_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(Id, Command, InFlightGuard)> {
+fn spawn_bid_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(Id, Command, InFlightGuard)> {
     let (bids, mut receiver) = mpsc::channel::<(Id, Command, InFlightGuard)>(state.options.socket_bids_max.max(1));
     tokio::spawn(async move {
         let mut pending = FuturesUnordered::new();
@@ -340,21 +345,21 @@ fn spawn_bid_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Sende
 }
 
 /// Submits one bid and returns its verdict frame.
-async fn submit_bid(state: &Arc<AppState>, id: Id, command: Command, in_flight: InFlightGuard) -> Utf8Bytes {
+async fn submit_bid(state: &Arc<SocketState>, id: Id, command: Command, in_flight: InFlightGuard) -> Utf8Bytes {
     let a = command.auction.clone();
-    let outcome = state.bid(command, None).await;
+    let outcome = state.submitter.bid(command, None).await;
     let frame = verdict(&a, &id, outcome.map(|v| VerdictBody::from(&v)));
     drop(in_flight);
     frame
 }
 
 /// Spawns the task that posts a session's chat messages one at a time, to keep their order. It ends with the session.
-fn spawn_chat_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(AuctionId, ChatMessage)> {
+fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(AuctionId, ChatMessage)> {
     let (lines, mut waiting) = mpsc::channel::<(AuctionId, ChatMessage)>(state.options.socket_chats_max.max(1));
     tokio::spawn(async move {
         while let Some((a, line)) = waiting.recv().await {
             let id = line.id.clone();
-            if let Err(problem) = state.chat(&a, line).await {
+            if let Err(problem) = state.chat.post(&a, line).await {
                 replies.push(encode(&ServerFrame::Problem {
                     problem,
                     a: Some(a.as_str()),
@@ -368,19 +373,19 @@ fn spawn_chat_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Send
 
 /// Authorizes the viewer, subscribes to the room and returns the initial frames.
 async fn enter(
-    state: &Arc<AppState>,
+    state: &Arc<SocketState>,
     a: &AuctionId,
     (user, who): (Option<(Id, Rights)>, u64),
     from: Option<FeedPosition>,
     replies: &ReplyQueue,
 ) -> Result<(Box<super::Subscription>, Vec<Utf8Bytes>), Problem> {
-    let guard: RoomGuard = state.rooms.enter(state, a).await?;
+    let guard: RoomGuard = state.rooms.enter(a).await?;
     let check = |view: &AuctionView| authorize_view(view, user.as_ref().map(|(id, rights)| (id, *rights)));
     if guard.room().private_view().is_some_and(|view| check(&view).is_err()) {
         // The room's view may be stale, so confirm at the leader.
         guard
             .room()
-            .cache_view(state.authorize_read(a, Freshness::Linearizable, check).await?);
+            .cache_view(authorize_read(&state.routes, a, Freshness::Linearizable, check).await?);
     }
     let start = guard.room().start(from).await?;
     Ok((

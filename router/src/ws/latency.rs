@@ -10,7 +10,7 @@
 
 use super::{Flow, Session};
 use crate::{
-    dto::{CaptureBody, ServerFrame},
+    frames::{CaptureBody, ServerFrame},
     metrics,
 };
 use serde_json::{Map, Value};
@@ -34,21 +34,16 @@ impl Session {
         let Some(media) = media.filter(|media| (1..=128).contains(&media.len())) else {
             return self.strike("capture needs the name of a media session");
         };
-        let line = self
-            .state
-            .ports
-            .streams
-            .capture_mapping(media)
-            .map(|captured| CaptureBody {
-                rtp: captured.rtp,
-                rate: captured.rate,
-                s: self.state.monotonic_ms(),
-                legs_ms: captured
-                    .hop_delays_us
-                    .iter()
-                    .map(|us| f64::from(*us) / 1_000.0)
-                    .collect(),
-            });
+        let line = self.state.streams.capture_mapping(media).map(|captured| CaptureBody {
+            rtp: captured.rtp,
+            rate: captured.rate,
+            s: self.state.uptime.fractional_ms(),
+            legs_ms: captured
+                .hop_delays_us
+                .iter()
+                .map(|us| f64::from(*us) / 1_000.0)
+                .collect(),
+        });
         self.send(&ServerFrame::Capture { media, line });
         Flow::Continue
     }

@@ -14,33 +14,61 @@
 //!
 //! Tokens are sent in frames, never in cookies, which rules out cross-site WebSocket hijacking.
 
+pub(crate) mod handshake;
 mod inbound;
 mod latency;
 mod reply_queue;
 
 use crate::{
-    auth::{User, wall_ms},
-    dto::ServerFrame,
-    edge::AppState,
-    http::problem::{EdgeCode, Problem},
+    api,
+    auctions::submit::CommandSubmitter,
+    auth::{Tokens, User},
+    chat::service::ChatService,
+    frames::{ServerFrame, encode},
     metrics,
-    ports::ChatMessage,
-    room::{StartPoint, Subscription, encode},
-    util::rate_limit::TokenBuckets,
+    options::Options,
+    ports::{ChatMessage, Streams},
+    rate_limits::RateLimits,
+    room::{Rooms, StartPoint, Subscription},
+    routing::ShardRouter,
+    util::{
+        rate_limit::TokenBuckets,
+        time::{Uptime, wall_ms},
+    },
 };
 use auction::{AuctionId, Command, Id};
-use axum::{
-    extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade},
-    response::{IntoResponse, Response},
-};
+use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket};
 use futures_util::{FutureExt as _, SinkExt as _};
+use parking_lot::Mutex;
 use reply_queue::{InFlightGuard, Reply, ReplyQueue};
 use std::{
+    collections::HashMap,
     net::IpAddr,
-    sync::{Arc, atomic::Ordering},
+    sync::{Arc, atomic::AtomicUsize},
     time::{Duration, Instant},
 };
-use tokio::{sync::mpsc, time};
+use tokio::{
+    sync::{mpsc, watch},
+    time,
+};
+
+/// State shared by all WebSocket sessions.
+pub(crate) struct SocketState {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) uptime: Uptime,
+    pub(crate) rooms: Arc<Rooms>,
+    pub(crate) submitter: Arc<CommandSubmitter>,
+    pub(crate) chat: Arc<ChatService>,
+    pub(crate) streams: Arc<dyn Streams>,
+    pub(crate) draining: watch::Sender<bool>,
+    /// Open WebSockets.
+    pub(crate) sockets: AtomicUsize,
+    /// Open WebSockets per rate-limited address.
+    pub(crate) address_sockets: Mutex<HashMap<IpAddr, usize>>,
+}
 
 /// WebSocket close codes. Each tells the client whether and when to reconnect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,10 +103,6 @@ impl Close {
 const READ_BATCH: usize = 8;
 /// Maximum throttling delay per batch.
 const MAX_THROTTLE: Duration = Duration::from_millis(40);
-/// Retry delay for an address with too many connections.
-const RETRY_AFTER_MS: u64 = 2_000;
-/// Small frames are coalesced into writes of about this size. Once allocated, the buffer stays with the socket.
-const WRITE_BUFFER_BYTES: usize = 2048;
 
 /// What a session does next.
 enum Flow {
@@ -89,76 +113,7 @@ enum Flow {
     Gone,
 }
 
-/// Upgrades to a WebSocket if the connection limits allow it.
-pub(crate) fn upgrade(state: Arc<AppState>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
-    if *state.draining.borrow() || state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
-        return Problem {
-            retry_after_s: Some(2),
-            ..Problem::edge(EdgeCode::Unavailable)
-        }
-        .into_response();
-    }
-    let Some(guard) = ConnectionGuard::new(state.clone(), peer) else {
-        metrics::limited("socket");
-        return Problem::rate(RETRY_AFTER_MS).into_response();
-    };
-    // The default buffers cost 134 KiB per idle viewer, and these less than 5 KiB. A frame somewhat above `frame_max`
-    // gets an error frame. Above this limit the library drops the connection.
-    let limit = state.options.frame_max * 4;
-    upgrade
-        .read_buffer_size(1024)
-        .write_buffer_size(WRITE_BUFFER_BYTES)
-        .max_message_size(limit)
-        .max_frame_size(limit)
-        .on_upgrade(move |socket| {
-            let serving = Box::pin(serve(state, peer, socket));
-            async move {
-                serving.await;
-                drop(guard);
-            }
-        })
-}
-
-/// Counts a connection against the limits, from before the upgrade until it closes.
-struct ConnectionGuard {
-    state: Arc<AppState>,
-    /// `None` if the address is exempt.
-    rate_limit_key: Option<IpAddr>,
-}
-
-impl ConnectionGuard {
-    /// `None` if the address is at its limit.
-    fn new(state: Arc<AppState>, peer: IpAddr) -> Option<ConnectionGuard> {
-        let rate_limit_key = state.rate_limit_key(peer);
-        if let Some(rate_limit_key) = rate_limit_key {
-            let mut all = state.address_sockets.lock();
-            let count = all.get(&rate_limit_key).copied().unwrap_or_default();
-            if count >= state.options.address_sockets_max {
-                return None;
-            }
-            all.insert(rate_limit_key, count + 1);
-        }
-        metrics::sockets(state.sockets.fetch_add(1, Ordering::Relaxed) + 1);
-        Some(ConnectionGuard { state, rate_limit_key })
-    }
-}
-
-impl Drop for ConnectionGuard {
-    fn drop(&mut self) {
-        if let Some(rate_limit_key) = &self.rate_limit_key {
-            let mut all = self.state.address_sockets.lock();
-            if let Some(count) = all.get_mut(rate_limit_key) {
-                *count -= 1;
-                if *count == 0 {
-                    all.remove(rate_limit_key);
-                }
-            }
-        }
-        metrics::sockets(self.state.sockets.fetch_sub(1, Ordering::Relaxed) - 1);
-    }
-}
-
-async fn serve(state: Arc<AppState>, peer: IpAddr, mut socket: WebSocket) {
+async fn serve(state: Arc<SocketState>, peer: IpAddr, mut socket: WebSocket) {
     let mut session = Session::new(state, peer);
     session.greet();
     if let Some(close) = session.run(&mut socket).await {
@@ -197,7 +152,7 @@ struct Joined {
 }
 
 struct Session {
-    state: Arc<AppState>,
+    state: Arc<SocketState>,
     peer: IpAddr,
     user: Option<User>,
     replies: Arc<ReplyQueue>,
@@ -221,7 +176,7 @@ struct Session {
 }
 
 impl Session {
-    fn new(state: Arc<AppState>, peer: IpAddr) -> Session {
+    fn new(state: Arc<SocketState>, peer: IpAddr) -> Session {
         let replies = Arc::new(ReplyQueue::new(state.options.verdict_bytes_max));
         let per_s = u64::from(state.options.frames_per_s);
         let rate_limiter = TokenBuckets::new(per_s * 60, per_s * 4, 1);
@@ -247,11 +202,11 @@ impl Session {
 
     fn greet(&self) {
         self.send(&ServerFrame::Hello {
-            node: self.state.ports.map.me().0,
+            node: self.state.routes.me().0,
             region: &self.state.options.region,
             user: self.user.as_ref().map(api::User::from),
-            s: self.state.monotonic_ms(),
-            edges: self.state.edges(),
+            s: self.state.uptime.fractional_ms(),
+            edges: self.state.routes.peer_urls(),
             capabilities: latency::CAPABILITIES,
             hears: latency::CAPABILITIES,
         });
@@ -496,7 +451,7 @@ mod tests {
     use super::*;
 
     /// The size of a session's future.
-    fn size<F: Future>(_: impl FnOnce(Arc<AppState>, WebSocket) -> F) -> usize {
+    fn size<F: Future>(_: impl FnOnce(Arc<SocketState>, WebSocket) -> F) -> usize {
         size_of::<F>()
     }
 

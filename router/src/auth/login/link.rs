@@ -10,7 +10,7 @@
 //! send a victim through a provider where the victim is logged in, and capture that identity.
 
 use super::{VerifiedIdentity, flow_state::FLOW_TTL_MS};
-use crate::auth::signer::Signer;
+use crate::{auth::signer::Signer, options::Options};
 use auction::Id;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 

@@ -16,7 +16,6 @@
 
 pub(crate) mod client;
 pub(crate) mod flow_state;
-pub(crate) mod handlers;
 pub(crate) mod link;
 pub(crate) mod naver;
 pub(crate) mod oidc;
@@ -25,54 +24,11 @@ mod tests;
 
 pub(crate) use oidc::percent_encode;
 
+use crate::options::{LoginProtocol, ProviderOptions};
 use async_trait::async_trait;
 use auction::Id;
 use flow_state::LoginFlow;
-use std::{fmt, sync::Arc, time::Duration};
-
-/// A string that is redacted in `Debug` output.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct SecretString(pub String);
-
-impl fmt::Debug for SecretString {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Hidden(..)")
-    }
-}
-
-/// Configuration of an identity provider.
-#[derive(Clone, Debug)]
-pub struct ProviderOptions {
-    /// The `{id}` in `/auth/{id}`.
-    pub id: String,
-    /// The label of the login button.
-    pub label: String,
-    /// The protocol and its endpoints.
-    pub protocol: LoginProtocol,
-    /// The OAuth client id.
-    pub client_id: String,
-    /// The OAuth client secret. Empty for a public client that relies on PKCE alone.
-    pub secret: SecretString,
-}
-
-/// An identity provider's protocol.
-#[derive(Clone, Debug)]
-pub enum LoginProtocol {
-    /// OpenID Connect, configured by the issuer's discovery document.
-    Oidc {
-        /// The issuer URL, exactly as it appears in ID tokens.
-        issuer: String,
-        /// The requested scopes: `openid` and the one that grants the display name.
-        scope: String,
-    },
-    /// OAuth 2 with Naver's profile API.
-    Naver {
-        /// Base URL of the authorization and token endpoints.
-        login: String,
-        /// Base URL of the profile API.
-        api: String,
-    },
-}
+use std::{sync::Arc, time::Duration};
 
 /// An identity that a provider has authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,11 +3,12 @@
 //! The access token is trustworthy because the edge fetches it directly over TLS. It never passes through the browser.
 
 use super::{
-    LoginError, Provider, ProviderOptions, SecretString, VerifiedIdentity,
+    LoginError, Provider, VerifiedIdentity,
     client::{HttpClient, fetch_json},
     flow_state::LoginFlow,
     oidc::{form_encode, with_query},
 };
+use crate::options::{ProviderOptions, SecretString};
 use async_trait::async_trait;
 use serde::Deserialize;
 

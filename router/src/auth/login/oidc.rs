@@ -5,10 +5,11 @@
 //! Cached keys stay valid while the issuer is slow or down.
 
 use super::{
-    LoginError, Provider, ProviderOptions, SecretString, VerifiedIdentity,
+    LoginError, Provider, VerifiedIdentity,
     client::{HttpClient, fetch_json},
     flow_state::LoginFlow,
 };
+use crate::options::{ProviderOptions, SecretString};
 use arc_swap::ArcSwapOption;
 use async_trait::async_trait;
 use jsonwebtoken::{

@@ -1,13 +1,11 @@
 //! Login against a mock provider that sends invalid responses. `node/tests/security/sign_in.rs` tests a certified provider.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::{
-    LoginError, LoginProtocol, Provider as _, ProviderOptions, SecretString, client::HttpClient, flow_state::LoginFlow,
-    naver::Naver, oidc::Oidc,
-};
+use super::{LoginError, Provider as _, client::HttpClient, flow_state::LoginFlow, naver::Naver, oidc::Oidc};
 use crate::{
-    auth::{signer::Signer, wall_ms},
-    options::Options,
+    auth::signer::Signer,
+    options::{LoginProtocol, Options, ProviderOptions, SecretString},
+    util::time::wall_ms,
 };
 use axum::{
     Form, Json, Router,
@@ -20,7 +18,7 @@ use axum::{
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures_util::stream;
 use parking_lot::Mutex;
-use ring::signature::{Ed25519KeyPair, KeyPair};
+use ring::signature::Ed25519KeyPair;
 use serde_json::{Value, json};
 use std::{
     collections::HashMap,

@@ -4,29 +4,28 @@
 pub(crate) mod accounts;
 pub(crate) mod map;
 pub(crate) mod media;
+mod shards;
 mod streams;
 
-use crate::fake::{accounts::FakeAccounts, map::NODES};
+use accounts::FakeAccounts;
 use async_trait::async_trait;
 use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply,
-    Rights, Shard, ShardEntry, ShardTime, TimedCommand, Verdict,
-    rules::phase::Access,
+    Action, Actor, AuctionId, AuctionView, Command, FeedItem, Id, LeaderEpoch, Reply, Rights, Shard, ShardEntry,
+    ShardTime, TimedCommand,
     shard::{ApplyResult, RejectionLimits},
 };
-use futures_util::{StreamExt, stream, stream::BoxStream};
-use marketplace::{
-    account::{Account, AccountOp, AccountResult},
-    item_media::{self, JobFilter, MediaJob},
-    order::{self, Order, OrderResult, Orders},
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
 };
+use map::NODES;
+use marketplace::order::Orders;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{
     chat::{ChatLimits, ChatRegistry, SenderRules},
     ports::{
-        Admin, AdminChange, AdminProgress, ChatMessage, Chats, ClockEstimate, ClusterMapSource, Freshness, PortError,
-        RestoreRequest, ShardBackup, Shards,
+        Admin, AdminChange, AdminProgress, ChatMessage, Chats, ClusterMapSource, PortError, RestoreRequest, ShardBackup,
     },
 };
 use std::{
@@ -34,7 +33,6 @@ use std::{
     sync::Arc,
 };
 use tokio::sync::{mpsc, watch};
-use tokio_stream::wrappers::UnboundedReceiverStream;
 
 struct Inner {
     shard: Shard,
@@ -381,238 +379,6 @@ impl Inner {
         } else {
             Err(PortError::NotLeader { hint })
         }
-    }
-}
-
-#[async_trait]
-impl Shards for Fake {
-    fn local_verdict(&self, _: ShardId, command: &Command) -> Option<Verdict> {
-        let inner = self.inner.lock();
-        inner.replica_here.then(|| inner.shard.final_verdict(command))?
-    }
-
-    fn admission_credit(&self, _: ShardId) -> Option<u32> {
-        self.inner.lock().admission_credit
-    }
-
-    async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: Command) -> Reply {
-        // `stall` holds this lock to block commands.
-        let _slow = self.slow.clone().lock_owned().await;
-        let mut inner = self.inner.lock();
-        inner.received.push((node.0, command.id.clone()));
-        inner.sent.push(command.first_sent.map(|stamp| stamp.0));
-        if inner.down.contains(&node.0) {
-            return Reply::Unknown;
-        }
-        if let Some((reply, after)) = inner.scripted.pop_front() {
-            // A scripted reply takes time too.
-            inner.now = inner.now.plus(1);
-            if after {
-                inner.apply_command(command);
-            }
-            return reply;
-        }
-        if node.0 != inner.leader {
-            let hint = inner.hint().map(|n| n.0);
-            return Reply::NotLeader { hint, term: 1 };
-        }
-        Reply::Verdict(inner.apply_command(command))
-    }
-
-    async fn read(
-        &self,
-        node: NodeId,
-        _: ShardId,
-        auction: &AuctionId,
-        fresh: Freshness,
-    ) -> Result<AuctionView, PortError> {
-        let mut inner = self.inner.lock();
-        match fresh {
-            Freshness::Linearizable => inner.leads(node)?,
-            Freshness::AtLeast(least) => {
-                inner.reach(node)?;
-                inner.max_version_read = least.max(inner.max_version_read);
-            }
-        }
-        if inner.unreadable.contains(auction) {
-            return Err(PortError::Unreachable(node.0));
-        }
-        if let (Freshness::AtLeast(least), Some(old)) = (fresh, inner.stale_views.get(&(node.0, auction.clone())))
-            && old.seq >= least
-        {
-            return Ok(old.clone());
-        }
-        inner.shard.view(auction).ok_or(PortError::NotFound)
-    }
-
-    async fn account_command(
-        &self,
-        node: NodeId,
-        _: ShardId,
-        person: &Id,
-        command: AccountOp,
-    ) -> Result<AccountResult, PortError> {
-        self.inner.lock().leads(node)?;
-        Ok(self.accounts.apply(person, command))
-    }
-
-    fn push_subscribers(&self) -> Vec<Arc<Account>> {
-        self.accounts.push_subscribers()
-    }
-
-    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<Order>)> {
-        self.inner.lock().orders.uncleared().collect()
-    }
-
-    async fn order_command(
-        &self,
-        node: NodeId,
-        _: ShardId,
-        auction: &AuctionId,
-        request: Option<order::OrderCommand>,
-    ) -> Result<OrderResult, PortError> {
-        let mut inner = self.inner.lock();
-        inner.leads(node)?;
-        let now_ms = inner.now.0;
-        let Inner { orders, shard, .. } = &mut *inner;
-        if let Some(request) = request {
-            let request = order::OrderCommand { now_ms, ..request };
-            return Ok(orders.apply(&request, |auction| shard.sale(auction)));
-        }
-        let known = orders.get(auction).cloned();
-        let known = known.or_else(|| shard.sale(auction).map(|sale| Arc::new(Order::from_sale(sale))));
-        Ok(known.ok_or(Reason::NotFound))
-    }
-
-    async fn media_command(
-        &self,
-        node: NodeId,
-        _: ShardId,
-        auction: &AuctionId,
-        request: Option<item_media::MediaCommand>,
-    ) -> Result<item_media::MediaResult, PortError> {
-        let inner = self.inner.lock();
-        let Some(request) = request else {
-            inner.reach(node)?;
-            return Ok(self.media.of(auction));
-        };
-        inner.leads(node)?;
-        Ok(self
-            .media
-            .apply(request, |auction| inner.shard.seller(auction, Access::ItemMedia)))
-    }
-
-    fn pending_jobs(&self) -> Vec<MediaJob> {
-        let map = self.map.borrow().clone();
-        let is_here = |job: &MediaJob| map.replica_on(map.shard_of(job.auction.as_str()), self.me()).is_some();
-        let mut jobs = self.media.jobs(&JobFilter::Claimable, usize::MAX);
-        jobs.retain(is_here);
-        jobs
-    }
-
-    async fn jobs(&self, node: NodeId, sought: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
-        self.media.record_query(node.0, sought);
-        match self.inner.lock().leads(node) {
-            Err(PortError::NotLeader { .. }) => Ok(Vec::new()),
-            leads => leads.map(|()| self.media.jobs(sought, limit)),
-        }
-    }
-
-    async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
-        let inner = self.inner.lock();
-        inner.reach(node)?;
-        let map = self.map.borrow().clone();
-        Ok(inner
-            .shard
-            .unclosed_views()
-            .filter(|v| map.shard_of(v.id.as_str()) == shard)
-            .collect())
-    }
-
-    async fn closed_ids(
-        &self,
-        node: NodeId,
-        shard: ShardId,
-        after: Option<&AuctionId>,
-        limit: usize,
-    ) -> Result<Vec<AuctionId>, PortError> {
-        self.closed_page_requests
-            .send_modify(|asked| asked.push(after.cloned()));
-        let mut held = self.blocked_cursor.subscribe();
-        let held = held.wait_for(|held| held.is_none() || held.as_ref() != after).await;
-        held.map_err(|_| PortError::Unreachable(node.0))?;
-        let inner = self.inner.lock();
-        inner.reach(node)?;
-        let map = self.map.borrow().clone();
-        let over = inner.shard.closed_ids(after, usize::MAX).into_iter();
-        Ok(over
-            .filter(|id| map.shard_of(id.as_str()) == shard)
-            .take(limit)
-            .collect())
-    }
-
-    async fn follow(
-        &self,
-        node: NodeId,
-        _: ShardId,
-        auction: &AuctionId,
-        from: Option<FeedPosition>,
-    ) -> Result<BoxStream<'static, FeedItem>, PortError> {
-        let mut inner = self.inner.lock();
-        inner.reach(node)?;
-        let old = inner.stale_views.get(&(node.0, auction.clone())).cloned();
-        let view = old.or_else(|| inner.shard.view(auction)).ok_or(PortError::NotFound)?;
-        let epoch = inner.epoch;
-        let first: Vec<FeedItem> = match from {
-            Some(from) if from.epoch == epoch && from.offset <= view.seq => {
-                let events = inner.shard.events(auction, from.offset, usize::MAX).unwrap_or_default();
-                events.iter().cloned().map(FeedItem::Event).collect()
-            }
-            _ => vec![FeedItem::Snapshot {
-                position: FeedPosition {
-                    epoch,
-                    offset: view.seq,
-                },
-                view: Box::new(view),
-            }],
-        };
-        let (tx, rx) = mpsc::unbounded_channel();
-        inner.followers.entry(auction.clone()).or_default().push((node.0, tx));
-        Ok(stream::iter(first).chain(UnboundedReceiverStream::new(rx)).boxed())
-    }
-
-    async fn events(
-        &self,
-        node: NodeId,
-        _: ShardId,
-        auction: &AuctionId,
-        after: u64,
-        limit: usize,
-    ) -> Result<Vec<Arc<Event>>, PortError> {
-        let inner = self.inner.lock();
-        inner.reach(node)?;
-        let events = inner.shard.events(auction, after, limit).ok_or(PortError::NotFound)?;
-        let upto = inner.lags.get(&node.0).copied().unwrap_or(u64::MAX);
-        Ok(events.iter().filter(|e| e.seq <= upto).cloned().collect())
-    }
-
-    fn clock(&self, _: ShardId) -> Option<ClockEstimate> {
-        let inner = self.inner.lock();
-        Some(ClockEstimate {
-            now: inner.now,
-            err_ms: 3,
-            stalled: inner.clock_stalled,
-            stalls_in_ms: None,
-        })
-    }
-
-    fn clock_changes(&self) -> watch::Receiver<u64> {
-        self.clock_changes.subscribe()
-    }
-
-    fn leader(&self, _: ShardId) -> Option<NodeId> {
-        let inner = self.inner.lock();
-        inner.reported_leader.map(NodeId).or(inner.hint())
     }
 }
 

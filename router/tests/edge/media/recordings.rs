@@ -10,8 +10,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use reqwest::{Method, Response, header};
-use router::ports::{PortError, Recordings};
-use router::recordings::{ClockMark, InitSegment, Recording, Segment};
+use router::ports::{ClockMark, InitSegment, Recording, Segment, PortError, Recordings};
 use serde_json::{Value, json};
 use std::{io, ops::Range, sync::Arc};
 

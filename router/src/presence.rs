@@ -4,9 +4,14 @@
 //! move between edges, so they are estimated with a HyperLogLog. Merging is commutative and idempotent, so both sides
 //! send their whole sketch, and a new leader recovers the estimate within one round.
 
-use crate::{ports::ReactionCounts, redis_state::PRESENCE_TTL_MS};
 use placement::NodeId;
 use std::collections::HashMap;
+
+/// Reaction counts: heart, clap, fire, wow.
+pub type ReactionCounts = [u64; 4];
+
+/// TTL of an edge's viewer count.
+pub(crate) const PRESENCE_TTL_MS: u64 = 7_000;
 
 /// Number of registers. The standard error is about 3%, and small counts are nearly exact.
 pub(crate) const REGISTERS: usize = 1_024;

@@ -3,20 +3,20 @@
 //! Receipts are not stored. Any node derives one from the auction's events and recording. The same sale data is
 //! embedded in the clip's MP4 file, so that the file is self-contained.
 
+use super::{
+    Clip, Part,
+    cache::{AuctionRecordings, RecordingsState, load},
+    handlers::{SALE, codecs, hls_plays, length_ms, path},
+    metadata_box, sold,
+};
 use crate::{
-    auctions::queries::query,
     dto::{EventBody, event_body},
-    edge::AppState,
     http::{
         AuctionPath,
         problem::{EdgeCode, Problem},
+        query,
     },
-    recordings::{
-        Clip, Part, Recording, Segment,
-        cache::{AuctionRecordings, load},
-        handlers::{SALE, codecs, hls_plays, length_ms, path},
-        metadata_box, sold,
-    },
+    ports::{Recording, Segment},
     util::renamed_fields::with_standard_names,
 };
 use auction::{AuctionId, EventKind};
@@ -167,7 +167,7 @@ fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> 
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", params(("id" = String, Path), ReceiptQuery),
     responses((status = 200, body = ReceiptBody), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn receipt(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<RecordingsState>>,
     AuctionPath(auction): AuctionPath,
     params: Result<Query<ReceiptQuery>, QueryRejection>,
 ) -> Result<axum::Json<ReceiptBody>, Problem> {
@@ -177,6 +177,6 @@ pub(crate) async fn receipt(
     Ok(axum::Json(ReceiptBody {
         sale,
         clip: loaded.clip().map(|clip| clip_body(&auction, clip)),
-        shared: state.ports.recordings.is_shared(),
+        shared: state.recordings.is_shared(),
     }))
 }

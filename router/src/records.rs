@@ -5,10 +5,10 @@
 //! names are added when a record is served.
 
 use crate::{
-    accounts::name_cache::is_registered,
+    auth::User,
     dto::{AuctionBody, event_body},
     ports::{ChatCommand, ChatMessage},
-    util::renamed_fields::with_standard_names,
+    util::{ids::is_registered, renamed_fields::with_standard_names, time::wall_ms},
 };
 use api::ModerationAction;
 use archive::Record;
@@ -235,6 +235,16 @@ pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Reco
             what: what.into(),
             why: why.map(Into::into),
         }),
+    }
+}
+
+/// Writes staff actions to the archive's audit log.
+#[derive(Clone)]
+pub(crate) struct AuditLog(pub(crate) archive::Journal);
+
+impl AuditLog {
+    pub(crate) fn record(&self, who: &User, what: &str, why: Option<&str>) {
+        self.0.push(audit_entry(wall_ms(), who.id.as_str(), what, why));
     }
 }
 

@@ -8,11 +8,13 @@
 //! edge deduplicates the ones it remembers. After `MAX_ATTEMPTS` failures an update is forgotten, so that the next bid
 //! sends it again.
 
-use super::name_cache::is_registered;
+use super::AccountStore;
 use crate::{
-    edge::AppState,
     metrics,
-    util::bounded::{CacheCapacity, make_room},
+    util::{
+        bounded::{CacheCapacity, make_room},
+        ids::is_registered,
+    },
 };
 use auction::{AuctionId, Id};
 use marketplace::account::{AccountOp, Relations};
@@ -36,7 +38,7 @@ pub(crate) struct IndexQueue {
     queue: OnceLock<mpsc::Sender<IndexUpdate>>,
 }
 
-impl AppState {
+impl AccountStore {
     /// Adds an auction to a user's index. Guests have no account and are skipped.
     pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, tie: Relations) {
         if !is_registered(user) {
@@ -66,19 +68,15 @@ impl AppState {
     /// Removes a deleted auction from a user's index. A lost update is harmless, because lists skip missing auctions.
     pub(crate) fn unindex_auction(self: &Arc<Self>, user: Id, auction: AuctionId) {
         if is_registered(&user) {
-            let (state, add, drop) = (self.clone(), Relations::default(), Relations(u8::MAX));
-            tokio::spawn(async move {
-                state
-                    .account_command(&user, AccountOp::Relate { auction, add, drop })
-                    .await
-            });
+            let (store, add, drop) = (self.clone(), Relations::default(), Relations(u8::MAX));
+            tokio::spawn(async move { store.command(&user, AccountOp::Relate { auction, add, drop }).await });
         }
     }
 }
 
-async fn send_updates(state: std::sync::Weak<AppState>, mut updates: mpsc::Receiver<IndexUpdate>) {
+async fn send_updates(store: std::sync::Weak<AccountStore>, mut updates: mpsc::Receiver<IndexUpdate>) {
     while let Some((user, auction, add)) = updates.recv().await {
-        let Some(state) = state.upgrade() else { return };
+        let Some(store) = store.upgrade() else { return };
         let mut done = false;
         for attempt in 1..=MAX_ATTEMPTS {
             let command = AccountOp::Relate {
@@ -86,7 +84,7 @@ async fn send_updates(state: std::sync::Weak<AppState>, mut updates: mpsc::Recei
                 add,
                 drop: Relations::default(),
             };
-            match state.account_command(&user, command).await {
+            match store.command(&user, command).await {
                 Ok(_) => done = true,
                 // The account was deleted in the meantime, so there is nothing to retry.
                 Err(problem) if problem.status < 500 => done = true,
@@ -100,7 +98,7 @@ async fn send_updates(state: std::sync::Weak<AppState>, mut updates: mpsc::Recei
         }
         metrics::index_update(if done { "said" } else { "lost" });
         if !done {
-            state.index_queue.sent.lock().remove(&(user, auction));
+            store.index_queue.sent.lock().remove(&(user, auction));
         }
     }
 }

@@ -1,9 +1,12 @@
 //! A TTL cache of registered users' display names, filled from the accounts' shards.
 
+use super::AccountStore;
 use crate::{
-    edge::AppState,
     http::problem::Problem,
-    util::bounded::{CacheCapacity, make_room},
+    util::{
+        bounded::{CacheCapacity, make_room},
+        ids::is_registered,
+    },
 };
 use auction::Id;
 use futures_util::{StreamExt, stream};
@@ -43,35 +46,29 @@ impl NameCache {
     }
 }
 
-/// Whether an id belongs to a registered account.
-pub(crate) fn is_registered(id: &Id) -> bool {
-    id.as_str().starts_with("m-")
-}
-
-pub(crate) fn is_guest(id: &Id) -> bool {
-    id.as_str().starts_with("guest-")
-}
-
-impl AppState {
+impl AccountStore {
     /// A registered user's display name, or `None` if there is no such account.
     pub(crate) async fn name_of(&self, id: &Id) -> Result<Option<String>, Problem> {
         if let Some(cached) = self.names.get(id) {
             return Ok(cached);
         }
-        let name = match self.account_command(id, AccountOp::Read).await {
+        let name = match self.command(id, AccountOp::Read).await {
             Ok(person) => Some(person.name.clone()),
             Err(Problem { code: "no_account", .. }) => None,
             Err(problem) => return Err(problem),
         };
-        self.renamed(id, name.clone());
+        self.cache_name(id, name.clone());
         Ok(name)
     }
 
     /// Display names by id. Omits guests and failed lookups.
-    pub(crate) async fn names_of(self: &Arc<AppState>, ids: impl IntoIterator<Item = Id>) -> BTreeMap<String, String> {
+    pub(crate) async fn names_of(
+        self: &Arc<AccountStore>,
+        ids: impl IntoIterator<Item = Id>,
+    ) -> BTreeMap<String, String> {
         let lookups = ids.into_iter().filter(is_registered).map(|id| {
-            let state = self.clone();
-            async move { Some((String::from(&id), state.name_of(&id).await.ok()??)) }
+            let store = self.clone();
+            async move { Some((String::from(&id), store.name_of(&id).await.ok()??)) }
         });
         let found = stream::iter(lookups)
             .buffer_unordered(MAX_CONCURRENT_LOOKUPS)
@@ -80,7 +77,7 @@ impl AppState {
     }
 
     /// Caches a new name, or `None` for a deleted account. Other edges see the change when their entry expires.
-    pub(crate) fn renamed(&self, id: &Id, name: Option<String>) {
+    pub(crate) fn cache_name(&self, id: &Id, name: Option<String>) {
         let capacity = CacheCapacity::of(self.options.cache_bytes).names;
         self.names.insert(id, name, capacity);
     }

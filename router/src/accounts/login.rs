@@ -4,21 +4,22 @@
 //! callback returns a single-use refresh token in the URL fragment, which is never sent to a server, and the page
 //! exchanges it immediately. Cookies never authenticate a user. They only bind a flow to the browser that started it.
 
-use super::{
-    LoginError, ProviderEntry, VerifiedIdentity,
-    flow_state::{FLOW_TTL_MS, LoginFlow},
-    link,
-};
+use super::{AccountsState, guest::display_name};
 use crate::{
-    accounts::guest::display_name,
-    auctions::queries::query,
-    auth::{refresh_token::RefreshToken, wall_ms},
-    edge::AppState,
+    auth::{
+        login::{
+            LoginError, ProviderEntry, VerifiedIdentity,
+            flow_state::{FLOW_TTL_MS, LoginFlow},
+            link,
+        },
+        refresh_token::RefreshToken,
+    },
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem},
+        query,
     },
-    util::renamed_fields::with_standard_names,
+    util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
 };
 use auction::Id;
 use axum::{
@@ -53,7 +54,7 @@ pub(crate) struct ProviderBody {
 
 /// List the identity providers.
 #[utoipa::path(get, path = "/api/v1/auth/providers", responses((status = 200, body = Vec<ProviderBody>)))]
-pub(crate) async fn providers(State(state): State<Arc<AppState>>) -> axum::Json<Vec<ProviderBody>> {
+pub(crate) async fn providers(State(state): State<Arc<AccountsState>>) -> axum::Json<Vec<ProviderBody>> {
     let to_body = |entry: &ProviderEntry| ProviderBody {
         id: entry.id.clone(),
         label: entry.label.clone(),
@@ -63,7 +64,7 @@ pub(crate) async fn providers(State(state): State<Arc<AppState>>) -> axum::Json<
 
 /// Get the public keys that verify the cluster's tokens (RFC 7517).
 #[utoipa::path(get, path = "/.well-known/jwks.json", responses((status = 200, body = serde_json::Value)))]
-pub(crate) async fn jwks(State(state): State<Arc<AppState>>) -> axum::Json<serde_json::Value> {
+pub(crate) async fn jwks(State(state): State<Arc<AccountsState>>) -> axum::Json<serde_json::Value> {
     axum::Json(state.tokens.jwks())
 }
 
@@ -83,16 +84,16 @@ pub(crate) struct LoginQuery {
     ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn begin(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
     Path(id): Path<String>,
     params: Result<Query<LoginQuery>, QueryRejection>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    state.limit_guest(peer)?;
+    state.limits.check_guest(peer)?;
     let params = query(params)?;
     let entry = find_provider(&state, &id)?;
-    let base = state.public_url();
+    let base = state.routes.public_url(&state.options.public_url);
     let back = params.back.unwrap_or_else(|| "/".into());
     // The cookie must be set on the host that receives the callback.
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
@@ -149,16 +150,16 @@ pub(crate) struct CallbackQuery {
     ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn callback(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Peer(peer): Peer,
     Path(id): Path<String>,
     params: Result<Query<CallbackQuery>, QueryRejection>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    state.limit_guest(peer)?;
+    state.limits.check_guest(peer)?;
     let params = query(params)?;
     let entry = find_provider(&state, &id)?;
-    let base = state.public_url();
+    let base = state.routes.public_url(&state.options.public_url);
     let redirect = format!("{base}/auth/{id}/callback");
     let cookie = read_flow_cookie(&headers);
     let flow = cookie.and_then(|cookie| LoginFlow::read(&state.signer, cookie, &redirect, wall_ms()));
@@ -190,7 +191,7 @@ pub(crate) async fn callback(
 
 /// Validates the callback and returns the URL fragment for the page: a refresh token or a link proof.
 async fn finish_login(
-    state: &Arc<AppState>,
+    state: &Arc<AccountsState>,
     entry: &ProviderEntry,
     flow: &LoginFlow,
     params: &CallbackQuery,
@@ -216,19 +217,19 @@ async fn finish_login(
 
 /// Creates a session in the identity's own account, or in the account that it is linked to.
 async fn sign_in(
-    state: &Arc<AppState>,
+    state: &Arc<AccountsState>,
     verified: VerifiedIdentity,
     device: String,
 ) -> Result<RefreshToken, LoginError> {
     let identity = verified.id().ok_or(LoginError::Invalid("no subject"))?;
-    let session = Id::parse(&format!("s-{}", crate::accounts::guest::base32(rand::random(), 12)));
+    let session = Id::parse(&format!("s-{}", base32(rand::random(), 12)));
     let session = session.ok_or(LoginError::Invalid("no session"))?;
     let command = AccountOp::SignIn {
         name: verified
             .name
             .as_deref()
             .and_then(|name| display_name(name).ok())
-            .unwrap_or_else(crate::accounts::guest::random_name),
+            .unwrap_or_else(super::guest::random_name),
         issuer: verified.issuer,
         subject: verified.subject,
         session: session.clone(),
@@ -241,7 +242,8 @@ async fn sign_in(
     };
     let turn = 0;
     let found = state
-        .account_command(&identity, command.clone())
+        .accounts
+        .command(&identity, command.clone())
         .await
         .map_err(failed)?;
     let Some(person) = found.alias_of.clone() else {
@@ -258,7 +260,7 @@ async fn sign_in(
         device,
         idle_timeout_ms: state.options.session_ttl_ms,
     });
-    match state.account_command(&person, enter).await {
+    match state.accounts.command(&person, enter).await {
         Ok(_) => {
             return Ok(RefreshToken {
                 account: person,
@@ -270,8 +272,8 @@ async fn sign_in(
         Err(problem) => return Err(failed(problem)),
     }
     // The link is dangling: the account was deleted or does not list this identity.
-    crate::accounts::identities::release(state, &person, [&identity]).await;
-    let found = state.account_command(&identity, command).await.map_err(failed)?;
+    super::identities::release(state, &person, [&identity]).await;
+    let found = state.accounts.command(&identity, command).await.map_err(failed)?;
     let own = found.alias_of.is_none().then_some(identity);
     let person = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;
     Ok(RefreshToken {
@@ -301,27 +303,23 @@ with_standard_names! {
     }
 }
 
-pub(crate) fn parse_refresh_token(state: &AppState, key: &str) -> Result<RefreshToken, Problem> {
-    RefreshToken::decode(&state.signer, key).ok_or_else(|| Problem::edge(EdgeCode::SessionEnded))
-}
-
 /// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
 /// within 30 seconds, so that a lost response can be retried.
 #[utoipa::path(post, path = "/api/v1/auth/refresh", request_body = RefreshRequest,
     responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 429, body = Problem)))]
 pub(crate) async fn refresh(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Json(body): Json<RefreshRequest>,
 ) -> Result<axum::Json<SessionBody>, Problem> {
-    let refresh_token = parse_refresh_token(&state, &body.refresh_token)?;
-    state.limit_user(&refresh_token.account)?;
+    let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
+    state.limits.check_account(&refresh_token.account)?;
     let command = AccountOp::Refresh {
         session: refresh_token.session.clone(),
         generation: refresh_token.rotation,
         idle_timeout_ms: state.options.session_ttl_ms,
     };
-    let person = state.account_command(&refresh_token.account, command).await?;
+    let person = state.accounts.command(&refresh_token.account, command).await?;
     let ended = || Problem::edge(EdgeCode::SessionEnded);
     let turn = person
         .sessions
@@ -342,7 +340,7 @@ pub(crate) async fn refresh(
     })))
 }
 
-fn token(state: &AppState, person: &Account) -> Result<(String, crate::auth::User), Problem> {
+fn token(state: &AccountsState, person: &Account) -> Result<(String, crate::auth::User), Problem> {
     let (rights, lasts_ms) = (state.rights_of(person), state.options.access_token_ttl_ms);
     let minted = state.tokens.mint_for(&person.id, &person.name, rights, lasts_ms);
     minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
@@ -353,14 +351,15 @@ fn token(state: &AppState, person: &Account) -> Result<(String, crate::auth::Use
 #[utoipa::path(post, path = "/api/v1/auth/sign-out", request_body = RefreshRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn sign_out(
-    State(state): State<Arc<AppState>>,
+    State(state): State<Arc<AccountsState>>,
     Json(body): Json<RefreshRequest>,
 ) -> Result<StatusCode, Problem> {
-    let refresh_token = parse_refresh_token(&state, &body.refresh_token)?;
-    state.limit_user(&refresh_token.account)?;
+    let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
+    state.limits.check_account(&refresh_token.account)?;
     let session = Some(refresh_token.session).filter(|_| !body.everywhere);
     state
-        .account_command(&refresh_token.account, AccountOp::SignOut { session })
+        .accounts
+        .command(&refresh_token.account, AccountOp::SignOut { session })
         .await?;
     if body.everywhere {
         state.revoke_tokens(&refresh_token.account);
@@ -368,7 +367,7 @@ pub(crate) async fn sign_out(
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn find_provider<'a>(state: &'a AppState, id: &str) -> Result<&'a ProviderEntry, Problem> {
+fn find_provider<'a>(state: &'a AccountsState, id: &str) -> Result<&'a ProviderEntry, Problem> {
     let found = state.providers.iter().find(|entry| entry.id == id);
     found.ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))
 }

@@ -1,10 +1,12 @@
 //! The periodic task that synchronizes rate limits, revocations and viewer counts with Redis.
 
-use super::{RedisState, ViewerCounts};
 use crate::{
-    auth::{Tokens, wall_ms},
-    edge::AppState,
-    util::rate_limit::{RateLimits, TokenBuckets},
+    auth::Tokens,
+    rate_limits::RateLimits,
+    redis_state::{RedisState, ViewerCounts},
+    room::Rooms,
+    routing::ShardRouter,
+    util::{rate_limit::TokenBuckets, time::wall_ms},
 };
 use auction::Id;
 use futures_util::{StreamExt, stream};
@@ -27,8 +29,17 @@ const MAX_CONCURRENT_REQUESTS: usize = 64;
 /// Tolerated clock skew between edges.
 const MAX_CLOCK_SKEW_MS: u64 = 5_000;
 
+/// The local state that the task shares with other edges.
+pub(crate) struct RedisSync {
+    pub(crate) redis: RedisState,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) rooms: Arc<Rooms>,
+}
+
 /// Runs until the edge is dropped.
-pub(crate) async fn run(state: Weak<AppState>) {
+pub(crate) async fn run(state: Weak<RedisSync>) {
     let revocations = state.upgrade().and_then(|state| RevocationSync::new(&state.redis));
     let Some(mut revocations) = revocations else { return };
     let mut interval = time::interval(SYNC_INTERVAL);
@@ -47,14 +58,14 @@ pub(crate) async fn run(state: Weak<AppState>) {
 }
 
 /// This edge's progress in exchanging revocations.
-pub(super) struct RevocationSync {
+pub(crate) struct RevocationSync {
     /// Publication time of the latest revocation fetched.
     cursor_ms: u64,
     recoveries: watch::Receiver<u64>,
 }
 
 impl RevocationSync {
-    pub(super) fn new(redis_state: &RedisState) -> Option<RevocationSync> {
+    pub(crate) fn new(redis_state: &RedisState) -> Option<RevocationSync> {
         let recoveries = redis_state.recoveries()?;
         Some(RevocationSync {
             cursor_ms: 0,
@@ -62,7 +73,7 @@ impl RevocationSync {
         })
     }
 
-    pub(super) async fn share(&mut self, redis_state: &RedisState, tokens: &Tokens) {
+    pub(crate) async fn share(&mut self, redis_state: &RedisState, tokens: &Tokens) {
         // Revocations made during an outage never reached Redis.
         if self.recoveries.has_changed().unwrap_or_default() {
             self.recoveries.mark_unchanged();
@@ -113,8 +124,8 @@ async fn sync_limiter<K: Hash + Eq + Clone>(
     }
 }
 
-async fn sync_viewers(state: &Arc<AppState>) {
-    let me = state.ports.map.me();
+async fn sync_viewers(state: &Arc<RedisSync>) {
+    let me = state.routes.me();
     let nodes: Vec<NodeId> = state.routes.map().nodes.keys().copied().collect();
     let rooms = state.rooms.watched().into_iter().map(|room| {
         let nodes = &nodes;

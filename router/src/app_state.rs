@@ -1,0 +1,301 @@
+//! The composition root: builds the shared services from the [`Ports`], and each feature's state from those.
+//!
+//! A handler names only its own feature's state, which axum extracts from [`AppState`] with one `Arc` clone.
+
+use crate::{
+    account_store::AccountStore,
+    accounts::{AccountsState, export::ExportState, my_auctions::MyAuctionsState},
+    admin::{
+        AdminState,
+        dependency_probe::{self, DependencyProbe},
+    },
+    auctions::{
+        AuctionsState,
+        lists::{AuctionLists, MAX_CONCURRENT_PAGES},
+        submit::CommandSubmitter,
+    },
+    auth::{
+        Tokens,
+        login::{self, ProviderEntry},
+        signer::Signer,
+    },
+    chat::service::ChatService,
+    history::HistoryState,
+    http::extract::ExtractorConfig,
+    item_media::{ItemMediaState, worker},
+    options::Options,
+    orders::{handlers::OrdersState, payments::Payments, service::OrderService, settlement},
+    ports::{Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, ShardClocks, Streams},
+    push::{self, PushSender, PushService},
+    rate_limits::RateLimits,
+    recordings::cache::RecordingsState,
+    records::AuditLog,
+    redis_state::RedisState,
+    redis_sync::{self, RedisSync},
+    room::Rooms,
+    routing::ShardRouter,
+    search::SearchState,
+    util::time::Uptime,
+    video::VideoState,
+    ws::SocketState,
+};
+use axum::extract::FromRef;
+use parking_lot::Mutex;
+use std::{
+    ops::Deref,
+    sync::{Arc, atomic::AtomicUsize},
+    time::Duration,
+};
+use tokio::sync::{Semaphore, watch};
+
+/// The edge's dependencies.
+#[derive(Clone)]
+pub struct Ports {
+    /// Replicated auctions.
+    pub auctions: Arc<dyn Auctions>,
+    /// Replicated accounts.
+    pub accounts: Arc<dyn Accounts>,
+    /// Replicated orders.
+    pub orders: Arc<dyn Orders>,
+    /// Replicated item media and its processing jobs.
+    pub media_jobs: Arc<dyn MediaJobs>,
+    /// The shards' clocks and leaders.
+    pub clocks: Arc<dyn ShardClocks>,
+    /// The cluster map.
+    pub map: Arc<dyn ClusterMapSource>,
+    /// Chat, sequenced by shard leaders.
+    pub chats: Arc<dyn Chats>,
+    /// This node's SFU.
+    pub streams: Arc<dyn Streams>,
+    /// Stored recordings.
+    pub recordings: Arc<dyn Recordings>,
+    /// Cluster administration.
+    pub admin: Arc<dyn Admin>,
+    /// The payment provider.
+    pub payments: Arc<dyn Payments>,
+    /// Best-effort state shared between edges.
+    pub redis: RedisState,
+    /// The archive of past auctions. `None` disables search and history.
+    pub archive: Option<archive::Archive>,
+    /// Write queue of the archive, for audit entries.
+    pub journal: archive::Outbox,
+    /// Store for item images and videos. `None` disables uploads and downloads on this node.
+    pub media_store: Option<goods::MediaStore>,
+}
+
+/// Builds a state in an `Arc`. The fields before `;` are clones of the local variables of the same names.
+macro_rules! wire {
+    ($state:ident: $($shared:ident),* $(; $($field:ident: $value:expr),*)?) => {
+        Arc::new($state { $($shared: $shared.clone(),)* $($($field: $value,)*)? })
+    };
+}
+
+/// The services that several features share.
+pub(crate) struct Services {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) signer: Arc<Signer>,
+    pub(crate) providers: Arc<Vec<ProviderEntry>>,
+    pub(crate) audit: AuditLog,
+    pub(crate) redis: RedisState,
+    pub(crate) uptime: Uptime,
+    pub(crate) draining: watch::Sender<bool>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) rooms: Arc<Rooms>,
+    pub(crate) submitter: Arc<CommandSubmitter>,
+    pub(crate) auction_lists: Arc<AuctionLists>,
+    pub(crate) chat: Arc<ChatService>,
+    pub(crate) push: Arc<PushService>,
+    pub(crate) orders: Arc<OrderService>,
+}
+
+impl Services {
+    fn new(options: Options, ports: &Ports) -> Services {
+        let (chats, payments, redis) = (&ports.chats, &ports.payments, &ports.redis);
+        let (options, uptime) = (Arc::new(options), Uptime::start());
+        let [timeout, deadline] = [options.node_timeout_ms, options.deadline_ms].map(Duration::from_millis);
+        let (auctions, clocks) = (ports.auctions.clone(), ports.clocks.clone());
+        let routes = Arc::new(ShardRouter::new(auctions, clocks, &*ports.map, timeout, deadline));
+        let limits = Arc::new(RateLimits::new(&options, redis.is_configured()));
+        let signer = Arc::new(Signer::new(&options));
+        let accounts = wire!(AccountStore:
+            options, routes, limits;
+            port: ports.accounts.clone(), names: Default::default(), index_queue: Default::default());
+        let rooms = wire!(Rooms: options, routes, accounts, chats, redis, uptime; rooms: Mutex::default());
+        let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
+        Services {
+            tokens: Arc::new(Tokens::new(&options)),
+            providers: Arc::new(login::providers(&options.providers)),
+            audit: AuditLog(ports.journal.clone()),
+            redis: redis.clone(),
+            draining: watch::Sender::new(false),
+            submitter: wire!(CommandSubmitter: options, routes, accounts, rooms; admission: Default::default()),
+            auction_lists: wire!(AuctionLists:
+                options, routes;
+                active_list: Default::default(), closed_pages: Default::default(),
+                page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
+            chat: wire!(ChatService: routes, limits, chats),
+            orders: wire!(OrderService:
+                options, routes, push, payments;
+                port: ports.orders.clone(), uncleared: AtomicUsize::new(0)),
+            options,
+            routes,
+            limits,
+            signer,
+            uptime,
+            accounts,
+            rooms,
+            push,
+        }
+    }
+}
+
+/// The state of every feature and background task.
+pub(crate) struct Features {
+    pub(crate) services: Services,
+    pub(crate) item_media: Arc<ItemMediaState>,
+    pub(crate) probe: Arc<DependencyProbe>,
+    pub(crate) search: Arc<SearchState>,
+    pub(crate) ws: Arc<SocketState>,
+    accounts: Arc<AccountsState>,
+    admin: Arc<AdminState>,
+    auctions: Arc<AuctionsState>,
+    export: Arc<ExportState>,
+    extractors: ExtractorConfig,
+    history: Arc<HistoryState>,
+    my_auctions: Arc<MyAuctionsState>,
+    orders: Arc<OrdersState>,
+    recordings: Arc<RecordingsState>,
+    redis_sync: Arc<RedisSync>,
+    video: Arc<VideoState>,
+}
+
+/// The axum router's state. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct AppState(Arc<Features>);
+
+impl AppState {
+    pub(crate) fn new(options: Options, ports: Ports) -> AppState {
+        let services = Services::new(options, &ports);
+        let Services {
+            options,
+            routes,
+            limits,
+            tokens,
+            signer,
+            providers,
+            audit,
+            redis,
+            uptime,
+            draining,
+            accounts,
+            rooms,
+            submitter,
+            auction_lists,
+            chat,
+            orders,
+            ..
+        } = &services;
+        let (admin, archive, chats, store) = (&ports.admin, &ports.archive, &ports.chats, &ports.media_store);
+        let (jobs, recordings, streams) = (&ports.media_jobs, &ports.recordings, &ports.streams);
+        let auctions = wire!(AuctionsState:
+            options, routes, limits, audit, accounts, submitter, auction_lists, chats, admin);
+        let history = wire!(HistoryState: routes, limits, accounts, archive, chats);
+        let search = wire!(SearchState:
+            options, routes, limits, auction_lists, archive, chats;
+            searches: Default::default(), active_cache: Default::default(),
+            scan_permits: Semaphore::new(1), closed_bodies: Mutex::default());
+        AppState(Arc::new(Features {
+            accounts: wire!(AccountsState:
+                options, routes, limits, tokens, signer, providers, redis, audit, accounts, auctions),
+            admin: wire!(AdminState: options, admin; restore_permits: Semaphore::new(1)),
+            export: wire!(ExportState: routes, accounts, auction_lists, search, history),
+            extractors: ExtractorConfig {
+                proxies: options.proxies.clone(),
+                body_max: options.body_max,
+            },
+            item_media: wire!(ItemMediaState: options, routes, limits, signer, audit, jobs, store),
+            my_auctions: wire!(MyAuctionsState: routes, accounts, orders),
+            orders: wire!(OrdersState: limits, orders),
+            probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
+            recordings: wire!(RecordingsState: routes, recordings; cache: Default::default()),
+            redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
+            video: wire!(VideoState: options, routes, limits, tokens, accounts, streams),
+            ws: wire!(SocketState:
+                options, routes, limits, tokens, uptime, rooms, submitter, chat, streams, draining;
+                sockets: AtomicUsize::new(0), address_sockets: Mutex::default()),
+            auctions,
+            history,
+            search,
+            services,
+        }))
+    }
+
+    /// Spawns the tasks that run for the lifetime of the edge. They hold weak references, and end when it is dropped.
+    pub(crate) fn spawn_background_tasks(&self) {
+        let services = &self.services;
+        let push_interval = Duration::from_millis(services.options.push_poll_ms);
+        tokio::spawn(push::run(Arc::downgrade(&services.push), push_interval));
+        if let Some(store) = self.item_media.store.clone() {
+            // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
+            tokio::spawn(async move { store.presign("none", 0).await });
+            tokio::spawn(worker::run(Arc::downgrade(&self.item_media)));
+        }
+        tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
+        tokio::spawn(settlement::run(Arc::downgrade(&services.orders)));
+        if services.redis.is_configured() {
+            tokio::spawn(redis_sync::run(Arc::downgrade(&self.redis_sync)));
+        }
+    }
+}
+
+impl Deref for AppState {
+    type Target = Features;
+
+    fn deref(&self) -> &Features {
+        &self.0
+    }
+}
+
+// The extractors borrow what they need, so they cost no clone.
+impl AsRef<Tokens> for AppState {
+    fn as_ref(&self) -> &Tokens {
+        &self.services.tokens
+    }
+}
+
+impl AsRef<ExtractorConfig> for AppState {
+    fn as_ref(&self) -> &ExtractorConfig {
+        &self.extractors
+    }
+}
+
+/// Lets handlers extract `State<Arc<T>>` for each listed `T`.
+macro_rules! substates {
+    ($($state:ty => $($field:ident).+,)*) => {
+        $(impl FromRef<AppState> for Arc<$state> {
+            fn from_ref(app: &AppState) -> Arc<$state> {
+                app.$($field).+.clone()
+            }
+        })*
+    };
+}
+
+substates! {
+    AccountsState => accounts,
+    AdminState => admin,
+    AuctionsState => auctions,
+    ChatService => services.chat,
+    ExportState => export,
+    HistoryState => history,
+    ItemMediaState => item_media,
+    MyAuctionsState => my_auctions,
+    OrdersState => orders,
+    PushService => services.push,
+    RecordingsState => recordings,
+    SearchState => search,
+    SocketState => ws,
+    VideoState => video,
+}

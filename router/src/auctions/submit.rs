@@ -1,0 +1,135 @@
+//! The path of a bid or any other auction command from this edge to its shard, shared by HTTP and WebSockets.
+//!
+//! A bid that the local replica can already decide is answered here. Any other passes admission control and goes to the
+//! shard's leader through the [`ShardRouter`], which retries until there is a verdict.
+
+use crate::{
+    account_store::AccountStore,
+    http::problem::{EdgeCode, Problem},
+    metrics,
+    options::Options,
+    room::Rooms,
+    routing::{
+        ShardRouter,
+        admission::{AdmissionControl, Permit},
+    },
+};
+use auction::{Action, AuctionId, Command, Money, ShardTime, Verdict, rules::RULES_V3};
+use marketplace::account;
+use std::{sync::Arc, time::Instant};
+use tracing::Instrument;
+use tracing_opentelemetry::OpenTelemetrySpanExt;
+
+/// The first cluster version in which every node supports buy-now and bidder approval.
+const BIDDERS_SINCE: u32 = 4;
+
+/// Builds a maximum (proxy) bid. The random salt keeps its published commitment from revealing the amount.
+pub(crate) fn max_bid(maximum: Money) -> Action {
+    Action::MaxBid {
+        maximum,
+        salt: rand::random(),
+    }
+}
+
+/// Submits auction commands.
+pub(crate) struct CommandSubmitter {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) rooms: Arc<Rooms>,
+    pub(crate) admission: AdmissionControl,
+}
+
+impl CommandSubmitter {
+    /// Submits a bid from HTTP or a WebSocket. Starts a trace, or continues `parent`.
+    pub(crate) async fn bid(
+        &self,
+        command: Command,
+        parent: Option<opentelemetry::Context>,
+    ) -> Result<Verdict, Problem> {
+        let span = tracing::info_span!("edge.bid", auction = %command.auction, outcome = tracing::field::Empty);
+        if let Some(parent) = parent {
+            // Fails only if no tracing layer is installed, and then there is no trace to continue.
+            let _ = span.set_parent(parent);
+        }
+        let started = Instant::now();
+        let (who, auction) = (command.actor.id.clone(), command.auction.clone());
+        let verdict = self.submit(command).instrument(span.clone()).await;
+        let outcome = match &verdict {
+            Ok(Verdict { outcome: Ok(()), .. }) => "accepted",
+            Ok(Verdict {
+                outcome: Err(reason), ..
+            }) => reason.code(),
+            Err(problem) => problem.code,
+        };
+        if let Ok(Verdict { outcome: Ok(()), .. }) = &verdict {
+            self.accounts.index_auction(&who, &auction, account::Relations::BIDS);
+        }
+        span.record("outcome", outcome);
+        metrics::bid(outcome, started.elapsed());
+        verdict
+    }
+
+    /// Returns a bid's verdict if the local replica already determines it. Under load, most bids are too low on
+    /// arrival.
+    pub(crate) fn local_verdict(&self, command: &Command) -> Option<Verdict> {
+        let started = Instant::now();
+        let shard = self.routes.shard_of(&command.auction);
+        let verdict = self.routes.auctions.local_verdict(shard, command)?;
+        let outcome = verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted");
+        if verdict.outcome.is_ok() {
+            // This is a retry. The edge that took the first attempt may have died before it updated the index.
+            self.accounts
+                .index_auction(&command.actor.id, &command.auction, account::Relations::BIDS);
+        }
+        metrics::bid(outcome, started.elapsed());
+        metrics::local_verdict();
+        Some(verdict)
+    }
+
+    /// Submits a command and retries until it has a verdict.
+    pub(crate) async fn submit(&self, mut command: Command) -> Result<Verdict, Problem> {
+        // Older nodes would ignore the new fields or halt on the entry.
+        if command.action.min_rules_version() >= RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE {
+            let problem = Problem::edge(EdgeCode::Unavailable);
+            return Err(problem.with_detail("this feature needs cluster version 4"));
+        }
+        // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
+        command.first_sent = self.first_sent(&command);
+        let _permit = match command.action {
+            Action::Bid { .. } | Action::MaxBid { .. } => Some(self.admit(&command.auction).await?),
+            _ => None,
+        };
+        let room = self.rooms.get(&command.auction);
+        let verdict = self.routes.submit(command).await?;
+        if let Some(room) = room {
+            room.expect(verdict.seq);
+        }
+        Ok(verdict)
+    }
+
+    /// Waits for a permit to send a bid to the auction's shard. See [`crate::routing::admission`].
+    async fn admit(&self, auction: &AuctionId) -> Result<Permit, Problem> {
+        let shard = self.routes.shard_of(auction);
+        let credit = match self.routes.auctions.admission_credit(shard) {
+            Some(granted) => (granted as usize / self.routes.map().nodes.len().max(1)).min(self.options.shard_bids_max),
+            None => self.options.shard_bids_max,
+        };
+        let permit = self.admission.acquire(shard, auction, credit).await;
+        permit.map_err(|busy| {
+            metrics::bid_shed();
+            busy.into()
+        })
+    }
+
+    /// The shard time at which a command's id was first sent: the client's value capped at the current time, or the
+    /// current time if the client gave none. A stalled clock estimate is ignored, because it may be arbitrarily wrong.
+    fn first_sent(&self, command: &Command) -> Option<ShardTime> {
+        let clock = self.routes.clocks.clock(self.routes.shard_of(&command.auction));
+        let now = clock.filter(|clock| !clock.stalled).map(|clock| clock.now);
+        match (command.first_sent, now) {
+            (Some(sent), Some(now)) => Some(sent.min(now)),
+            (sent, now) => sent.or(now),
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The edge's side of chat: rate-limits a message and forwards it to the leader that sequences it.
+
+use crate::{
+    http::problem::{EdgeCode, Problem},
+    ports::{ChatMessage, Chats, PortError, parse_reason},
+    rate_limits::RateLimits,
+    routing::{RouteError, ShardRouter},
+};
+use auction::AuctionId;
+use std::sync::Arc;
+
+/// Posts chat messages. Also the state of the moderation endpoints.
+pub(crate) struct ChatService {
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) limits: Arc<RateLimits>,
+    pub(crate) chats: Arc<dyn Chats>,
+}
+
+impl ChatService {
+    /// Sends a chat message to the shard leader for sequencing.
+    pub(crate) async fn post(&self, auction: &AuctionId, message: ChatMessage) -> Result<ChatMessage, Problem> {
+        self.limits.check_chat(&message.from)?;
+        let shard = self.routes.shard_of(auction);
+        let chats = &self.chats;
+        let response = self.routes.at_leader(shard, |node| {
+            let message = message.clone();
+            async move {
+                match chats.post(node, auction, message).await {
+                    // A rejection with a known code is final and must not be retried.
+                    Err(PortError::Refused(code)) => match (parse_reason(&code), EdgeCode::of_chat(&code)) {
+                        (Some(reason), _) => Ok(Err(Problem::reason(reason))),
+                        (None, Some(own)) => Ok(Err(Problem::edge(own))),
+                        (None, None) => Err(PortError::Refused(code)),
+                    },
+                    other => other.map(Ok),
+                }
+            }
+        });
+        response.await.map_err(|why: RouteError| Problem::from(why))?
+    }
+}

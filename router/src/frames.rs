@@ -1,0 +1,148 @@
+//! The WebSocket frames that the server sends (`docs/api/websocket.md`).
+
+use crate::{
+    dto::{AuctionBody, ChatBody, ChatSettingsBody, EventBody, VerdictBody},
+    http::problem::Problem,
+};
+use axum::extract::ws::Utf8Bytes;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// A WebSocket frame sent by the server.
+#[derive(Serialize, ToSchema)]
+#[serde(tag = "t", rename_all = "lowercase")]
+pub(crate) enum ServerFrame<'a> {
+    Hello {
+        node: u64,
+        region: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        user: Option<api::User>,
+        s: f64,
+        /// Base URLs of the other nodes, for failover.
+        edges: Vec<String>,
+        /// Optional client frames that this edge supports.
+        capabilities: &'static [&'static str],
+        hears: &'static [&'static str],
+    },
+    Snap {
+        a: &'a str,
+        epoch: u64,
+        offset: u64,
+        auction: AuctionBody,
+        recent: Vec<EventBody>,
+    },
+    Resumed {
+        a: &'a str,
+        epoch: u64,
+        offset: u64,
+    },
+    Event {
+        a: &'a str,
+        event: EventBody,
+    },
+    Changed {
+        a: &'a str,
+        auction: AuctionBody,
+    },
+    State {
+        a: &'a str,
+        price: u64,
+        /// Minimum next bid. It has no second name here, because this frame is fanned out after bids.
+        least: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        leader: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ends_at: Option<u64>,
+        seq: u64,
+    },
+    Clock {
+        a: &'a str,
+        now: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ends_at: Option<u64>,
+        s: f64,
+        err_ms: u32,
+        held: bool,
+    },
+    Verdict {
+        a: &'a str,
+        id: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        verdict: Option<VerdictBody>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        problem: Option<Problem>,
+    },
+    Chat {
+        a: &'a str,
+        chat: ChatBody,
+    },
+    /// A chat message was deleted.
+    Gone {
+        a: &'a str,
+        chat_epoch: u64,
+        cseq: u64,
+    },
+    /// The chat's moderation settings.
+    House {
+        a: &'a str,
+        house: ChatSettingsBody,
+    },
+    Counts {
+        a: &'a str,
+        viewers: u64,
+        /// Estimated number of unique viewers so far.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        unique_viewers: Option<u64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        came: Option<u64>,
+        /// Whether the hidden reserve is met. Absent if there is no reserve.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        reserve_met: Option<bool>,
+    },
+    /// Reaction totals across all viewers.
+    Felt {
+        a: &'a str,
+        heart: u64,
+        clap: u64,
+        fire: u64,
+        wow: u64,
+    },
+    /// Display names of registered users, by id.
+    Names {
+        a: &'a str,
+        names: std::collections::BTreeMap<&'a str, &'a str>,
+    },
+    Pong {
+        #[schema(value_type = f64)]
+        c: &'a serde_json::Number,
+        s: f64,
+    },
+    Capture {
+        media: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        line: Option<CaptureBody>,
+    },
+    Problem {
+        problem: Problem,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        a: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        id: Option<&'a str>,
+    },
+}
+
+/// Maps a viewer's RTP timestamps to capture time.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[schema(as = Capture)]
+pub(crate) struct CaptureBody {
+    /// RTP timestamp of a frame captured at `s`.
+    pub(crate) rtp: u32,
+    pub(crate) rate: u32,
+    pub(crate) s: f64,
+    pub(crate) legs_ms: Vec<f64>,
+}
+
+/// Serializes a frame, which cannot fail for these types.
+pub(crate) fn encode(frame: &ServerFrame<'_>) -> Utf8Bytes {
+    serde_json::to_string(frame).unwrap_or_else(|_| "{}".into()).into()
+}

@@ -1,0 +1,207 @@
+//! The payment flow of an order: a saga between the payment provider and the auction's shard.
+//!
+//! A payment is authorized with the provider before the order records it, under an idempotency key per offer. If the
+//! order then rejects the payment, or never learns of it, the authorization is released. A payout or refund goes the
+//! other way: the order records the decision first, and [`super::settlement`] retries until the provider confirms.
+
+use super::payments::{AuthorizeRequest, PaymentError, Payments};
+use crate::{
+    options::Options,
+    ports::Orders,
+    push::{self, PushService},
+    routing::{RouteError, ShardRouter},
+    util::ids::system_actor,
+};
+use auction::{Actor, AuctionId, Reason};
+use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus};
+use std::{
+    sync::{Arc, atomic::AtomicUsize},
+    time::Duration,
+};
+use tokio::time;
+
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why an order could not be read or advanced.
+#[derive(Debug)]
+pub(crate) enum OrderError {
+    /// The auction has no order, or the caller is not a party to it.
+    NotSold,
+    /// No bidder is left for a second-chance offer.
+    NoNextBidder,
+    /// The order does not allow the action.
+    Rejected(Reason),
+    Payment(PaymentError),
+    Route(RouteError),
+}
+
+/// Reads and advances orders.
+pub(crate) struct OrderService {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) push: Arc<PushService>,
+    pub(crate) payments: Arc<dyn Payments>,
+    pub(crate) port: Arc<dyn Orders>,
+    /// Number of orders whose last payout or refund attempt failed.
+    pub(crate) uncleared: AtomicUsize,
+}
+
+impl OrderService {
+    /// Reads an order on behalf of one of its parties.
+    pub(crate) async fn read(&self, auction: &AuctionId, actor: &Actor) -> Result<Arc<Order>, OrderError> {
+        let order = self.execute(auction, None).await?;
+        order.is_visible_to(actor).then_some(order).ok_or(OrderError::NotSold)
+    }
+
+    /// Authorizes the buyer's payment and records it. Succeeds without effect if the buyer has already paid.
+    pub(crate) async fn pay(&self, auction: &AuctionId, buyer: &Actor, method: &str) -> Result<Arc<Order>, OrderError> {
+        let before = self.read(auction, buyer).await?;
+        if is_paid_by(&before, buyer) {
+            return Ok(before);
+        }
+        if before.status != OrderStatus::AwaitingPayment {
+            return Err(OrderError::Rejected(Reason::WrongPhase));
+        }
+        if before.buyer != buyer.id {
+            return Err(OrderError::Rejected(Reason::Auth));
+        }
+        let key = authorization_key(auction, &before);
+        let request = AuthorizeRequest {
+            auction,
+            buyer: &buyer.id,
+            amount: before.amount,
+            currency: before.currency,
+            key: &key,
+            method,
+        };
+        let hold = self.payments.authorize(&request).await.map_err(OrderError::Payment)?;
+        let offer = before.offer;
+        let order = self
+            .commit(auction, buyer, &before, OrderAction::Pay { offer, hold })
+            .await?;
+        self.settle_payment(auction, &order)
+            .await
+            .map_err(OrderError::Payment)?;
+        Ok(order)
+    }
+
+    /// Ends the current offer, and makes a second-chance offer to the next bidder.
+    pub(crate) async fn offer_to_next(&self, auction: &AuctionId, actor: &Actor) -> Result<Arc<Order>, OrderError> {
+        let before = self.read(auction, actor).await?;
+        if before.runners_up.is_empty() {
+            return Err(OrderError::NoNextBidder);
+        }
+        // Refund the previous buyer before the next one can pay.
+        let end = order_command(auction, actor, OrderAction::EndOffer);
+        let ended = self.execute(auction, Some(end)).await?;
+        self.settle_payment(auction, &ended)
+            .await
+            .map_err(OrderError::Payment)?;
+        let order = self.commit(auction, actor, &before, OrderAction::OfferToNext).await?;
+        push::offered(&self.push, auction, &order);
+        Ok(order)
+    }
+
+    /// Records any other action, and then makes the payout or refund that follows from it.
+    pub(crate) async fn apply(
+        &self,
+        auction: &AuctionId,
+        actor: &Actor,
+        action: OrderAction,
+    ) -> Result<Arc<Order>, OrderError> {
+        let before = self.read(auction, actor).await?;
+        let order = self.commit(auction, actor, &before, action).await?;
+        self.settle_payment(auction, &order)
+            .await
+            .map_err(OrderError::Payment)?;
+        Ok(order)
+    }
+
+    /// Records an action. A conflict counts as success if the same action had already succeeded (a double click or a
+    /// lost response). Otherwise it releases the authorization that was made for the action.
+    async fn commit(
+        &self,
+        auction: &AuctionId,
+        actor: &Actor,
+        before: &Order,
+        action: OrderAction,
+    ) -> Result<Arc<Order>, OrderError> {
+        let command = order_command(auction, actor, action.clone());
+        let reason = match self.execute(auction, Some(command)).await {
+            Err(OrderError::Rejected(reason)) if is_conflict(reason) => reason,
+            result => return result,
+        };
+        let current = match self.read(auction, actor).await {
+            Err(OrderError::NotSold | OrderError::Route(RouteError::NotFound)) => None,
+            // Do not release anything while the order's state is unknown.
+            read => Some(read?),
+        };
+        let applied = current.filter(|order| match action {
+            OrderAction::Pay { .. } => is_paid_by(order, actor),
+            OrderAction::OfferToNext => order.status == OrderStatus::AwaitingPayment && order.offer == before.offer + 1,
+            _ => false,
+        });
+        if let (OrderAction::Pay { hold, .. }, None) = (&action, &applied)
+            && let Err(why) = self.payments.release(hold).await
+        {
+            tracing::error!(%auction, %why, "failed to release an unused payment authorization");
+        }
+        applied.ok_or(OrderError::Rejected(reason))
+    }
+
+    /// Applies the command, if any, at the shard's leader and returns the order.
+    async fn execute(&self, auction: &AuctionId, command: Option<OrderCommand>) -> Result<Arc<Order>, OrderError> {
+        let shard = self.routes.shard_of(auction);
+        let request = |node| self.port.order_command(node, shard, auction, command.clone());
+        let result = self.routes.at_leader(shard, request).await.map_err(OrderError::Route)?;
+        result.map_err(|reason| match reason {
+            Reason::NotFound => OrderError::NotSold,
+            reason => OrderError::Rejected(reason),
+        })
+    }
+
+    /// Pays out or refunds an ended offer, and marks the order as cleared.
+    pub(super) async fn settle_payment(&self, auction: &AuctionId, order: &Order) -> Result<(), PaymentError> {
+        let (payments, key) = (&self.payments, authorization_key(auction, order));
+        let call = match order.status {
+            OrderStatus::Settled => payments.capture(&order.hold),
+            // There may be a hold that the order never recorded.
+            OrderStatus::Lapsed if order.hold.is_empty() => payments.void(&key),
+            OrderStatus::Lapsed => payments.release(&order.hold),
+            OrderStatus::AwaitingPayment | OrderStatus::Paid => return Ok(()),
+        };
+        time::timeout(PROVIDER_TIMEOUT, call)
+            .await
+            .map_err(|_| PaymentError::Unavailable)??;
+        if let Some(actor) = system_actor().filter(|_| order.uncleared) {
+            let command = order_command(auction, &actor, OrderAction::Clear { offer: order.offer });
+            // If this fails, the retry loop calls the provider again.
+            let _ = self.execute(auction, Some(command)).await;
+        }
+        Ok(())
+    }
+}
+
+fn order_command(auction: &AuctionId, actor: &Actor, action: OrderAction) -> OrderCommand {
+    OrderCommand {
+        auction: auction.clone(),
+        actor: actor.clone(),
+        // The leader sets the time.
+        now_ms: 0,
+        action,
+    }
+}
+
+/// The idempotency key of the current offer's authorization.
+fn authorization_key(auction: &AuctionId, order: &Order) -> String {
+    format!("{auction}.{}", order.offer)
+}
+
+fn is_paid_by(order: &Order, buyer: &Actor) -> bool {
+    order.status == OrderStatus::Paid && order.buyer == buyer.id
+}
+
+/// Whether a rejection follows from the order's current state or parties, as opposed to the request or the shard.
+fn is_conflict(reason: Reason) -> bool {
+    !matches!(reason, Reason::Invalid | Reason::TooBig | Reason::Rate | Reason::Lost)
+}

@@ -1,0 +1,116 @@
+//! The port to cluster inspection and administration.
+
+use super::PortError;
+use async_trait::async_trait;
+use futures_util::stream::BoxStream;
+use placement::{NodeId, ShardId};
+
+/// An operator's request to change the cluster map.
+#[derive(Clone, Debug)]
+pub struct AdminChange {
+    /// The change.
+    pub change: placement::MapChange,
+    /// The operator, for the audit log.
+    pub who: String,
+    /// The reason for overriding safety checks, where they can be overridden.
+    pub force: Option<String>,
+    /// Applies the change only if the map has this version.
+    pub version: Option<u64>,
+    /// Plans the change without applying it.
+    pub dry_run: bool,
+    /// For a joining node: the highest cluster version it supports, or 0 if unspecified.
+    pub max_cluster_version: u32,
+}
+
+/// A backup of one shard.
+#[derive(Clone, Debug)]
+pub struct ShardBackup {
+    /// The backup's metadata.
+    pub metadata: serde_json::Value,
+    /// The shard's state. `None` in a dry run.
+    pub body: Option<bytes::Bytes>,
+}
+
+/// A request to restore or unsafely recover a shard on this node.
+#[derive(Clone, Debug)]
+pub struct RestoreRequest {
+    /// The shard.
+    pub shard: ShardId,
+    /// The operator, for the audit log.
+    pub who: String,
+    /// The reason for discarding the shard's current state.
+    pub force: Option<String>,
+    /// Runs the checks only.
+    pub dry_run: bool,
+    /// The backup to restore. `None` recovers from this node's replica.
+    pub backup: Option<bytes::Bytes>,
+    /// In an unsafe recovery, accepts the loss of closed auctions whose records are unreadable.
+    pub drop_unreadable: bool,
+}
+
+/// A status update from a long-running operation.
+#[derive(Clone, Debug)]
+pub enum AdminProgress {
+    /// The operation is still running.
+    Running(serde_json::Value),
+    /// The operation succeeded, or would succeed in a dry run.
+    Done(serde_json::Value),
+    /// The operation failed, with the reason.
+    Refused(serde_json::Value),
+}
+
+/// Options of a leadership transfer.
+#[derive(Clone, Debug)]
+pub struct AdminTransfer {
+    /// The operator, for the audit log.
+    pub who: String,
+    /// The reason for transferring although an auction is about to close.
+    pub force: Option<String>,
+    /// Runs the checks only.
+    pub dry_run: bool,
+}
+
+/// Cluster inspection and administration.
+#[async_trait]
+pub trait Admin: Send + Sync + 'static {
+    /// The cluster's status (`docs/api/http.md`).
+    async fn status(&self) -> serde_json::Value;
+    /// The map, node liveness, leaders and moves in progress (`docs/operations/cluster.md`).
+    async fn overview(&self) -> serde_json::Value {
+        serde_json::Value::Null
+    }
+    /// Explains a shard's placement. `None` if there is no such shard.
+    async fn explain(&self, _shard: ShardId) -> Option<serde_json::Value> {
+        None
+    }
+    /// Plans a change of the map and, unless it is a dry run, stores it. An error holds the reason for the rejection.
+    async fn change(&self, _request: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
+        Err(serde_json::Value::Null)
+    }
+    /// Transfers a shard's leadership. Returns the new leader or the reason for the rejection.
+    async fn transfer(
+        &self,
+        _shard: ShardId,
+        _to: Option<NodeId>,
+        _request: AdminTransfer,
+    ) -> Result<NodeId, serde_json::Value> {
+        Err(serde_json::Value::Null)
+    }
+    /// The build versions of all nodes.
+    async fn versions(&self) -> serde_json::Value {
+        serde_json::Value::Null
+    }
+    /// Backs up a shard that this node leads. A dry run returns only the metadata.
+    async fn backup(&self, _shard: ShardId, _who: &str, _dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
+        Err(serde_json::Value::Null)
+    }
+    /// Restores or recovers a shard on this node. The operation continues if the stream is dropped. The last item is
+    /// `Done` or `Refused`.
+    fn restore(&self, _request: RestoreRequest) -> BoxStream<'static, AdminProgress> {
+        Box::pin(futures_util::stream::once(async {
+            AdminProgress::Refused(serde_json::Value::Null)
+        }))
+    }
+    /// Demo only: stops a node's process as if it had crashed.
+    async fn stop_node(&self, node: NodeId) -> Result<(), PortError>;
+}

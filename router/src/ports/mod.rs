@@ -1,0 +1,45 @@
+//! The traits through which the edge uses the rest of the node. `node` implements them, in process or over gRPC.
+//!
+//! Implementations never retry. The `routing` module does, because it knows which responses are final.
+
+mod admin;
+mod chat;
+mod recordings;
+mod shards;
+mod streams;
+
+pub use crate::presence::ReactionCounts;
+pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, RestoreRequest, ShardBackup};
+pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats};
+pub use recordings::{ClockMark, InitSegment, Recording, Recordings, Segment};
+pub use shards::{Accounts, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, ShardClocks};
+pub use streams::{CaptureMapping, LayerLimit, MediaAnswer, Streams};
+
+use auction::Reason;
+use placement::NodeId;
+
+/// A call through a port failed. This is never a verdict.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum PortError {
+    /// The node is unreachable or timed out.
+    #[error("node {0} is unreachable")]
+    Unreachable(u64),
+    /// The node does not lead the shard.
+    #[error("not the leader")]
+    NotLeader {
+        /// The probable leader.
+        hint: Option<NodeId>,
+    },
+    /// No such auction, chat or stream.
+    #[error("not found")]
+    NotFound,
+    /// The request was rejected. Holds an error code from `docs/api/http.md` (such as `rate` or `dup_body`) if it is
+    /// meant for the client, otherwise a message for the log.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// Parses a reason code returned by a port.
+pub(crate) fn parse_reason(code: &str) -> Option<Reason> {
+    Reason::ALL.iter().copied().find(|r| r.code() == code)
+}

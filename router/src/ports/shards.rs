@@ -1,0 +1,165 @@
+//! The ports to the replicated state. A method that takes a `node` calls that node, which may be this one.
+
+use super::PortError;
+use async_trait::async_trait;
+use auction::{AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ShardTime, Verdict};
+use futures_util::stream::BoxStream;
+use marketplace::{
+    account::{Account, AccountOp, AccountResult},
+    item_media::{self, JobFilter, MediaJob},
+    order::{self, OrderResult},
+};
+use placement::{ClusterMap, NodeId, ShardId};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// This node's estimate of a shard leader's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClockEstimate {
+    /// The estimated current shard time.
+    pub now: ShardTime,
+    /// Error bound: half the round-trip time of the underlying sample.
+    pub err_ms: u32,
+    /// The clock is stalled: no sample arrived for `max_lead_ms`, so countdowns must freeze.
+    pub stalled: bool,
+    /// Time until the clock counts as stalled unless a sample arrives. `None` if it already does.
+    pub stalls_in_ms: Option<u32>,
+}
+
+/// The consistency level of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// Linearizable: ReadIndex at the leader.
+    Linearizable,
+    /// Any replica that has at least this version of the auction. 0 accepts any version.
+    AtLeast(u64),
+}
+
+/// Commands, reads and feeds of the auctions in the shards' replicas.
+#[async_trait]
+pub trait Auctions: Send + Sync + 'static {
+    /// Sends a command to `node`, the presumed leader of `shard`. Transport errors become `Reply::Unknown`.
+    async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply;
+
+    /// Returns a command's verdict if a local replica determines it regardless of what the leader has in flight: the
+    /// command was already applied, or it is a bid that is definitively too low or too late. Must not block.
+    fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict>;
+
+    /// The leader's latest admission credit: the number of commands it can process within `proposer.queue_ms`. All edges
+    /// together keep at most this many in flight. `None` if the leader has reported nothing.
+    fn admission_credit(&self, shard: ShardId) -> Option<u32>;
+
+    /// Reads an auction from `node`'s replica of `shard`.
+    async fn read(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        fresh: Freshness,
+    ) -> Result<AuctionView, PortError>;
+
+    /// Lists the auctions in `node`'s replica that are not closed, sorted by id.
+    async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
+
+    /// Lists up to `limit` ids of closed auctions in `node`'s replica, sorted and starting after `after`.
+    async fn closed_ids(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        after: Option<&AuctionId>,
+        limit: usize,
+    ) -> Result<Vec<AuctionId>, PortError>;
+
+    /// Subscribes to an auction's feed on `node`'s replica. The feed continues without gaps after `from`, or starts
+    /// with a snapshot. It ends when the node fails, and the caller then resumes elsewhere from its last position.
+    async fn follow(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        from: Option<FeedPosition>,
+    ) -> Result<BoxStream<'static, FeedItem>, PortError>;
+
+    /// Reads up to `limit` of an auction's events after `after` from `node`'s replica.
+    async fn events(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<Arc<auction::Event>>, PortError>;
+}
+
+/// The accounts stored in the shards.
+#[async_trait]
+pub trait Accounts: Send + Sync + 'static {
+    /// Runs an account command or query at the shard's leader. Safe to retry.
+    async fn account_command(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        account: &Id,
+        command: AccountOp,
+    ) -> Result<AccountResult, PortError>;
+
+    /// Accounts with push subscriptions in the shards that this node leads.
+    fn push_subscribers(&self) -> Vec<Arc<Account>>;
+}
+
+/// The orders that follow a sale.
+#[async_trait]
+pub trait Orders: Send + Sync + 'static {
+    /// Applies the command, if any, at the shard's leader and returns the auction's order.
+    async fn order_command(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<order::OrderCommand>,
+    ) -> Result<OrderResult, PortError>;
+
+    /// Orders with a pending payout or refund in the shards that this node leads.
+    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)>;
+}
+
+/// Items' images and videos, and the jobs that process them.
+#[async_trait]
+pub trait MediaJobs: Send + Sync + 'static {
+    /// Returns an auction's item media from `node`'s replica. With a command, `node` must be the leader and applies it
+    /// first.
+    async fn media_command(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        command: Option<item_media::MediaCommand>,
+    ) -> Result<item_media::MediaResult, PortError>;
+
+    /// Unclaimed media jobs, according to this node's replicas.
+    fn pending_jobs(&self) -> Vec<MediaJob>;
+
+    /// Up to `limit` matching media jobs from the shards that `node` leads.
+    async fn jobs(&self, node: NodeId, filter: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError>;
+}
+
+/// This node's view of each shard's clock and leader.
+pub trait ShardClocks: Send + Sync + 'static {
+    /// The estimate of a shard's clock, or `None` before the first sample.
+    fn clock(&self, shard: ShardId) -> Option<ClockEstimate>;
+
+    /// Changes whenever a shard's clock deviates from its estimate (after a stall or a leader change), so that
+    /// displayed countdowns can be corrected immediately.
+    fn clock_changes(&self) -> watch::Receiver<u64>;
+
+    /// The shard's leader, as far as this node knows.
+    fn leader(&self, shard: ShardId) -> Option<NodeId>;
+}
+
+/// A subscription to the cluster map.
+pub trait ClusterMapSource: Send + Sync + 'static {
+    /// Watches the latest map that this node knows.
+    fn map(&self) -> watch::Receiver<Arc<ClusterMap>>;
+    /// This node's id.
+    fn me(&self) -> NodeId;
+}

@@ -1,0 +1,60 @@
+//! The port to this node's SFU.
+
+use super::PortError;
+use async_trait::async_trait;
+use auction::AuctionId;
+use placement::NodeId;
+
+/// The response to a WHIP or WHEP offer.
+#[derive(Clone, Debug)]
+pub struct MediaAnswer {
+    /// The session id, as in `/media/{session}`.
+    pub session: String,
+    /// SDP answer.
+    pub sdp: String,
+}
+
+/// The current mapping from a viewer's RTP timestamps to capture time.
+#[derive(Clone, Debug)]
+pub struct CaptureMapping {
+    /// RTP timestamp, as the viewer receives it, of a frame captured right now.
+    pub rtp: u32,
+    /// RTP clock rate in Hz.
+    pub rate: u32,
+    /// Delay from capture until a frame is complete at each node on the path, from the origin to this node.
+    pub hop_delays_us: Vec<u32>,
+}
+
+/// A viewer's upper bound on the simulcast layer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LayerLimit {
+    /// The best layer that the connection can carry.
+    Best,
+    /// No more than the viewer's display height needs, in pixels.
+    MaxHeight(u16),
+    /// A layer by its RID.
+    Layer(String),
+}
+
+/// Signalling interface of this node's SFU.
+#[async_trait]
+pub trait Streams: Send + Sync + 'static {
+    /// Handles a WHIP offer for an auction. A new publisher replaces the previous one.
+    async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError>;
+    /// Handles a WHEP offer. `origin` is the node that ingests the stream, according to the auction.
+    async fn watch(&self, auction: &AuctionId, origin: Option<NodeId>, offer: String)
+    -> Result<MediaAnswer, PortError>;
+    /// Applies trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`). New credentials mean a
+    /// restart and must include both ufrag and password. A ufrag alone changes nothing, and is rejected unless it is
+    /// the current one.
+    async fn patch(&self, session: &str, fragment: String) -> Result<Option<String>, PortError>;
+    /// Selects a viewer's simulcast layer.
+    async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError>;
+    /// Ends a session.
+    async fn end(&self, session: &str) -> Result<(), PortError>;
+    /// Returns a viewer's RTP timestamp mapping, or `None` if the session is unknown or has no video yet. Must not
+    /// block.
+    fn capture_mapping(&self, _session: &str) -> Option<CaptureMapping> {
+        None
+    }
+}

@@ -1,0 +1,179 @@
+//! The API's rate limits per user and per address, and the `RateLimit` response headers that report them.
+
+use crate::{
+    auth::User,
+    http::problem::Problem,
+    metrics,
+    options::Options,
+    util::{
+        ids::is_registered,
+        rate_limit::{Quota, TokenBuckets},
+        time::Uptime,
+    },
+};
+use auction::Id;
+use axum::{
+    extract::Request,
+    http::{HeaderName, HeaderValue},
+    middleware::Next,
+    response::Response,
+};
+use parking_lot::Mutex;
+use std::{cell::Cell, hash::Hash, net::IpAddr};
+
+/// An edge's rate limiters. Each has its own lock, which is held for microseconds.
+pub(crate) struct RateLimits {
+    pub(crate) bids: Mutex<TokenBuckets<Id>>,
+    pub(crate) commands: Mutex<TokenBuckets<Id>>,
+    pub(crate) chats: Mutex<TokenBuckets<Id>>,
+    pub(crate) guests: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) offers: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) names: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) reads: Mutex<TokenBuckets<IpAddr>>,
+    loopback_unlimited: bool,
+    uptime: Uptime,
+}
+
+impl RateLimits {
+    /// `shared` enables usage tracking for other edges.
+    pub(crate) fn new(options: &Options, shared: bool) -> RateLimits {
+        fn buckets<K: Hash + Eq + Clone>(
+            options: &Options,
+            shared: bool,
+            per_minute: u32,
+            burst: u32,
+        ) -> Mutex<TokenBuckets<K>> {
+            let buckets = TokenBuckets::new(u64::from(per_minute), u64::from(burst), options.limit_keys_max);
+            Mutex::new(buckets.shared(shared))
+        }
+        let each_second = |rate: u32| buckets(options, shared, rate.saturating_mul(60), rate.saturating_mul(4));
+        let address = |per_minute: u32| buckets(options, shared, per_minute, per_minute);
+        RateLimits {
+            loopback_unlimited: options.loopback_unlimited,
+            uptime: Uptime::start(),
+            bids: each_second(options.bids_per_s),
+            commands: each_second(options.commands_per_s),
+            chats: buckets(
+                options,
+                shared,
+                options.chats_per_10s.saturating_mul(6),
+                options.chats_per_10s,
+            ),
+            guests: address(options.guests_per_min),
+            offers: address(options.offers_per_min),
+            names: address(options.names_per_min),
+            reads: buckets(
+                options,
+                shared,
+                options.reads_per_s.saturating_mul(60),
+                options.reads_per_s.saturating_mul(4),
+            ),
+        }
+    }
+
+    pub(crate) fn check_chat(&self, sender: &Id) -> Result<(), Problem> {
+        check_quota("chat", self.chats.lock().take(sender, self.uptime.ms()))
+    }
+
+    pub(crate) fn check_bid(&self, user: &User) -> Result<(), Problem> {
+        check_quota("bid", self.bids.lock().take(&user.id, self.uptime.ms()))
+    }
+
+    pub(crate) fn check_command(&self, user: &User) -> Result<(), Problem> {
+        self.check_account(&user.id)
+    }
+
+    pub(crate) fn check_account(&self, account: &Id) -> Result<(), Problem> {
+        check_quota("command", self.commands.lock().take(account, self.uptime.ms()))
+    }
+
+    pub(crate) fn check_guest(&self, peer: IpAddr) -> Result<(), Problem> {
+        self.check_address("guest", &self.guests, peer)
+    }
+
+    pub(crate) fn check_names(&self, peer: IpAddr) -> Result<(), Problem> {
+        self.check_address("names", &self.names, peer)
+    }
+
+    pub(crate) fn check_offer(&self, peer: IpAddr) -> Result<(), Problem> {
+        self.check_address("offer", &self.offers, peer)
+    }
+
+    /// Rate-limits expensive reads: per account for registered users, otherwise per address, because anyone can get a
+    /// new guest id.
+    pub(crate) fn check_read(&self, peer: IpAddr, user: Option<&User>) -> Result<(), Problem> {
+        match user.filter(|user| is_registered(&user.id)) {
+            Some(user) => self.check_command(user),
+            None => self.check_address("read", &self.reads, peer),
+        }
+    }
+
+    fn check_address(
+        &self,
+        kind: &'static str,
+        buckets: &Mutex<TokenBuckets<IpAddr>>,
+        peer: IpAddr,
+    ) -> Result<(), Problem> {
+        match self.rate_limit_key(peer) {
+            Some(key) => check_quota(kind, buckets.lock().take(&key, self.uptime.ms())),
+            None => Ok(()),
+        }
+    }
+
+    /// The key under which an address is rate-limited, or `None` if it is exempt.
+    pub(crate) fn rate_limit_key(&self, peer: IpAddr) -> Option<IpAddr> {
+        let peer = peer.to_canonical();
+        if self.loopback_unlimited && peer.is_loopback() {
+            return None;
+        }
+        // An IPv6 subscriber usually controls a whole /64.
+        Some(match peer {
+            IpAddr::V6(v6) => IpAddr::V6((u128::from(v6) >> 64 << 64).into()),
+            v4 => v4,
+        })
+    }
+}
+
+tokio::task_local! {
+    /// The remaining quota of the current HTTP request, for its `RateLimit` headers.
+    static REQUEST_QUOTA: Cell<Option<(&'static str, Quota)>>;
+}
+
+fn check_quota(kind: &'static str, result: Result<Quota, u64>) -> Result<(), Problem> {
+    let quota = result.map_err(|wait_ms| {
+        metrics::limited(kind);
+        Problem::rate(wait_ms)
+    })?;
+    // Unset for WebSocket frames, which have no headers.
+    let _ = REQUEST_QUOTA.try_with(|rate| rate.set(Some((kind, quota))));
+    Ok(())
+}
+
+/// Adds `RateLimit` headers for the limit that applied to the request.
+pub(crate) async fn rate_limit_headers(request: Request, next: Next) -> Response {
+    let scoped = REQUEST_QUOTA.scope(Cell::new(None), async {
+        let response = next.run(request).await;
+        (response, REQUEST_QUOTA.with(Cell::get))
+    });
+    let (mut response, rate) = scoped.await;
+    if let Some((
+        kind,
+        Quota {
+            tokens,
+            burst,
+            refill_s,
+        },
+    )) = rate
+    {
+        let fields = [
+            ("ratelimit-policy", format!("\"{kind}\";q={burst};w={refill_s}")),
+            ("ratelimit", format!("\"{kind}\";r={tokens}")),
+        ];
+        for (name, value) in fields {
+            if let Ok(value) = HeaderValue::from_str(&value) {
+                response.headers_mut().insert(HeaderName::from_static(name), value);
+            }
+        }
+    }
+    response
+}

@@ -1,0 +1,142 @@
+//! Accepts WebSocket connections: the origin check, connection limits and the upgrade.
+
+use super::{SocketState, serve};
+use crate::{
+    http::{
+        Peer,
+        problem::{EdgeCode, Problem},
+    },
+    metrics,
+};
+use axum::{
+    extract::{
+        State,
+        ws::{WebSocketUpgrade, rejection::WebSocketUpgradeRejection},
+    },
+    http::{HeaderMap, HeaderValue, header},
+    response::{IntoResponse, Response},
+};
+use std::{
+    net::IpAddr,
+    sync::{Arc, atomic::Ordering},
+};
+
+/// Retry delay for an address with too many connections.
+const RETRY_AFTER_MS: u64 = 2_000;
+
+/// Small frames are coalesced into writes of about this size. Once allocated, the buffer stays with the socket.
+const WRITE_BUFFER_BYTES: usize = 2048;
+
+/// `GET /ws`: checks the origin and upgrades the connection.
+pub(crate) async fn connect(
+    State(state): State<Arc<SocketState>>,
+    Peer(peer): Peer,
+    headers: HeaderMap,
+    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Response {
+    let origin = headers.get(header::ORIGIN).map(HeaderValue::to_str);
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    if let Some(origin) = origin
+        && !origin.is_ok_and(|origin| state.is_origin_allowed(origin, host))
+    {
+        let problem = Problem::reason(auction::Reason::Auth).with_detail("this origin may not open a WebSocket");
+        return problem.into_response();
+    }
+    match upgrade {
+        Ok(upgrade) => accept(state, peer, upgrade),
+        Err(why) => Problem::edge(EdgeCode::BadRequest)
+            .with_detail(why.body_text())
+            .into_response(),
+    }
+}
+
+impl SocketState {
+    /// Whether pages from `origin` may open a WebSocket to `host`. Clients other than browsers send no origin.
+    fn is_origin_allowed(&self, origin: &str, host: Option<&str>) -> bool {
+        let (allowed, map) = (&self.options.origins, self.routes.map());
+        let is_origin = |url: &str| url.trim_end_matches('/') == origin;
+        let Some((_, authority)) = origin.split_once("://") else {
+            return allowed.iter().any(|any| any == "*");
+        };
+        let name = authority.rsplit_once(':').map_or(
+            authority,
+            |(name, port)| if port.ends_with(']') { authority } else { name },
+        );
+        let mut nodes = map.nodes.values();
+        host == Some(authority)
+            // The user's own machine: a demo or a development server.
+            || ["localhost", "127.0.0.1", "[::1]"].contains(&name)
+            || allowed.iter().any(|url| url == "*" || is_origin(url))
+            || is_origin(&self.routes.public_url(&self.options.public_url))
+            || nodes.any(|node| is_origin(&node.http))
+    }
+}
+
+/// Upgrades to a WebSocket if the connection limits allow it.
+fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
+    if *state.draining.borrow() || state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
+        return Problem {
+            retry_after_s: Some(2),
+            ..Problem::edge(EdgeCode::Unavailable)
+        }
+        .into_response();
+    }
+    let Some(guard) = ConnectionGuard::new(state.clone(), peer) else {
+        metrics::limited("socket");
+        return Problem::rate(RETRY_AFTER_MS).into_response();
+    };
+    // The default buffers cost 134 KiB per idle viewer, and these less than 5 KiB. A frame somewhat above `frame_max`
+    // gets an error frame. Above this limit the library drops the connection.
+    let limit = state.options.frame_max * 4;
+    upgrade
+        .read_buffer_size(1024)
+        .write_buffer_size(WRITE_BUFFER_BYTES)
+        .max_message_size(limit)
+        .max_frame_size(limit)
+        .on_upgrade(move |socket| {
+            let serving = Box::pin(serve(state, peer, socket));
+            async move {
+                serving.await;
+                drop(guard);
+            }
+        })
+}
+
+/// Counts a connection against the limits, from before the upgrade until it closes.
+struct ConnectionGuard {
+    state: Arc<SocketState>,
+    /// `None` if the address is exempt.
+    rate_limit_key: Option<IpAddr>,
+}
+
+impl ConnectionGuard {
+    /// `None` if the address is at its limit.
+    fn new(state: Arc<SocketState>, peer: IpAddr) -> Option<ConnectionGuard> {
+        let rate_limit_key = state.limits.rate_limit_key(peer);
+        if let Some(rate_limit_key) = rate_limit_key {
+            let mut all = state.address_sockets.lock();
+            let count = all.get(&rate_limit_key).copied().unwrap_or_default();
+            if count >= state.options.address_sockets_max {
+                return None;
+            }
+            all.insert(rate_limit_key, count + 1);
+        }
+        metrics::sockets(state.sockets.fetch_add(1, Ordering::Relaxed) + 1);
+        Some(ConnectionGuard { state, rate_limit_key })
+    }
+}
+
+impl Drop for ConnectionGuard {
+    fn drop(&mut self) {
+        if let Some(rate_limit_key) = &self.rate_limit_key {
+            let mut all = self.state.address_sockets.lock();
+            if let Some(count) = all.get_mut(rate_limit_key) {
+                *count -= 1;
+                if *count == 0 {
+                    all.remove(rate_limit_key);
+                }
+            }
+        }
+        metrics::sockets(self.state.sockets.fetch_sub(1, Ordering::Relaxed) - 1);
+    }
+}
