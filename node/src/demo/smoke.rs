@@ -25,7 +25,7 @@ use super::contender::{BidLog, RecordingBidder};
 use super::crowd::ClientFactory;
 use super::report::{ClockSample, Report, clock_step};
 use super::video::{DemoPublisher, FrameCounter};
-use crate::admin::wall_ms;
+use crate::wall_clock::wall_ms;
 use anyhow::{Context as _, Result, bail};
 use client::bots::{Watcher, WatcherReport};
 use client::wire::{NewAuction, Rush};
@@ -169,22 +169,17 @@ fn definition(id: &str, duration_ms: u64) -> NewAuction {
     NewAuction {
         id: Some(id.to_string()),
         title: "연기 시험 · Smoke".into(),
-        description: None,
         currency: "KRW".into(),
         start_price: 100_000,
         increments: Some(vec![[0, 500]]),
-        reserve: None,
         duration_ms,
         rush: Some(Rush {
             cut_ppm_max: 20_000,
             cut_per_raise_ppm: 100_000,
             floor_ms: 8_000,
         }),
-        soft_close: None,
         guests: Some(true),
-        pause_without_stream: None,
-        buy_now: None,
-        approval: None,
+        ..NewAuction::default()
     }
 }
 

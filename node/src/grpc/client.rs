@@ -16,7 +16,7 @@ use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::cluster::v1::admin_client::AdminClient;
 use proto::cluster::v1::cluster_client::ClusterClient;
-use proto::cluster::v1::{SettingsReport, StatusReply, StatusRequest, StopRequest};
+use proto::cluster::v1::{OverviewReply, OverviewRequest, SettingsReport, StatusReply, StatusRequest, StopRequest};
 use proto::shard::v1::{self as pb, chats_client::ChatsClient, shards_client::ShardsClient};
 use raft_store::{Connector, codec::ProtoCodec as _};
 use router::{
@@ -105,7 +105,8 @@ impl PeerClient {
         }
     }
 
-    fn malformed<T>(&self, error: T) -> PortError
+    /// Logs a response that cannot be decoded, and treats the peer as unreachable.
+    pub(crate) fn malformed<T>(&self, error: T) -> PortError
     where
         T: std::fmt::Display,
     {
@@ -157,7 +158,7 @@ impl PeerClient {
         after: Option<&AuctionId>,
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
-        let request = self.request(pb::OverRequest {
+        let request = self.request(pb::ListFinishedRequest {
             shard: shard.0,
             after: after.map_or_else(String::new, Into::into),
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
@@ -236,7 +237,7 @@ impl PeerClient {
             now_ms: 0,
             op: action,
         };
-        let request = self.request(pb::PersonRequest {
+        let request = self.request(pb::AccountRequest {
             shard: shard.0,
             ask: Some(command.to_proto()),
         });
@@ -251,7 +252,7 @@ impl PeerClient {
         auction: &AuctionId,
         command: Option<order::OrderCommand>,
     ) -> Result<OrderResult, PortError> {
-        let request = self.request(pb::DealRequest {
+        let request = self.request(pb::OrderCommandRequest {
             shard: shard.0,
             auction: auction.into(),
             ask: command.map(|command| command.to_proto()),
@@ -267,7 +268,7 @@ impl PeerClient {
         auction: &AuctionId,
         command: Option<item_media::MediaCommand>,
     ) -> Result<item_media::MediaResult, PortError> {
-        let request = self.request(pb::GoodsRequest {
+        let request = self.request(pb::ItemMediaRequest {
             shard: shard.0,
             auction: auction.into(),
             ask: command.map(|command| command.to_proto()),
@@ -295,7 +296,7 @@ impl PeerClient {
         line: ChatMessage,
     ) -> Result<ChatMessage, PortError> {
         let line = Some(convert::encode_chat_message(line));
-        let request = self.request(pb::SayRequest {
+        let request = self.request(pb::PostMessageRequest {
             shard: shard.0,
             auction: auction.into(),
             line,
@@ -332,7 +333,7 @@ impl PeerClient {
 
     /// Executes a chat moderation command.
     pub(crate) async fn moderate(&self, shard: ShardId, order: ChatCommand) -> Result<ModerationResult, PortError> {
-        let request = self.request(pb::OrderRequest {
+        let request = self.request(pb::ModerationRequest {
             shard: shard.0,
             order: Some(convert::encode_moderation(&order)),
         });
@@ -349,7 +350,7 @@ impl PeerClient {
         limit: usize,
     ) -> Result<Vec<Record>, PortError> {
         let (after_ms, after_id) = after.unwrap_or_default();
-        let request = self.request(pb::NotesRequest {
+        let request = self.request(pb::RecordsRequest {
             list: list.to_owned(),
             after_ms,
             after_id,
@@ -368,7 +369,7 @@ impl PeerClient {
         limit: usize,
     ) -> Result<Vec<Vec<ListEntry>>, PortError> {
         let (after_ms, after_id) = after.unzip();
-        let request = self.request(pb::ListedRequest {
+        let request = self.request(pb::ArchiveListsRequest {
             lists: lists.to_vec(),
             after_ms,
             after_id: after_id.unwrap_or_default(),
@@ -432,11 +433,10 @@ impl PeerClient {
     }
 
     /// Fetches the peer's own view of the cluster.
-    pub(crate) async fn overview(&self) -> Result<crate::admin::ClusterOverview, PortError> {
-        let request = self.request(proto::cluster::v1::OverviewRequest { own: true });
+    pub(crate) async fn overview(&self) -> Result<OverviewReply, PortError> {
+        let request = self.request(OverviewRequest { own: true });
         let reply = AdminClient::new(self.channel.clone()).overview(request).await;
-        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
-        crate::admin::decode_overview(reply).map_err(|e| self.malformed(e))
+        Ok(reply.map_err(|s| self.port_error(&s))?.into_inner())
     }
 
     /// Kills the peer's process. Allowed only in demo mode.

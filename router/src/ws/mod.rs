@@ -20,7 +20,6 @@ mod latency;
 mod reply_queue;
 
 use crate::{
-    api,
     auctions::submit::CommandSubmitter,
     auth::{Tokens, User},
     chat::service::ChatService,
