@@ -9,7 +9,7 @@ use auction::{AuctionId, ShardTime};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use placement::ClusterMap;
-use router::ports::{ClockMark, InitSegment, Recording, Segment, PortError, Recordings, ShardClocks as _};
+use router::ports::{ClockMark, InitSegment, PortError, Recording, Recordings, Segment, ShardClocks as _};
 use sfu::record::AuctionClock;
 use sfu::record::manifest::{Entry, Manifest};
 use std::io;

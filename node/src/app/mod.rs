@@ -261,13 +261,17 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     spawn_maintenance(config, tls.clone(), &recordings, &shards, &map, &mut tasks);
     let grpc_stop = serve_grpc(server, Incoming::new(grpc, tls));
     let shards = Arc::new(shards);
-let ports = Ports {
+    let ports = Ports {
         redis: services.redis,
         archive: Some(services.archive),
         journal: services.outbox,
         media_store: Some(services.item_media),
         payments: payments(config),
-        auctions: shards.clone(), accounts: shards.clone(), orders: shards.clone(), media_jobs: shards.clone(), clocks: shards,
+        auctions: shards.clone(),
+        accounts: shards.clone(),
+        orders: shards.clone(),
+        media_jobs: shards.clone(),
+        clocks: shards,
         map: Arc::new(MapAdapter { me, map }),
         chats: Arc::new(chats),
         streams: Arc::new(StreamAdapter { media: media.clone() }),

@@ -5,7 +5,7 @@ use crate::storage::recordings::{RecordingStorage, SweepStats};
 use crate::wall_clock::wall_ms;
 use auction::AuctionId;
 use placement::ClusterMap;
-use router::ports::{Freshness, Auctions as _};
+use router::ports::{Auctions as _, Freshness};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

@@ -1,11 +1,11 @@
 //! The fake cluster's shard ports.
 
-use futures_util::StreamExt as _;
 use super::{Fake, Inner};
 use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Verdict, rules::phase::Access,
 };
+use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use marketplace::{
     account::{Account, AccountOp, AccountResult},

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use reqwest::{Method, Response, header};
-use router::ports::{ClockMark, InitSegment, Recording, Segment, PortError, Recordings};
+use router::ports::{ClockMark, InitSegment, PortError, Recording, Recordings, Segment};
 use serde_json::{Value, json};
 use std::{io, ops::Range, sync::Arc};
 
