@@ -17,7 +17,7 @@ use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Reply,
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
-use router::ports::Shards as _;
+use router::ports::{Auctions as _, ShardClocks as _};
 use sfu::{Media, StreamEvent};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
