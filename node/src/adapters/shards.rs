@@ -1,4 +1,4 @@
-//! The edge's `Shards` port: calls local replicas in process, and remote ones over gRPC.
+//! The edge's shard ports: calls local replicas in process, and remote ones over gRPC.
 
 use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend};
@@ -11,7 +11,7 @@ use marketplace::{
     order::{self, OrderResult},
 };
 use placement::{ClusterMap, NodeId, ShardId};
-use router::ports::{ClockEstimate, Freshness, PortError, Shards};
+use router::ports::{Accounts, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, ShardClocks};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -32,7 +32,7 @@ pub(crate) struct ShardAdapter {
 
 impl ShardAdapter {
     /// A node that can serve a read that need not be linearizable: this one, the leader, or any live replica.
-    pub(super) fn read_replica(&self, map: &ClusterMap, shard: ShardId) -> Option<NodeId> {
+    pub(crate) fn read_replica(&self, map: &ClusterMap, shard: ShardId) -> Option<NodeId> {
         let mut holders = map.replicas_of(shard).iter().map(|(node, _)| *node);
         let local = map.replica_on(shard, self.me).map(|_| self.me);
         local
@@ -42,7 +42,7 @@ impl ShardAdapter {
 }
 
 #[async_trait]
-impl Shards for ShardAdapter {
+impl Auctions for ShardAdapter {
     async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply {
         if node == self.me {
             return self.local.submit(shard, epoch, command).await;
@@ -127,7 +127,10 @@ impl Shards for ShardAdapter {
         }
         self.peers.get(node)?.events(shard, auction, after, limit).await
     }
+}
 
+#[async_trait]
+impl Accounts for ShardAdapter {
     async fn account_command(
         &self,
         node: NodeId,
@@ -141,6 +144,13 @@ impl Shards for ShardAdapter {
         self.peers.get(node)?.account_command(shard, account, action).await
     }
 
+    fn push_subscribers(&self) -> Vec<Arc<Account>> {
+        self.local.push_subscribers()
+    }
+}
+
+#[async_trait]
+impl Orders for ShardAdapter {
     async fn order_command(
         &self,
         node: NodeId,
@@ -154,17 +164,13 @@ impl Shards for ShardAdapter {
         self.peers.get(node)?.order_command(shard, auction, command).await
     }
 
-    fn pending_jobs(&self) -> Vec<MediaJob> {
-        self.local.pending_jobs()
+    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
+        self.local.uncleared()
     }
+}
 
-    async fn jobs(&self, node: NodeId, query: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
-        if node == self.me {
-            return Ok(self.local.jobs(query, limit));
-        }
-        self.peers.get(node)?.jobs(query, limit).await
-    }
-
+#[async_trait]
+impl MediaJobs for ShardAdapter {
     async fn media_command(
         &self,
         node: NodeId,
@@ -178,14 +184,19 @@ impl Shards for ShardAdapter {
         self.peers.get(node)?.media_command(shard, auction, command).await
     }
 
-    fn push_subscribers(&self) -> Vec<Arc<Account>> {
-        self.local.push_subscribers()
+    fn pending_jobs(&self) -> Vec<MediaJob> {
+        self.local.pending_jobs()
     }
 
-    fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
-        self.local.uncleared()
+    async fn jobs(&self, node: NodeId, query: &JobFilter, limit: usize) -> Result<Vec<MediaJob>, PortError> {
+        if node == self.me {
+            return Ok(self.local.jobs(query, limit));
+        }
+        self.peers.get(node)?.jobs(query, limit).await
     }
+}
 
+impl ShardClocks for ShardAdapter {
     fn clock(&self, shard: ShardId) -> Option<ClockEstimate> {
         self.clocks.estimate(shard, self.clocks.local_us())
     }
@@ -201,21 +212,5 @@ impl Shards for ShardAdapter {
             (Some(own), Some(remote)) => Some(if remote.1 > own.1 { remote.0 } else { own.0 }),
             (own, remote) => own.or(remote).map(|(node, _)| node),
         }
-    }
-}
-
-/// Feeds the clocks of the shards that this node leads into `clocks`, like a ping with zero RTT.
-pub(crate) async fn sample_local_clocks(me: NodeId, local: Arc<dyn ShardBackend>, clocks: Arc<ClockEstimates>) {
-    loop {
-        match local.quiesced() {
-            // The timeout lets the loop notice a host shutdown.
-            Some(mut woken) => {
-                let _ = tokio::time::timeout(crate::grpc::QUIESCED_PONG_DELAY, woken.changed()).await;
-            }
-            None => tokio::time::sleep(crate::grpc::PING_INTERVAL).await,
-        }
-        let sent = clocks.local_us();
-        let readings = local.clock_readings();
-        clocks.record(me, &readings, sent, clocks.local_us());
     }
 }

@@ -3,11 +3,11 @@
 //! A node learns a shard's leader from its own replica, or from the clock readings of an active shard. For an idle shard
 //! without a local replica it knows nothing, so it asks the nodes that hold the replicas.
 
-use crate::adapters::NodeAdmin;
+use super::NodeAdmin;
 use futures_util::future::join_all;
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::cluster::v1::{Replica, StatusReply};
-use router::ports::Shards as _;
+use router::ports::ShardClocks as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
