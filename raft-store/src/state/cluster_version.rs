@@ -148,7 +148,10 @@ pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> io::Result<Result<
         Ok(found) => Err(format!(
             "[version_newer] the data directory is at cluster version {found}; this build supports up to {MAX_CLUSTER_VERSION}"
         )),
-        Err(_) => Err(format!("[version_newer] {} does not contain a version number", dir.join("format").display())),
+        Err(_) => Err(format!(
+            "[version_newer] {} does not contain a version number",
+            dir.join("format").display()
+        )),
     })
 }
 
@@ -187,7 +190,9 @@ async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
             continue;
         }
         match group.write_with_timeout(known.term, Payload::Rules(rules)).await {
-            Ok(ApplyResponse::Empty) => tracing::info!(shard = group.shard.0, rules, "raised the shard's rules version"),
+            Ok(ApplyResponse::Empty) => {
+                tracing::info!(shard = group.shard.0, rules, "raised the shard's rules version")
+            }
             // Leadership changed or the outcome is unknown. The current leader will retry.
             Ok(_) | Err(_) => done = false,
         }
@@ -204,11 +209,7 @@ mod tests {
     #[test]
     fn data_dir_of_a_newer_version_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(
-            check_data_dir(&OsDisk, dir.path()).unwrap(),
-            Ok(()),
-            "no version file"
-        );
+        assert_eq!(check_data_dir(&OsDisk, dir.path()).unwrap(), Ok(()), "no version file");
         for (version, fits) in [(1, true), (MAX_CLUSTER_VERSION, true), (MAX_CLUSTER_VERSION + 1, false)] {
             mark_data_dir(&OsDisk, dir.path(), version).unwrap();
             let checked = check_data_dir(&OsDisk, dir.path()).unwrap();

@@ -92,7 +92,11 @@ mod tests {
             );
             let mut check = ConsistencyCheck::default();
             assert_eq!(check.record_leader(leader.0, leader.1), Ok(()), "{name}");
-            assert_eq!(check.record_own(own.0, own.1).is_err(), found, "{name}, leader's digest first");
+            assert_eq!(
+                check.record_own(own.0, own.1).is_err(),
+                found,
+                "{name}, leader's digest first"
+            );
         }
     }
 

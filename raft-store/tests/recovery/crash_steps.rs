@@ -164,7 +164,10 @@ async fn each_step(survivor: bool) {
             let host = cluster.running[&NODE].host.clone();
             let founded = host.recover_shard(shard, source, "test", Some("again")).await;
             let founded = founded.unwrap_or_else(|error| panic!("{step:?}: {error}"));
-            assert_eq!(founded.replica, seal.replica, "{step:?}: the recovery resumes under the same replica id");
+            assert_eq!(
+                founded.replica, seal.replica,
+                "{step:?}: the recovery resumes under the same replica id"
+            );
         }
         cluster.wait_for_three_replicas(shard).await;
         let leader = cluster.leader_of(shard).unwrap();

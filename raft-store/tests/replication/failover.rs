@@ -88,7 +88,10 @@ async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
         .into_iter()
         .find(|g| g.shard == shard)
         .unwrap();
-    assert!(there.snapshot > known, "the replica caught up from a snapshot: {there:?}");
+    assert!(
+        there.snapshot > known,
+        "the replica caught up from a snapshot: {there:?}"
+    );
     // The installed snapshot also survives a restart.
     cluster.crash(away).await;
     cluster.start(away).await;

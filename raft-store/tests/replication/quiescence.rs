@@ -123,7 +123,9 @@ async fn replication_connections_close_while_quiesced() {
         assert_eq!(cluster.submit(shard, end).await.outcome, Ok(()));
         wait_until_quiesced(&cluster).await;
         // Each node keeps one connection to each peer for node heartbeats.
-        cluster.wait_until("the replication connections are closed", |c| connections(c) == 6).await;
+        cluster
+            .wait_until("the replication connections are closed", |c| connections(c) == 6)
+            .await;
         assert!(busy > 6, "{busy} connections while the shard was awake");
         let resume = command(&auction, "seller", &format!("resume-{n}"), Action::Resume);
         assert_eq!(cluster.submit(shard, resume).await.outcome, Ok(()));
@@ -165,7 +167,10 @@ async fn command_wakes_a_shard_without_an_election() {
     let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
     let edge = (1..=3).find(|node| *node != leader).unwrap();
     cluster.running[&leader].host.note_forwarded_command(shard);
-    assert!(is_quiesced(&cluster, shard), "the leader's own node needs no wake-up message");
+    assert!(
+        is_quiesced(&cluster, shard),
+        "the leader's own node needs no wake-up message"
+    );
     cluster.running[&edge].host.note_forwarded_command(shard);
     let awake = |node: u64| {
         move |c: &TestCluster| {
@@ -372,7 +377,9 @@ async fn leadership_returns_to_the_preferred_node() {
         .await;
     cluster.start(home).await;
     cluster
-        .wait_until("leadership returns to the preferred node", |c| c.leader_of(shard) == Some(home))
+        .wait_until("leadership returns to the preferred node", |c| {
+            c.leader_of(shard) == Some(home)
+        })
         .await;
     wait_until_quiesced(&cluster).await;
     assert_eq!(cluster.leader_of(shard), Some(home));

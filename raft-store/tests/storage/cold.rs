@@ -323,7 +323,11 @@ async fn replica_with_corrupt_cold_records_is_replaced() {
     let events = host(&cluster, 3).events(SHARD, &name(0), 0, 9).await;
     assert_eq!(events, Err(ReadError::Corrupt));
     let feed = host(&cluster, 3).subscribe(SHARD, &name(0), None).await;
-    assert_eq!(feed.err(), Some(ReadError::Corrupt), "the auction exists but is corrupt");
+    assert_eq!(
+        feed.err(),
+        Some(ReadError::Corrupt),
+        "the auction exists but is corrupt"
+    );
     let late = command(&name(0), "ann", "late", Action::Bid { amount: 999 });
     let epoch = cluster.map().epoch;
     let told = host(&cluster, 3).submit(SHARD, epoch, late).await;
@@ -435,7 +439,11 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     assert_eq!(bid(&cluster, SHARD, &live, 1).await.outcome, Ok(()));
     cluster.wait_for_agreement(SHARD).await;
     cluster.crash(open).await;
-    assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()), "unknown on that node");
+    assert_eq!(
+        bid(&cluster, SHARD, &live, 2).await.outcome,
+        Ok(()),
+        "unknown on that node"
+    );
     cluster.crash(gone).await;
     let over = read_and_verify(host(&cluster, shut), &name(0)).await;
     let path = records(&cluster, shut, "cold").unwrap();

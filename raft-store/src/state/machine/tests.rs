@@ -114,7 +114,11 @@ async fn late_build_does_not_replace_a_newer_installed_snapshot() {
         (Some(9), Some(9)),
         "the log is already purged up to 9"
     );
-    assert_eq!(built.meta.last_log_id.map(|id| id.index), Some(9), "the builder returns the newer snapshot");
+    assert_eq!(
+        built.meta.last_log_id.map(|id| id.index),
+        Some(9),
+        "the builder returns the newer snapshot"
+    );
     local.apply(12).await;
     local
         .machine

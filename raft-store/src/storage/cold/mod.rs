@@ -348,8 +348,9 @@ where
             read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number))
                 .map_err(|_| corruption_error(format!("{} is truncated", self.index.display())))?;
             for bytes in chunk.chunks_exact(INDEX_ENTRY_LEN) {
-                let entry = IndexEntry::from_bytes(bytes)
-                    .ok_or_else(|| corruption_error(format!("{}: index entry {number} is corrupt", self.index.display())))?;
+                let entry = IndexEntry::from_bytes(bytes).ok_or_else(|| {
+                    corruption_error(format!("{}: index entry {number} is corrupt", self.index.display()))
+                })?;
                 each(number, entry)?;
                 number += 1;
             }
@@ -519,9 +520,7 @@ where
         if sum == cold.sum {
             Ok(())
         } else {
-            Err(corruption_error(
-                "the cold store's digests do not match the snapshot",
-            ))
+            Err(corruption_error("the cold store's digests do not match the snapshot"))
         }
     }
 

@@ -104,13 +104,20 @@ impl RecordHeader {
             let len = usize::try_from(span.len).map_err(corrupt)?;
             let (crc32c, first) = (span.crc32c, span.first);
             let placed = RecordPart { at, len, first, crc32c };
-            at = at.checked_add(span.len).ok_or_else(|| corrupt("a part's length overflows"))?;
+            at = at
+                .checked_add(span.len)
+                .ok_or_else(|| corrupt("a part's length overflows"))?;
             Ok::<_, io::Error>(placed)
         };
         let events = header.events.into_iter().map(&mut locate).collect::<Result<_, _>>()?;
-        let ids = locate(header.ids.ok_or_else(|| corrupt("the header lacks the idempotency table"))?)?;
+        let ids = locate(
+            header
+                .ids
+                .ok_or_else(|| corrupt("the header lacks the idempotency table"))?,
+        )?;
         Ok(RecordHeader {
-            view: AuctionView::from_proto(header.view.ok_or_else(|| corrupt("the header lacks the view"))?).map_err(corrupt)?,
+            view: AuctionView::from_proto(header.view.ok_or_else(|| corrupt("the header lacks the view"))?)
+                .map_err(corrupt)?,
             auction: header.auction.ok_or_else(|| corrupt("the header lacks the auction"))?,
             events,
             ids,

@@ -263,7 +263,11 @@ fn appended_auctions_are_read_whole_and_in_pages() {
     };
     assert_eq!(ids(None, 9, 3), ["a0001:2", "a0002:1", "a0003:0"], "in order of id");
     assert_eq!(ids(Some("a0001"), 1, 3), ["a0002:1"]);
-    assert_eq!(ids(None, 9, 2), ["a0002:1", "a0003:0"], "records from the count on are hidden");
+    assert_eq!(
+        ids(None, 9, 2),
+        ["a0002:1", "a0003:0"],
+        "records from the count on are hidden"
+    );
     assert_eq!(store.find(all[2].id(), 2), None, "the uncommitted tail is hidden");
     assert_eq!(store.find(&AuctionId::parse("none").unwrap(), 3), None);
 }
@@ -433,7 +437,10 @@ fn transferred_records_are_verified_by_sender_and_receiver() {
     all.iter().for_each(|finalized| from.append(finalized).unwrap());
     let record = |number| from.read_encoded(number).unwrap().to_vec();
     assert!(to.append_received(1, &record(1)).is_err(), "not the next one");
-    assert!(to.append_received(0, &record(1)).is_err(), "the record has another number");
+    assert!(
+        to.append_received(0, &record(1)).is_err(),
+        "the record has another number"
+    );
     let mut damaged = record(0);
     damaged[4_000] ^= 1;
     assert!(to.append_received(0, &damaged).is_err());
@@ -453,7 +460,10 @@ fn transferred_records_are_verified_by_sender_and_receiver() {
     let file = there.open(&from.records).unwrap();
     file.write_at(&[0; 8], victim.offset + victim.len / 2).unwrap();
     assert_eq!(from.read_encoded(1).unwrap_err().kind(), io::ErrorKind::InvalidData);
-    assert!(there.open(&from.index).is_err(), "the index is renamed to mark the replica as corrupt");
+    assert!(
+        there.open(&from.index).is_err(),
+        "the index is renamed to mark the replica as corrupt"
+    );
     assert!(from.read_encoded(0).is_ok() && from.read_encoded(2).is_ok());
 }
 
@@ -482,11 +492,19 @@ fn files_of_replaced_replicas_are_deleted() {
     next.sync().unwrap();
     assert_eq!(disk.file_count(), 4);
     next.remove_predecessors();
-    assert_eq!(disk.file_count(), 2, "the predecessor's files are deleted after catching up");
+    assert_eq!(
+        disk.file_count(),
+        2,
+        "the predecessor's files are deleted after catching up"
+    );
     drop(next);
     store.append(&all[0]).unwrap();
     let next = ColdStore::open(disk.clone(), Path::new(DIR), GROUP, REPLICA + 1, &cold(&all, 1)).unwrap();
-    assert_eq!((disk.file_count(), next.count()), (2, 1), "or at startup, if the snapshot refers to records");
+    assert_eq!(
+        (disk.file_count(), next.count()),
+        (2, 1),
+        "or at startup, if the snapshot refers to records"
+    );
     let other = ColdStore::open(disk.clone(), Path::new(DIR), GROUP + 1, 9, &ColdSummary::default()).unwrap();
     other.append(&all[0]).unwrap();
     super::clear(&disk, Path::new(DIR), GROUP).unwrap();

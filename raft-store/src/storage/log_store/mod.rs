@@ -530,7 +530,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 memory.first = entry.index();
             }
             if entry.index() != memory.end() {
-                let text = format!("cannot append entry {}: the next log index is {}", entry.index(), memory.end());
+                let text = format!(
+                    "cannot append entry {}: the next log index is {}",
+                    entry.index(),
+                    memory.end()
+                );
                 return Err(io::Error::other(text));
             }
             records.push(encoding::entry_record(self.group, &entry));

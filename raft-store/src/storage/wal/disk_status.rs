@@ -74,7 +74,10 @@ impl DiskStatus {
             _ if !changed => {}
             DiskPressure::Normal => tracing::info!(free, "the WAL disk has enough free space again"),
             DiskPressure::Low => tracing::warn!(free, low_water, "the WAL disk is nearly full"),
-            DiskPressure::Reserve => tracing::error!(free, "the WAL disk is full and the reserve segments are in use; free space now"),
+            DiskPressure::Reserve => tracing::error!(
+                free,
+                "the WAL disk is full and the reserve segments are in use; free space now"
+            ),
         }
     }
 

@@ -132,7 +132,9 @@ impl IntegrityCheck {
             let same = (state.last_seq, state.first, state.end) == (row.last_seq, row.first, row.end);
             (state.last_seq, state.first, state.end) = (row.last_seq, row.first, row.end);
             if has_baseline && !same {
-                self.mark_corrupt(row.group, || format!("records of this shard are lost before sequence number {}", row.last_seq));
+                self.mark_corrupt(row.group, || {
+                    format!("records of this shard are lost before sequence number {}", row.last_seq)
+                });
             }
         }
         Ok(())

@@ -129,7 +129,8 @@ pub(super) fn recover<D: Disk>(
     let failed = |what: String| move |source| WalError::Io { what, source };
     disk.create_dir_all(dir)
         .map_err(failed(format!("creating {}", dir.display())))?;
-    segment::remove_preallocated(disk, dir).map_err(failed(format!("removing preallocated files from {}", dir.display())))?;
+    segment::remove_preallocated(disk, dir)
+        .map_err(failed(format!("removing preallocated files from {}", dir.display())))?;
     let read = read(disk, dir, visit)?;
     let rename_stray = |path: &PathBuf| {
         tracing::warn!(path = %path.display(), "segment does not belong to this WAL; renaming it to *.stray");
@@ -333,7 +334,11 @@ impl Replay<'_, '_> {
             Err(what) => return Err(corruption_error(path, 0, what)),
         };
         if header.seq != seq {
-            return Err(corruption_error(path, 8, "the header's sequence number does not match the file name"));
+            return Err(corruption_error(
+                path,
+                8,
+                "the header's sequence number does not match the file name",
+            ));
         }
         let previous = self.previous_format.replace(header.format);
         if header.format.version > 1 && previous.is_some_and(|previous_salt| previous_salt.salt != header.previous_salt)

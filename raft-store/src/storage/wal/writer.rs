@@ -71,8 +71,8 @@ impl<D: Disk> WalWriter<D> {
             let what = format!("{what} in {}", dir.display());
             move |source| WalError::Io { what, source }
         };
-        let allocator =
-            SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone()).map_err(failed("starting the segment allocator"))?;
+        let allocator = SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone())
+            .map_err(failed("starting the segment allocator"))?;
         let RecoveredWal {
             tail,
             next_seq,

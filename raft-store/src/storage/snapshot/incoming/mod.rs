@@ -148,7 +148,10 @@ impl<D: Disk> IncomingSnapshot<D> {
             .and_then(|()| VerifiedSnapshot::open(&self.disk, &self.path));
         let error = match checked {
             Ok((meta, snapshot)) if snapshot.crc32c == self.id.crc32c => return Ok((meta, snapshot)),
-            Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "its checksum differs from the announced one"),
+            Ok(_) => io::Error::new(
+                io::ErrorKind::InvalidData,
+                "its checksum differs from the announced one",
+            ),
             Err(error) => error,
         };
         let _ = self.disk.remove(&self.path);

@@ -143,11 +143,7 @@ fn run_until_failure(disk: &FaultyDisk, rng: &mut StdRng, model: &mut WalModel, 
         writer.commit(rest).unwrap();
     }
     drop(writer);
-    assert_eq!(
-        disk.retried_syncs(),
-        0,
-        "{what}: a failed fsync was retried"
-    );
+    assert_eq!(disk.retried_syncs(), 0, "{what}: a failed fsync was retried");
     let left = match failure {
         Failure::Kill | Failure::CleanShutdown => disk.after_process_crash(),
         Failure::PowerLoss | Failure::FsyncError | Failure::DiskFull => disk.after_power_loss(rng),
@@ -160,7 +156,8 @@ pub(super) fn run(seed: u64) {
     let mut disk = FaultyDisk::default();
     let mut model = WalModel::default();
     for n in 0..8 {
-        let what = format!("run {n}; replay: WAL_SEED={seed} cargo test -p raft-store --lib storage::wal::tests::crash");
+        let what =
+            format!("run {n}; replay: WAL_SEED={seed} cargo test -p raft-store --lib storage::wal::tests::crash");
         (disk, _) = run_until_failure(&disk, &mut rng, &mut model, &what);
     }
     disk.set_faults(DiskFaults::default());

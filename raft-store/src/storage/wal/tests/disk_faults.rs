@@ -60,7 +60,10 @@ async fn failed_fsync_is_fatal() {
     });
     assert!(wal.write(vec![entry(1)]).await.is_err());
     failed.wait_for(Option::is_some).await.unwrap();
-    assert!(wal.write(vec![entry(2)]).await.is_err(), "a failed WAL must not accept writes");
+    assert!(
+        wal.write(vec![entry(2)]).await.is_err(),
+        "a failed WAL must not accept writes"
+    );
     wal.close();
     assert_eq!(disk.retried_syncs(), 0, "a failed fsync was retried");
     let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
