@@ -1,17 +1,15 @@
-//! Hooks for deterministic simulation: a simulated disk, injected bugs and coverage counters.
+//! Hooks for deterministic simulation: injected bugs (mutants) and coverage counters.
 //!
-//! The simulator (`chaos-sim`) runs this crate's real code on simulated time and networks. This module, behind the
-//! `sim` feature, is all that it needs beyond the public API. An injected bug is process-wide, because each simulation
+//! The simulator (`chaos-sim`) runs this crate's real code on simulated time and networks. This module and
+//! `storage::SimulatedDisk`, behind the `sim` feature, are all that it needs beyond the public API. An injected bug is process-wide, because each simulation
 //! is its own process and a real bug would be in every node's build.
 //!
 //! The runtime provides simulated time. Fault schedules and checkers are in `chaos`.
 
-use crate::storage::disk::slow::SlowDisk;
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering},
-    time::Duration,
 };
 
 static RUNNING: AtomicBool = AtomicBool::new(false);
@@ -82,8 +80,8 @@ pub enum Mutant {
 }
 
 /// Injects a bug into every shard in this process.
-pub fn enable_mutant(enable_mutant: Mutant) {
-    ENABLED_MUTANT.store(enable_mutant as u8, Ordering::Relaxed);
+pub fn enable_mutant(mutant: Mutant) {
+    ENABLED_MUTANT.store(mutant as u8, Ordering::Relaxed);
 }
 
 pub(crate) fn is_enabled(mutant: Mutant) -> bool {
@@ -122,43 +120,4 @@ pub(crate) fn record_campaign(node: u64, shard: u32) {
 #[must_use]
 pub fn take_campaigns() -> Vec<(u64, u32)> {
     std::mem::take(&mut *CAMPAIGNS.lock())
-}
-
-/// A node's simulated disk, with its own seed. It outlives the node's crashes.
-#[derive(Clone)]
-pub struct SimulatedDisk(SlowDisk);
-
-impl SimulatedDisk {
-    /// Creates an empty disk.
-    #[must_use]
-    pub fn new(seed: u64) -> SimulatedDisk {
-        SimulatedDisk(SlowDisk::new(seed))
-    }
-
-    /// Sets the range of fsync latencies.
-    pub fn set_sync_latency(&self, min: Duration, max: Duration) {
-        self.0.set_sync_latency(min, max);
-    }
-
-    /// Makes the next fsync fail.
-    pub fn fail_next_sync(&self) {
-        self.0.fail_next_sync();
-    }
-
-    /// Flips a random bit in a cold record. Returns false if the disk has none.
-    #[must_use]
-    pub fn corrupt_cold_record(&self) -> bool {
-        self.0
-            .flip_random_bit("cold", crate::storage::cold::FILE_HEADER_LEN as usize)
-    }
-
-    /// Returns the disk as a restart finds it. A power loss (`power`) drops some or all unsynced writes.
-    #[must_use]
-    pub fn crash(&self, power_loss: bool) -> SimulatedDisk {
-        SimulatedDisk(self.0.crash(power_loss))
-    }
-
-    pub(crate) fn inner(&self) -> SlowDisk {
-        self.0.clone()
-    }
 }

@@ -216,6 +216,3 @@ pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 pub type Membership = openraft::Membership<u64, ReplicaNode>;
 /// A snapshot's last log id and membership.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
-/// A snapshot as openraft passes it around: an open, verified file. Cheap to clone.
-#[derive(Clone, Debug)]
-pub struct SnapshotData(pub(crate) Arc<crate::storage::snapshot::VerifiedSnapshot>);

@@ -146,7 +146,7 @@ async fn a_failed_fsync_stops_the_node_and_loses_no_bid() {
     }
     let (status, log) = cluster.wait_for_exit(index).await;
     assert!(!status.success(), "{status}");
-    assert!(log.contains("the log's disk failed: this node must stop"), "{log}");
+    assert!(log.contains("WAL write failed; this node must stop"), "{log}");
     assert!(log.contains("the disk failed: "), "{log}");
     std::fs::remove_file(&fails).unwrap();
     cluster.start_all().await;

@@ -118,7 +118,7 @@ fn assert_corruption_reported(dir: &Path, mut corrupt: Vec<u8>, lines: &[Value])
     // A corrupt segment header would stop the node from starting.
     corrupt[20] ^= 1;
     std::fs::write(segment(dir), &corrupt).unwrap();
-    check(&["verify"], dir, 1, &["a node would refuse to start", "damaged header"]);
+    check(&["verify"], dir, 1, &["a node would refuse to start", "corrupt segment header"]);
     check(
         &["verify", "--group", "2"],
         dir,
@@ -172,7 +172,7 @@ async fn wal_commands_inspect_open_closed_and_corrupt_logs() {
 fn a_missing_wal_is_reported_with_an_error_code() {
     let empty = tempfile::tempdir().unwrap();
     for args in [["ls"], ["dump"], ["verify"]] {
-        check(&args, empty.path(), 2, &["wal_missing: ", "holds no log"]);
+        check(&args, empty.path(), 2, &["wal_missing: ", "contains no WAL"]);
         check(&args, &empty.path().join("nowhere"), 2, &["wal_missing: "]);
     }
     assert_eq!(rushroom(&["frob"], empty.path()).status.code(), Some(2));

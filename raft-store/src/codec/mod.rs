@@ -11,29 +11,31 @@ mod command;
 mod event;
 #[cfg(test)]
 mod golden;
-mod history_gap;
 mod item_media;
 mod map;
 mod moderation;
 mod order;
 pub(crate) mod raft_proto;
 mod snapshot;
-pub(crate) use snapshot::decode_cold_summary;
 mod rebalance;
 #[cfg(test)]
 mod tests;
 mod view;
 
-use crate::{
-    state::cluster_version,
-    types::{EncodedPayload, MetaCommand, Payload, TraceContext},
-};
+pub(crate) use rebalance::{source_from_proto, source_to_proto};
+pub(crate) use snapshot::decode_cold_summary;
+
+use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};
 use auction::{Actor, ClockStall, Id, LeaderEpoch, ShardEntry, ShardTime, TimedCommand, WallTime};
 use bytes::Bytes;
-use placement::ClusterMap;
 use prost::Message;
 use proto::log::v1 as pb;
 use std::sync::Arc;
+
+/// The newest cluster version that this build supports. The `next` feature adds one, for testing rolling upgrades.
+pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 5 } else { 4 };
+/// The newest log entry format that this build reads.
+pub(crate) const MAX_ENTRY_FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
 
 /// A decoding error.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -101,7 +103,7 @@ pub fn decode_actor(actor_id: &str, rights: u32) -> Result<Actor, DecodeError> {
     })
 }
 
-fn parse_id(text: &str, field: &'static str) -> Result<Id, DecodeError> {
+pub(crate) fn parse_id(text: &str, field: &'static str) -> Result<Id, DecodeError> {
     Id::parse(text).ok_or(DecodeError::Invalid(field))
 }
 
@@ -190,7 +192,7 @@ impl ProtoCodec for Payload {
     }
 
     fn from_proto(mut proto: pb::Payload) -> Result<Payload, DecodeError> {
-        if check_version("the entry format", proto.format, cluster_version::MAX_ENTRY_FORMAT)? >= 2 {
+        if check_version("the entry format", proto.format, MAX_ENTRY_FORMAT)? >= 2 {
             toggle_relative_arrival(&mut proto);
         }
         Ok(match required(proto.kind, "payload.kind")? {
@@ -341,9 +343,4 @@ fn trace_from_proto(trace: pb::TraceContext) -> Result<TraceContext, DecodeError
         span: trace.span,
         flags: u8::try_from(trace.flags).map_err(|_| DecodeError::Invalid("trace.flags"))?,
     })
-}
-
-/// Encodes a cluster map for the state digest.
-pub(crate) fn map_bytes(map: &ClusterMap) -> Bytes {
-    map.to_bytes()
 }

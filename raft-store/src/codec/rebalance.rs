@@ -3,8 +3,7 @@
 //! An unknown move step or node state stops the replica that reads it. A guess could make the replicas of shard 0
 //! disagree about what to do next.
 
-use super::{DecodeError, ProtoCodec, check_version, required};
-use crate::state::cluster_version;
+use super::{DecodeError, MAX_CLUSTER_VERSION, ProtoCodec, check_version, required};
 use placement::{
     AuditEntry, Constraint, FinishedMove, MoveStep, NodeId, NodeState, Override, RebalanceState, RecoveryFence,
     RecoverySource, ReplicaId, ReplicaMove, ShardId,
@@ -145,14 +144,14 @@ fn audit_entry_from_proto(proto: pb::AuditEntry) -> AuditEntry {
     }
 }
 
-pub(super) fn source_to_proto(origin: RecoverySource) -> pb::Origin {
+pub(crate) fn source_to_proto(origin: RecoverySource) -> pb::Origin {
     match origin {
         RecoverySource::Backup => pb::Origin::Backup,
         RecoverySource::Survivor => pb::Origin::Survivor,
     }
 }
 
-pub(super) fn source_from_proto(number: i32) -> Result<RecoverySource, DecodeError> {
+pub(crate) fn source_from_proto(number: i32) -> Result<RecoverySource, DecodeError> {
     match pb::Origin::try_from(number) {
         Ok(pb::Origin::Backup) => Ok(RecoverySource::Backup),
         Ok(pb::Origin::Survivor) => Ok(RecoverySource::Survivor),
@@ -249,7 +248,7 @@ impl ProtoCodec for RebalanceState {
         check_version(
             "the cluster",
             proto.cluster_version,
-            cluster_version::MAX_CLUSTER_VERSION,
+            MAX_CLUSTER_VERSION,
         )?;
         Ok(RebalanceState {
             version: proto.version,

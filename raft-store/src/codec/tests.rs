@@ -1,8 +1,7 @@
 //! Property tests of the protobuf encodings: random values round-trip, and malformed input is rejected.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::{DecodeError, ProtoCodec};
-use crate::state::cluster_version;
+use super::{MAX_CLUSTER_VERSION, MAX_ENTRY_FORMAT, DecodeError, ProtoCodec};
 use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};
 use auction::{
     Action, Actor, AuctionView, ClockStall, Command, Currency, Definition, Event, EventKind, Id, LeaderEpoch,
@@ -294,14 +293,14 @@ proptest! {
 
     #[test]
     fn known_formats_round_trip_and_newer_ones_are_refused(payload in payloads()) {
-        for format in 1..=cluster_version::MAX_ENTRY_FORMAT {
+        for format in 1..=MAX_ENTRY_FORMAT {
             let logged = EncodedPayload::encode_in_format(payload.clone(), format);
             let read = EncodedPayload::decode(logged.bytes().clone()).unwrap();
             prop_assert_eq!(read.payload(), &payload, "format {}", format);
         }
-        let newer = EncodedPayload::encode_in_format(payload, cluster_version::MAX_ENTRY_FORMAT + 1);
+        let newer = EncodedPayload::encode_in_format(payload, MAX_ENTRY_FORMAT + 1);
         let refused = EncodedPayload::decode(newer.bytes().clone()).unwrap_err();
-        let (found, known) = (cluster_version::MAX_ENTRY_FORMAT + 1, cluster_version::MAX_ENTRY_FORMAT);
+        let (found, known) = (MAX_ENTRY_FORMAT + 1, MAX_ENTRY_FORMAT);
         prop_assert_eq!(&refused, &DecodeError::Newer { what: "the entry format", found, known });
         prop_assert!(refused.to_string().starts_with("[version_newer]"));
     }
@@ -310,7 +309,7 @@ proptest! {
     fn maps_with_rebalance_state_round_trip(map in maps(), steering in rebalance_states(), expected in any::<u64>()) {
         let map = Box::new(ClusterMap { rebalance: steering, ..map });
         round_trip(&*map);
-        let newer = RebalanceState { cluster_version: cluster_version::MAX_CLUSTER_VERSION + 1, ..map.rebalance.clone() };
+        let newer = RebalanceState { cluster_version: MAX_CLUSTER_VERSION + 1, ..map.rebalance.clone() };
         let refused = matches!(RebalanceState::from_proto(newer.to_proto()), Err(DecodeError::Newer { .. }));
         prop_assert!(refused);
         round_trip(&MetaCommand::UpdateMap { expected, map });

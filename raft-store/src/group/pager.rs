@@ -10,7 +10,7 @@
 //!
 //! It sends no messages, so it does not wake a quiesced shard.
 
-use crate::{group::Group, metrics, state::machine::run_blocking, storage::disk::Disk};
+use crate::{group::Group, metrics, storage::{run_blocking, disk::Disk}};
 use auction::FinalizedAuction;
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -1,12 +1,7 @@
 //! Takes a linearizable backup of a shard at its leader. `recovery::backup` describes and verifies the format.
 
 use super::Host;
-use crate::{
-    error::ReadError,
-    recovery::backup::{BackupError, VerifiedBackup, verify_backup},
-    state::machine::run_blocking,
-    storage::snapshot::StateSnapshot,
-};
+use crate::{error::ReadError, recovery::backup::{BackupError, VerifiedBackup, verify_backup}, storage::run_blocking, state::snapshot::StateSnapshot};
 use bytes::Bytes;
 use placement::ShardId;
 use std::time::Duration;

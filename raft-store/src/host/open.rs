@@ -16,31 +16,7 @@ use super::{
     health_monitor,
     replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
 };
-use crate::{
-    bootstrap::{self, DiskState, meta_shard},
-    clock::{cluster_time::ClusterTime, skew},
-    error::OpenError,
-    group::{Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica, compaction, pager},
-    health::NodeHealth,
-    liveness::{self, NodeLiveness},
-    proposer::{Proposer, WallClock, leader_state},
-    rebalance::{reconciler, rpc::MoveClient},
-    state::{
-        cluster_version::{self, ClusterVersion},
-        machine::run_blocking,
-        replicated_log::ReplicatedLog,
-    },
-    storage::{
-        cold::{self, ColdDir},
-        disk::AnyDisk,
-        env::IoEnv,
-        log_store::RecoveredLog,
-        snapshot::SnapshotDir,
-        wal::{self, RecordVisitor, Wal, WalError},
-    },
-    transport::peers::PeerConnections,
-    types::ReplicaNode,
-};
+use crate::{bootstrap::{self, DiskState, meta_shard}, clock::{cluster_time::ClusterTime, skew}, error::OpenError, group::{Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica, compaction, pager, rules_upgrade}, health::NodeHealth, liveness::{self, NodeLiveness}, proposer::{Proposer, WallClock, leader_state}, rebalance::{reconciler, rpc::MoveClient}, state::{cluster_version::{self, ClusterVersion}, replicated_log::ReplicatedLog}, storage::{run_blocking, cold::{self, ColdDir}, disk::AnyDisk, env::IoEnv, log_store::RecoveredLog, snapshot::SnapshotDir, wal::{self, RecordVisitor, Wal, WalError}}, transport::peers::PeerConnections, types::ReplicaNode};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
 use std::{
@@ -322,7 +298,7 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
     let (maps, leadership_changes) = (inner.map.subscribe(), inner.context.leadership_changes.subscribe());
-    tasks.spawn(cluster_version::raise_rules(groups, maps, leadership_changes));
+    tasks.spawn(rules_upgrade::run(groups, maps, leadership_changes));
     Ok(())
 }
 

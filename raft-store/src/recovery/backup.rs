@@ -10,7 +10,7 @@
 //!
 //! `node::backup` stores the backups.
 
-use crate::{error::ReadError, state::ReplicatedState, storage::snapshot};
+use crate::{error::ReadError, state::{ReplicatedState, snapshot}};
 use auction::verify;
 use bytes::Bytes;
 use std::io;

@@ -12,17 +12,7 @@
 //!
 //! `snapshot::incoming` manages the file. The sender does the rate limiting.
 
-use crate::{
-    codec::raft_proto,
-    group::{Group, GroupRegistry},
-    state::machine::run_blocking,
-    storage::{
-        disk::{AnyDisk, Disk},
-        snapshot::incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId},
-    },
-    transport::connector::PeerIdentity,
-    types::SnapshotData,
-};
+use crate::{codec::raft_proto, group::{Group, GroupRegistry}, storage::{run_blocking, disk::{AnyDisk, Disk}, snapshot::{incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId}, SnapshotData}}, transport::connector::PeerIdentity};
 use proto::raft::v1::{self as pb, snapshot_chunk::Part};
 use std::{io, sync::Arc};
 use tonic::{Status, Streaming};

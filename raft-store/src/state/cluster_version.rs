@@ -18,43 +18,29 @@
 //!
 //! `host::steer` checks that every node supports a version before it is raised.
 
-use crate::{
-    group::Group,
-    state::replicated_log::ReplicatedLog,
-    storage::disk::{Disk, replace_file},
-    types::{ApplyResponse, Payload},
-};
+pub use crate::codec::MAX_CLUSTER_VERSION;
+
+use crate::{storage::disk::{Disk, replace_file}, codec::MAX_ENTRY_FORMAT};
 use parking_lot::Mutex;
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::NodeId;
 use std::{
     collections::BTreeSet,
     io,
     path::Path,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-    time::Duration,
+    sync::atomic::{AtomicU32, Ordering},
 };
 use tokio::sync::watch;
 
-/// The newest cluster version that this build supports. The `next` feature adds one, for testing rolling upgrades.
-pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 5 } else { 4 };
 /// The first cluster version with accounts.
 pub(crate) const ACCOUNTS_VERSION: u32 = 3;
 /// The first cluster version with orders, and in which accounts track their auctions.
 pub(crate) const ORDERS_VERSION: u32 = 4;
-/// The newest log entry format that this build reads.
-pub(crate) const MAX_ENTRY_FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
 /// This build's version string.
 pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
     concat!(env!("CARGO_PKG_VERSION"), "-next")
 } else {
     env!("CARGO_PKG_VERSION")
 };
-
-/// Retry delay after a rules change could not be logged.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The log entry format of a cluster version.
 fn format_of(version: u32) -> u32 {
@@ -65,7 +51,7 @@ fn format_of(version: u32) -> u32 {
 }
 
 /// The auction rules version of a cluster version.
-fn rules_of(version: u32) -> u32 {
+pub(crate) fn rules_of(version: u32) -> u32 {
     match version {
         0..2 => 1,
         2..4 => 2,
@@ -161,43 +147,6 @@ pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::R
         return Ok(());
     }
     replace_file(disk, dir, "format", format!("{version}\n").as_bytes())
-}
-
-/// Logs the cluster version's rules in each shard that this node leads and that lacks them. Runs until aborted.
-pub(crate) async fn raise_rules(
-    groups: impl Fn() -> Vec<Arc<Group>>,
-    mut maps: watch::Receiver<Arc<ClusterMap>>,
-    mut leader_changes: watch::Receiver<u64>,
-) {
-    loop {
-        leader_changes.borrow_and_update();
-        let version = maps.borrow_and_update().cluster_version();
-        let done = raise_all(groups(), rules_of(version)).await;
-        tokio::select! {
-            changed = maps.changed() => if changed.is_err() { return },
-            changed = leader_changes.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(RETRY_DELAY), if !done => {}
-        }
-    }
-}
-
-/// Returns whether every shard that this node leads now has `rules`.
-async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
-    let mut done = true;
-    for group in groups {
-        let known = group.current_leadership();
-        if group.shard == ShardId::META || !known.leading || group.state().read().shard.rules() >= rules {
-            continue;
-        }
-        match group.write_with_timeout(known.term, Payload::Rules(rules)).await {
-            Ok(ApplyResponse::Empty) => {
-                tracing::info!(shard = group.shard.0, rules, "raised the shard's rules version")
-            }
-            // Leadership changed or the outcome is unknown. The current leader will retry.
-            Ok(_) | Err(_) => done = false,
-        }
-    }
-    done
 }
 
 #[cfg(test)]

@@ -9,76 +9,24 @@ pub(crate) mod backlog_audit;
 pub mod cluster_version;
 pub(crate) mod consistency_check;
 pub mod feed;
+mod history_gap;
 pub(crate) mod lookup;
 pub(crate) mod machine;
 pub mod replicated_log;
+pub(crate) mod snapshot;
 
-use crate::types::{ApplyResponse, MetaCommand, Payload};
+pub use history_gap::{HistoryGap, LostAuctions};
+
+use crate::{types::{ApplyResponse, MetaCommand, Payload}, codec::ProtoCodec};
 use auction::{
-    Action, ApplyResult, AuctionId, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access,
+    Action, ApplyResult, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access,
 };
 use marketplace::{account::Accounts, item_media::Galleries, moderation::ChatModerations, order::Orders};
 use placement::{ClusterMap, RecoverySource};
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::sync::Arc;
 
 /// The number of history gaps retained.
 const MAX_HISTORY_GAPS: usize = 64;
-/// The number of lost auctions that `Display` lists by id.
-const MAX_LISTED: usize = 20;
-
-/// A history gap from a restore or unsafe recovery. Any events after these versions were lost.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct HistoryGap {
-    /// The feed epoch that starts at the gap: wall time in milliseconds.
-    pub epoch: u64,
-    /// The source from which the shard was recovered.
-    pub from: RecoverySource,
-    /// The auctions that had not closed, with their versions at the gap.
-    pub auctions: BTreeMap<AuctionId, u64>,
-}
-
-/// Settled auctions whose cold records were unreadable during an unsafe recovery. Requests for them fail as lost, and
-/// they cannot be created again.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct LostAuctions {
-    /// The lost auctions, each with its read error.
-    pub auctions: BTreeMap<AuctionId, String>,
-    /// The number of further lost auctions, whose ids are unknown.
-    pub unnamed: u64,
-}
-
-impl LostAuctions {
-    /// Whether no auction was lost.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.auctions.is_empty() && self.unnamed == 0
-    }
-
-    /// The total number of lost auctions.
-    #[must_use]
-    pub fn count(&self) -> u64 {
-        self.auctions.len() as u64 + self.unnamed
-    }
-
-    /// Whether these losses are a subset of `other`, ignoring the reasons.
-    #[must_use]
-    pub(crate) fn is_subset_of(&self, other: &LostAuctions) -> bool {
-        self.unnamed <= other.unnamed && self.auctions.keys().all(|auction| other.auctions.contains_key(auction))
-    }
-}
-
-impl fmt::Display for LostAuctions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} auctions", self.count())?;
-        for (n, (auction, what)) in self.auctions.iter().take(MAX_LISTED).enumerate() {
-            write!(f, "{} {auction} ({what})", if n == 0 { ":" } else { "," })?;
-        }
-        match self.count() - self.auctions.len().min(MAX_LISTED) as u64 {
-            0 => Ok(()),
-            more => write!(f, ", {more} more"),
-        }
-    }
-}
 
 /// The replicated state of one group.
 #[derive(Debug)]
@@ -226,7 +174,7 @@ impl ReplicatedState {
     pub fn digest(&self) -> [u8; 32] {
         let mut digest = self.shard.digest();
         if let Some(map) = &self.map {
-            let bytes = crate::codec::map_bytes(map);
+            let bytes = map.to_bytes();
             for (i, byte) in xxhash_rust::xxh3::xxh3_128(&bytes).to_le_bytes().iter().enumerate() {
                 digest[i] ^= byte;
             }

@@ -28,7 +28,7 @@ impl IoEnv {
     /// A simulated in-memory disk, without threads.
     #[cfg(feature = "sim")]
     #[must_use]
-    pub fn simulated(disk: &crate::testing::SimulatedDisk) -> IoEnv {
+    pub fn simulated(disk: &super::SimulatedDisk) -> IoEnv {
         IoEnv {
             disk: AnyDisk::Sim(disk.inner()),
         }

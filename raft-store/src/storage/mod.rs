@@ -1,8 +1,36 @@
 //! A node's files: the write-ahead log, the Raft logs on top of it, snapshots and the cold store.
+//!
+//! ```text
+//!   log_store (one per group) --> wal (one per node) --.
+//!   snapshot  (one file per group) --------------------+--> disk: real files, or simulated ones
+//!   cold      (finalized auctions, per replica) -------'
+//! ```
 
 pub(crate) mod cold;
 pub(crate) mod disk;
 pub(crate) mod env;
 pub(crate) mod log_store;
+#[cfg(feature = "sim")]
+mod simulated_disk;
 pub(crate) mod snapshot;
 pub mod wal;
+
+#[cfg(feature = "sim")]
+pub use simulated_disk::SimulatedDisk;
+
+use std::io;
+
+/// Runs disk I/O on the blocking thread pool.
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    f: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    // A simulated disk never blocks, and a real thread would make the run nondeterministic.
+    #[cfg(feature = "sim")]
+    if crate::testing::is_simulation() {
+        return f();
+    }
+    tokio::task::spawn_blocking(f)
+        .await
+        .unwrap_or_else(|error| Err(io::Error::other(error)))
+}
+

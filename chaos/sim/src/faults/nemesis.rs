@@ -443,7 +443,7 @@ impl Nemesis {
             Fault::BadDisk { at } => cluster.machines[at].spec.disk.fail_next_sync(),
             Fault::DiskLoss { at } => {
                 cluster.kill(at, true);
-                cluster.machines[at].spec.disk = raft_store::testing::SimulatedDisk::new(self.rng.next_u64());
+                cluster.machines[at].spec.disk = raft_store::storage::SimulatedDisk::new(self.rng.next_u64());
             }
             // `rot` has already corrupted the disk.
             Fault::Rot { .. } => {}

@@ -74,7 +74,7 @@ pub(crate) struct NodeSpec {
     /// Maximum number of elections that the node starts per tick.
     pub(crate) elections_per_tick: usize,
     pub(crate) nic: Arc<Nic>,
-    pub(crate) disk: raft_store::testing::SimulatedDisk,
+    pub(crate) disk: raft_store::storage::SimulatedDisk,
     pub(crate) messages: MessageStore,
     pub(crate) observations: Arc<Observations>,
     /// The running `Host`, published for the harness to inspect.
@@ -100,7 +100,7 @@ impl NodeSpec {
             shards,
             elections_per_tick: 64,
             nic: Nic::new(),
-            disk: raft_store::testing::SimulatedDisk::new(rng.fork(node).next_u64()),
+            disk: raft_store::storage::SimulatedDisk::new(rng.fork(node).next_u64()),
             messages: messages.clone(),
             observations: observations.clone(),
             host: Arc::default(),

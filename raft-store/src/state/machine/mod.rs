@@ -10,23 +10,7 @@
 //!
 //! The business rules are in `ReplicatedState` and `auction`. `janitor` decides when to take a snapshot.
 
-use crate::{
-    state::{
-        ReplicatedState,
-        backlog_audit::BacklogAudit,
-        consistency_check::{self, ConsistencyCheck},
-        feed::EventFeed,
-    },
-    storage::{
-        cold::ColdStore,
-        log_store::LogStore,
-        snapshot::{self, SnapshotFile, StateSnapshot},
-    },
-    types::{
-        ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotData, SnapshotMeta, StoredMembership,
-        TraceContext, TypeConfig,
-    },
-};
+use crate::{state::{ReplicatedState, backlog_audit::BacklogAudit, consistency_check::{self, ConsistencyCheck}, feed::EventFeed, snapshot::{self, StateSnapshot}}, storage::{cold::ColdStore, log_store::LogStore, snapshot::{SnapshotFile, SnapshotData}, run_blocking}, types::{ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig}};
 use auction::{ApplyResult, RejectionLimits};
 use futures_util::{Stream, StreamExt};
 use openraft::{
@@ -394,20 +378,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             snapshot: SnapshotData(Arc::new(stored)),
         })
     }
-}
-
-/// Runs disk I/O on the blocking thread pool.
-pub(crate) async fn run_blocking<T: Send + 'static>(
-    f: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    // A simulated disk never blocks, and a real thread would make the run nondeterministic.
-    #[cfg(feature = "sim")]
-    if crate::testing::is_simulation() {
-        return f();
-    }
-    tokio::task::spawn_blocking(f)
-        .await
-        .unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 
 #[cfg(test)]

@@ -35,7 +35,6 @@ pub(crate) mod salvage;
 mod tests;
 mod uncommitted_tail;
 
-pub(crate) use crate::state::lookup::AuctionLocation;
 use crate::{
     metrics,
     storage::disk::{AnyDisk, Disk, DiskFile, read_exact_at},

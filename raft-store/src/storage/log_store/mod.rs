@@ -13,18 +13,11 @@
 
 #[cfg(test)]
 mod crash_tests;
-mod encoding;
 mod reconcile;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use encoding::describe;
-
-use crate::{
-    config::RaftOptions,
-    storage::wal::{RecordKind, Wal, WalRecord, WriteOp},
-    types::{LogEntry, LogId, TypeConfig, Vote},
-};
+use crate::{config::RaftOptions, storage::wal::{RecordKind, Wal, WalRecord, WriteOp, payload}, types::{LogEntry, LogId, TypeConfig, Vote}};
 use bytes::Bytes;
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
@@ -84,19 +77,19 @@ impl RecoveredLog {
     pub(crate) fn replay(&mut self, kind: RecordKind, payload: Bytes) -> Result<(), String> {
         match kind {
             RecordKind::Entry => {
-                let entry = encoding::read_entry(payload)?;
+                let entry = payload::read_entry(payload)?;
                 self.entries.insert(entry.log_id.index, entry);
             }
-            RecordKind::Vote => self.vote = Some(encoding::read_vote(&payload)?),
-            RecordKind::Truncate => drop(self.entries.split_off(&encoding::read_truncate(&payload)?)),
+            RecordKind::Vote => self.vote = Some(payload::read_vote(&payload)?),
+            RecordKind::Truncate => drop(self.entries.split_off(&payload::read_truncate(&payload)?)),
             RecordKind::Purge => {
-                let id = encoding::read_log_id(&payload)?;
+                let id = payload::read_log_id(&payload)?;
                 self.entries = self.entries.split_off(&(id.index + 1));
                 self.purged = Some(id);
             }
-            RecordKind::Commit => self.committed = Some(encoding::read_log_id(&payload)?),
+            RecordKind::Commit => self.committed = Some(payload::read_log_id(&payload)?),
             RecordKind::ReplicaCreated => {
-                let created = encoding::read_replica_id(&payload)?;
+                let created = payload::read_replica_id(&payload)?;
                 // Reset only if the id changes: a format 1 checkpoint puts `ReplicaCreated` after the replica's other records.
                 if self.owner.is_some_and(|before| before != created) {
                     *self = RecoveredLog::default();
@@ -170,7 +163,7 @@ struct CachedEntry {
 
 impl CachedEntry {
     fn new(entry: LogEntry, appended_at: Instant) -> CachedEntry {
-        let bytes = encoding::entry_size(&entry);
+        let bytes = payload::entry_size(&entry);
         CachedEntry {
             entry,
             bytes,
@@ -267,7 +260,7 @@ impl LogStore {
                 let created = WalRecord::new(
                     group,
                     RecordKind::ReplicaCreated,
-                    encoding::write_replica_id(replica),
+                    payload::write_replica_id(replica),
                     Bytes::new(),
                 );
                 wal.write(vec![created]).await.map_err(|error| error.to_string())?;
@@ -320,9 +313,9 @@ impl LogStore {
     ) -> io::Result<RecoveredLog> {
         let record = |kind, payload| WalRecord::new(group, kind, payload, Bytes::new());
         wal.write(vec![
-            record(RecordKind::ReplicaCreated, encoding::write_replica_id(replica)),
-            record(RecordKind::Vote, encoding::write_vote(&vote)),
-            record(RecordKind::Purge, encoding::write_log_id(&last)),
+            record(RecordKind::ReplicaCreated, payload::write_replica_id(replica)),
+            record(RecordKind::Vote, payload::write_vote(&vote)),
+            record(RecordKind::Purge, payload::write_log_id(&last)),
         ])
         .await?;
         Ok(RecoveredLog {
@@ -359,7 +352,7 @@ impl LogStore {
         let tombstone = WalRecord::new(
             group,
             RecordKind::ReplicaCreated,
-            encoding::write_replica_id(0),
+            payload::write_replica_id(0),
             Bytes::new(),
         );
         wal.write(vec![tombstone]).await
@@ -406,7 +399,7 @@ impl LogStore {
         let records = memory
             .entries
             .iter()
-            .map(|cached| encoding::entry_record(self.group, &cached.entry));
+            .map(|cached| payload::entry_record(self.group, &cached.entry));
         let op = WriteOp {
             records: records.collect(),
             rewrites_group: Some(self.group),
@@ -487,7 +480,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let deferred = vote.committed;
         if !deferred && !mutant_skips(SkippedWrite::Vote) {
             self.wal
-                .write(vec![self.record(RecordKind::Vote, encoding::write_vote(vote))])
+                .write(vec![self.record(RecordKind::Vote, payload::write_vote(vote))])
                 .await?;
         }
         let mut memory = self.memory.lock();
@@ -499,7 +492,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if let Some(id) = committed {
             self.memory.lock().committed = Some(id);
             self.wal
-                .push_lazy(self.record(RecordKind::Commit, encoding::write_log_id(&id)));
+                .push_lazy(self.record(RecordKind::Commit, payload::write_log_id(&id)));
         }
         Ok(())
     }
@@ -523,7 +516,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .vote
             .filter(|_| std::mem::take(&mut memory.vote_deferred) && !mutant_skips(SkippedWrite::Vote))
         {
-            records.push(self.record(RecordKind::Vote, encoding::write_vote(&vote)));
+            records.push(self.record(RecordKind::Vote, payload::write_vote(&vote)));
         }
         for entry in entries {
             if memory.never_had_entries() {
@@ -537,7 +530,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 );
                 return Err(io::Error::other(text));
             }
-            records.push(encoding::entry_record(self.group, &entry));
+            records.push(payload::entry_record(self.group, &entry));
             memory.push(CachedEntry::new(entry, now));
         }
         let done = Box::new(move |result| callback.io_completed(result));
@@ -554,7 +547,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if mutant_skips(SkippedWrite::Truncate) {
             return Ok(());
         }
-        let record = self.record(RecordKind::Truncate, encoding::write_truncate(from));
+        let record = self.record(RecordKind::Truncate, payload::write_truncate(from));
         self.wal.write(vec![record]).await
     }
 
@@ -565,7 +558,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // No need to wait: losing the purge only brings back entries that a durable snapshot covers.
         self.wal.push(
             permit,
-            WriteOp::new(vec![self.record(RecordKind::Purge, encoding::write_log_id(&id))], None),
+            WriteOp::new(vec![self.record(RecordKind::Purge, payload::write_log_id(&id))], None),
         );
         Ok(())
     }

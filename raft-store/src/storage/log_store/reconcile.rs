@@ -3,11 +3,8 @@
 //! The snapshot is a separate file, so a crash can leave it ahead of the WAL. It holds only committed entries, so it takes
 //! precedence. As in Raft's `InstallSnapshot` (paper, figure 13), a log that lacks the snapshot's last entry is discarded.
 
-use super::{LogStore, SkippedWrite, encoding, mutant_skips};
-use crate::{
-    storage::wal::RecordKind,
-    types::{LogId, Vote},
-};
+use super::{LogStore, SkippedWrite, mutant_skips};
+use crate::{storage::wal::{RecordKind, payload}, types::{LogId, Vote}};
 use std::io;
 
 impl LogStore {
@@ -27,9 +24,9 @@ impl LogStore {
                 );
                 // Truncate first: after a purge alone, stale entries would appear to follow the snapshot.
                 memory.truncate(id.index + 1);
-                records.push(self.record(RecordKind::Truncate, encoding::write_truncate(id.index + 1)));
+                records.push(self.record(RecordKind::Truncate, payload::write_truncate(id.index + 1)));
                 memory.purge(id);
-                records.push(self.record(RecordKind::Purge, encoding::write_log_id(&id)));
+                records.push(self.record(RecordKind::Purge, payload::write_log_id(&id)));
             }
             // `save_vote` defers a committed vote to the next append, and a snapshot can arrive without one.
             // Term 0 is the bootstrap entry, which no leader wrote.
@@ -42,7 +39,7 @@ impl LogStore {
                     committed: true,
                 };
                 memory.vote = Some(vote);
-                records.push(self.record(RecordKind::Vote, encoding::write_vote(&vote)));
+                records.push(self.record(RecordKind::Vote, payload::write_vote(&vote)));
             }
         }
         if records.is_empty() {

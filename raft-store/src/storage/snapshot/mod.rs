@@ -28,27 +28,12 @@
 pub(crate) mod incoming;
 pub(crate) mod rate_limit;
 
-use crate::{
-    codec::{self, ProtoCodec, raft_proto},
-    state::{FIRST_FEED_EPOCH, HistoryGap, LostAuctions, ReplicatedState},
-    storage::{
-        cold::ColdStore,
-        disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
-    },
-    types::{LogId, SnapshotMeta},
-};
-use auction::{AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot};
+use crate::{codec::{self, raft_proto}, storage::disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at}, types::{LogId, SnapshotMeta}};
+use auction::ColdSummary;
 use bytes::Bytes;
-use marketplace::{
-    account::{Account, Accounts},
-    item_media::Galleries,
-    moderation::ChatModerations,
-    order::Orders,
-};
 use parking_lot::Mutex;
-use placement::ClusterMap;
 use prost::Message;
-use proto::{log::v1 as log_pb, raft::v1 as raft_pb};
+use proto::raft::v1 as raft_pb;
 use std::{
     fmt, io,
     path::{Path, PathBuf},
@@ -63,197 +48,16 @@ const READ_BUFFER_LEN: usize = 256 * 1024;
 /// Size limit of the meta part, which holds the membership and a log id.
 const MAX_META_LEN: u32 = 1024 * 1024;
 
-/// A point-in-time copy of the state, so that encoding does not hold the state lock.
-pub(crate) struct StateSnapshot {
-    parts: ShardSnapshot,
-    map: Option<Arc<ClusterMap>>,
-    applied: u64,
-    feed_epoch: u64,
-    history_gaps: Vec<HistoryGap>,
-    lost_auctions: LostAuctions,
-    accounts: Accounts,
-    moderation: ChatModerations,
-    orders: Orders,
-    item_media: Galleries,
-}
-
-impl StateSnapshot {
-    pub(crate) fn capture(state: &ReplicatedState) -> StateSnapshot {
-        #[cfg(feature = "sim")]
-        if crate::testing::is_enabled(crate::testing::Mutant::SnapshotOmitsIds) {
-            return StateSnapshot::capture_without_ids(state);
-        }
-        StateSnapshot {
-            parts: state.shard.unsorted_snapshot(),
-            map: state.map.clone(),
-            applied: state.applied,
-            feed_epoch: state.feed_epoch,
-            history_gaps: state.history_gaps.clone(),
-            lost_auctions: state.lost_auctions.clone(),
-            accounts: state.accounts.clone(),
-            moderation: state.moderation.clone(),
-            orders: state.orders.clone(),
-            item_media: state.item_media.clone(),
-        }
-    }
-
-    #[cfg(feature = "sim")]
-    fn capture_without_ids(state: &ReplicatedState) -> StateSnapshot {
-        let mut parts = state.shard.snapshot();
-        parts
-            .auctions
-            .iter_mut()
-            .for_each(|auction| auction.idempotency.clear());
-        StateSnapshot {
-            parts,
-            map: state.map.clone(),
-            applied: state.applied,
-            feed_epoch: state.feed_epoch,
-            history_gaps: state.history_gaps.clone(),
-            lost_auctions: state.lost_auctions.clone(),
-            accounts: state.accounts.clone(),
-            moderation: state.moderation.clone(),
-            orders: state.orders.clone(),
-            item_media: state.item_media.clone(),
-        }
-    }
-
-    /// Count and digest sum of the cold auctions, which the copy omits.
-    pub(crate) fn cold(&self) -> ColdSummary {
-        self.parts.cold
-    }
-
-    /// Loads all cold auctions from `store`, which makes the copy self-contained. Blocks.
-    pub(crate) fn load_cold(self, store: &ColdStore) -> io::Result<StateSnapshot> {
-        let count = self.parts.cold.count;
-        let cold = (0..count).map(|number| store.parts(number));
-        let cold: Vec<AuctionSnapshot> = cold.collect::<io::Result<_>>()?;
-        Ok(self.with_cold(cold))
-    }
-
-    /// Inlines `cold` as the paged-out auctions. Settled auctions are renumbered, because some may have been lost.
-    pub(crate) fn with_cold(mut self, cold: Vec<AuctionSnapshot>) -> StateSnapshot {
-        let auctions = &mut self.parts.auctions;
-        let first = auctions.iter().position(|parts| parts.finalized.is_some());
-        let first = first.unwrap_or(auctions.len());
-        auctions.splice(first..first, cold);
-        for (number, parts) in (0..).zip(&mut auctions[first..]) {
-            parts.finalized = Some(number);
-        }
-        self.parts.cold = ColdSummary::default();
-        self
-    }
-
-    /// Converts the copy back into a state without encoding it.
-    pub(crate) fn into_state(self, limits: RejectionLimits) -> io::Result<ReplicatedState> {
-        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error:?}"));
-        Ok(ReplicatedState {
-            shard: Shard::from_snapshot(limits, self.parts).map_err(invalid)?,
-            map: self.map,
-            applied: self.applied,
-            feed_epoch: self.feed_epoch,
-            history_gaps: self.history_gaps,
-            lost_auctions: self.lost_auctions,
-            accounts: self.accounts,
-            moderation: self.moderation,
-            orders: self.orders,
-            item_media: self.item_media,
-        })
-    }
-
-    pub(crate) fn encode(mut self) -> Vec<u8> {
-        self.parts.sort();
-        let proto = log_pb::State {
-            shard: Some(self.parts.to_proto()),
-            map: self.map.as_ref().map(|map| map.to_proto()),
-            applied: self.applied,
-            // The first epoch is omitted, so that the encoding matches that of builds without epochs.
-            feed_epoch: if self.feed_epoch == FIRST_FEED_EPOCH {
-                0
-            } else {
-                self.feed_epoch
-            },
-            cuts: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
-            lost: (!self.lost_auctions.is_empty()).then(|| self.lost_auctions.to_proto()),
-            people: self.accounts.iter().map(|account| account.to_proto()).collect(),
-            houses: self
-                .moderation
-                .iter()
-                .map(|(auction, settings)| (auction.clone(), settings.clone()).to_proto())
-                .collect(),
-            orders: self
-                .orders
-                .iter()
-                .map(|(auction, order)| (auction.clone(), order.clone()).to_proto())
-                .collect(),
-            galleries: self
-                .item_media
-                .iter()
-                .map(|(auction, gallery)| (auction.clone(), gallery.clone()).to_proto())
-                .collect(),
-        };
-        proto.encode_to_vec()
-    }
-}
-
-/// Decodes and validates a snapshot body.
-pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<ReplicatedState> {
-    let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
-    let proto = log_pb::State::decode(body).map_err(|error| invalid(error.to_string()))?;
-    let parts = proto.shard.ok_or_else(|| invalid("the snapshot has no shard".into()))?;
-    let parts = ShardSnapshot::from_proto(parts).map_err(|error| invalid(error.to_string()))?;
-    let shard = Shard::from_snapshot(limits, parts).map_err(|error| invalid(format!("{error:?}")))?;
-    let map = proto
-        .map
-        .map(ClusterMap::from_proto)
-        .transpose()
-        .map_err(|error| invalid(error.to_string()))?;
-    Ok(ReplicatedState {
-        shard,
-        map: map.map(Arc::new),
-        applied: proto.applied,
-        feed_epoch: proto.feed_epoch.max(FIRST_FEED_EPOCH),
-        history_gaps: proto
-            .cuts
-            .into_iter()
-            .map(HistoryGap::from_proto)
-            .collect::<Result<_, _>>()
-            .map_err(|error| invalid(error.to_string()))?,
-        lost_auctions: proto
-            .lost
-            .map(LostAuctions::from_proto)
-            .transpose()
-            .map_err(|error| invalid(error.to_string()))?
-            .unwrap_or_default(),
-        accounts: proto
-            .people
-            .into_iter()
-            .map(Account::from_proto)
-            .collect::<Result<_, _>>()
-            .map(Accounts::from_snapshot)
-            .map_err(|error| invalid(error.to_string()))?,
-        moderation: proto
-            .houses
-            .into_iter()
-            .map(ProtoCodec::from_proto)
-            .collect::<Result<_, _>>()
-            .map(ChatModerations::from_snapshot)
-            .map_err(|error| invalid(error.to_string()))?,
-        orders: codec::decode_all(proto.orders)
-            .map(Orders::from_snapshot)
-            .map_err(|error| invalid(error.to_string()))?,
-        item_media: codec::decode_all(proto.galleries)
-            .map(Galleries::from_snapshot)
-            .map_err(|error| invalid(error.to_string()))?,
-    })
-}
-
 /// A node's snapshot directory.
 #[derive(Clone)]
 pub(crate) struct SnapshotDir {
     pub(crate) disk: AnyDisk,
     pub(crate) dir: PathBuf,
 }
+
+/// A snapshot as openraft passes it around: an open, verified file. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct SnapshotData(pub(crate) Arc<VerifiedSnapshot>);
 
 /// An open, verified snapshot file.
 pub(crate) struct VerifiedSnapshot<F = AnyFile> {

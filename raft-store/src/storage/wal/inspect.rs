@@ -12,8 +12,10 @@
 //! User data is never shown: an entry is described by its log id and size.
 
 use super::{
+    error::WalError,
+    payload,
     record::{ParsedRecord, RecordKind, SegmentHeader},
-    recover::{self, WalError},
+    recover,
     scan::{ScanItem, SegmentScanner},
     segment,
 };
@@ -292,7 +294,7 @@ fn report(segment_dir: &Path) -> Result<WalReport, WalError> {
             let record = group_state.metadata(kind)?;
             Some((
                 kind.name(),
-                crate::storage::log_store::describe(kind, &Bytes::from(record.prefix.clone())),
+                payload::describe(kind, &Bytes::from(record.prefix.clone())),
             ))
         };
         let kinds = [
@@ -466,6 +468,6 @@ fn summarize_record(segment: u64, file: &Bytes, found: ParsedRecord) -> RecordSu
         group_seq: found.meta.group_seq,
         copy: found.meta.copy,
         kind: found.kind.name(),
-        description: crate::storage::log_store::describe(found.kind, &payload),
+        description: payload::describe(found.kind, &payload),
     }
 }

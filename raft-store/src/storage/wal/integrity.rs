@@ -161,7 +161,7 @@ impl IntegrityCheck {
             }
             let ranges = self.entries_found.get(group).unwrap_or(&none);
             if let Some(first_missing) = ranges.first_missing(state.first, state.end) {
-                let reason = format!("entry {first_missing} is lost, of {}..{}", state.first, state.end);
+                let reason = format!("entry {first_missing} of {}..{} is lost", state.first, state.end);
                 self.corrupt.entry(*group).or_insert(reason);
             }
         }

@@ -36,10 +36,12 @@
 
 pub mod bench;
 mod disk_status;
+mod error;
 mod group_index;
 pub mod inspect;
 mod integrity;
 mod mutants;
+pub(crate) mod payload;
 pub(crate) mod record;
 mod recover;
 mod scan;
@@ -51,8 +53,10 @@ mod writer;
 pub use disk_status::DiskPressure;
 pub(crate) use record::{RecordKind, WalRecord};
 pub(crate) use recover::RecordVisitor;
-pub use recover::WalError;
+pub use error::WalError;
 
+#[cfg(feature = "sim")]
+use crate::storage::disk::slow::SlowDisk;
 use crate::storage::disk::{Disk, OsDisk};
 use disk_status::DiskStatus;
 use parking_lot::{Condvar, Mutex};
@@ -196,7 +200,7 @@ impl Wal {
     /// Like `open`, for simulations: the writer is a task, and the disk sets the fsync latency.
     #[cfg(feature = "sim")]
     pub(crate) fn open_as_task(
-        disk: crate::storage::disk::slow::SlowDisk,
+        disk: SlowDisk,
         dir: &Path,
         options: WalOptions,
         visit: &mut recover::RecordVisitor<'_>,

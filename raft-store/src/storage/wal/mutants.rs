@@ -65,6 +65,6 @@ pub(super) fn is_enabled(mutant: WalMutant) -> bool {
 
 /// Enables a bug on the current thread. `None` disables it.
 #[cfg(test)]
-pub(super) fn enable(enable: Option<WalMutant>) {
-    ENABLED.set(enable);
+pub(super) fn enable(mutant: Option<WalMutant>) {
+    ENABLED.set(mutant);
 }

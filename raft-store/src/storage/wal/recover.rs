@@ -20,6 +20,7 @@
 //! Recovery repairs nothing. A corrupt replica is rebuilt from its peers.
 
 use super::{
+    WalError,
     group_index::{self, GroupIndex},
     integrity::IntegrityCheck,
     mutants::{self, WalMutant},
@@ -37,47 +38,6 @@ use std::{
 
 /// Receives each group record as (group, kind, payload), and finally a `Corrupt` for each group affected by corruption.
 pub(crate) type RecordVisitor<'a> = dyn FnMut(u32, RecordKind, Bytes) -> Result<(), String> + 'a;
-
-/// Why the WAL cannot be opened.
-#[derive(Debug, thiserror::Error)]
-pub enum WalError {
-    /// An I/O operation failed.
-    #[error("{what}: {source}")]
-    Io {
-        /// The operation that failed.
-        what: String,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// Durable data is corrupt, and the affected groups cannot be determined.
-    #[error("{} at byte {at}: {what}", path.display())]
-    Corrupt {
-        /// The file.
-        path: PathBuf,
-        /// The byte offset.
-        at: usize,
-        /// What is wrong.
-        what: String,
-    },
-    /// The directory contains no WAL.
-    #[error("{} contains no WAL", dir.display())]
-    Missing {
-        /// The directory that was searched.
-        dir: PathBuf,
-    },
-}
-
-impl WalError {
-    /// A stable, machine-readable error code.
-    #[must_use]
-    pub fn code(&self) -> &'static str {
-        match self {
-            WalError::Io { .. } => "wal_io",
-            WalError::Corrupt { .. } => "wal_damaged",
-            WalError::Missing { .. } => "wal_missing",
-        }
-    }
-}
 
 /// The recovered state from which the writer starts.
 pub(super) struct RecoveredWal<F> {

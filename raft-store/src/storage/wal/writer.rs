@@ -17,6 +17,8 @@ use super::{
     recover::RecoveredWal,
     segment::{Segment, SegmentAllocator},
 };
+#[cfg(feature = "sim")]
+use crate::storage::disk::slow::SlowDisk;
 use crate::storage::disk::{Disk, DiskFile};
 use bytes::Bytes;
 use std::{
@@ -389,10 +391,10 @@ impl<D: Disk> WalWriter<D> {
 }
 
 #[cfg(feature = "sim")]
-impl WalWriter<crate::storage::disk::slow::SlowDisk> {
+impl WalWriter<SlowDisk> {
     /// The writer loop as a simulation task, which sleeps for the fsync latency. A crash during the sleep loses some or
     /// all of the batch, which has not been acknowledged yet.
-    pub(super) async fn run_as_task(mut self, shared: Arc<WalShared>, disk: crate::storage::disk::slow::SlowDisk) {
+    pub(super) async fn run_as_task(mut self, shared: Arc<WalShared>, disk: SlowDisk) {
         while let Some(batch) = self.wait_for_batch_async(&shared).await {
             let written = self.write_batch(batch);
             if !crate::testing::is_enabled(crate::testing::Mutant::AckBeforeFsync) {

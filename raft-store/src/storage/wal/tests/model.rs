@@ -27,7 +27,7 @@ impl std::fmt::Debug for ModelGroup {
             .map(|p| u64::from_le_bytes(*p.first_chunk().unwrap()));
         write!(
             f,
-            "replica {replica_id:?} vote {vote:?} commit {commit:?} purge {purge:?} corrupted {} entries",
+            "replica {replica_id:?} vote {vote:?} commit {commit:?} purge {purge:?} corrupt {} entries",
             self.corrupt
         )?;
         let mut entries = self.entries.iter();

@@ -25,42 +25,42 @@ fn assert_caught(mutant: WalMutant, by: impl FnOnce() + UnwindSafe) {
 }
 
 macro_rules! mutant_tests {
-    ($($name:ident: $plant:ident, by $check:expr;)*) => {
+    ($($name:ident: $mutant:ident, by $check:expr;)*) => {
         $(#[test]
         fn $name() {
-            assert_caught(WalMutant::$plant, $check);
+            assert_caught(WalMutant::$mutant, $check);
         })*
 
-        const PLANTED: &[WalMutant] = &[$(WalMutant::$plant),*];
+        const MUTANTS: &[WalMutant] = &[$(WalMutant::$mutant),*];
 
         /// The exhaustive match fails to compile if a `WalMutant` has no row.
         #[test]
-        fn each_mistake_has_one_row() {
-            let row = |plant| match plant { $(WalMutant::$plant => stringify!($name),)* };
-            let names: BTreeSet<&str> = PLANTED.iter().map(|plant| row(*plant)).collect();
-            assert_eq!(names.len(), PLANTED.len());
+        fn every_mutant_has_one_test() {
+            let row = |mutant| match mutant { $(WalMutant::$mutant => stringify!($name),)* };
+            let names: BTreeSet<&str> = MUTANTS.iter().map(|mutant| row(*mutant)).collect();
+            assert_eq!(names.len(), MUTANTS.len());
             assert!(names.len() >= 13);
         }
     };
 }
 
 mutant_tests! {
-    acknowledged_before_its_fsync: AckBeforeFsync, by crashes;
-    acknowledged_before_it_is_written: AckBeforeWrite, by crashes;
-    a_failed_fsync_tried_again: FsyncRetried, by crashes;
-    a_new_name_not_synced: DirectoryNotSynced, by crashes;
-    a_header_not_synced: HeaderNotSynced, by crashes;
-    sealed_before_the_next_is_there: FooterBeforeNextSegment, by crashes;
-    a_checkpoint_without_votes: CheckpointOmitsVotes, by crashes;
-    a_segment_dropped_that_is_needed: PinnedSegmentDeleted, by crashes;
-    a_rewrite_that_frees_its_own_segment: RewriteUnpinsOwnSegment, by crashes;
-    a_purge_that_frees_one_too_many: PurgeOffByOne, by crashes;
-    a_truncation_out_of_the_book: TruncationNotIndexed, by crashes;
-    a_cut_that_leaves_the_pieces: TornTailNotZeroed, by data_loss::truncated_records_never_reappear;
-    damage_taken_for_a_torn_end: CorruptionTreatedAsTorn, by data_loss::lost_vote_is_detected_by_sequence_gap;
-    a_checksum_without_the_place: ChecksumOmitsOffset, by record_is_valid_only_at_its_own_offset_and_segment;
-    a_checksum_without_the_salt: ChecksumOmitsSalt, by record_is_valid_only_at_its_own_offset_and_segment;
-    a_gap_that_hurts_nobody: GapsIgnored, by data_loss::lost_vote_is_detected_by_sequence_gap;
-    a_loss_that_nothing_proves: UnattributedLossIgnored, by data_loss::corruption_after_the_last_tally_is_refused;
-    a_hurt_that_is_forgotten: CorruptionNotRecorded, by data_loss::corrupt_flag_outlives_the_corrupt_segment;
+    catches_ack_before_fsync: AckBeforeFsync, by crashes;
+    catches_ack_before_write: AckBeforeWrite, by crashes;
+    catches_fsync_retried: FsyncRetried, by crashes;
+    catches_directory_not_synced: DirectoryNotSynced, by crashes;
+    catches_header_not_synced: HeaderNotSynced, by crashes;
+    catches_footer_before_next_segment: FooterBeforeNextSegment, by crashes;
+    catches_checkpoint_omits_votes: CheckpointOmitsVotes, by crashes;
+    catches_pinned_segment_deleted: PinnedSegmentDeleted, by crashes;
+    catches_rewrite_unpins_own_segment: RewriteUnpinsOwnSegment, by crashes;
+    catches_purge_off_by_one: PurgeOffByOne, by crashes;
+    catches_truncation_not_indexed: TruncationNotIndexed, by crashes;
+    catches_torn_tail_not_zeroed: TornTailNotZeroed, by data_loss::truncated_records_never_reappear;
+    catches_corruption_treated_as_torn: CorruptionTreatedAsTorn, by data_loss::lost_vote_is_detected_by_sequence_gap;
+    catches_checksum_omits_offset: ChecksumOmitsOffset, by record_is_valid_only_at_its_own_offset_and_segment;
+    catches_checksum_omits_salt: ChecksumOmitsSalt, by record_is_valid_only_at_its_own_offset_and_segment;
+    catches_gaps_ignored: GapsIgnored, by data_loss::lost_vote_is_detected_by_sequence_gap;
+    catches_unattributed_loss_ignored: UnattributedLossIgnored, by data_loss::corruption_after_the_last_tally_is_refused;
+    catches_corruption_not_recorded: CorruptionNotRecorded, by data_loss::corrupt_flag_outlives_the_corrupt_segment;
 }

@@ -1,21 +1,20 @@
 //! The encoding of Raft entries, votes and log ids in WAL record payloads, format 1. All numbers are little-endian.
 //!
 //! ```text
-//!   entry     index u64, term u64, replica u64, form u8, body     form 1: blank, no body
-//!                                                                 form 2: a log.v1.Payload
-//!                                                                 form 3: a raft.v1.Membership
+//!   entry     index u64, term u64, replica u64, type u8, body     type 1: blank, no body
+//!                                                                 type 2: a log.v1.Payload
+//!                                                                 type 3: a raft.v1.Membership
 //!   vote      term u64, replica u64, committed u8
 //!   truncate  the first index to remove, u64
 //!   purge     index u64, term u64, replica u64
 //!   commit    index u64, term u64, replica u64
-//!   born      replica u64
+//!   created   replica u64
 //! ```
+//!
+//! `log_store` and `inspect` use it. The writer and recovery read nothing of a payload but its first u64.
 
-use crate::{
-    codec::raft_proto,
-    storage::wal::{RecordKind, WalRecord},
-    types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Vote},
-};
+use super::record::{RecordKind, WalRecord};
+use crate::{codec::raft_proto, types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Vote}};
 use bytes::{Buf, Bytes};
 use openraft::vote::RaftLeaderId;
 use prost::Message;
@@ -25,7 +24,7 @@ const NORMAL: u8 = 2;
 const MEMBERSHIP: u8 = 3;
 
 /// The approximate size of an entry, in memory and on disk.
-pub(super) fn entry_size(entry: &LogEntry) -> usize {
+pub(crate) fn entry_size(entry: &LogEntry) -> usize {
     let body = match &entry.payload {
         LogPayload::Normal(logged) => logged.bytes().len(),
         LogPayload::Blank | LogPayload::Membership(_) => 64,
@@ -33,9 +32,9 @@ pub(super) fn entry_size(entry: &LogEntry) -> usize {
     body + 64
 }
 
-pub(super) fn entry_record(group: u32, entry_record: &LogEntry) -> WalRecord {
-    let mut prefix = write_log_id(&entry_record.log_id);
-    let body = match &entry_record.payload {
+pub(crate) fn entry_record(group: u32, entry: &LogEntry) -> WalRecord {
+    let mut prefix = write_log_id(&entry.log_id);
+    let body = match &entry.payload {
         LogPayload::Blank => {
             prefix.push(BLANK);
             Bytes::new()
@@ -52,7 +51,7 @@ pub(super) fn entry_record(group: u32, entry_record: &LogEntry) -> WalRecord {
     WalRecord::new(group, RecordKind::Entry, prefix, body)
 }
 
-pub(super) fn read_entry(mut bytes: Bytes) -> Result<LogEntry, String> {
+pub(crate) fn read_entry(mut bytes: Bytes) -> Result<LogEntry, String> {
     let log_id = take_log_id(&mut bytes)?;
     let payload_type = bytes.try_get_u8().map_err(|_| malformed("entry"))?;
     let payload = match payload_type {
@@ -69,12 +68,12 @@ pub(super) fn read_entry(mut bytes: Bytes) -> Result<LogEntry, String> {
     Ok(LogEntry { log_id, payload })
 }
 
-pub(super) fn write_log_id(id: &LogId) -> Vec<u8> {
+pub(crate) fn write_log_id(id: &LogId) -> Vec<u8> {
     let words = [id.index, id.leader_id.term, id.leader_id.node_id];
     words.iter().flat_map(|word| word.to_le_bytes()).collect()
 }
 
-pub(super) fn read_log_id(bytes: &Bytes) -> Result<LogId, String> {
+pub(crate) fn read_log_id(bytes: &Bytes) -> Result<LogId, String> {
     take_log_id(&mut bytes.clone())
 }
 
@@ -87,7 +86,7 @@ fn take_log_id(bytes: &mut Bytes) -> Result<LogId, String> {
     })
 }
 
-pub(super) fn write_vote(vote: &Vote) -> Vec<u8> {
+pub(crate) fn write_vote(vote: &Vote) -> Vec<u8> {
     let mut out = Vec::with_capacity(17);
     out.extend_from_slice(&vote.leader_id.term.to_le_bytes());
     out.extend_from_slice(&vote.leader_id.node_id.to_le_bytes());
@@ -95,7 +94,7 @@ pub(super) fn write_vote(vote: &Vote) -> Vec<u8> {
     out
 }
 
-pub(super) fn read_vote(bytes: &Bytes) -> Result<Vote, String> {
+pub(crate) fn read_vote(bytes: &Bytes) -> Result<Vote, String> {
     let mut bytes = bytes.clone();
     let mut word = || bytes.try_get_u64_le().map_err(|_| malformed("vote"));
     let leader_id = LeaderId::new(word()?, word()?);
@@ -107,24 +106,24 @@ pub(super) fn read_vote(bytes: &Bytes) -> Result<Vote, String> {
     Ok(Vote { leader_id, committed })
 }
 
-pub(super) fn write_truncate(from: u64) -> Vec<u8> {
+pub(crate) fn write_truncate(from: u64) -> Vec<u8> {
     from.to_le_bytes().to_vec()
 }
 
-pub(super) fn read_truncate(bytes: &Bytes) -> Result<u64, String> {
+pub(crate) fn read_truncate(bytes: &Bytes) -> Result<u64, String> {
     bytes.clone().try_get_u64_le().map_err(|_| malformed("truncate"))
 }
 
-pub(super) fn write_replica_id(replica: u64) -> Vec<u8> {
+pub(crate) fn write_replica_id(replica: u64) -> Vec<u8> {
     replica.to_le_bytes().to_vec()
 }
 
-pub(super) fn read_replica_id(bytes: &Bytes) -> Result<u64, String> {
+pub(crate) fn read_replica_id(bytes: &Bytes) -> Result<u64, String> {
     bytes.clone().try_get_u64_le().map_err(|_| malformed("replica id"))
 }
 
 /// Describes a record for operators. An entry shows only its log id, type and size, never user data.
-pub(crate) fn describe(kind: RecordKind, payload: &Bytes) -> String {
+pub(super) fn describe(kind: RecordKind, payload: &Bytes) -> String {
     let id = |id: LogId| format!("{} of term {} by {}", id.index, id.leader_id.term, id.leader_id.node_id);
     let description = match kind {
         RecordKind::Entry => take_log_id(&mut payload.clone()).map(|entry| {

@@ -1,0 +1,195 @@
+//! The body of a Raft snapshot: a copy of the `ReplicatedState`, encoded as a `log.v1.State`.
+//!
+//! Auctions in the cold store are represented only by their count and the sum of their digests, unless a backup or an
+//! unsafe recovery inlines them. `storage::snapshot` stores the encoded body in a file.
+
+use super::{FIRST_FEED_EPOCH, HistoryGap, LostAuctions, ReplicatedState};
+use crate::{
+    codec::{self, ProtoCodec},
+    storage::cold::ColdStore,
+};
+use auction::{AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot};
+use bytes::Bytes;
+use marketplace::{
+    account::{Account, Accounts},
+    item_media::Galleries,
+    moderation::ChatModerations,
+    order::Orders,
+};
+use placement::ClusterMap;
+use prost::Message;
+use proto::log::v1 as log_pb;
+use std::{io, sync::Arc};
+
+/// A point-in-time copy of the state, so that encoding does not hold the state lock.
+pub(crate) struct StateSnapshot {
+    shard: ShardSnapshot,
+    map: Option<Arc<ClusterMap>>,
+    applied: u64,
+    feed_epoch: u64,
+    history_gaps: Vec<HistoryGap>,
+    lost_auctions: LostAuctions,
+    accounts: Accounts,
+    moderation: ChatModerations,
+    orders: Orders,
+    item_media: Galleries,
+}
+
+impl StateSnapshot {
+    pub(crate) fn capture(state: &ReplicatedState) -> StateSnapshot {
+        StateSnapshot {
+            shard: capture_shard(&state.shard),
+            map: state.map.clone(),
+            applied: state.applied,
+            feed_epoch: state.feed_epoch,
+            history_gaps: state.history_gaps.clone(),
+            lost_auctions: state.lost_auctions.clone(),
+            accounts: state.accounts.clone(),
+            moderation: state.moderation.clone(),
+            orders: state.orders.clone(),
+            item_media: state.item_media.clone(),
+        }
+    }
+
+    /// Count and digest sum of the cold auctions, which the copy omits.
+    pub(crate) fn cold(&self) -> ColdSummary {
+        self.shard.cold
+    }
+
+    /// Loads all cold auctions from `store`, which makes the copy self-contained. Blocks.
+    pub(crate) fn load_cold(self, store: &ColdStore) -> io::Result<StateSnapshot> {
+        let count = self.shard.cold.count;
+        let cold = (0..count).map(|number| store.parts(number));
+        let cold: Vec<AuctionSnapshot> = cold.collect::<io::Result<_>>()?;
+        Ok(self.with_cold(cold))
+    }
+
+    /// Inlines `cold` as the paged-out auctions. Settled auctions are renumbered, because some may have been lost.
+    pub(crate) fn with_cold(mut self, cold: Vec<AuctionSnapshot>) -> StateSnapshot {
+        let auctions = &mut self.shard.auctions;
+        let first = auctions.iter().position(|auction| auction.finalized.is_some());
+        let first = first.unwrap_or(auctions.len());
+        auctions.splice(first..first, cold);
+        for (number, auction) in (0..).zip(&mut auctions[first..]) {
+            auction.finalized = Some(number);
+        }
+        self.shard.cold = ColdSummary::default();
+        self
+    }
+
+    /// Converts the copy back into a state without encoding it.
+    pub(crate) fn into_state(self, limits: RejectionLimits) -> io::Result<ReplicatedState> {
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error:?}"));
+        Ok(ReplicatedState {
+            shard: Shard::from_snapshot(limits, self.shard).map_err(invalid)?,
+            map: self.map,
+            applied: self.applied,
+            feed_epoch: self.feed_epoch,
+            history_gaps: self.history_gaps,
+            lost_auctions: self.lost_auctions,
+            accounts: self.accounts,
+            moderation: self.moderation,
+            orders: self.orders,
+            item_media: self.item_media,
+        })
+    }
+
+    pub(crate) fn encode(mut self) -> Vec<u8> {
+        self.shard.sort();
+        let proto = log_pb::State {
+            shard: Some(self.shard.to_proto()),
+            map: self.map.as_ref().map(|map| map.to_proto()),
+            applied: self.applied,
+            // The first epoch is omitted, so that the encoding matches that of builds without epochs.
+            feed_epoch: if self.feed_epoch == FIRST_FEED_EPOCH {
+                0
+            } else {
+                self.feed_epoch
+            },
+            cuts: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
+            lost: (!self.lost_auctions.is_empty()).then(|| self.lost_auctions.to_proto()),
+            people: self.accounts.iter().map(|account| account.to_proto()).collect(),
+            houses: self
+                .moderation
+                .iter()
+                .map(|(auction, settings)| (auction.clone(), settings.clone()).to_proto())
+                .collect(),
+            orders: self
+                .orders
+                .iter()
+                .map(|(auction, order)| (auction.clone(), order.clone()).to_proto())
+                .collect(),
+            galleries: self
+                .item_media
+                .iter()
+                .map(|(auction, gallery)| (auction.clone(), gallery.clone()).to_proto())
+                .collect(),
+        };
+        proto.encode_to_vec()
+    }
+}
+
+fn capture_shard(shard: &Shard) -> ShardSnapshot {
+    #[cfg(feature = "sim")]
+    if crate::testing::is_enabled(crate::testing::Mutant::SnapshotOmitsIds) {
+        let mut snapshot = shard.snapshot();
+        for auction in &mut snapshot.auctions {
+            auction.idempotency.clear();
+        }
+        return snapshot;
+    }
+    shard.unsorted_snapshot()
+}
+
+/// Decodes and validates a snapshot body.
+pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<ReplicatedState> {
+    let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
+    let proto = log_pb::State::decode(body).map_err(|error| invalid(error.to_string()))?;
+    let parts = proto.shard.ok_or_else(|| invalid("the snapshot has no shard".into()))?;
+    let parts = ShardSnapshot::from_proto(parts).map_err(|error| invalid(error.to_string()))?;
+    let shard = Shard::from_snapshot(limits, parts).map_err(|error| invalid(format!("{error:?}")))?;
+    let map = proto
+        .map
+        .map(ClusterMap::from_proto)
+        .transpose()
+        .map_err(|error| invalid(error.to_string()))?;
+    Ok(ReplicatedState {
+        shard,
+        map: map.map(Arc::new),
+        applied: proto.applied,
+        feed_epoch: proto.feed_epoch.max(FIRST_FEED_EPOCH),
+        history_gaps: proto
+            .cuts
+            .into_iter()
+            .map(HistoryGap::from_proto)
+            .collect::<Result<_, _>>()
+            .map_err(|error| invalid(error.to_string()))?,
+        lost_auctions: proto
+            .lost
+            .map(LostAuctions::from_proto)
+            .transpose()
+            .map_err(|error| invalid(error.to_string()))?
+            .unwrap_or_default(),
+        accounts: proto
+            .people
+            .into_iter()
+            .map(Account::from_proto)
+            .collect::<Result<_, _>>()
+            .map(Accounts::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        moderation: proto
+            .houses
+            .into_iter()
+            .map(ProtoCodec::from_proto)
+            .collect::<Result<_, _>>()
+            .map(ChatModerations::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        orders: codec::decode_all(proto.orders)
+            .map(Orders::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        item_media: codec::decode_all(proto.galleries)
+            .map(Galleries::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+    })
+}
+
