@@ -197,7 +197,7 @@ async fn history(room: &Room, offset: u64) -> Vec<(Arc<Event>, axum::extract::ws
     let frame = |e: &Arc<Event>| {
         room.encode(&ServerFrame::Event {
             a: room.id.as_str(),
-            event: (&**e).into(),
+            event: event_body(e),
         })
     };
     events

@@ -288,7 +288,7 @@ impl Room {
             frames.extend(events.iter().map(|e| {
                 self.encode(&ServerFrame::Event {
                     a: self.id.as_str(),
-                    event: (&**e).into(),
+                    event: event_body(e),
                 })
             }));
             seq = base;
