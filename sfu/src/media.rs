@@ -1,5 +1,6 @@
 //! `Media`, the SFU's public handle. It starts the sockets, workers and relay, and owns the table of stream hubs.
 
+mod ingest;
 mod lease;
 pub(crate) mod relay_service;
 
@@ -7,7 +8,6 @@ use crate::error::unavailable;
 use crate::media::relay_service::RelayServer;
 use crate::net::tcp::TcpConnections;
 use crate::net::udp::Socket;
-use crate::publisher::ingest;
 use crate::publisher::port_pool::PortPool;
 use crate::publisher::session::Publisher;
 use crate::relay::grpc::RelayControl;

@@ -364,16 +364,8 @@ mod tests {
         assert_eq!(sorted_rows(&closed.put), everywhere);
         assert_eq!(sorted_rows(&closed.delete), [("live", 5_000)]);
         // A rebuilt archive gets the same rows.
-        let told_ms = Some((5_000, 700));
-        let rebuilt = project(
-            None,
-            AuctionState {
-                started_at: told_ms,
-                ..end
-            },
-            222_222,
-        )
-        .unwrap();
+        let started_at = Some((5_000, 700));
+        let rebuilt = project(None, AuctionState { started_at, ..end }, 222_222).unwrap();
         assert_eq!(
             sorted_rows(&rebuilt.delete),
             [("live", 5_000)],

@@ -1,6 +1,5 @@
-//! WHIP ingest: the seller's peer connection, its ports, ICE restarts and sender reports. Start with `ingest`.
+//! The parts of a publisher's WHIP session: its ports, ICE restarts and sender reports. `media::ingest` assembles them.
 
-pub(crate) mod ingest;
 pub(crate) mod port_pool;
-mod sender_reports;
+pub(crate) mod sender_reports;
 pub(crate) mod session;

@@ -195,12 +195,12 @@ impl<'a> Reader<'a> {
 
     /// Reads the body of a subscribe frame.
     fn subscribe(&mut self) -> Option<Frame<'a>> {
-        let (stream, ask) = (self.u64()?, self.u32()?);
+        let (stream, request_id) = (self.u64()?, self.u32()?);
         let count = usize::from(self.u8()?).min(TRACKS_MAX);
         let next: Option<Vec<(u8, u32)>> = (0..count).map(|_| Some((self.u8()?, self.u32()?))).collect();
         Some(Frame::Subscribe {
             stream,
-            request_id: ask,
+            request_id,
             next: next?,
         })
     }
@@ -208,7 +208,7 @@ impl<'a> Reader<'a> {
     /// Reads the body of a capture frame.
     fn capture(&mut self) -> Option<Frame<'a>> {
         let (track, stream) = (self.u8()?, self.u64()?);
-        let line = RtpTimeMapping {
+        let mapping = RtpTimeMapping {
             rtp: self.u32()?,
             at: self.i64()?,
             rate: self.u32()?,
@@ -217,12 +217,12 @@ impl<'a> Reader<'a> {
         if count > HOPS_MAX {
             return None;
         }
-        let legs: Option<Vec<u32>> = (0..count).map(|_| self.u32()).collect();
+        let hop_delays_us: Option<Vec<u32>> = (0..count).map(|_| self.u32()).collect();
         Some(Frame::Capture {
             stream,
             track,
-            mapping: line,
-            hop_delays_us: legs?,
+            mapping,
+            hop_delays_us: hop_delays_us?,
         })
     }
 }
@@ -262,11 +262,11 @@ impl<'a> Frame<'a> {
                 stream,
                 track,
                 sequence,
-                sent_ms: stamp,
+                sent_ms,
                 rtp,
             } => {
                 let head = out.bytes(&[1, *track]).u32(*epoch).u64(*stream);
-                head.u32(*sequence).u32(*stamp).bytes(rtp)
+                head.u32(*sequence).u32(*sent_ms).bytes(rtp)
             }
             Frame::Nack {
                 stream,
@@ -278,15 +278,15 @@ impl<'a> Frame<'a> {
                 sequences.iter().fold(head, |out, sequence| out.u32(*sequence))
             }
             Frame::Keyframe { stream, track } => out.bytes(&[3, *track]).u64(*stream),
-            Frame::Ping { sent_ms: stamp } => out.bytes(&[4]).u32(*stamp),
-            Frame::Pong { sent_ms: stamp } => out.bytes(&[5]).u32(*stamp),
+            Frame::Ping { sent_ms } => out.bytes(&[4]).u32(*sent_ms),
+            Frame::Pong { sent_ms } => out.bytes(&[5]).u32(*sent_ms),
             Frame::Subscribe {
                 stream,
-                request_id: ask,
+                request_id,
                 next,
             } => {
                 let next = &next[..next.len().min(TRACKS_MAX)];
-                let head = out.bytes(&[6]).u64(*stream).u32(*ask).bytes(&[next.len() as u8]);
+                let head = out.bytes(&[6]).u64(*stream).u32(*request_id).bytes(&[next.len() as u8]);
                 next.iter()
                     .fold(head, |out, (track, next)| out.bytes(&[*track]).u32(*next))
             }
@@ -313,19 +313,16 @@ impl<'a> Frame<'a> {
             Frame::Capture {
                 stream,
                 track,
-                mapping: line,
-                hop_delays_us: legs,
+                mapping,
+                hop_delays_us,
             } => {
-                let legs = &legs[..legs.len().min(HOPS_MAX)];
-                let head = out.bytes(&[32, *track]).u64(*stream).u32(line.rtp).i64(line.at);
-                let head = head.u32(line.rate).bytes(&[legs.len() as u8]);
-                legs.iter().fold(head, |out, leg| out.u32(*leg))
+                let hop_delays_us = &hop_delays_us[..hop_delays_us.len().min(HOPS_MAX)];
+                let head = out.bytes(&[32, *track]).u64(*stream).u32(mapping.rtp).i64(mapping.at);
+                let head = head.u32(mapping.rate).bytes(&[hop_delays_us.len() as u8]);
+                hop_delays_us.iter().fold(head, |out, delay| out.u32(*delay))
             }
-            Frame::TimeRequest { sent_us: asked } => out.bytes(&[33]).i64(*asked),
-            Frame::TimeResponse {
-                sent_us: asked,
-                peer_us: read,
-            } => out.bytes(&[34]).i64(*asked).i64(*read),
+            Frame::TimeRequest { sent_us } => out.bytes(&[33]).i64(*sent_us),
+            Frame::TimeResponse { sent_us, peer_us } => out.bytes(&[34]).i64(*sent_us).i64(*peer_us),
         }
     }
 
@@ -336,13 +333,13 @@ impl<'a> Frame<'a> {
             1 => {
                 let track = reader.u8()?;
                 let (epoch, stream) = (reader.u32()?, reader.u64()?);
-                let (sequence, stamp) = (reader.u32()?, reader.u32()?);
+                let (sequence, sent_ms) = (reader.u32()?, reader.u32()?);
                 return Some(Frame::Media {
                     epoch,
                     stream,
                     track,
                     sequence,
-                    sent_ms: stamp,
+                    sent_ms,
                     rtp: reader.0,
                 });
             }
@@ -452,17 +449,17 @@ mod tests {
             length: 5,
             sum: b"the sum",
         });
-        let line = RtpTimeMapping {
+        let mapping = RtpTimeMapping {
             rtp: 1,
             at: -2,
             rate: 90_000,
         };
-        for legs in [vec![], vec![3, u32::MAX]] {
+        for hop_delays_us in [vec![], vec![3, u32::MAX]] {
             check(Frame::Capture {
                 stream: 4,
                 track: 5,
-                mapping: line,
-                hop_delays_us: legs,
+                mapping,
+                hop_delays_us,
             });
         }
         check(Frame::TimeRequest { sent_us: -6 });
@@ -474,14 +471,14 @@ mod tests {
 
     #[test]
     fn rejects_a_capture_frame_with_too_many_hops() {
-        let line = RtpTimeMapping { rtp: 1, at: 2, rate: 3 };
-        let (stream, track, legs) = (4, 5, vec![6; HOPS_MAX]);
+        let mapping = RtpTimeMapping { rtp: 1, at: 2, rate: 3 };
+        let (stream, track, hop_delays_us) = (4, 5, vec![6; HOPS_MAX]);
         let mut out = vec![];
         Frame::Capture {
             stream,
             track,
-            mapping: line,
-            hop_delays_us: legs,
+            mapping,
+            hop_delays_us,
         }
         .encode(&mut out);
         let count = out.len() - 4 * HOPS_MAX - 1;
