@@ -18,7 +18,7 @@ mod scenarios;
 
 use crate::harness::cluster::{self, Cluster};
 use anyhow::{Context as _, Result};
-use client::{Api, Dice};
+use client::Api;
 use judge::check::Status;
 use prometheus::Prometheus;
 use std::{
@@ -68,7 +68,6 @@ struct AlertTest {
     prometheus: Prometheus,
     api: Api,
     dir: PathBuf,
-    rng: Dice,
     seen: BTreeMap<String, AlertResult>,
     /// When the current fault was injected or repaired.
     since: Instant,
@@ -149,16 +148,14 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
             std::fs::remove_dir_all(&home)?;
         }
     }
-    let mut rng = Dice::new(u64::from(std::process::id()));
     let disk = faults::SmallDisk::mount(&dir.join("node3").join("data"))?;
     let binary = cluster::binary()?;
-    let front = cluster::free_tcp_port(&mut rng)?;
+    let front = cluster::free_port()?;
     let mut cluster = Cluster::start(
         &binary,
         &cluster::Options {
             dir: dir.clone(),
             shards: SHARDS,
-            seed: 1,
             tls: false,
             proxy_port: Some((3, front)),
             extra_config:
@@ -168,14 +165,13 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     let api = cluster.api(Duration::from_secs(6), 1)?;
     let proxy = faults::PartitionProxy::open(front, cluster.grpc(3)?).await?;
     cluster.all_ready(&api).await?;
-    let port = cluster::free_tcp_port(&mut rng)?;
+    let port = cluster::free_port()?;
     let prometheus = Prometheus::start(&options.rules, &dir.join("prometheus"), port, options.shorter).await?;
     let mut test = AlertTest {
         cluster,
         prometheus,
         api,
         dir: dir.clone(),
-        rng,
         seen: BTreeMap::new(),
         since: Instant::now(),
     };

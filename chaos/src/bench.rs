@@ -74,7 +74,6 @@ async fn start_cluster_with(
         dir: dir.path().into(),
         shards,
         tls: std::env::var_os("CHAOS_TLS").is_some(),
-        seed: 1,
         proxy_port: None,
         // Raise the per-user rate limits, because a few benchmark clients stand in for many users.
         extra_config: format!("\n[limits]\nbids_per_s = 100000\nframes_per_s = 250000\n{more}"),

@@ -56,7 +56,6 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
             dir: dir.into(),
             shards: plan.shards,
             tls: plan.tls,
-            seed,
             proxy_port: None,
             extra_config: String::new(),
         },

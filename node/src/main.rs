@@ -17,7 +17,6 @@ mod admin;
 mod app;
 mod cli;
 mod config;
-mod demo;
 mod grpc;
 mod metrics;
 mod observability;

@@ -21,7 +21,7 @@ const CORES: &[&str] = &["raft-store/auction/src", "raft-store/placement/src", "
 const NO_FLOATS: &[&str] = &["raft-store/auction/src", "sfu/forward/src"];
 
 /// The workspace crates that each crate may depend on, as drawn in docs/architecture.md. Tests may also use `client`,
-/// `emulator` and `testkit`.
+/// `emulator`, `local-cluster` and `testkit`.
 const ARROWS: &[(&str, &[&str])] = &[
     ("auction", &[]),
     ("placement", &[]),
@@ -33,12 +33,14 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("emulator", &[]),
     ("judge", &[]),
     ("testkit", &[]),
+    ("local-cluster", &[]),
+    ("demo", &["auction", "placement", "client", "local-cluster"]),
     ("raft-store", &["auction", "placement", "proto"]),
     ("sfu", &["forward", "placement", "proto"]),
     ("router", &["archive", "auction", "goods", "placement", "proto"]),
     (
         "chaos",
-        &["archive", "auction", "placement", "proto", "client", "judge"],
+        &["archive", "auction", "placement", "proto", "client", "judge", "local-cluster"],
     ),
     ("sim", &["auction", "placement", "client", "judge"]),
     (
@@ -52,7 +54,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "raft-store",
             "router",
             "sfu",
-            "client",
+            "demo",
         ],
     ),
 ];
@@ -187,7 +189,7 @@ fn arrows_between_crates() {
     for package in &metadata.packages {
         for dependency in package.dependencies.iter().filter(|d| ours.contains(&d.name)) {
             let test_only = dependency.kind == cargo_metadata::DependencyKind::Development
-                && ["client", "emulator", "testkit"].contains(&&*dependency.name);
+                && ["client", "emulator", "local-cluster", "testkit"].contains(&&*dependency.name);
             // The simulator links `raft-store`, but only as an optional dependency.
             let sim_only = dependency.optional && (package.name.as_str(), &*dependency.name) == ("sim", "raft-store");
             if !test_only && !sim_only && !allowed[package.name.as_str()].contains(&dependency.name.as_str()) {

@@ -507,8 +507,8 @@ async fn expiring_certificate(test: &mut AlertTest) -> Result<()> {
         &format!("cert --ca {} --node 9 --days 5 --out {}", at("ca"), at("now")),
     )?;
     let (http, grpc) = (
-        cluster::free_tcp_port(&mut test.rng)?,
-        cluster::free_tcp_port(&mut test.rng)?,
+        cluster::free_port()?,
+        cluster::free_port()?,
     );
     let text = format!(
         "[node]\nid = 9\ndir = \"{}\"\n[http]\nlisten = \"127.0.0.1:{http}\"\n[grpc]\nlisten = \"127.0.0.1:{grpc}\"\n[cluster]\nshards = 1\n\
@@ -581,8 +581,8 @@ async fn stuck_move(test: &mut AlertTest) -> Result<()> {
     let template: toml::Table = toml::from_str(&std::fs::read_to_string(settings)?)?;
     let secret = template["cluster"]["secret"].as_str().context("a secret")?.to_owned();
     let (http, grpc) = (
-        cluster::free_tcp_port(&mut test.rng)?,
-        cluster::free_tcp_port(&mut test.rng)?,
+        cluster::free_port()?,
+        cluster::free_port()?,
     );
     let text = format!(
         "[node]\nid = 4\nzone = \"d\"\nregion = \"tokyo\"\ndir = \"{}\"\n[http]\nlisten = \"127.0.0.1:{http}\"\n\

@@ -1,13 +1,14 @@
 //! The `rushroom` command line: argument parsing, subcommand dispatch and terminal output.
 
 pub(crate) mod admin;
+#[cfg(feature = "demo")]
+mod demo;
 pub(crate) mod reset;
 pub(crate) mod verify;
 pub(crate) mod wal;
 
 use self::admin::args::AdminArgs;
 use crate::config::{self, Environment, Flags, Source, TomlFile};
-use crate::demo::{self, DemoArgs};
 use crate::tls::{self, CertCommand};
 use crate::{app, observability::telemetry};
 use anyhow::{Context as _, Result};
@@ -45,7 +46,8 @@ enum Command {
         die_with: Option<u32>,
     },
     /// Run three nodes and a show on this machine.
-    Demo(Box<DemoArgs>),
+    #[cfg(feature = "demo")]
+    Demo(Box<demo::DemoArgs>),
     /// Recompute an exported auction: chain, rules, outcome.
     Verify {
         /// What `GET /api/v1/auctions/{id}/export` gave.
@@ -98,7 +100,8 @@ struct ConfigArgs {
 
 /// Parses the command line and runs the subcommand.
 pub(crate) fn run() -> Result<ExitCode> {
-    client::tls::ready();
+    // HTTP clients take their crypto provider from the process. An error means that one is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
     match Cli::parse().command {
         Command::Node { what: Some(what), .. } => match what {
             NodeCommand::Issue(what) => print_stdout(&tls::issue::issue(&what)?),
@@ -108,11 +111,10 @@ pub(crate) fn run() -> Result<ExitCode> {
             },
         },
         Command::Node { settings, die_with, .. } => run_node(settings, die_with),
-        Command::Demo(demo) => {
-            telemetry::init_logging(
-                "warn,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error,rushroom=info,rushroom::demo::show=warn",
-            )?;
-            runtime()?.block_on(demo::run(*demo))
+        #[cfg(feature = "demo")]
+        Command::Demo(args) => {
+            telemetry::init_logging(demo::LOG_FILTER)?;
+            runtime()?.block_on(demo::run(*args))
         }
         Command::Verify { file } => run_verify(&file),
         Command::Wal(what) => wal::run(&what),

@@ -5,17 +5,18 @@
 
 pub(crate) mod browser;
 pub(crate) mod oidc;
-mod ports;
 pub(crate) mod s3;
 #[path = "../../../.ci/services/service.rs"]
 pub(crate) mod service;
 pub(crate) mod tampering_proxy;
 
+pub(crate) use local_cluster::Node;
+
 use client::media::{HttpSignal, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};
-use ports::Ports;
+use local_cluster::{INITIAL_MEMBERS, Member, NodeConfig, PortBlock, Ports, Signal};
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -26,8 +27,11 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// descheduled for longer than the default 300 ms, which causes an election and makes nodes unready.
 pub(crate) const NO_ELECTIONS: &str = "[raft]\nelection_max_ms = 10000";
 
-/// (id, zone, region).
-const NODES: [(u64, &str, &str); 3] = [(1, "a", "seoul"), (2, "b", "seoul"), (3, "c", "tokyo")];
+/// Below the ports of `rushroom demo`, the test services and the ephemeral range.
+const PORT_RANGE: std::ops::Range<u16> = 11_000..20_000;
+
+/// The default WAL segment size of test nodes.
+const SEGMENT_BYTES: u64 = 4_194_304;
 
 /// Number of auction shards in a test cluster.
 pub(crate) const SHARDS: u32 = 8;
@@ -35,32 +39,15 @@ pub(crate) const SHARDS: u32 = 8;
 /// The cluster secret, which tests also use to mint tokens.
 pub(crate) const SECRET: &str = "5bd1e995a1b2c3d4e5f60718293a4b5c6d7e8f90a1b2c3d4e5f60718293a4b5c";
 
-pub(crate) struct Node {
-    pub(crate) id: u64,
-    pub(crate) http: String,
-    pub(crate) grpc: String,
-    /// The directory that holds the node's config, log file and data.
-    pub(crate) home: PathBuf,
-    pub(crate) config_file: PathBuf,
-    log: PathBuf,
-    child: Option<Child>,
-}
-
-impl Node {
-    /// The contents of the node's log file.
-    pub(crate) fn read_log(&self) -> String {
-        std::fs::read_to_string(&self.log).unwrap()
-    }
-}
-
 pub(crate) struct Cluster {
+    /// Declared first, so that the processes are killed before their directory and ports are released.
     pub(crate) nodes: Vec<Node>,
     /// A library for `LD_PRELOAD`. It receives the node's directory in `SHIM_DIR`.
     preload: Option<PathBuf>,
     /// Extra environment variables for the nodes.
     environment: Vec<(String, String)>,
     dir: tempfile::TempDir,
-    ports: Ports,
+    ports: PortBlock,
 }
 
 fn owned(environment: &[(&str, &str)]) -> Vec<(String, String)> {
@@ -101,23 +88,23 @@ pub(crate) async fn wait_for_readyz(node: &Node, status: u16, text: &str) {
 }
 
 impl Cluster {
-    /// Starts three nodes and waits until they are ready. `more` is TOML appended after the `[log]` section. In it,
+    /// Starts three nodes and waits until they are ready. `extra` is TOML appended after the `[log]` section. In it,
     /// `{id}` expands to the node id, and lines that start with `media.` move to `[media]`.
-    pub(crate) async fn start(more: &str) -> Cluster {
-        Cluster::start_with_disk(more, 4_194_304, None).await
+    pub(crate) async fn start(extra: &str) -> Cluster {
+        Cluster::start_with_disk(extra, SEGMENT_BYTES, None).await
     }
 
     /// Like `start`, with the given WAL segment size and `LD_PRELOAD` library.
-    pub(crate) async fn start_with_disk(more: &str, segment_bytes: u64, preload: Option<PathBuf>) -> Cluster {
-        let mut cluster = Cluster::prepare(more, segment_bytes);
+    pub(crate) async fn start_with_disk(extra: &str, segment_bytes: u64, preload: Option<PathBuf>) -> Cluster {
+        let mut cluster = Cluster::prepare(extra, segment_bytes);
         cluster.preload = preload;
         cluster.start_all().await;
         cluster
     }
 
     /// Like `start`, with extra environment variables.
-    pub(crate) async fn start_with(more: &str, environment: &[(&str, &str)]) -> Cluster {
-        let mut cluster = Cluster::prepare(more, 4_194_304);
+    pub(crate) async fn start_with(extra: &str, environment: &[(&str, &str)]) -> Cluster {
+        let mut cluster = Cluster::prepare(extra, SEGMENT_BYTES);
         cluster.environment = owned(environment);
         cluster.start_all().await;
         cluster
@@ -139,75 +126,51 @@ impl Cluster {
     }
 
     /// Writes the config of three initial members without starting them.
-    pub(crate) fn prepare(more: &str, segment_bytes: u64) -> Cluster {
-        let dir = tempfile::tempdir().unwrap();
-        let media: String = more
-            .lines()
-            .filter_map(|line| line.strip_prefix("media."))
-            .map(|line| format!("{line}\n"))
-            .collect();
-        let more: String = more
-            .lines()
-            .filter(|line| !line.starts_with("media."))
-            .map(|line| format!("{line}\n"))
-            .collect();
-        let mut block = Ports::claim();
-        let ports = block.take(12);
-        let founders: Vec<String> = NODES
-            .iter()
-            .enumerate()
-            .map(|(i, (id, zone, region))| {
-                let (http, grpc, trunk) = (ports[i], ports[3 + i], ports[9 + i]);
-                format!(
-                    "\"id={id} zone={zone} region={region} grpc=127.0.0.1:{grpc} http=http://127.0.0.1:{http} trunk=127.0.0.1:{trunk}\""
-                )
-            })
-            .collect();
-        let nodes = NODES.iter().enumerate().map(|(i, (id, zone, region))| {
-            let home = dir.path().join(format!("node{id}"));
-            std::fs::create_dir_all(&home).unwrap();
-            let settings = home.join("node.toml");
-            let text = format!(
-                "[node]\nid = {id}\nzone = '{zone}'\nregion = '{region}'\ndir = '{}'\n[http]\nlisten = '127.0.0.1:{}'\n\
-                 [grpc]\nlisten = '127.0.0.1:{}'\n[media]\nudp_port = {}\ntrunk_port = {}\n{media}\
-                 [cluster]\nshards = {SHARDS}\nsecret = '{SECRET}'\nfounders = [{}]\n[log]\nsegment_bytes = {segment_bytes}\n{more}\n",
-                home.join("data").display(),
-                ports[i],
-                ports[3 + i],
-                ports[6 + i],
-                ports[9 + i],
-                founders.join(", "),
-                more = more.replace("{id}", &id.to_string()),
-            );
-            std::fs::write(&settings, text).unwrap();
-            let grpc = format!("127.0.0.1:{}", ports[3 + i]);
-            let (http, log) = (format!("http://127.0.0.1:{}", ports[i]), home.join("log"));
-            Node { id: *id, http, grpc, home, config_file: settings, log, child: None }
-        });
+    pub(crate) fn prepare(extra: &str, segment_bytes: u64) -> Cluster {
+        let mut cluster = Cluster::empty();
+        let ports = INITIAL_MEMBERS.map(|_| cluster.ports.take().unwrap());
+        let bootstrap = local_cluster::bootstrap_lines(SHARDS, &ports);
+        for (member, ports) in INITIAL_MEMBERS.into_iter().zip(ports) {
+            cluster.write_config(member, ports, &bootstrap, segment_bytes, extra);
+        }
+        cluster
+    }
+
+    fn empty() -> Cluster {
         Cluster {
-            nodes: nodes.collect(),
+            nodes: Vec::new(),
             preload: None,
             environment: Vec::new(),
-            dir,
-            ports: block,
+            dir: tempfile::tempdir().unwrap(),
+            ports: PortBlock::reserve(PORT_RANGE),
         }
     }
 
-    /// Starts a single-node cluster.
-    pub(crate) async fn single_node(more: &str) -> Cluster {
-        Cluster::single_node_with(more, &[]).await
+    fn write_config(&mut self, member: Member, ports: Ports, cluster: &str, segment_bytes: u64, extra: &str) {
+        let extra = extra.replace("{id}", &member.id.to_string());
+        let media: Vec<&str> = extra.lines().filter_map(|line| line.strip_prefix("media.")).collect();
+        let rest: Vec<&str> = extra.lines().filter(|line| !line.starts_with("media.")).collect();
+        let config = NodeConfig {
+            member,
+            ports,
+            secret: SECRET,
+            cluster,
+            media: &media.join("\n"),
+            extra: &format!("[log]\nsegment_bytes = {segment_bytes}\n{}", rest.join("\n")),
+        };
+        self.nodes.push(Node::create(self.dir.path(), &config).unwrap());
     }
 
-    /// Like `alone`, with extra environment variables.
-    pub(crate) async fn single_node_with(more: &str, environment: &[(&str, &str)]) -> Cluster {
-        let mut cluster = Cluster {
-            nodes: Vec::new(),
-            preload: None,
-            environment: owned(environment),
-            dir: tempfile::tempdir().unwrap(),
-            ports: Ports::claim(),
-        };
-        cluster.add(1, "a", &format!("shards = {SHARDS}"), more);
+    /// Starts a single-node cluster.
+    pub(crate) async fn single_node(extra: &str) -> Cluster {
+        Cluster::single_node_with(extra, &[]).await
+    }
+
+    /// Like `single_node`, with extra environment variables.
+    pub(crate) async fn single_node_with(extra: &str, environment: &[(&str, &str)]) -> Cluster {
+        let mut cluster = Cluster::empty();
+        cluster.environment = owned(environment);
+        cluster.add(1, "a", &format!("shards = {SHARDS}"), extra);
         cluster.start_all().await;
         cluster
     }
@@ -217,45 +180,17 @@ impl Cluster {
         self.join_with(id, zone, "").await;
     }
 
-    /// Like `admit`, with extra config.
-    pub(crate) async fn join_with(&mut self, id: u64, zone: &str, more: &str) {
+    /// Like `join`, with extra config.
+    pub(crate) async fn join_with(&mut self, id: u64, zone: &str, extra: &str) {
         let join = format!("join = '{}'", self.nodes[0].grpc);
-        self.add(id, zone, &join, more);
+        self.add(id, zone, &join, extra);
         self.start_all().await;
     }
 
     /// Writes the config of a new node. `cluster` holds the `[cluster]` lines that bootstrap or join a cluster.
-    pub(crate) fn add(&mut self, id: u64, zone: &str, cluster: &str, more: &str) {
-        let ports = self.ports.take(4);
-        let home = self.dir.path().join(format!("node{id}"));
-        std::fs::create_dir_all(&home).unwrap();
-        let settings = home.join("node.toml");
-        let text = format!(
-            "[node]\nid = {id}\nzone = '{zone}'\nregion = 'tokyo'\ndir = '{}'\n[http]\nlisten = '127.0.0.1:{}'\n\
-             [grpc]\nlisten = '127.0.0.1:{}'\n[media]\nudp_port = {}\ntrunk_port = {}\n\
-             [cluster]\nsecret = '{SECRET}'\n{cluster}\n[log]\nsegment_bytes = 4194304\n{more}\n",
-            home.join("data").display(),
-            ports[0],
-            ports[1],
-            ports[2],
-            ports[3],
-            more = more.replace("{id}", &id.to_string()),
-        );
-        std::fs::write(&settings, text).unwrap();
-        let (http, grpc) = (
-            format!("http://127.0.0.1:{}", ports[0]),
-            format!("127.0.0.1:{}", ports[1]),
-        );
-        let log = home.join("log");
-        self.nodes.push(Node {
-            id,
-            http,
-            grpc,
-            home,
-            config_file: settings,
-            log,
-            child: None,
-        });
+    pub(crate) fn add(&mut self, id: u64, zone: &str, cluster: &str, extra: &str) {
+        let (region, ports) = ("tokyo", self.ports.take().unwrap());
+        self.write_config(Member { id, zone, region }, ports, cluster, SEGMENT_BYTES, extra);
     }
 
     /// Replaces text in a node's config file. The change takes effect at the next start.
@@ -268,9 +203,9 @@ impl Cluster {
 
     /// Assigns new ports to a stopped node, as if it had moved to another machine.
     pub(crate) fn relocate(&mut self, index: usize) {
-        let ports = self.ports.take(2);
+        let ports = self.ports.take().unwrap();
         let node = &mut self.nodes[index];
-        let (http, grpc) = (format!("127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
+        let (http, grpc) = (format!("127.0.0.1:{}", ports.http), format!("127.0.0.1:{}", ports.grpc));
         let text = std::fs::read_to_string(&node.config_file).unwrap();
         let old = node.http.trim_start_matches("http://");
         std::fs::write(&node.config_file, text.replace(old, &http).replace(&node.grpc, &grpc)).unwrap();
@@ -285,95 +220,42 @@ impl Cluster {
     /// Starts one node unless it is running, without waiting for it.
     pub(crate) fn spawn(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        if node.child.is_none() {
-            let log = std::fs::OpenOptions::new()
-                .create(true)
-                .append(true)
-                .open(&node.log)
-                .unwrap();
-            let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
-            if let Some(library) = &self.preload {
-                command.env("LD_PRELOAD", library).env("SHIM_DIR", &node.home);
-            }
-            // Most tests create auctions, and few run an identity provider.
-            let child = command
-                .env("RUSHROOM_AUTH_GUEST_SELLERS", "true")
-                .envs(self.environment.iter().cloned())
-                .args(["node", "--die-with", &std::process::id().to_string(), "--config"])
-                .arg(&node.config_file)
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(log)
-                .spawn()
-                .unwrap();
-            node.child = Some(child);
+        if node.pid().is_some() {
+            return;
         }
+        let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
+        if let Some(library) = &self.preload {
+            command.env("LD_PRELOAD", library).env("SHIM_DIR", &node.home);
+        }
+        // Most tests create auctions, and few run an identity provider.
+        command.env("RUSHROOM_AUTH_GUEST_SELLERS", "true");
+        node.spawn(command.envs(self.environment.iter().cloned())).unwrap();
     }
 
     /// Starts the stopped nodes and waits until all nodes are ready.
     pub(crate) async fn start_all(&mut self) {
         self.spawn_all();
-        let http = client::tls::http().build().unwrap();
-        let deadline = Instant::now() + TIMEOUT;
-        for i in 0..self.nodes.len() {
-            loop {
-                let node = &mut self.nodes[i];
-                let ended = node.child.as_mut().unwrap().try_wait().unwrap();
-                assert!(
-                    ended.is_none(),
-                    "node {} ended: {ended:?}\n{}",
-                    node.id,
-                    tail(&node.log)
-                );
-                let response = http
-                    .get(format!("{}/readyz", node.http))
-                    .timeout(Duration::from_secs(2))
-                    .send()
-                    .await;
-                if response.is_ok_and(|a| a.status().is_success()) {
-                    break;
-                }
-                assert!(
-                    Instant::now() < deadline,
-                    "node {} is not ready\n{}",
-                    node.id,
-                    tail(&node.log)
-                );
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
+        let http = client::tls::http().timeout(Duration::from_secs(2)).build().unwrap();
+        local_cluster::wait_until_all_ready(&mut self.nodes, &http, TIMEOUT).await.unwrap();
     }
 
     /// Sends SIGKILL to all these nodes before waiting for any of them.
     pub(crate) fn kill(&mut self, indexes: &[usize]) {
         for index in indexes {
-            self.nodes[*index].child.as_mut().unwrap().kill().unwrap();
+            self.nodes[*index].signal(Signal::KILL).unwrap();
         }
         for index in indexes {
-            self.nodes[*index].child.take().unwrap().wait().unwrap();
+            self.nodes[*index].kill().unwrap();
         }
     }
 
-    /// Waits for the node at index `place` to exit by itself. Returns its exit status and log.
+    /// Waits for the node at `index` to exit by itself. Returns its exit status and log.
     pub(crate) async fn wait_for_exit(&mut self, index: usize) -> (ExitStatus, String) {
-        let deadline = Instant::now() + TIMEOUT;
         let node = &mut self.nodes[index];
-        loop {
-            if let Some(status) = node.child.as_mut().unwrap().try_wait().unwrap() {
-                node.child = None;
-                return (status, std::fs::read_to_string(&node.log).unwrap());
-            }
-            assert!(
-                Instant::now() < deadline,
-                "node {} goes on\n{}",
-                node.id,
-                tail(&node.log)
-            );
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        (node.wait_for_exit(TIMEOUT).await.unwrap(), node.read_log())
     }
 
-    /// A client that tries the node at index `place` first.
+    /// A client that tries the node at `index` first.
     pub(crate) fn api(&self, index: usize) -> Api {
         let nodes = self.nodes.iter().map(|n| n.http.clone()).collect();
         Api::new(ApiOptions {
@@ -390,18 +272,9 @@ impl Cluster {
     }
 
     pub(crate) fn assert_no_panic(&self) {
-        for node in &self.nodes {
-            let log = node.read_log();
-            let line = log.lines().find(|l| l.contains("panicked at"));
-            assert!(line.is_none(), "node {}: {line:?}\n{}", node.id, tail(&node.log));
-        }
+        let panics: Vec<String> = self.nodes.iter().flat_map(Node::panics).collect();
+        assert!(panics.is_empty(), "{panics:#?}");
     }
-}
-
-fn tail(log: &std::path::Path) -> String {
-    let text = std::fs::read_to_string(log).unwrap_or_default();
-    let lines: Vec<_> = text.lines().collect();
-    lines[lines.len().saturating_sub(40)..].join("\n")
 }
 
 impl Drop for Cluster {
@@ -409,12 +282,8 @@ impl Drop for Cluster {
         if std::thread::panicking() {
             // The log files are deleted with the directory, so print their tails first.
             for node in &self.nodes {
-                eprintln!("--- node {}\n{}", node.id, tail(&node.log));
+                eprintln!("--- node {}\n{}", node.id, node.log_tail(40));
             }
-        }
-        for child in self.nodes.iter_mut().filter_map(|n| n.child.as_mut()) {
-            let _ = child.kill();
-            let _ = child.wait();
         }
     }
 }
@@ -501,14 +370,14 @@ pub(crate) fn assert_clock_continuous(what: &str, before: &[ClockSample], after:
     );
 }
 
-/// Starts a WHIP publisher on the node at index `place`.
+/// Starts a WHIP publisher on the node at `index`.
 pub(crate) fn publish(cluster: &Cluster, index: usize, auction: &str, token: &str) -> Publisher {
     let url = format!("{}/whip/{auction}", cluster.nodes[index].http);
     let signal = HttpSignal::new(vec![url], Some(token.into())).unwrap();
     Publisher::start(PublisherOptions::default(), Arc::new(signal)).unwrap()
 }
 
-/// Polls `/api/v1/auctions/{path}` on the node at index `place` until the body satisfies `wanted`.
+/// Polls `/api/v1/auctions/{path}` on the node at `index` until the body satisfies `wanted`.
 pub(crate) async fn poll_json(
     cluster: &Cluster,
     index: usize,

@@ -106,7 +106,7 @@ async fn unsafe_recovery_restores_shards_from_one_survivor() {
 
     cluster.kill(&[0, 1]);
     for lost in cluster.nodes.drain(0..2) {
-        std::fs::remove_dir_all(lost.home).unwrap();
+        std::fs::remove_dir_all(&lost.home).unwrap();
     }
     let (code, printed) = admin(&node, &["unsafe-recover", "--shard", &shard]);
     assert_eq!(code, 1, "{printed}");

@@ -14,7 +14,6 @@ use crate::harness::{
     resource_usage::{CpuSnapshot, CpuTime},
 };
 use anyhow::{Context as _, Result, ensure};
-use client::Dice;
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
@@ -261,11 +260,9 @@ fn tail(log: &Path) -> String {
 }
 
 fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let seed = u64::from(std::process::id()) << 32 | u64::from(std::time::UNIX_EPOCH.elapsed()?.subsec_nanos());
-    let mut rng = Dice::new(seed);
     let mut ports = BTreeSet::new();
     while ports.len() < count {
-        ports.insert(cluster::free_tcp_port(&mut rng)?);
+        ports.insert(cluster::free_port()?);
     }
     Ok(ports.into_iter().collect())
 }

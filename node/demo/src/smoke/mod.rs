@@ -3,7 +3,7 @@
 //! ```text
 //!   0 s   six auctions; the seller publishes to node P (Seoul), a viewer watches at node V (Tokyo)
 //!         bots bid over WebSocket at all three nodes
-//!  12 s   `aim` finds L, which leads the busiest auction and is not V; a second viewer watches at L
+//!  12 s   `victim` finds L, which leads the busiest auction and is not V; a second viewer watches at L
 //!         kill -9 of L: the second viewer loses its stream and reconnects elsewhere, as the web app does
 //!  18 s   L is restarted
 //!  ...    all auctions close on their timers
@@ -18,14 +18,20 @@
 //! definite result: the original verdict if the bid was applied, and `closed` otherwise. An outcome that is still
 //! unknown means that the cluster could not respond, and fails the run.
 
-use super::aim::{self, KillTarget, leader_of};
-use super::audit;
-use super::cluster::{Cluster, NODES};
-use super::contender::{BidLog, RecordingBidder};
-use super::crowd::ClientFactory;
-use super::report::{ClockSample, Report, clock_step};
-use super::video::{DemoPublisher, FrameCounter};
-use crate::admin::wall_ms;
+pub(crate) mod audit;
+mod bidder;
+mod report;
+mod victim;
+
+use self::audit::ExportParser;
+use self::victim::{KillTarget, leader_of};
+use crate::cluster::Cluster;
+use local_cluster::INITIAL_MEMBERS;
+use self::bidder::{BidLog, RecordingBidder};
+use crate::guests::ClientFactory;
+use self::report::{ClockSample, Report, clock_step};
+use crate::video::{DemoPublisher, FrameCounter};
+use crate::scenario::wall_ms;
 use anyhow::{Context as _, Result, bail};
 use client::bots::{Watcher, WatcherReport};
 use client::wire::{NewAuction, Rush};
@@ -36,14 +42,14 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// The index of the first viewer's node, the only node in its region.
-pub(super) const VIEWER: usize = 2;
+pub(crate) const VIEWER: usize = 2;
 /// Duration of bidding before the kill.
 const BEFORE_KILL: Duration = Duration::from_secs(12);
 /// How long the killed node stays down.
 const DOWNTIME: Duration = Duration::from_secs(6);
 /// Frames required before bidding starts, and again after the killed node is back.
-pub(super) const FRAMES_REQUIRED: u64 = 30;
-pub(super) const FRAMES_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const FRAMES_REQUIRED: u64 = 30;
+pub(crate) const FRAMES_TIMEOUT: Duration = Duration::from_secs(20);
 /// Clock samples are taken from this many milliseconds before and after the outage.
 const SAMPLE_WINDOW_MS: f64 = 1_500.0;
 /// Bidders on the busiest auction. Each other auction has `BIDDERS`.
@@ -53,7 +59,7 @@ const BIDDERS: usize = 2;
 const OTHER_AUCTIONS: usize = 5;
 
 /// The bidder and watcher tasks of a run.
-pub(super) struct Workload {
+pub(crate) struct Workload {
     stop: CancellationToken,
     bid_logs: Vec<JoinHandle<BidLog>>,
     watchers: Vec<(String, JoinHandle<WatcherReport>)>,
@@ -62,7 +68,7 @@ pub(super) struct Workload {
 }
 
 /// Runs the smoke test and returns its report.
-pub(super) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u64, seconds: u64) -> Result<Report> {
+pub(crate) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u64, seconds: u64, parse_export: ExportParser) -> Result<Report> {
     let mut rng = Dice::new(seed);
     let seller = clients.sign_in("Smoke", Role::Seller).await?;
     let api = clients.api().with_token(&seller.token);
@@ -81,11 +87,11 @@ pub(super) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u6
     let mut workload = start_workload(clients, &ids, &mut rng).await?;
 
     tokio::time::sleep(BEFORE_KILL).await;
-    let target = aim::choose(clients, &ids, &stream, &viewer.token, &mut workload, &mut rng).await?;
+    let target = victim::choose(clients, &ids, &stream, &viewer.token, &mut workload, &mut rng).await?;
     let mut report = Report {
         frames_before_kill: frames.count(),
         second_frames_before_kill: target.second_viewer.count(),
-        killed_node: NODES[target.node_index].0,
+        killed_node: INITIAL_MEMBERS[target.node_index].id,
         ..Report::default()
     };
     let killed = kill_and_restart(cluster, &target, &frames, &mut report).await?;
@@ -102,8 +108,8 @@ pub(super) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u6
         .saturating_sub(report.second_frames_before_kill);
     video.stop().await;
     measure(&mut report, &bid_logs, &watched, &target.auction, killed);
-    audit::check(&mut report, clients, &ids, &bid_logs, &watched).await?;
-    report.panics = cluster.panic_count()?;
+    audit::check(&mut report, clients, &ids, &bid_logs, &watched, parse_export).await?;
+    report.panics = cluster.panic_count();
     Ok(report)
 }
 
@@ -135,14 +141,14 @@ async fn kill_and_restart(
 ) -> Result<Instant> {
     let reconnected = target.second_viewer.next_reconnect();
     let killed = Instant::now();
-    cluster.kill(target.node_index).await?;
+    cluster.nodes[target.node_index].kill()?;
     tracing::info!(
         node = report.killed_node,
         auction = target.auction,
         "killed the leader of the busiest auction"
     );
     tokio::time::sleep(DOWNTIME).await;
-    cluster.restart(target.node_index).await?;
+    cluster.start().await?;
     tracing::info!(
         node = report.killed_node,
         after_ms = killed.elapsed().as_millis() as u64,
@@ -214,7 +220,7 @@ async fn start_workload(clients: &ClientFactory, ids: &[String], rng: &mut Dice)
         } else {
             workload.add_bidders(clients, id, (BIDDERS, a), (300, 900), rng).await?;
         }
-        for node_index in [a % NODES.len(), VIEWER] {
+        for node_index in [a % INITIAL_MEMBERS.len(), VIEWER] {
             let (socket, notices) = clients.connect(None, node_index, rng.roll());
             let watcher = Watcher::new(socket, notices, id.clone());
             let watcher = tokio::spawn(watcher.run(workload.stop.clone()));
@@ -226,7 +232,7 @@ async fn start_workload(clients: &ClientFactory, ids: &[String], rng: &mut Dice)
 
 impl Workload {
     /// Adds enough bidders to make `auction` the busiest. Idempotent.
-    pub(super) async fn make_hot(&mut self, clients: &ClientFactory, auction: &str, rng: &mut Dice) -> Result<()> {
+    pub(crate) async fn make_hot(&mut self, clients: &ClientFactory, auction: &str, rng: &mut Dice) -> Result<()> {
         if self.hot_auctions.insert(auction.to_string()) {
             self.add_bidders(clients, auction, (HOT_BIDDERS, 0), (40, 250), rng)
                 .await?;

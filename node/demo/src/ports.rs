@@ -4,21 +4,8 @@
 //! directory and reused at later starts.
 
 use anyhow::{Context as _, Result, bail};
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use local_cluster::Ports;
 use std::path::Path;
-
-/// The ports of one node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ports {
-    /// HTTP.
-    pub(super) http: u16,
-    /// gRPC.
-    pub(super) grpc: u16,
-    /// Media for viewers (UDP, with TCP as the fallback).
-    pub(super) media: u16,
-    /// Relays between nodes (UDP).
-    pub(super) trunk: u16,
-}
 
 /// Below the ephemeral port range, so that the kernel does not assign a port before the child binds it.
 const RANGE: std::ops::Range<u16> = 20_000..32_000;
@@ -27,16 +14,16 @@ const RANGE: std::ops::Range<u16> = 20_000..32_000;
 const FILE: &str = "ports";
 
 /// Loads the ports of the cluster in `dir`, or allocates and saves new ones.
-pub(super) fn load_or_allocate(dir: &Path, nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
+pub(crate) fn load_or_allocate(dir: &Path, nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
     let file = dir.join(FILE);
     if let Ok(text) = std::fs::read_to_string(&file) {
-        let ports = parse(&text).with_context(|| format!("{} is damaged", file.display()))?;
+        let ports = parse(&text).with_context(|| format!("{} is corrupt", file.display()))?;
         let Some(first) = ports.first().filter(|_| ports.len() == usize::from(nodes)) else {
-            bail!("{} is of another cluster", file.display());
+            bail!("{} belongs to a cluster of another size", file.display());
         };
         if base.is_some_and(|base| base != first.http) {
             bail!(
-                "the cluster in {} was born at port {}; leave --port out, or take another folder",
+                "the cluster in {} was created with port {}; omit --port, or use another directory",
                 dir.display(),
                 first.http
             );
@@ -67,11 +54,11 @@ fn parse(text: &str) -> Option<Vec<Ports>> {
 }
 
 /// Ports for `nodes` nodes: from `base` upwards (HTTP first), or free ones.
-pub(super) fn pick(nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
+fn pick(nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
     if let Some(base) = base {
         let at = |kind: u16, node: u16| {
             base.checked_add(kind * nodes + node)
-                .with_context(|| format!("--port {base} leaves no room above it"))
+                .with_context(|| format!("--port {base} is too high for twelve consecutive ports"))
         };
         let ports = (0..nodes).map(|n| {
             Ok(Ports {
@@ -83,31 +70,7 @@ pub(super) fn pick(nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
         });
         return ports.collect();
     }
-    let mut taken = Vec::new();
-    (0..nodes)
-        .map(|_| {
-            Ok(Ports {
-                http: free(&mut taken)?,
-                grpc: free(&mut taken)?,
-                media: free(&mut taken)?,
-                trunk: free(&mut taken)?,
-            })
-        })
-        .collect()
-}
-
-/// Picks a random port that is free for both TCP and UDP.
-fn free(taken: &mut Vec<u16>) -> Result<u16> {
-    for _ in 0..1_000 {
-        let port = rand::random_range(RANGE);
-        let tcp = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-        let udp = UdpSocket::bind((Ipv4Addr::LOCALHOST, port));
-        if !taken.contains(&port) && tcp.is_ok() && udp.is_ok() {
-            taken.push(port);
-            return Ok(port);
-        }
-    }
-    bail!("no free port between {} and {}", RANGE.start, RANGE.end)
+    Ports::random(nodes.into(), RANGE)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The demo's video clients: a WHIP publisher that sends a test clip, and a WHEP viewer that counts frames.
 
-use super::crowd::ClientFactory;
+use crate::guests::ClientFactory;
 use anyhow::{Context as _, Result};
 use client::media::{HttpSignal, Publisher, PublisherOptions, Seen, Viewer, ViewerOptions};
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// A publisher that fails over to the next node when its current one is gone.
-pub(super) struct DemoPublisher(Publisher);
+pub(crate) struct DemoPublisher(Publisher);
 
 impl DemoPublisher {
     /// Publishes to `auction`, starting with the node at index `place`.
-    pub(super) fn publish(
+    pub(crate) fn publish(
         clients: &ClientFactory,
         node_index: usize,
         auction: &str,
@@ -27,20 +27,20 @@ impl DemoPublisher {
     }
 
     /// Stops publishing.
-    pub(super) async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.0.stop().await;
     }
 }
 
 /// A viewer that counts the frames it receives.
-pub(super) struct FrameCounter {
+pub(crate) struct FrameCounter {
     seen: watch::Receiver<Seen>,
     _viewer: Viewer,
 }
 
 impl FrameCounter {
     /// Watches `auction` at the node at index `place`, without failover.
-    pub(super) fn watch(
+    pub(crate) fn watch(
         clients: &ClientFactory,
         node_index: usize,
         auction: &str,
@@ -50,7 +50,7 @@ impl FrameCounter {
     }
 
     /// Watches `auction` at the node at index `place`, and fails over to the other nodes.
-    pub(super) fn watch_with_failover(
+    pub(crate) fn watch_with_failover(
         clients: &ClientFactory,
         node_index: usize,
         auction: &str,
@@ -71,12 +71,12 @@ impl FrameCounter {
     }
 
     /// Frames received so far.
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.seen.borrow().frames
     }
 
     /// Spawns a task that returns the time of the first complete frame after the next reconnect.
-    pub(super) fn next_reconnect(&self) -> JoinHandle<Option<Instant>> {
+    pub(crate) fn next_reconnect(&self) -> JoinHandle<Option<Instant>> {
         let mut seen = self.seen.clone();
         let now = seen.borrow().connections;
         tokio::spawn(async move {
@@ -86,7 +86,7 @@ impl FrameCounter {
     }
 
     /// Waits until the total frame count reaches `frames`, with `patience` as the timeout.
-    pub(super) async fn wait_for_frames(&self, frames: u64, timeout: Duration) -> Result<()> {
+    pub(crate) async fn wait_for_frames(&self, frames: u64, timeout: Duration) -> Result<()> {
         let mut seen = self.seen.clone();
         let waiting = tokio::time::timeout(timeout, seen.wait_for(|s| s.frames >= frames));
         waiting

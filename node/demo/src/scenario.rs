@@ -1,19 +1,18 @@
-//! The demo's seeded workload. Each stage runs a series of auctions with its own terms, and bots bid and chat. The
-//! first stage also has live video.
+//! The demo's seeded workload. Each series of auctions has its own terms, and bots bid and chat. The first
+//! series also has live video.
 //!
 //! Everything uses the public protocol, as a browser would.
 
-use super::crowd::ClientFactory;
-use super::video::DemoPublisher;
-use crate::admin::wall_ms;
+use crate::guests::ClientFactory;
+use crate::video::DemoPublisher;
 use anyhow::{Context as _, Result};
 use client::bots::{Bidder, BidderOptions, Chatter, ChatterOptions, Watcher};
 use client::wire::{NewAuction, Rush, SoftClose};
 use client::{Dice, Role};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio_util::sync::CancellationToken;
 
-/// Pause between two auctions of a stage.
+/// Pause between two auctions of a series.
 const INTERVAL: Duration = Duration::from_secs(8);
 /// Retry delay after a failed round, for example while a node is down.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -89,8 +88,8 @@ const NAMES: &[&str] = &[
     "Minji", "Jun", "Sora", "Haru", "Yuna", "Ken", "Mina", "Taeo", "Rin", "Dana", "Jiho", "Aoi",
 ];
 
-/// Runs all stages until `stop` is cancelled.
-pub(super) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: CancellationToken) {
+/// Runs all series until `stop` is cancelled.
+pub(crate) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: CancellationToken) {
     let tasks = SERIES.iter().enumerate().map(|(i, series)| {
         let (clients, stop) = (clients.clone(), stop.clone());
         async move {
@@ -100,7 +99,7 @@ pub(super) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: Can
                 let pause = match round.await {
                     Ok(()) => INTERVAL,
                     Err(error) => {
-                        tracing::warn!(stage = series.slug, error = %format!("{error:#}"), "a demo auction failed; retrying");
+                        tracing::warn!(series = series.slug, error = %format!("{error:#}"), "a demo auction failed; retrying");
                         RETRY_DELAY
                     }
                 };
@@ -109,6 +108,11 @@ pub(super) async fn run(clients: ClientFactory, seed: u64, bots: bool, stop: Can
         }
     });
     futures_util::future::join_all(tasks).await;
+}
+
+/// Wall-clock time in Unix milliseconds.
+pub(crate) fn wall_ms() -> u64 {
+    UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
 }
 
 fn definition(series: &AuctionSeries, n: u64, id: &str) -> NewAuction {

@@ -2,28 +2,27 @@
 //!
 //! ```text
 //!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      a node stopped from the cluster page restarts after 10 s
-//!    '--public protocol--> show (auctions, seller's video, bots)   or   smoke (script, report)
+//!    '--public protocol--> scenario (auctions, seller's video, bots)   or   smoke (script, report)
 //! ```
 //!
 //! One directory holds the configuration, logs and data of all nodes. A temporary directory is deleted on exit. One
 //! given with `--dir` is kept, and the next demo continues with its auctions.
 
-mod aim;
-mod audit;
 mod cluster;
-mod contender;
-mod crowd;
+mod guests;
 mod ports;
-mod report;
-mod show;
+mod scenario;
 mod smoke;
 mod video;
 
-use crate::cli::print_stdout;
+pub use cluster::write_configs;
+pub use smoke::audit::ExportParser;
+
 use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use cluster::Cluster;
-use crowd::ClientFactory;
+use guests::ClientFactory;
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -36,7 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The options of `rushroom demo`.
 #[derive(Args)]
-pub(crate) struct DemoArgs {
+pub struct DemoArgs {
     /// Directory for configuration, logs and data. Defaults to a temporary one.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -79,7 +78,7 @@ enum Script {
 }
 
 /// Runs the demo until it finishes or receives SIGINT or SIGTERM.
-pub(crate) async fn run(demo: DemoArgs) -> Result<ExitCode> {
+pub async fn run(demo: DemoArgs, parse_export: ExportParser) -> Result<ExitCode> {
     let temporary = match demo.dir {
         Some(_) => None,
         None => Some(
@@ -106,13 +105,13 @@ pub(crate) async fn run(demo: DemoArgs) -> Result<ExitCode> {
         demo.ports_file.clone(),
         demo.plain,
     )?;
-    let ended = tokio::select! {
-        ended = start_and_run(&demo, &mut cluster) => ended,
+    let result = tokio::select! {
+        result = start_and_run(&demo, &mut cluster, parse_export) => result,
         _ = tokio::signal::ctrl_c() => print_unless_quiet(&demo, "\ndraining …\n").map(|()| ExitCode::SUCCESS),
         () = terminated() => print_unless_quiet(&demo, "draining …\n").map(|()| ExitCode::SUCCESS),
     };
     cluster.stop().await;
-    ended
+    result
 }
 
 async fn terminated() {
@@ -124,26 +123,29 @@ async fn terminated() {
     }
 }
 
+/// Prints to stdout. A broken pipe is not an error.
 fn print_unless_quiet(demo: &DemoArgs, text: &str) -> Result<()> {
     if demo.quiet {
-        Ok(())
-    } else {
-        print_stdout(text).map(|_| ())
+        return Ok(());
+    }
+    match std::io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error).context("writing to stdout"),
+        _ => Ok(()),
     }
 }
 
-async fn start_and_run(demo: &DemoArgs, cluster: &mut Cluster) -> Result<ExitCode> {
+async fn start_and_run(demo: &DemoArgs, cluster: &mut Cluster, parse_export: ExportParser) -> Result<ExitCode> {
     cluster.start().await?;
     print_unless_quiet(demo, &banner(cluster))?;
     let clients = ClientFactory::new(cluster.urls(), demo.seed)?;
     match demo.script {
-        Some(Script::Smoke) => script(demo, cluster, &clients).await,
-        None => show(demo, cluster, clients).await,
+        Some(Script::Smoke) => run_smoke_test(demo, cluster, &clients, parse_export).await,
+        None => run_scenario(demo, cluster, clients).await,
     }
 }
 
-async fn script(demo: &DemoArgs, cluster: &mut Cluster, clients: &ClientFactory) -> Result<ExitCode> {
-    let report = smoke::run(cluster, clients, demo.seed, demo.seconds.unwrap_or(60)).await?;
+async fn run_smoke_test(demo: &DemoArgs, cluster: &mut Cluster, clients: &ClientFactory, parse_export: ExportParser) -> Result<ExitCode> {
+    let report = smoke::run(cluster, clients, demo.seed, demo.seconds.unwrap_or(60), parse_export).await?;
     let text = serde_json::to_string_pretty(&report).context("writing the report")? + "\n";
     if let Some(path) = &demo.report {
         std::fs::write(path, &text).with_context(|| format!("writing {}", path.display()))?;
@@ -151,7 +153,7 @@ async fn script(demo: &DemoArgs, cluster: &mut Cluster, clients: &ClientFactory)
     print_unless_quiet(demo, &text)?;
     let failures = report.failures(!demo.no_latency_limits);
     for line in &failures {
-        crate::cli::print_stderr(line);
+        let _ = writeln!(std::io::stderr(), "rushroom: {line}");
     }
     Ok(if failures.is_empty() {
         ExitCode::SUCCESS
@@ -160,10 +162,11 @@ async fn script(demo: &DemoArgs, cluster: &mut Cluster, clients: &ClientFactory)
     })
 }
 
-async fn show(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) -> Result<ExitCode> {
+/// Runs the simulated auctions, and restarts any node that exits.
+async fn run_scenario(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) -> Result<ExitCode> {
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
-    tokio::spawn(show::run(clients, demo.seed, !demo.no_bots, stop.clone()));
+    tokio::spawn(scenario::run(clients, demo.seed, !demo.no_bots, stop.clone()));
     let deadline = demo
         .seconds
         .map(|s| tokio::time::Instant::now() + Duration::from_secs(s));
@@ -183,8 +186,8 @@ async fn show(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) ->
                 ),
             )?;
             tokio::time::sleep(RESTART_DELAY).await;
-            cluster.restart(index).await?;
-            print_unless_quiet(demo, &format!("node {id} is back: {}\n", cluster.nodes[index].http()))?;
+            cluster.start().await?;
+            print_unless_quiet(demo, &format!("node {id} is back: {}\n", cluster.nodes[index].http))?;
         }
     }
 }
@@ -193,16 +196,15 @@ async fn show(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFactory) ->
 fn banner(cluster: &Cluster) -> String {
     use std::fmt::Write as _;
     let mut out = String::from("\n  Rushroom is running.\n\n");
-    for node in &cluster.nodes {
-        let _ = writeln!(out, "  node {}  {:<6}  {}", node.id, node.region, node.http());
+    for (node, member) in cluster.nodes.iter().zip(local_cluster::INITIAL_MEMBERS) {
+        let _ = writeln!(out, "  node {}  {:<6}  {}", node.id, member.region, node.http);
     }
-    let first = cluster.nodes.first().map(cluster::Node::http).unwrap_or_default();
-    if let Some(certificates) = cluster.certificates() {
+    let (first, grpc) = (&cluster.nodes[0].http, &cluster.nodes[0].grpc);
+    if let Some(certificates) = &cluster.tls_dir {
         let certificates = certificates.display();
-        let grpc = cluster.nodes.first().map_or(0, |node| node.ports.grpc);
         let _ = write!(
             out,
-            "\n  operate  rushroom admin --node 127.0.0.1:{grpc} --ca {certificates}/ca.crt \\\n           \
+            "\n  operate  rushroom admin --node {grpc} --ca {certificates}/ca.crt \\\n           \
              --cert {certificates}/operator-demo.crt --key {certificates}/operator-demo.key status\n"
         );
     }

@@ -1,11 +1,10 @@
 //! Post-run checker: compares each replica's event log with the acknowledged bids and with what viewers saw.
 
-use super::contender::{AcceptedBid, BidLog};
-use super::crowd::ClientFactory;
+use super::bidder::{AcceptedBid, BidLog};
+use crate::guests::ClientFactory;
 use super::report::Report;
-use crate::cli::verify::{self, Export};
 use anyhow::{Context as _, Result};
-use auction::verify::ExportedEvent;
+use auction::verify::{ExportHeader, ExportedEvent, verify};
 use client::bots::WatcherReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,13 +14,17 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Poll interval while a replica lags.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Parses the text of an auction export. The binary passes in the strict parser of `rushroom verify`.
+pub type ExportParser = fn(&str) -> Result<(ExportHeader, Vec<ExportedEvent>)>;
+
 /// Checks every auction on every replica, and records violations in `report`.
-pub(super) async fn check(
+pub(crate) async fn check(
     report: &mut Report,
     clients: &ClientFactory,
     ids: &[String],
     bid_logs: &[BidLog],
     watched: &[(String, WatcherReport)],
+    parse_export: ExportParser,
 ) -> Result<()> {
     (report.winners_ok, report.hash_chain_ok) = (true, true);
     let mut lost = BTreeSet::new();
@@ -29,31 +32,31 @@ pub(super) async fn check(
     for id in ids {
         let mut hashes = BTreeSet::new();
         for node_index in 0..clients.urls().len() {
-            let export = closed_export(clients, id, node_index).await?;
-            match verify::verify(&export) {
+            let (header, events) = closed_export(clients, id, node_index, parse_export).await?;
+            match verify(&header, events.iter().cloned()) {
                 Ok(summary) => {
                     hashes.insert(summary.hash);
                 }
-                Err(error) => report_violation(&mut report.hash_chain_ok, id, node_index, &format!("{error:#}")),
+                Err(error) => report_violation(&mut report.hash_chain_ok, id, node_index, &format!("{error:?}")),
             }
             let accepted = bid_logs.iter().flat_map(|b| &b.accepted).filter(|a| a.auction == *id);
             lost.extend(
                 accepted
-                    .filter(|a| !holds(&export.events, a))
+                    .filter(|a| !holds(&events, a))
                     .map(|a| (a.user.clone(), a.id.clone())),
             );
             twice.extend(
-                duplicate_bids(&export.events)
+                duplicate_bids(&events)
                     .into_iter()
                     .map(|(user, bid)| (id.clone(), user, bid)),
             );
-            if let Err(reason) = check_winner(&export.events) {
+            if let Err(reason) = check_winner(&events) {
                 report_violation(&mut report.winners_ok, id, node_index, &reason);
             }
             let shown = watched
                 .iter()
                 .filter(|(a, _)| a == id)
-                .all(|(_, w)| viewer_agrees(&export.events, w));
+                .all(|(_, w)| viewer_agrees(&events, w));
             if !shown {
                 report_violation(
                     &mut report.winners_ok,
@@ -80,19 +83,19 @@ fn report_violation(holds: &mut bool, auction: &str, node_index: usize, reason: 
 }
 
 /// Fetches one replica's export. Waits up to `CATCH_UP_TIMEOUT` for it to include the close.
-async fn closed_export(clients: &ClientFactory, id: &str, node_index: usize) -> Result<Export> {
+async fn closed_export(clients: &ClientFactory, id: &str, node_index: usize, parse_export: ExportParser) -> Result<(ExportHeader, Vec<ExportedEvent>)> {
     let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
     let api = clients.api().pinned(node_index);
     loop {
         let export = match api.export(id, true).await {
             Ok(text) => {
-                Some(verify::read(&text).with_context(|| format!("the export of {id} at node {}", node_index + 1))?)
+                Some(parse_export(&text).with_context(|| format!("the export of {id} at node {}", node_index + 1))?)
             }
             Err(_) => None,
         };
         let timed_out = tokio::time::Instant::now() >= deadline;
         match export {
-            Some(export) if timed_out || export.events.last().is_some_and(|e| e.ty == "close") => return Ok(export),
+            Some((header, events)) if timed_out || events.last().is_some_and(|e| e.ty == "close") => return Ok((header, events)),
             None if timed_out => anyhow::bail!("node {} returned no export of {id}", node_index + 1),
             _ => tokio::time::sleep(POLL_INTERVAL).await,
         }

@@ -5,25 +5,25 @@ use client::{Api, ApiOptions, Notices, Role, Session, Socket, SocketOptions};
 
 /// A factory for clients of the demo cluster.
 #[derive(Clone)]
-pub(super) struct ClientFactory {
+pub(crate) struct ClientFactory {
     api: Api,
     urls: Vec<String>,
     seed: u64,
 }
 
 /// A signed-in guest with a WebSocket.
-pub(super) struct Guest {
+pub(crate) struct Guest {
     /// The user and access token.
-    pub(super) session: Session,
+    pub(crate) session: Session,
     /// The WebSocket connection.
-    pub(super) socket: Socket,
+    pub(crate) socket: Socket,
     /// Notifications received on the socket.
-    pub(super) notices: Notices,
+    pub(crate) notices: Notices,
 }
 
 impl ClientFactory {
     /// Creates a factory for the nodes at `urls`.
-    pub(super) fn new(urls: Vec<String>, seed: u64) -> Result<ClientFactory> {
+    pub(crate) fn new(urls: Vec<String>, seed: u64) -> Result<ClientFactory> {
         let api = Api::new(ApiOptions {
             nodes: urls.clone(),
             seed,
@@ -34,17 +34,17 @@ impl ClientFactory {
     }
 
     /// The unauthenticated API client.
-    pub(super) fn api(&self) -> &Api {
+    pub(crate) fn api(&self) -> &Api {
         &self.api
     }
 
     /// The nodes' base URLs, by node index.
-    pub(super) fn urls(&self) -> &[String] {
+    pub(crate) fn urls(&self) -> &[String] {
         &self.urls
     }
 
     /// Signs in a new guest.
-    pub(super) async fn sign_in(&self, name: &str, role: Role) -> Result<Session> {
+    pub(crate) async fn sign_in(&self, name: &str, role: Role) -> Result<Session> {
         self.api
             .guest(name, role)
             .await
@@ -52,7 +52,7 @@ impl ClientFactory {
     }
 
     /// Signs in a guest bidder and opens its WebSocket, starting with the node at index `place`.
-    pub(super) async fn guest(&self, name: &str, node_index: usize, salt: u64) -> Result<Guest> {
+    pub(crate) async fn guest(&self, name: &str, node_index: usize, salt: u64) -> Result<Guest> {
         let session = self.sign_in(name, Role::Bidder).await?;
         let (socket, notices) = self.connect(Some(session.token.clone()), node_index, salt);
         Ok(Guest {
@@ -63,7 +63,7 @@ impl ClientFactory {
     }
 
     /// Opens a WebSocket, which is anonymous if `token` is `None`.
-    pub(super) fn connect(&self, token: Option<String>, node_index: usize, salt: u64) -> (Socket, Notices) {
+    pub(crate) fn connect(&self, token: Option<String>, node_index: usize, salt: u64) -> (Socket, Notices) {
         Socket::open(SocketOptions {
             nodes: self.urls.clone(),
             first: node_index,

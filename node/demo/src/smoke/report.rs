@@ -6,41 +6,41 @@ use serde::Serialize;
 
 /// The report, serialized as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub(super) struct Report {
+pub(crate) struct Report {
     /// Bids acknowledged as accepted.
-    pub(super) accepted: u64,
+    pub(crate) accepted: u64,
     /// Bids rejected.
-    pub(super) refused: u64,
+    pub(crate) refused: u64,
     /// Bids without a verdict, even after a retry.
-    pub(super) unknown: u64,
+    pub(crate) unknown: u64,
     /// Acknowledged bids that are missing or different in some replica's log.
-    pub(super) acked_lost: u64,
+    pub(crate) acked_lost: u64,
     /// Bids that are in a log more than once.
-    pub(super) duplicates: u64,
+    pub(crate) duplicates: u64,
     /// Every auction closed once, its last bidder won, and all viewers saw that close.
-    pub(super) winners_ok: bool,
+    pub(crate) winners_ok: bool,
     /// Time from the kill until a bid sent after it was accepted.
-    pub(super) failover_ms: Option<u64>,
+    pub(crate) failover_ms: Option<u64>,
     /// Maximum delay of a close event at a viewer.
-    pub(super) close_late_ms_max: Option<u64>,
+    pub(crate) close_late_ms_max: Option<u64>,
     /// Lower bound on the shard clock's step across the kill.
-    pub(super) clock_step_ms: Option<u64>,
+    pub(crate) clock_step_ms: Option<u64>,
     /// Frames that the viewer in the other region received before the kill.
-    pub(super) frames_before_kill: u64,
+    pub(crate) frames_before_kill: u64,
     /// Frames that it received after the kill.
-    pub(super) frames_after_kill: u64,
+    pub(crate) frames_after_kill: u64,
     /// Every export verifies, and all replicas agree.
-    pub(super) hash_chain_ok: bool,
+    pub(crate) hash_chain_ok: bool,
     /// The id of the killed node.
-    pub(super) killed_node: u64,
+    pub(crate) killed_node: u64,
     /// Frames that the second viewer received from the killed node before the kill.
-    pub(super) second_frames_before_kill: u64,
+    pub(crate) second_frames_before_kill: u64,
     /// Frames that it received from another node after the kill.
-    pub(super) second_frames_after_kill: u64,
+    pub(crate) second_frames_after_kill: u64,
     /// Time from the kill until the second viewer's first complete frame on a new connection.
-    pub(super) second_again_ms: Option<u64>,
+    pub(crate) second_again_ms: Option<u64>,
     /// Panics in the nodes' logs.
-    pub(super) panics: u64,
+    pub(crate) panics: u64,
 }
 
 const FAILOVER_MS_MAX: u64 = 1_500;
@@ -51,7 +51,7 @@ const FRAMES_MIN: u64 = 15;
 
 impl Report {
     /// One line for each failed check. Latency limits depend on the machine, so the caller may leave them out.
-    pub(super) fn failures(&self, latency_limits: bool) -> Vec<String> {
+    pub(crate) fn failures(&self, latency_limits: bool) -> Vec<String> {
         let mut failures = self.wrong_outcomes();
         if latency_limits {
             failures.extend(self.exceeded_limits());
@@ -115,13 +115,13 @@ impl Report {
 
 /// A clock sample from an acknowledged bid: the shard's clock read `ct` at some time in `sent..=got`. All in ms.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct ClockSample {
+pub(crate) struct ClockSample {
     /// Harness time before the first byte was sent.
-    pub(super) sent: f64,
+    pub(crate) sent: f64,
     /// Harness time when the verdict was read.
-    pub(super) got: f64,
+    pub(crate) got: f64,
     /// The bid's timestamp on the shard's clock.
-    pub(super) ct: f64,
+    pub(crate) ct: f64,
 }
 
 /// A lower bound on the shard clock's step across an outage of `outage` ms, from samples before and after it: the
@@ -129,7 +129,7 @@ pub(super) struct ClockSample {
 ///
 /// Each sample bounds the offset (shard time minus harness time) to `[ct - got, ct - sent]`. A step is certain only if
 /// no single offset fits both sides.
-pub(super) fn clock_step(before: &[ClockSample], after: &[ClockSample], outage: f64) -> Option<u64> {
+pub(crate) fn clock_step(before: &[ClockSample], after: &[ClockSample], outage: f64) -> Option<u64> {
     let lower_bound = |w: &ClockSample| w.ct - w.got;
     let upper_bound = |w: &ClockSample| w.ct - w.sent;
     let max = |side: &[ClockSample]| side.iter().map(lower_bound).reduce(f64::max);

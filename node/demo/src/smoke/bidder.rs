@@ -1,7 +1,7 @@
 //! A bot that bids and records a history: each bid's send time, response time and verdict, on the harness's clock.
 //! A bid without a verdict stays open until `settle` retries it with the same idempotency key.
 
-use super::crowd::{ClientFactory, Guest};
+use crate::guests::{ClientFactory, Guest};
 use client::bots::Seen;
 use client::wire::Verdict;
 use client::{BidError, Dice};
@@ -11,26 +11,26 @@ use tokio_util::sync::CancellationToken;
 
 /// An accepted bid.
 #[derive(Clone, Debug)]
-pub(super) struct AcceptedBid {
+pub(crate) struct AcceptedBid {
     /// The auction.
-    pub(super) auction: String,
+    pub(crate) auction: String,
     /// The bidder's user id.
-    pub(super) user: String,
+    pub(crate) user: String,
     /// The bid's idempotency key.
-    pub(super) id: String,
+    pub(crate) id: String,
     /// The amount bid.
-    pub(super) amount: u64,
+    pub(crate) amount: u64,
     /// Taken before the bid was sent.
-    pub(super) sent: Instant,
+    pub(crate) sent: Instant,
     /// Taken after the verdict was read.
-    pub(super) got: Instant,
+    pub(crate) got: Instant,
     /// The verdict.
-    pub(super) verdict: Verdict,
+    pub(crate) verdict: Verdict,
 }
 
 /// A bid whose outcome is not known yet.
 #[derive(Clone, Debug)]
-pub(super) struct PendingBid {
+pub(crate) struct PendingBid {
     id: String,
     amount: u64,
     sent: Instant,
@@ -38,22 +38,22 @@ pub(super) struct PendingBid {
 
 /// The bid log of one bidder.
 #[derive(Debug, Default)]
-pub(super) struct BidLog {
+pub(crate) struct BidLog {
     auction: String,
     user: String,
     token: String,
     /// Accepted bids, in order.
-    pub(super) accepted: Vec<AcceptedBid>,
+    pub(crate) accepted: Vec<AcceptedBid>,
     /// Counts of rejected bids, by error code.
-    pub(super) rejected: BTreeMap<String, u64>,
+    pub(crate) rejected: BTreeMap<String, u64>,
     /// Bids without a verdict so far.
-    pub(super) pending: Vec<PendingBid>,
+    pub(crate) pending: Vec<PendingBid>,
 }
 
 impl BidLog {
     /// Retries each open bid over HTTP with its original idempotency key, trying nodes until one responds. Only a
     /// verdict resolves a bid: a rejection by the edge says nothing about the earlier attempt.
-    pub(super) async fn retry_pending(&mut self, clients: &ClientFactory) {
+    pub(crate) async fn retry_pending(&mut self, clients: &ClientFactory) {
         let api = clients.api().with_token(&self.token);
         for bid in std::mem::take(&mut self.pending) {
             match api.bid(&self.auction, bid.amount, &bid.id).await {
@@ -83,20 +83,20 @@ impl BidLog {
 }
 
 /// A bidder bot that records its bids.
-pub(super) struct RecordingBidder {
+pub(crate) struct RecordingBidder {
     /// The signed-in user and its WebSocket.
-    pub(super) guest: Guest,
+    pub(crate) guest: Guest,
     /// The auction to bid on.
-    pub(super) auction: String,
+    pub(crate) auction: String,
     /// RNG seed for think times and raises.
-    pub(super) seed: u64,
+    pub(crate) seed: u64,
     /// Minimum and maximum think time between bids.
-    pub(super) think_ms: (u64, u64),
+    pub(crate) think_ms: (u64, u64),
 }
 
 impl RecordingBidder {
     /// Bids until the auction closes or `stop` is cancelled.
-    pub(super) async fn run(mut self, stop: CancellationToken) -> BidLog {
+    pub(crate) async fn run(mut self, stop: CancellationToken) -> BidLog {
         let mut rng = Dice::new(self.seed);
         let mut room = Seen::default();
         let user = self.guest.session.user.id.clone();

@@ -10,10 +10,11 @@
 //! The choice is made just before the kill. During the twelve seconds of bidding, leadership may move to the first
 //! viewer's node, and killing that node would not show that video in the other region keeps playing.
 
-use super::cluster::{NODES, SHARDS};
-use super::crowd::ClientFactory;
-use super::smoke::{FRAMES_REQUIRED, FRAMES_TIMEOUT, VIEWER, Workload};
-use super::video::FrameCounter;
+use crate::cluster::SHARDS;
+use local_cluster::INITIAL_MEMBERS;
+use crate::guests::ClientFactory;
+use super::{FRAMES_REQUIRED, FRAMES_TIMEOUT, VIEWER, Workload};
+use crate::video::FrameCounter;
 use anyhow::{Context as _, Result, bail};
 use client::Dice;
 use client::wire::Cluster;
@@ -27,17 +28,17 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const REMAINING_MS_MIN: u64 = 10_000;
 
 /// The kill target.
-pub(super) struct KillTarget {
+pub(crate) struct KillTarget {
     /// The busiest auction that the first viewer's node does not lead.
-    pub(super) auction: String,
+    pub(crate) auction: String,
     /// The node index of its leader.
-    pub(super) node_index: usize,
+    pub(crate) node_index: usize,
     /// The second viewer, which receives its video from that node.
-    pub(super) second_viewer: FrameCounter,
+    pub(crate) second_viewer: FrameCounter,
 }
 
 /// Picks the kill target and waits until a second viewer receives frames from it.
-pub(super) async fn choose(
+pub(crate) async fn choose(
     clients: &ClientFactory,
     ids: &[String],
     stream: &str,
@@ -96,7 +97,7 @@ async fn busiest_led_elsewhere(clients: &ClientFactory, ids: &[String]) -> Resul
 }
 
 /// The node index of the auction's shard leader. Asks the viewer's node, which is never killed.
-pub(super) async fn leader_of(clients: &ClientFactory, auction: &str) -> Result<Option<usize>> {
+pub(crate) async fn leader_of(clients: &ClientFactory, auction: &str) -> Result<Option<usize>> {
     Ok(leader_in(&cluster(clients).await?, auction))
 }
 
@@ -107,5 +108,5 @@ async fn cluster(clients: &ClientFactory) -> Result<Cluster> {
 
 fn leader_in(cluster: &Cluster, auction: &str) -> Option<usize> {
     let leader = cluster.leader(placement::shard_of(auction, SHARDS).0)?;
-    NODES.iter().position(|n| n.0 == leader)
+    INITIAL_MEMBERS.iter().position(|member| member.id == leader)
 }
