@@ -8,8 +8,9 @@
 //!
 //! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
 
-use auction::{ApplyResult, ShardEntry, account, item_media, moderation, order};
+use auction::{ApplyResult, ShardEntry};
 use bytes::Bytes;
+use marketplace::{account, item_media, moderation, order};
 use openraft::{impls, type_config::alias};
 use placement::{ClusterMap, NodeId};
 use std::{fmt, sync::Arc};

@@ -6,9 +6,9 @@ use crate::ports::ChatMessage;
 use auction::{
     AuctionView, Definition, Event, EventKind, Outcome, Phase, ShardTime, Verdict,
     event_log::chain,
-    moderation::ChatModeration,
     money::{MONEY_MAX, Money},
 };
+use marketplace::moderation::ChatModeration;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use std::fmt;
 use utoipa::ToSchema;

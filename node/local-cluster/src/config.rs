@@ -66,7 +66,7 @@ pub fn bootstrap_lines(shards: u32, ports: &[Ports]) -> String {
         )
     };
     let members: String = INITIAL_MEMBERS.iter().zip(ports).map(entry).collect();
-    format!("shards = {shards}\nfounders = [\n{members}]")
+    format!("shards = {shards}\ninitial_members = [\n{members}]")
 }
 
 /// A path as a quoted TOML string, after a prefix such as `file://`.

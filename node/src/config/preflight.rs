@@ -23,14 +23,11 @@ pub(crate) fn preflight(config: &Config) -> Result<Vec<ConfigError>> {
     // Clients spawn their connection tasks when they are built. This runtime is never driven, so the tasks never run.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _context = runtime.enter();
-    let fault = |(key, check): (&str, Check)| {
-        Some(ConfigError {
-            message: format!("{:#}", check(config).err()?),
-            key: key.into(),
-            origin: config.places.get(key).cloned().unwrap_or_default(),
-        })
+    let error = |(key, check): (&str, Check)| {
+        let message = format!("{:#}", check(config).err()?);
+        Some(ConfigError::new(key, config.origin(key), message))
     };
-    Ok(CHECKS.into_iter().filter_map(fault).collect())
+    Ok(CHECKS.into_iter().filter_map(error).collect())
 }
 
 fn data_directory(config: &Config) -> Result<()> {

@@ -6,8 +6,9 @@
 use super::backend::{AdminBackend, ChatBackend, ShardBackend};
 use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, convert, trace};
 use async_trait::async_trait;
-use auction::{AuctionId, Command, FeedPosition, Id, Reply, account, item_media, order};
+use auction::{AuctionId, Command, FeedPosition, Id, Reply};
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt as _};
+use marketplace::{account, item_media, order};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;
 use proto::cluster::v1::{StatusReply, StatusRequest, StopReply, StopRequest};
@@ -157,7 +158,7 @@ impl Shards for ShardsService {
         let request = request.into_inner();
         let command = request
             .ask
-            .ok_or_else(|| Status::invalid_argument("nothing is asked"))?;
+            .ok_or_else(|| Status::invalid_argument("the request has no command"))?;
         let command =
             account::AccountCommand::from_proto(command).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let result = self
@@ -296,7 +297,7 @@ async fn submit_frame(local: Arc<dyn ShardBackend>, frame: pb::CommandFrame) -> 
         }
         // The command was definitely not applied. Only a newer peer can have sent it, and it may try another node.
         Some(Err(error)) => {
-            tracing::error!(%error, "a peer sent a command that can't be read");
+            tracing::error!(%error, "received a malformed command from a peer");
             Reply::NotExecuted
         }
         None => Reply::NotExecuted,
@@ -313,7 +314,9 @@ impl Chats for ChatsService {
 
     async fn say(&self, request: Request<pb::SayRequest>) -> Result<Response<pb::Line>, Status> {
         let request = request.into_inner();
-        let line = request.line.ok_or_else(|| Status::invalid_argument("no line"))?;
+        let line = request
+            .line
+            .ok_or_else(|| Status::invalid_argument("the request has no chat message"))?;
         let line = convert::decode_chat_message(line).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let posted = self
             .0
@@ -423,7 +426,7 @@ impl Cluster for ClusterService {
 
     async fn stop(&self, request: Request<StopRequest>) -> Result<Response<StopReply>, Status> {
         if request.into_inner().node != self.me.0 {
-            return Err(Status::invalid_argument("another node was meant"));
+            return Err(Status::invalid_argument("the request is addressed to another node"));
         }
         self.node.stop().map_err(to_status)?;
         Ok(Response::new(StopReply {}))

@@ -401,7 +401,7 @@ type Calls = Arc<Mutex<Vec<Result<(), String>>>>;
 async fn secret_rotation_under_load_refuses_no_token() {
     let home = tempfile::tempdir().unwrap();
     let oidc = Oidc::start(home.path());
-    let cluster = Cluster::start(&format!("{}\n[tls]\nlook_ms = 100", oidc.config())).await;
+    let cluster = Cluster::start(&format!("{}\n[tls]\nreload_interval_ms = 100", oidc.config())).await;
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let api = cluster.api(0);
     let selling = api.with_token(&create_users(&api, 0).await.0.token);

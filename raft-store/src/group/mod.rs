@@ -32,8 +32,8 @@ pub(crate) mod vote_log_hints;
 
 use crate::{
     config::RaftOptions,
+    error::ReadError,
     group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
-    host::ReadError,
     recovery::force_new_group,
     server::RaftHandle,
     state::{

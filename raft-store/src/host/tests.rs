@@ -1,16 +1,16 @@
 //! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
 #![allow(clippy::unwrap_used)]
 
-use super::{Host, LocalReplica, ReadError, RecoveryError, RestoreSource, replicas::reconcile_replicas};
+use super::{Host, LocalReplica, RecoveryError, RestoreSource, replicas::reconcile_replicas};
 use crate::{
     config::{Options, RaftOptions},
+    error::ReadError,
     host::{GroupStatus, ReadConsistency},
     proposer::ProposerHandle,
     storage::wal,
 };
-use auction::{
-    Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule, order,
-};
+use ::marketplace::order;
+use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms, TimeRule};
 use futures_util::FutureExt;
 use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
 use std::{

@@ -5,8 +5,9 @@ use crate::{
     http::problem::Problem,
     util::bounded::{CacheCapacity, make_room},
 };
-use auction::{Id, account::AccountOp};
+use auction::Id;
 use futures_util::{StreamExt, stream};
+use marketplace::account::AccountOp;
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, HashMap},

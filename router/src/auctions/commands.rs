@@ -13,7 +13,6 @@ use crate::{
 };
 use auction::{
     Action, AuctionId, Command, Currency, Definition, Id, Reason, Reserve, Rights, ShardTime, Terms, TimeRule, Verdict,
-    account::Relations,
     money::{MONEY_MAX, Money},
     rules::terms::{Rush, SoftClose},
 };
@@ -22,6 +21,7 @@ use axum::{
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use marketplace::account::Relations;
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::ToSchema;

@@ -1,6 +1,6 @@
 //! Endpoints that list, order and delete an item's images and videos, and serve their files.
 //!
-//! Files are immutable and have unguessable names, so caches may keep them forever. With `items.sign_h` set, URLs carry
+//! Files are immutable and have unguessable names, so caches may keep them forever. With `items.signed_url_hours` set, URLs carry
 //! an expiring signature. It is part of the path, so that relative URLs in a playlist inherit it, and it is the same on
 //! all nodes for hours, so that caches stay effective.
 
@@ -19,16 +19,14 @@ use crate::{
         handlers::{etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers},
     },
 };
-use auction::{
-    Id, Reason, Rights,
-    item_media::{ItemMedia, JobStatus, MediaAction},
-};
+use auction::{Id, Reason, Rights};
 use axum::{
     body::Body,
     extract::{Path, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -178,7 +176,7 @@ pub(crate) async fn arrange(
     Json(order): Json<ReorderRequest>,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limit_command(&user)?;
-    if order.ids.len() > auction::item_media::MEDIA_PER_ITEM_MAX {
+    if order.ids.len() > marketplace::item_media::MEDIA_PER_ITEM_MAX {
         return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
     }
     // Malformed ids are ignored like unknown ones.

@@ -16,7 +16,7 @@ use crate::guests::ClientFactory;
 use super::{FRAMES_REQUIRED, FRAMES_TIMEOUT, VIEWER, Workload};
 use crate::video::FrameCounter;
 use anyhow::{Context as _, Result, bail};
-use client::Dice;
+use client::SeededRng;
 use client::wire::Cluster;
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ pub(crate) async fn choose(
     stream: &str,
     token: &str,
     running: &mut Workload,
-    rng: &mut Dice,
+    rng: &mut SeededRng,
 ) -> Result<KillTarget> {
     for _ in 0..ATTEMPTS_MAX {
         let Some((auction, node_index)) = busiest_led_elsewhere(clients, ids).await? else {

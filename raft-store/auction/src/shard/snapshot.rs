@@ -183,7 +183,7 @@ impl Shard {
     /// If the snapshot is inconsistent (a duplicate id, a gap in a log) or has an unsupported rules version.
     pub fn from_snapshot(limits: RejectionLimits, snapshot: ShardSnapshot) -> Result<Shard, InvalidSnapshot> {
         if snapshot.auctions.iter().any(|a| a.rules > RULES_VERSION) || snapshot.rules > RULES_VERSION {
-            return Err(InvalidSnapshot("newer rules than this build knows"));
+            return Err(InvalidSnapshot("the rules version is newer than this build supports"));
         }
         let mut shard = Shard::new(limits);
         shard.rules = snapshot.rules.max(1);
@@ -196,7 +196,7 @@ impl Shard {
         shard.finalized = FinalizedIndex::from_cold(snapshot.cold);
         for snapshot in snapshot.auctions {
             if shard.is_in_memory(&snapshot.id) {
-                return Err(InvalidSnapshot("an auction twice"));
+                return Err(InvalidSnapshot("duplicate auction id"));
             }
             if snapshot.finalized.is_some() {
                 shard.finalized.restore(FinalizedAuction::from_snapshot(snapshot)?)?;
@@ -259,7 +259,7 @@ pub(crate) fn snapshot_auction(a: &Auction) -> AuctionSnapshot {
 pub(crate) fn restore_auction(snapshot: AuctionSnapshot) -> Result<Auction, InvalidSnapshot> {
     for (event, seq) in snapshot.events.iter().zip(1..) {
         if event.seq != seq || event.auction != snapshot.id {
-            return Err(InvalidSnapshot("a log with a gap"));
+            return Err(InvalidSnapshot("an event log has a gap"));
         }
     }
     let entries = snapshot.idempotency.into_iter().map(|o| {

@@ -9,7 +9,7 @@ const LIMITS: RejectionLimits = RejectionLimits {
 
 /// A bid from a few users and ids, so that ids repeat and rejections accumulate.
 fn any_bid(rng: &mut Rng, price: Money) -> Command {
-    let who = *rng.pick(&["ann", "bob", "cho"]);
+    let who = rng.pick(&["ann", "bob", "cho"]);
     let key = format!("k{}", rng.below(40));
     let amount = (price + rng.below(8)).saturating_sub(3).max(1);
     let action = if rng.one_in(4) {
@@ -26,7 +26,7 @@ fn any_bid(rng: &mut Rng, price: Money) -> Command {
 /// Runs a random scenario, querying lagging replicas before each command is applied. Returns the number of `settled`
 /// verdicts, how many of them the log contradicts, and how many `early` verdicts it contradicts.
 fn contradictions(seed: u64) -> (usize, usize, usize) {
-    let mut rng = Rng(seed);
+    let mut rng = Rng::new(seed);
     let mut terms = rush_terms();
     terms.time.rush = None;
     let mut fixture = TestShard::with_limits(LIMITS);
@@ -75,10 +75,10 @@ fn lagging_replica_is_never_contradicted() {
         wrong_early += early;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {
-        assert!(verdicts > 10_000, "{verdicts} answers: the stories are too tame");
+        assert!(verdicts > 10_000, "{verdicts} local verdicts: too few to test them");
         assert!(
             wrong_early > 0,
-            "the stories don't tell `settled` from what only a leader may say"
+            "the scenarios do not distinguish final verdicts from early rejections"
         );
     }
 }
@@ -98,7 +98,7 @@ fn accepted_id_keeps_its_verdict_after_being_outbid() {
     let again = fixture.shard.final_verdict(&first).expect("known");
     assert_eq!((again.outcome, again.duplicate), (Ok(()), true));
     let other = command("a", "ann", Some("k2"), Action::Bid { amount: 100 });
-    let rejected = fixture.shard.final_verdict(&other).expect("too low for good");
+    let rejected = fixture.shard.final_verdict(&other).expect("permanently too low");
     assert_eq!(rejected.outcome, Err(Reason::Low));
     assert_eq!(
         fixture

@@ -41,14 +41,14 @@ fn check(before: Option<(u64, Money)>, at: u64, sent: Option<u64>, amount: Money
     assert_eq!(verdict.outcome, want);
     if let (Some(early), None) = (early, known) {
         let low = amount <= 500 && early.outcome == Err(Reason::Low);
-        assert!(early.outcome == want || low, "at the door: {early:?}");
+        assert!(early.outcome == want || low, "early rejection: {early:?}");
     }
     if want == Err(Reason::Expired) {
         let (early, anywhere) = (
             fixture.shard.early_rejection(&again),
             fixture.shard.final_verdict(&again),
         );
-        assert_eq!(early, anywhere, "at the door, and on any replica");
+        assert_eq!(early, anywhere, "the early rejection equals the final verdict");
         let reason = if amount <= 500 { Reason::Low } else { Reason::Expired };
         assert_eq!(early.map(|v| v.outcome), Some(Err(reason)));
         assert_eq!(
@@ -140,7 +140,7 @@ struct RetriedCommand {
 /// Simulates bidders who retry on any replica after any delay, with a `first_sent` that is up to a second late. Returns
 /// the number of ids that were both accepted and rejected, and the number of attempts rejected as expired.
 fn conflicting_verdicts(seed: u64, mutant: Option<Mutant>) -> (usize, usize) {
-    let mut rng = Rng(seed);
+    let mut rng = Rng::new(seed);
     let mut terms = rush_terms();
     (terms.duration_ms, terms.time.rush) = (86_400_000, None);
     let mut fixture = TestShard::with_limits(LIMITS);
@@ -152,7 +152,7 @@ fn conflicting_verdicts(seed: u64, mutant: Option<Mutant>) -> (usize, usize) {
     }
     let (mut lagging, mut sent, mut at, mut expired) = (fixture.shard.clone(), Vec::<RetriedCommand>::new(), 0, 0);
     for n in 0..400 {
-        at += *rng.pick(&[1, 50, 700, 2_500]);
+        at += rng.pick(&[1, 50, 700, 2_500]);
         match rng.below(10) {
             // A pause rejects bids that a later retry could win with.
             0 => {
@@ -172,7 +172,7 @@ fn conflicting_verdicts(seed: u64, mutant: Option<Mutant>) -> (usize, usize) {
             _ => {}
         }
         if sent.is_empty() || rng.one_in(3) {
-            let (who, amount) = (*rng.pick(&["ann", "bob"]), fixture.view().price + 1 + rng.below(40));
+            let (who, amount) = (rng.pick(&["ann", "bob"]), fixture.view().price + 1 + rng.below(40));
             let mut command = command("a", who, Some(&format!("k{n}")), Action::Bid { amount });
             command.first_sent = Some(ShardTime(at + rng.below(999)));
             sent.push(RetriedCommand {
@@ -203,12 +203,12 @@ fn rejected_id_is_never_accepted_later() {
         expired += old;
     }
     if std::env::var_os("AUCTION_SEED").is_none() {
-        assert!(expired > 1_000, "{expired} too old: the stories are too tame");
+        assert!(expired > 1_000, "{expired} expired: too few to test expiry");
         for mutant in [Mutant::IgnoresFirstSent, Mutant::ExpiresRejectionsEarly] {
             let found: BTreeSet<u64> = (0..120)
                 .filter(|&seed| conflicting_verdicts(seed, Some(mutant)).0 > 0)
                 .collect();
-            assert!(found.len() > 20, "{mutant:?} is found out by {found:?} only");
+            assert!(found.len() > 20, "{mutant:?} is caught by {found:?} only");
         }
     }
 }

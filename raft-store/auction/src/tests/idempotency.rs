@@ -117,7 +117,7 @@ fn rejections_expire_and_accepted_ids_do_not() {
     assert!(fixture.execute(1_099, bid("bob", "no", 100)).duplicate);
     assert!(
         !fixture.execute(1_100, bid("bob", "no", 100)).duplicate,
-        "judged anew at 1,100"
+        "executed again at 1,100"
     );
     assert!(fixture.execute(50_000, bid("ann", "yes", 100)).duplicate);
 }
@@ -131,12 +131,15 @@ fn actor_at_the_rejection_limit_is_rejected_early() {
         assert_eq!(fixture.shard.early_rejection(&good), None);
         fixture.execute(at, bid("bob", key, 1));
     }
-    let early = fixture.shard.early_rejection(&good).expect("the bound is used up");
+    let early = fixture
+        .shard
+        .early_rejection(&good)
+        .expect("the rejection limit is reached");
     assert_eq!((early.outcome, early.seq), (Err(Reason::Rate), 2));
     assert_eq!(
         fixture.shard.early_rejection(&bid("cyd", "good", 1_000)),
         None,
-        "others go on"
+        "other bidders are unaffected"
     );
     // Commands already in flight are still executed and recorded, and nothing is evicted.
     assert_eq!(fixture.execute(400, bid("bob", "k4", 1)).outcome, Err(Reason::Low));
@@ -170,13 +173,13 @@ fn only_permanent_rejections_are_early() {
     let mut fixture = live(RejectionLimits::default());
     fixture.execute(0, bid("ann", "k", 200));
     let rows = [
-        ("below the least", bid("bob", "e", 200), Some("low")),
+        ("below the minimum", bid("bob", "e", 200), Some("low")),
         ("enough", bid("bob", "e", 201), None),
         ("the leader may be outbid meanwhile", bid("ann", "e", 1), None),
-        ("the seller is told so by the log", bid("seller", "e", 1), None),
+        ("the seller is rejected through the log", bid("seller", "e", 1), None),
         ("so is a guest", bid("guest-1", "e", 1), None),
         (
-            "a maximum below the least",
+            "a maximum below the minimum",
             command(
                 "a",
                 "bob",
@@ -188,7 +191,7 @@ fn only_permanent_rejections_are_early() {
             ),
             Some("low"),
         ),
-        ("too much is no absorbing fact", bid("bob", "e", u64::MAX), None),
+        ("too_big is not an early rejection", bid("bob", "e", u64::MAX), None),
         (
             "unknown may be created",
             command("b", "bob", Some("e"), Action::Bid { amount: 1 }),

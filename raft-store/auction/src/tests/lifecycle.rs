@@ -154,7 +154,7 @@ fn every_cell_of_the_phase_table() {
                 assert_eq!(
                     (after, fixture.shard.snapshot().auctions),
                     (before, digest),
-                    "a refusal changes nothing"
+                    "a rejection changes nothing"
                 );
             }
         }

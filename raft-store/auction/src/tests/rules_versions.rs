@@ -31,7 +31,7 @@ fn an_auction_keeps_the_rules_that_it_went_live_with() {
     assert_eq!(
         fixture.shard.digest(),
         before,
-        "rules that it has already change nothing"
+        "raising to the current version changes nothing"
     );
     fixture.shard.raise_rules(4);
     assert_eq!(
@@ -45,7 +45,7 @@ fn an_auction_keeps_the_rules_that_it_went_live_with() {
     assert_eq!(
         bid(&mut fixture, "before", 1_001, jump),
         Ok(()),
-        "went live by the first rules"
+        "went live under rules version 1"
     );
     let newest = if RULES_VERSION >= 4 {
         Err(Reason::TooBig)
@@ -72,7 +72,10 @@ fn snapshot_with_newer_rules_is_rejected() {
     assert!(Shard::from_snapshot(RejectionLimits::default(), good).is_ok());
     for snapshot in [shard, auction] {
         let error = Shard::from_snapshot(RejectionLimits::default(), snapshot).unwrap_err();
-        assert_eq!(error, InvalidSnapshot("newer rules than this build knows"));
+        assert_eq!(
+            error,
+            InvalidSnapshot("the rules version is newer than this build supports")
+        );
     }
 }
 

@@ -4,12 +4,10 @@ use crate::{
     fake::media::NOW_MS,
     harness::{TestEdge, options},
 };
-use auction::{
-    Actor, Id, Rights,
-    item_media::{MediaAction, MediaCommand},
-};
+use auction::{Actor, Id, Rights};
 use bytes::Bytes;
 use goods::MediaStore;
+use marketplace::item_media::{MediaAction, MediaCommand};
 use object_store::{memory::InMemory, path::Path};
 use router::Ports;
 use serde_json::json;

@@ -24,16 +24,14 @@ pub use link::{LINKS_MAX, LinkOp, LinkedIdentity};
 pub use push::{ENDPOINT_MAX, PushSubscription};
 pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};
 
-use crate::{
-    Id, Rights,
-    digest_map::{DigestMap, Digestible},
-};
+use crate::digest_map::{DigestMap, Digestible};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,
     sync::Arc,
     vec::Vec,
 };
+use auction::{Id, Rights};
 use sha2::{Digest, Sha256};
 
 /// Maximum number of related auctions per account. The oldest is evicted first.
@@ -561,7 +559,7 @@ mod tests {
         assert_eq!(
             apply(&mut accounts, 300, sign_in("new")).unwrap(),
             account,
-            "asked again"
+            "sign-in is idempotent"
         );
         let account = apply(&mut accounts, 400, AccountOp::SignOut { session: None }).unwrap();
         assert!(account.sessions.is_empty());
@@ -592,7 +590,7 @@ mod tests {
         let seller = Rights::MEMBER.and(Rights::SELLER);
         let grant_operator = grant(Rights::SELLER.and(Rights::OPERATOR));
         let account = apply(&mut accounts, 1, grant_operator).unwrap();
-        assert_eq!(account.rights, seller.and(Rights::OPERATOR), "a member all the same");
+        assert_eq!(account.rights, seller.and(Rights::OPERATOR), "MEMBER is always added");
         let erased = apply(&mut accounts, 2, AccountOp::Erase).unwrap();
         assert_eq!((erased.rights, erased.name.as_str()), (seller, ""));
         let again = apply(&mut accounts, 3, sign_in("t")).unwrap();
@@ -614,7 +612,7 @@ mod tests {
         assert_eq!(
             apply(&mut accounts, 2, sign_in("t")).unwrap().name,
             "Anna",
-            "not the provider's again"
+            "the provider's name does not overwrite it"
         );
         let name = "x".repeat(TEXT_MAX + 1);
         assert_eq!(
