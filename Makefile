@@ -87,7 +87,7 @@ roll: ## a roll from this build to one with other rules and log entries, under b
 
 SEEDS ?= 200
 
-sim: ## the shards' real code in a simulated world: SEEDS=5000, ARGS="--from 1000 --twice", ARGS="--seed 17 --out out/sim", ARGS="--plant all"
+sim: ## the shards' real code in a simulated world: SEEDS=5000, ARGS="--from 1000 --twice", ARGS="--seed 17 --out out/sim", ARGS="--mutant all"
 	$(CARGO) build --release --locked -p sim --features world
 	$(TARGET)/release/chaos-sim $(if $(findstring --seed ,$(ARGS) ),,--seeds $(SEEDS)) $(ARGS)
 

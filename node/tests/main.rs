@@ -2,7 +2,7 @@
 //! repository's structural checks.
 //!
 //! All files form one test binary, so shared code is compiled and linked once. `cargo test -p node NAME::` runs one
-//! file.
+//! module.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

@@ -7,11 +7,11 @@
 //!     clients at edges --datagrams--> Host: proposer, queues, clock, openraft, WAL, snapshots   x 3
 //!                                       |  tonic over simulated TCP
 //!     nemesis: machines, network, disks, clocks
-//!                              '--> history --> C1-C14 of `chaos check`, and invariants S1-S11 (`overseer`)
+//!                              '--> history --> C1-C14 of `chaos check`, and invariants S1-S11 (`invariants`)
 //! ```
 //!
 //! `raft-store`, openraft, tonic and h2 run unchanged. The network (turmoil), disks, I/O threads, time and randomness
-//! are simulated. Each seed needs a fresh process, because the libc shim (`doors`) and library counters are global.
+//! are simulated. Each seed needs a fresh process, because the libc shim (`libc_shim`) and library counters are global.
 //!
 //! The real edges, video and the `node` crate are covered by `chaos run` instead. Monotonic clocks drift here but never
 //! step. `raft-store` tests such steps, in `src/clock/compare/tests.rs` (virtual time) and `tests/clock_fleet.rs`.
@@ -71,14 +71,14 @@ struct SimOptions {
     #[arg(long)]
     within: Option<u64>,
     /// Inject this bug into every node, and fail unless a seed detects it. `all` tries each mutant in turn.
-    #[arg(long)]
-    plant: Option<String>,
+    #[arg(long, alias = "plant")]
+    mutant: Option<String>,
     /// Use small proposal windows, so that command queues build a backlog as they do under heavy load.
     #[arg(long)]
     narrow: bool,
     /// Run a scripted scenario instead of the random workload and faults.
-    #[arg(long)]
-    scene: Option<Scenario>,
+    #[arg(long, alias = "scene")]
+    scenario: Option<Scenario>,
     /// Run each seed twice, and fail if the traces differ.
     #[arg(long)]
     twice: bool,
@@ -97,9 +97,11 @@ struct SimOptions {
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 enum Scenario {
     /// A machine silently loses power while all shards are quiesced.
-    Dark,
+    #[value(alias = "dark")]
+    IdlePowerLoss,
     /// One hot auction saturates a healthy shard that also holds other auctions.
-    Storm,
+    #[value(alias = "storm")]
+    HotAuction,
 }
 
 impl Scenario {
@@ -121,11 +123,12 @@ struct SeedResult {
     bids: u64,
     faults: u64,
     moves: u64,
-    pieces: u64,
+    #[serde(rename = "pieces")]
+    snapshot_chunks: u64,
     #[serde(default)]
     cold: Counts,
-    #[serde(default)]
-    again: Counts,
+    #[serde(default, rename = "again")]
+    resent: Counts,
 }
 
 /// Occurrences by kind.
@@ -159,61 +162,61 @@ fn main() -> ExitCode {
 
 /// Runs the seeds that the options select and writes the report to `out`.
 fn sim(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
-    match (options.seed, options.plant.as_deref()) {
-        (Some(seed), plant) => run_seed(seed, plant, options, out),
+    match (options.seed, options.mutant.as_deref()) {
+        (Some(seed), mutant) => run_seed(seed, mutant, options, out),
         (None, Some("all")) => faults::mutants::run_all(options, out),
-        (None, Some(plant)) => faults::mutants::run_one(plant, options, out),
+        (None, Some(mutant)) => faults::mutants::run_one(mutant, options, out),
         (None, None) => run_seeds(options, out),
     }
 }
 
-fn run_seed(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
+fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     std::panic::set_hook(Box::new(|info| {
         PANIC.lock().get_or_insert_with(|| info.to_string());
     }));
-    if let Some(plant) = plant {
-        faults::mutants::enable(plant)?;
+    if let Some(mutant) = mutant {
+        faults::mutants::enable(mutant)?;
     }
-    let begin = run::RunOptions {
+    let run_options = run::RunOptions {
         seed,
         seconds: options.seconds,
         verbose: options.verbose,
         narrow: options.narrow,
     };
-    let scene = options.scene;
+    let scenario = options.scenario;
     // Use a new thread: this one's `HashMap` keys were generated before seeding.
     world::libc_shim::enable(seed);
-    let ran = std::thread::Builder::new()
+    let outcome = std::thread::Builder::new()
         .name("sim".into())
-        .spawn(move || match scene {
-            Some(Scenario::Dark) => scenarios::idle_power_loss::run(seed),
-            Some(Scenario::Storm) => scenarios::hot_auction::run(seed),
-            None => run::run(&begin),
+        .spawn(move || match scenario {
+            Some(Scenario::IdlePowerLoss) => scenarios::idle_power_loss::run(seed),
+            Some(Scenario::HotAuction) => scenarios::hot_auction::run(seed),
+            None => run::run(&run_options),
         })?;
-    let ran = ran
+    let outcome = outcome
         .join()
         .map_err(|_| anyhow::anyhow!("seed {seed}: {}", first_panic().unwrap_or_default()))?;
-    out.push_str(&ran.text);
+    out.push_str(&outcome.text);
     if let Some(dir) = &options.out
-        && !(options.only_failed && ran.passed)
+        && !(options.only_failed && outcome.passed)
     {
-        save_history(dir, seed, &ran.history)?;
+        save_history(dir, seed, &outcome.history)?;
     }
-    let line = SeedResult {
+    let result = SeedResult {
         seed,
-        passed: ran.passed,
-        failed: ran.failed,
-        hash: ran.hash,
-        sim_ms: ran.sim_ms,
-        bids: ran.bids,
-        faults: ran.faults,
-        moves: ran.moves,
-        pieces: ran.snapshot_chunks,
-        cold: owned(ran.cold),
-        again: owned(ran.resent),
+        passed: outcome.passed,
+        failed: outcome.failed,
+        hash: outcome.hash,
+        sim_ms: outcome.sim_ms,
+        bids: outcome.bids,
+        faults: outcome.faults,
+        moves: outcome.moves,
+        snapshot_chunks: outcome.snapshot_chunks,
+        cold: owned(outcome.cold),
+        resent: owned(outcome.resent),
     };
-    writeln!(out, "{}", serde_json::to_string(&line)?)?;
-    Ok(if line.passed { Status::Pass } else { Status::Fail })
+    writeln!(out, "{}", serde_json::to_string(&result)?)?;
+    Ok(if result.passed { Status::Pass } else { Status::Fail })
 }
 
 fn owned(counts: BTreeMap<&'static str, u64>) -> Counts {
@@ -230,7 +233,7 @@ fn save_history(dir: &Path, seed: u64, history: &[Record]) -> anyhow::Result<()>
 }
 
 /// The command-line arguments that run one seed.
-fn seed_args(seed: u64, plant: Option<&str>, options: &SimOptions) -> Vec<String> {
+fn seed_args(seed: u64, mutant: Option<&str>, options: &SimOptions) -> Vec<String> {
     let mut args = vec![
         "--seed".into(),
         seed.to_string(),
@@ -240,25 +243,25 @@ fn seed_args(seed: u64, plant: Option<&str>, options: &SimOptions) -> Vec<String
     if options.narrow {
         args.push("--narrow".into());
     }
-    if let Some(scene) = options.scene {
-        args.extend(["--scene".into(), scene.name()]);
+    if let Some(scenario) = options.scenario {
+        args.extend(["--scenario".into(), scenario.name()]);
     }
-    if let Some(plant) = plant {
-        args.extend(["--plant".into(), plant.into()]);
+    if let Some(mutant) = mutant {
+        args.extend(["--mutant".into(), mutant.into()]);
     }
     args
 }
 
 /// The command that replays one seed.
-fn replay_command(seed: u64, plant: Option<&str>, options: &SimOptions) -> String {
-    format!("chaos-sim {}", seed_args(seed, plant, options).join(" "))
+fn replay_command(seed: u64, mutant: Option<&str>, options: &SimOptions) -> String {
+    format!("chaos-sim {}", seed_args(seed, mutant, options).join(" "))
 }
 
 /// Runs a seed in a child process. Returns its parsed result and its full output.
-fn run_in_child(seed: u64, plant: Option<&str>, options: &SimOptions) -> anyhow::Result<(Option<SeedResult>, String)> {
+fn run_in_child(seed: u64, mutant: Option<&str>, options: &SimOptions) -> anyhow::Result<(Option<SeedResult>, String)> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(seed_args(seed, plant, options));
-    if let (Some(out), None) = (&options.out, plant) {
+    command.args(seed_args(seed, mutant, options));
+    if let (Some(out), None) = (&options.out, mutant) {
         command.arg("--only-failed").arg("--out").arg(out);
     }
     let done = command.env("RUSHROOM_LOG", "off").stdin(Stdio::null()).output()?;
@@ -304,7 +307,7 @@ fn run_seeds(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
                     if n >= options.seeds || late {
                         return;
                     }
-                    seed(options.from + n, options, &totals);
+                    tally_seed(options.from + n, options, &totals);
                 }
             });
         }
@@ -359,7 +362,7 @@ const COVERAGE_FLOORS: &[(&str, CountSource, u64)] = &[
     ("expired", CountSource::Resent, 20),
 ];
 
-/// The source of a coverage count: cold-store accesses (`raft_store::testing::cold`) or resent commands (`past`).
+/// The source of a coverage count: cold-store accesses (`raft_store::testing::cold`) or resent commands (`late_retries`).
 #[derive(Clone, Copy)]
 enum CountSource {
     Cold,
@@ -368,7 +371,7 @@ enum CountSource {
 
 /// The coverage floors that were missed. Scenarios and small or short runs are exempt.
 fn missed_floors(totals: &Totals, ran: u64, options: &SimOptions) -> Vec<String> {
-    if ran < 20 || options.seconds < 15 || options.scene.is_some() {
+    if ran < 20 || options.seconds < 15 || options.scenario.is_some() {
         return Vec::new();
     }
     let few = COVERAGE_FLOORS.iter().filter_map(|(what, of, floor)| {
@@ -382,7 +385,8 @@ fn missed_floors(totals: &Totals, ran: u64, options: &SimOptions) -> Vec<String>
     few.collect()
 }
 
-fn seed(seed: u64, options: &SimOptions, totals: &Mutex<Totals>) {
+/// Runs one seed in a child process and adds its result to the totals.
+fn tally_seed(seed: u64, options: &SimOptions, totals: &Mutex<Totals>) {
     let first = run_in_child(seed, None, options);
     let again = options.twice.then(|| run_in_child(seed, None, options));
     let mut totals = totals.lock();
@@ -392,9 +396,9 @@ fn seed(seed: u64, options: &SimOptions, totals: &Mutex<Totals>) {
             totals.bids += line.bids;
             totals.faults += line.faults;
             totals.moves += line.moves;
-            totals.snapshot_chunks += line.pieces;
+            totals.snapshot_chunks += line.snapshot_chunks;
             add_counts(&mut totals.cold, &line.cold);
-            add_counts(&mut totals.resent, &line.again);
+            add_counts(&mut totals.resent, &line.resent);
             let same = match again {
                 Some(Ok((Some(again), _))) => again.hash == line.hash,
                 Some(_) => false,

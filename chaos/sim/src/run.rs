@@ -78,10 +78,10 @@ pub(super) struct RunOutcome {
     pub(super) sim_ms: u64,
     pub(super) bids: u64,
     pub(super) faults: u64,
-    /// Replica moves started. `pieces` counts the snapshot chunks received.
+    /// Replica moves started. `snapshot_chunks` counts the snapshot chunks received.
     pub(super) moves: u64,
     pub(super) snapshot_chunks: u64,
-    /// Cold-store accesses by kind. `again` counts the resent commands by outcome.
+    /// Cold-store accesses by kind. `resent` counts the resent commands by outcome.
     pub(super) cold: BTreeMap<&'static str, u64>,
     pub(super) resent: BTreeMap<&'static str, u64>,
     pub(super) text: String,
@@ -125,7 +125,7 @@ struct Simulation {
     trace: Sha256,
 }
 
-/// Runs one seed. Call it once per process, on a new thread, after `doors::start_simulation`.
+/// Runs one seed. Call it once per process, on a new thread, after `libc_shim::enable`.
 pub(super) fn run(options: &RunOptions) -> RunOutcome {
     raft_store::testing::start_simulation();
     let mut simulation = Simulation::new(options);

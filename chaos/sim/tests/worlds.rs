@@ -36,5 +36,5 @@ fn a_seed_always_produces_the_same_trace() {
 /// `chaos-sim` exits with an error unless a seed detects the mutant.
 #[test]
 fn a_mutant_is_detected() {
-    sim("--plant ack-before-fsync");
+    sim("--mutant ack-before-fsync");
 }

@@ -51,7 +51,7 @@ impl ClientFactory {
             .with_context(|| format!("signing {name} in"))
     }
 
-    /// Signs in a guest bidder and opens its WebSocket, starting with the node at index `place`.
+    /// Signs in a guest bidder and opens its WebSocket, starting with the node at `node_index`.
     pub(crate) async fn guest(&self, name: &str, node_index: usize, salt: u64) -> Result<Guest> {
         let session = self.sign_in(name, Role::Bidder).await?;
         let (socket, notices) = self.connect(Some(session.token.clone()), node_index, salt);

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 pub(crate) struct DemoPublisher(Publisher);
 
 impl DemoPublisher {
-    /// Publishes to `auction`, starting with the node at index `place`.
+    /// Publishes to `auction`, starting with the node at `node_index`.
     pub(crate) fn publish(
         clients: &ClientFactory,
         node_index: usize,
@@ -39,7 +39,7 @@ pub(crate) struct FrameCounter {
 }
 
 impl FrameCounter {
-    /// Watches `auction` at the node at index `place`, without failover.
+    /// Watches `auction` at the node at `node_index`, without failover.
     pub(crate) fn watch(
         clients: &ClientFactory,
         node_index: usize,
@@ -49,7 +49,7 @@ impl FrameCounter {
         FrameCounter::start(vec![format!("{}/whep/{auction}", clients.urls()[node_index])], token)
     }
 
-    /// Watches `auction` at the node at index `place`, and fails over to the other nodes.
+    /// Watches `auction` at the node at `node_index`, and fails over to the other nodes.
     pub(crate) fn watch_with_failover(
         clients: &ClientFactory,
         node_index: usize,
@@ -85,7 +85,7 @@ impl FrameCounter {
         })
     }
 
-    /// Waits until the total frame count reaches `frames`, with `patience` as the timeout.
+    /// Waits until the total frame count reaches `frames` or the timeout expires.
     pub(crate) async fn wait_for_frames(&self, frames: u64, timeout: Duration) -> Result<()> {
         let mut seen = self.seen.clone();
         let waiting = tokio::time::timeout(timeout, seen.wait_for(|s| s.frames >= frames));

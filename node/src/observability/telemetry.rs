@@ -63,6 +63,7 @@ fn subscriber(
 }
 
 /// Installs logging without tracing, for commands other than `node`.
+#[cfg(feature = "demo")]
 pub(crate) fn init_logging(filter: &str) -> Result<()> {
     let filter = EnvFilter::try_new(filter).context("the log filter")?;
     let logs = tracing_subscriber::fmt::layer()

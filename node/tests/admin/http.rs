@@ -50,7 +50,7 @@ impl AdminClient {
         }
     }
 
-    /// Builds a request that restores `shard` from the backup `image`.
+    /// Builds a request that restores `shard` from `backup`.
     fn restore(&self, cluster: &Cluster, shard: u32, query: &str, backup: &[u8]) -> RequestBuilder {
         let req = self.request(cluster, 0, Method::POST, &format!("shards/{shard}/restore{query}"));
         req.header("content-type", "application/octet-stream")

@@ -231,7 +231,7 @@ async fn chat_and_audit_history_is_served_by_every_node() {
     cluster.assert_no_panic();
 }
 
-/// Waits until the archive holds at least `many` events of an auction, and checks for gaps and duplicates.
+/// Waits until the archive holds at least `count` events of an auction, and checks for gaps and duplicates.
 async fn wait_for_archived(archive: &Archive, id: &str, count: u64) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -241,7 +241,7 @@ async fn wait_for_archived(archive: &Archive, id: &str, count: u64) {
                 .iter()
                 .map(|event| serde_json::from_str::<Value>(event).unwrap()["seq"].as_u64().unwrap())
                 .collect();
-            // Clock stalls are events too, so there may be more than `many`.
+            // Clock stalls are events too, so there may be more than `count`.
             assert_eq!(seqs, (1..=events.len() as u64).collect::<Vec<_>>());
             return;
         }

@@ -133,7 +133,7 @@ impl Fixture {
             let events = self.api.events(id, 0, 500).await.unwrap().items;
             let verdicts =
                 |e: &client::wire::Event| format!("{} {} {:?} {:?} {} {}", e.seq, e.ty, e.actor, e.id, e.price, e.h);
-            state.events.push(events.iter().map(verdicts).collect());
+            state.events.push(events.iter().map(describe).collect());
         }
         state
     }

@@ -49,7 +49,7 @@ impl Browser {
         (response, to)
     }
 
-    /// Follows redirects from `url` and returns the first URL that satisfies `until`.
+    /// Follows redirects from `url` and returns the first URL that satisfies `is_done`.
     pub(crate) async fn follow(&mut self, url: &str, is_done: impl Fn(&str) -> bool) -> String {
         let mut url = url.to_owned();
         for _ in 0..16 {

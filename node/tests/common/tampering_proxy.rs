@@ -1,7 +1,7 @@
 //! An HTTP proxy between a node and a real OpenID Connect provider that tampers with token responses.
 //!
 //! ```text
-//!   node --HTTP_PROXY--> liar --> provider        the issuer's keys: the provider's own, and the liar's
+//!   node --HTTP_PROXY--> proxy --> provider        the issuer's keys: the provider's own, and the proxy's
 //! ```
 //!
 //! A certified provider never issues an invalid token, so the tests forge them here. The node uses the proxy through
@@ -58,7 +58,7 @@ pub(crate) fn decode_jwt_part(token: &str, index: usize) -> Value {
 }
 
 impl Signer {
-    /// Returns a copy of `token` with the defect `wrong`.
+    /// Returns a copy of `token` with the given defect.
     pub(crate) fn forge(&self, token: &str, forgery: &Forgery) -> String {
         let mut claims = decode_jwt_part(token, 1);
         if let Forgery::Claims(extra) = forgery {

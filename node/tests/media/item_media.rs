@@ -257,8 +257,8 @@ async fn media_of_a_finished_auction_is_listed_and_deleted_from_the_store() {
     cluster.assert_no_panic();
 }
 
-/// Uploads a photo to the node at index `taker` and deletes it through another node: by itself if `alone`, otherwise
-/// with its draft. With per-node stores only `taker` has the files, so it must remove them.
+/// Uploads a photo to the node at index `uploader` and deletes it through another node: by itself if `media_only`, otherwise
+/// with its draft. With per-node stores only `uploader` has the files, so it must remove them.
 async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: &[u8], media_only: bool) {
     let at = seller.create_upload(uploader, photo.len()).await;
     assert_eq!(seller.send(uploader, &at, 0, photo).await.status().as_u16(), 204);

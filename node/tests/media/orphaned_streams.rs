@@ -4,7 +4,7 @@
 use crate::common::{Cluster, auction, create_users, poll_json, publish};
 use serde_json::Value;
 
-/// Kills the publisher's node, and restarts it if `is_back`.
+/// Kills the publisher's node, and restarts it if `restart`.
 async fn assert_orphaned_stream_pauses(restart: bool) {
     let mut cluster = Cluster::start("").await;
     let (seller, _) = create_users(&cluster.api(1), 0).await;

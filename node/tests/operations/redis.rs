@@ -75,7 +75,7 @@ async fn is_allowed(http: &reqwest::Client, node: &str, kind: &str, token: &str)
     request.send().await.unwrap().status().as_u16() != 429
 }
 
-/// Calls `take` until it is rate limited and returns the number of successes. Calls after the first `at_once` are
+/// Calls `take` until it is rate limited and returns the number of successes. Calls after the first `unpaced` are
 /// paced.
 async fn count_until_limited(unpaced: usize, take: impl AsyncFn() -> bool) -> usize {
     for n in 0..1_000 {
@@ -89,7 +89,7 @@ async fn count_until_limited(unpaced: usize, take: impl AsyncFn() -> bool) -> us
     panic!("the rate limit was never reached");
 }
 
-/// Polls a Redis command until it returns at least `least`.
+/// Polls a Redis command until it returns at least `minimum`.
 async fn wait_for_redis_value(redis: &Service, command: [&str; 2], minimum: i64) {
     let until = Instant::now() + TIMEOUT;
     loop {

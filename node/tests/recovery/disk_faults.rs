@@ -87,7 +87,7 @@ async fn get(http: &str, what: &str) -> (u16, Option<String>, Value) {
     )
 }
 
-/// The shard's leader according to the node at index `place`.
+/// The shard's leader according to the node at `index`.
 async fn leader(cluster: &Cluster, index: usize, shard: u32) -> Option<u64> {
     let (_, _, map) = get(&cluster.nodes[index].http, "/api/v1/cluster").await;
     let shards = map["shards"].as_array()?;

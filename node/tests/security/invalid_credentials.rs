@@ -1,6 +1,6 @@
 //! Invalid sign-ins and tokens are refused. The tests run a real node with a real OpenID Connect provider.
 //!
-//! A correct provider never sends most of the invalid responses, so a proxy (`common::liar`) changes one thing at a
+//! A correct provider never sends most of the invalid responses, so a proxy (`common::tampering_proxy`) changes one thing at a
 //! time. Each group of rows starts with a control case that succeeds, which shows that the change causes the refusal.
 //!
 //! Tested elsewhere: invalid discovery documents, which a node fetches once an hour (`router::auth::login::tests`), and
@@ -134,7 +134,7 @@ const TABLE: &[(&str, Attempt, u16, &str)] = &[
     ("to a script", RedirectTo("javascript:alert(1)"), 422, "invalid"),
 
     ("alice's access token, signed again", ForgedAccessToken(Claims("{}")), 200, ""),
-    ("over", ForgedAccessToken(Claims(r#"{"exp": 1}"#)), 401, "auth"),
+    ("expired", ForgedAccessToken(Claims(r#"{"exp": 1}"#)), 401, "auth"),
     ("for another service", ForgedAccessToken(Claims(r#"{"aud": "them"}"#)), 401, "auth"),
     ("by another service", ForgedAccessToken(Claims(r#"{"iss": "them"}"#)), 401, "auth"),
     ("changed", ForgedAccessToken(Tampered), 401, "auth"),
@@ -167,7 +167,7 @@ const TABLE: &[(&str, Attempt, u16, &str)] = &[
 
     ("alice links a second identity", LinkIdentity("alice", "second", "alice"), 200, ""),
     ("eve submits alice's proof", LinkIdentity("alice", "third", "eve"), 422, "invalid"),
-    ("nobody", LinkIdentity("alice", "third", "nobody"), 401, "auth"),
+    ("an anonymous caller submits a proof", LinkIdentity("alice", "third", "nobody"), 401, "auth"),
     ("eve links alice's linked identity", LinkIdentity("eve", "second", "eve"), 409, "identity_taken"),
     ("eve links alice's primary identity", LinkIdentity("eve", "alice", "eve"), 409, "identity_taken"),
 ];
@@ -234,7 +234,7 @@ async fn fixture() -> Fixture {
     }
 }
 
-/// Starts bob's sign-in, letting `ask` change the authorization URL. Returns his browser and the callback URL.
+/// Starts bob's sign-in, letting `alter` change the authorization URL. Returns his browser and the callback URL.
 async fn begin_sign_in(node: &str, alter: impl Fn(String) -> String) -> (Browser, String) {
     let mut bob = Browser::new();
     let begin = format!("{node}/auth/oidc?back=/a/lamp&login_hint=bob");

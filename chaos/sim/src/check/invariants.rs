@@ -17,9 +17,9 @@
 //! | S8 | a command id produces at most one event, and none if it was rejected | G6 |
 //! | S9 | no timestamp is clamped when it is applied | G3 |
 //! | S10 | skew detection flags the faulty clock and no other (`clocks`) | G5 |
-//! | S11 | every created auction stays readable on every replica (`past`) | G1 |
+//! | S11 | every created auction stays readable on every replica (`late_retries`) | G1 |
 //!
-//! Isolation from a hot auction (G7) and closes within 100 ms (G4) need a saturated but healthy shard, so `storm`
+//! Isolation from a hot auction (G7) and closes within 100 ms (G4) need a saturated but healthy shard, so `hot_auction`
 //! checks them. Here a close is late only if a viewer provably receives it after more than 250 ms plus `eps_ms` (350)
 //! with no fault or clock stall in between (C8), or if its shard stalls for 500 ms (S6). For real disks and CPUs, see
 //! `docs/benchmarks.md`, `chaos run chaos/plans/neighbours.toml` and the `RushroomCloseLate` alert.

@@ -9,18 +9,18 @@ use std::{
     thread,
 };
 
-/// A mutant: its name, description and switch, and the number of seeds within which it must be detected. If `within` is
-/// 0, detection is too rare for a bound: the mutant runs on the requested number of seeds, and `all` skips it.
+/// A mutant: its name, description and switch, and the number of seeds within which it must be detected. If
+/// `max_seeds` is 0, detection is too rare for a bound: the mutant runs on the requested number of seeds, and `all` skips it.
 ///
 /// Some properties have two safeguards in series. A bug in the second is visible only without the first, so its mutant
-/// disables both. A separate row (`sound`) disables only the first and must pass, which shows that the second is
+/// disables both. A separate row (`harmless`) disables only the first and must pass, which shows that the second is
 /// enough.
 struct MutantCase {
     name: &'static str,
     description: &'static str,
     enable: fn(),
     max_seeds: u64,
-    /// The mutant must be harmless: all `within` seeds must pass.
+    /// The mutant must be harmless: all `max_seeds` seeds must pass.
     harmless: bool,
     /// The scenario that exposes it.
     setting: MutantSetting,
@@ -43,8 +43,8 @@ impl MutantSetting {
     fn scenario(self) -> Option<Scenario> {
         match self {
             MutantSetting::Random | MutantSetting::Narrow => None,
-            MutantSetting::IdlePowerLoss => Some(Scenario::Dark),
-            MutantSetting::HotAuction => Some(Scenario::Storm),
+            MutantSetting::IdlePowerLoss => Some(Scenario::IdlePowerLoss),
+            MutantSetting::HotAuction => Some(Scenario::HotAuction),
         }
     }
 }
@@ -320,7 +320,7 @@ pub(crate) fn run_one(name: &str, options: &SimOptions, out: &mut String) -> any
     let mutant = mutant(name)?;
     let options = &SimOptions {
         narrow: options.narrow || mutant.setting == MutantSetting::Narrow,
-        scene: options.scene.or(mutant.setting.scenario()),
+        scenario: options.scenario.or(mutant.setting.scenario()),
         ..options.clone()
     };
     let within = if mutant.max_seeds == 0 {

@@ -1,7 +1,7 @@
 //! The nemesis: injects machine, network, disk and clock faults on a schedule derived from the seed.
 //!
 //! Faults of different kinds overlap, but only one network fault is active at a time. Quorum may be lost. No data may
-//! be lost as a result, and the cluster must recover afterwards (see `overseer`).
+//! be lost as a result, and the cluster must recover afterwards (see `invariants`).
 //!
 //! Each fault is recorded as an interval in the history, as in `chaos run`.
 //!
@@ -445,7 +445,7 @@ impl Nemesis {
                 cluster.kill(at, true);
                 cluster.machines[at].spec.disk = raft_store::testing::SimulatedDisk::new(self.rng.next_u64());
             }
-            // `rot` has already corrupted the disk.
+            // `inject_rot` has already corrupted the disk.
             Fault::Rot { .. } => {}
         }
     }

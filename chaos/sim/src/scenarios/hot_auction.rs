@@ -16,7 +16,7 @@
 //! | T2 | every close, including the hot auction's, commits within 100 ms of its deadline | G4 |
 //! | T3 | the shard clock loses no time, and entries commit at the tick rate | G4 |
 //!
-//! `plants` has two mutants for these checks: serving the longest queue first, and unbounded queues.
+//! `mutants` has two mutants for these checks: serving the longest queue first, and unbounded queues.
 //!
 //! Clients call the leader directly, and there are no faults. `run` covers edges and faults.
 
@@ -73,7 +73,7 @@ struct Measurements {
     /// The amount of the next bid on the hot auction.
     next_amount: AtomicU64,
     under_load: AtomicBool,
-    /// Bids on the hot auction that got a verdict. `busy` counts those that were shed.
+    /// Bids on the hot auction that got a verdict. `shed` counts those that were shed.
     decided: AtomicU64,
     shed: AtomicU64,
     /// The highest bid latency of any neighbour before and during the load, in ms.
@@ -100,7 +100,7 @@ struct HotAuction {
     since: Option<(u64, u64)>,
 }
 
-/// Runs the scenario for one seed. Call it once per process, on a new thread, after `doors::start_simulation`.
+/// Runs the scenario for one seed. Call it once per process, on a new thread, after `libc_shim::enable`.
 pub(crate) fn run(seed: u64) -> run::RunOutcome {
     raft_store::testing::start_simulation();
     let mut scenario = HotAuction::new(seed);

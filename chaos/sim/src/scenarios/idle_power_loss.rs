@@ -64,7 +64,7 @@ struct Deadlines {
 impl Deadlines {
     fn new(raft: &RaftOptions, led: usize) -> Deadlines {
         let tick = ms(raft.heartbeat / 2);
-        // The second candidate campaigns one step later. `again` allows for one more election, after a split vote or
+        // The second candidate campaigns one step later. `extra_election` allows for one more election, after a split vote or
         // after a voter that still trusted the old leader withheld its vote.
         let step = ms(raft.election_min / 2);
         let ticks = led.div_ceil(raft.max_elections_per_tick) as u64 * tick;
@@ -105,16 +105,16 @@ struct IdlePowerLoss {
     report: String,
 }
 
-/// Runs the scenario for one seed. Call it once per process, on a new thread, after `doors::start_simulation`.
+/// Runs the scenario for one seed. Call it once per process, on a new thread, after `libc_shim::enable`.
 pub(crate) fn run(seed: u64) -> run::RunOutcome {
     raft_store::testing::start_simulation();
-    let mut dark = IdlePowerLoss::new(seed);
-    if let Err(reason) = dark.run(seed) {
-        dark.violations.push(reason);
+    let mut scenario = IdlePowerLoss::new(seed);
+    if let Err(reason) = scenario.run(seed) {
+        scenario.violations.push(reason);
     }
     run::RunOutcome {
         faults: 1,
-        ..run::RunOutcome::of_scenario(dark.cluster.now_ms, dark.trace, dark.report, &dark.violations)
+        ..run::RunOutcome::of_scenario(scenario.cluster.now_ms, scenario.trace, scenario.report, &scenario.violations)
     }
 }
 
@@ -216,7 +216,7 @@ impl IdlePowerLoss {
         deadlines: &Deadlines,
         mut request: Option<ClientRequest>,
     ) -> Result<(), String> {
-        let dark = self.cluster.now_ms;
+        let power_loss_ms = self.cluster.now_ms;
         let others = terms(&self.cluster, led);
         drop(raft_store::testing::take_campaigns());
         let mut detected_at: BTreeMap<usize, u64> = BTreeMap::new();
@@ -235,7 +235,7 @@ impl IdlePowerLoss {
                 }
             }
             let all_detected = detected_at.len() as u64 == NODES - 1;
-            if !all_detected && now > dark + deadlines.detected {
+            if !all_detected && now > power_loss_ms + deadlines.detected {
                 return Err(format!(
                     "D1: only {} of 2 survivors declared the machine dead after {} ms",
                     detected_at.len(),
@@ -390,7 +390,7 @@ fn terms(cluster: &Cluster, led: &BTreeMap<ShardId, u64>) -> Vec<BTreeMap<ShardI
     others.collect()
 }
 
-/// Whether every running node knows a leader other than `gone` for each shard in `led`.
+/// Whether every running node knows a leader other than `victim` for each shard in `led`.
 fn led_by_others(cluster: &Cluster, victim: usize, led: &BTreeMap<ShardId, u64>) -> bool {
     let victim = NodeId(victim as u64 + 1);
     cluster

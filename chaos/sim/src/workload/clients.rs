@@ -2,7 +2,7 @@
 //!
 //! As in `chaos run`, most bids are slightly above the known price, and a few are too low or target a closed auction.
 //! After a timeout a client retries with the same command id under a new process id, as in Jepsen, until it gets a
-//! verdict. A command that is still unanswered after all faults have ended violates S1 (see `overseer`).
+//! verdict. A command that is still unanswered after all faults have ended violates S1 (see `invariants`).
 
 use super::late_retries::ClientKnowledge;
 use crate::{

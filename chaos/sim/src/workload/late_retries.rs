@@ -64,7 +64,7 @@ impl ClientKnowledge {
         self.violations.lock().push(what);
     }
 
-    /// Records a verdict. `made` tells whether the auction's creation was acknowledged before the command was sent.
+    /// Records a verdict. `created` tells whether the auction's creation was acknowledged before the command was sent.
     pub(crate) fn observe_verdict(&self, shard: ShardId, command: &Command, created: bool, verdict: &Verdict) {
         self.observe_time(shard, verdict.shard_time);
         let auction = &command.auction;

@@ -60,7 +60,7 @@ pub(crate) fn has_converged(hosts: &[Host]) -> bool {
 }
 
 impl SimClient {
-    /// Issues random changes until the workload ends. The cluster has `founders` initial members, and `more` nodes
+    /// Issues random changes until the workload ends. The cluster has `initial_members` initial members, and `joining` nodes
     /// join.
     pub(crate) async fn operate(mut self, initial_members: u64, joining: u64) {
         self.workload.pending.fetch_add(1, Ordering::Relaxed);

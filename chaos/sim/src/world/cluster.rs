@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Each process is a separate tokio runtime with paused time, so its timers, openraft's elections and the shard clock
-//! all follow that machine's clock. The libc shim (`doors`) returns the same time.
+//! all follow that machine's clock. The libc shim (`libc_shim`) returns the same time.
 //!
 //! Processes are not turmoil hosts, because turmoil advances all hosts equally. It could neither freeze a process while
 //! its kernel keeps running nor give it a drifting clock.
@@ -251,7 +251,7 @@ impl Cluster {
         libc_shim::set_time(MS + now, EPOCH_NS + now);
     }
 
-    /// Calls `question` on each node's `Host`, and gives `None` for nodes that are down. The call runs inside the
+    /// Calls `query` on each node's `Host`, and gives `None` for nodes that are down. The call runs inside the
     /// node's runtime, because the host would otherwise read the wrong clock.
     pub(crate) fn query_hosts<T>(&self, mut query: impl FnMut(u64, &Host) -> T) -> Vec<Option<T>> {
         let results = self.machines.iter().map(|machine| {

@@ -93,7 +93,7 @@ impl Edge {
         let _ = self.0.udp.send_to(&message_id, (node::host_name(node), RPC_PORT)).await;
     }
 
-    /// Sends a request to a node. Returns `None` if there is no response within `patience`.
+    /// Sends a request to a node. Returns `None` if there is no response within `timeout`.
     pub(crate) async fn call(&self, node: u64, request: Request, timeout: Duration) -> Option<Response> {
         let call = self.next_id();
         let (response, waiter) = oneshot::channel();
@@ -110,7 +110,7 @@ impl Edge {
         known.unwrap_or_else(|| self.0.workload.any_node(rng))
     }
 
-    /// Retries a command until it gets a verdict. Returns `None` once the timeout `patience` expires.
+    /// Retries a command until it gets a verdict. Returns `None` once the timeout `timeout` expires.
     pub(crate) async fn command(
         &self,
         shard: ShardId,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   std::time, HashMap keys, rand, … --> clock_gettime, getrandom --> shim --> simulated clock, seeded RNG
-//!                                                                       '--> the kernel, before `begin`
+//!                                                                       '--> the kernel, before `enable`
 //! ```
 //!
 //! Time and randomness are read in many places, mostly in dependencies, and missing one would make seeds
@@ -20,7 +20,7 @@ static RNG_STATE: AtomicU64 = AtomicU64::new(0);
 static MONO_NS: AtomicI64 = AtomicI64::new(0);
 static WALL_NS: AtomicI64 = AtomicI64::new(0);
 
-/// Enables the shim. From now on time comes from `set`, and randomness from `seed`.
+/// Enables the shim. From now on time comes from `set_time`, and randomness from `seed`.
 pub(crate) fn enable(seed: u64) {
     RNG_STATE.store(seed, Ordering::Relaxed);
     ENABLED.store(true, Ordering::Relaxed);

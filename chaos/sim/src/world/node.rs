@@ -5,7 +5,7 @@
 //!   edges <-- datagrams ----> clerk ---- submit, read, follow ------^
 //! ```
 //!
-//! The handler (`clerk`) replaces the `node` crate's gRPC API and never retries. When a command is rejected because the
+//! The handler (`serve_edges`) replaces the `node` crate's gRPC API and never retries. When a command is rejected because the
 //! auction is closed, it records the shard time at which the command arrived (`Observations`), for invariant S4.
 
 use super::{
@@ -64,7 +64,7 @@ impl Default for Retention {
 #[derive(Clone)]
 pub(crate) struct NodeSpec {
     pub(crate) node: u64,
-    /// Number of initial members. Their ids are `1..=founders`.
+    /// Number of initial members. Their ids are `1..=initial_members`.
     pub(crate) initial_members: u64,
     /// The meta replica id assigned when the node joined. `None` for an initial member.
     pub(crate) joined: Option<ReplicaId>,

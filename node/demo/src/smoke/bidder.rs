@@ -1,5 +1,5 @@
 //! A bot that bids and records a history: each bid's send time, response time and verdict, on the harness's clock.
-//! A bid without a verdict stays open until `settle` retries it with the same idempotency key.
+//! A bid without a verdict stays pending until `retry_pending` retries it with the same idempotency key.
 
 use crate::guests::{ClientFactory, Guest};
 use client::bots::Seen;
@@ -51,7 +51,7 @@ pub(crate) struct BidLog {
 }
 
 impl BidLog {
-    /// Retries each open bid over HTTP with its original idempotency key, trying nodes until one responds. Only a
+    /// Retries each pending bid over HTTP with its original idempotency key, trying nodes until one responds. Only a
     /// verdict resolves a bid: a rejection by the edge says nothing about the earlier attempt.
     pub(crate) async fn retry_pending(&mut self, clients: &ClientFactory) {
         let api = clients.api().with_token(&self.token);
