@@ -1,10 +1,13 @@
 //! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
 
+use super::convert::{ClusterOverview, decode_overview, encode_change};
+use super::grpc::{apply_change, to_refusal};
+use super::json as admin_json;
 use super::leaders::ReplicaReports;
 use crate::adapters::ShardAdapter;
-use crate::admin::{ClusterOverview, apply_change, json as admin_json, to_refusal, wall_ms};
 use crate::grpc::PeerPool;
 use crate::tasks::settings_monitor::SettingsMonitor;
+use crate::wall_clock::wall_ms;
 use async_trait::async_trait;
 use auction::ShardTime;
 use futures_util::stream::BoxStream;
@@ -93,7 +96,8 @@ impl NodeAdmin {
         if let (false, Some(leader)) = (own, leader.filter(|leader| *leader != self.shards.me)) {
             let theirs = async {
                 let peer = self.peers.get(leader).ok()?;
-                tokio::time::timeout(PEER_TIMEOUT, peer.overview()).await.ok()?.ok()
+                let reply = tokio::time::timeout(PEER_TIMEOUT, peer.overview()).await.ok()?.ok()?;
+                decode_overview(reply).map_err(|error| peer.malformed(error)).ok()
             };
             match theirs.await {
                 Some(theirs) => {
@@ -297,6 +301,7 @@ impl NodeAdmin {
             .unwrap_or_default();
         let clock = self.shards.clock(shard);
         let any = own.or(reports.get(shard));
+        let backlog = backlog(&self.host, shard);
         json!({
             "id": shard.0,
             "leader": self.leader_from(reports, shard).map(|n| n.0),
@@ -307,14 +312,16 @@ impl NodeAdmin {
             "held_total_ms": any.map(|r| r.held_total_ms),
             "role": own.map(|r| r.role.clone()),
             "applied": own.map(|r| r.applied),
-            "behind": behind(&self.host, shard),
+            "backlog": backlog,
+            // The deprecated name of `backlog`.
+            "behind": backlog,
         })
     }
 }
 
 /// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
 /// timestamps around those changes.
-fn behind(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
+fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
     let word = |b: raft_store::EpochBacklog| {
         json!({
             "term": b.epoch.term, "turn": b.epoch.sub_epoch, "base": b.base.0,
@@ -376,7 +383,7 @@ impl Admin for NodeAdmin {
     }
 
     async fn change(&self, ask: AdminChange) -> Result<Value, Value> {
-        let Some((wanted, who)) = crate::admin::encode_change(&ask.change, &ask.who) else {
+        let Some((wanted, who)) = encode_change(&ask.change, &ask.who) else {
             return Err(
                 json!({"refused": {"code": "invalid", "why": "not an operator change", "may_be_forced": false}}),
             );

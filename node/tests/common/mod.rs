@@ -12,7 +12,7 @@ pub(crate) mod tampering_proxy;
 
 pub(crate) use local_cluster::Node;
 
-use client::media::{HttpSignal, Publisher, PublisherOptions};
+use client::media::{HttpSignaling, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};
 use local_cluster::{INITIAL_MEMBERS, Member, NodeConfig, PortBlock, Ports, Signal};
 use std::path::PathBuf;
@@ -303,18 +303,12 @@ pub(crate) fn auction(id: &str, duration_ms: u64) -> NewAuction {
     NewAuction {
         id: Some(id.into()),
         title: "A test".into(),
-        description: None,
         currency: "KRW".into(),
         start_price: 1_000,
         increments: Some(vec![[0, 100]]),
-        reserve: None,
         duration_ms,
-        rush: None,
-        soft_close: None,
         guests: Some(true),
-        pause_without_stream: None,
-        buy_now: None,
-        approval: None,
+        ..NewAuction::default()
     }
 }
 
@@ -373,7 +367,7 @@ pub(crate) fn assert_clock_continuous(what: &str, before: &[ClockSample], after:
 /// Starts a WHIP publisher on the node at `index`.
 pub(crate) fn publish(cluster: &Cluster, index: usize, auction: &str, token: &str) -> Publisher {
     let url = format!("{}/whip/{auction}", cluster.nodes[index].http);
-    let signal = HttpSignal::new(vec![url], Some(token.into())).unwrap();
+    let signal = HttpSignaling::new(vec![url], Some(token.into())).unwrap();
     Publisher::start(PublisherOptions::default(), Arc::new(signal)).unwrap()
 }
 

@@ -1,4 +1,4 @@
-//! Opens and removes local replicas to match the cluster map, and handles the mover's requests to this node.
+//! Opens and removes local replicas to match the cluster map, and handles the reconciler's requests to this node.
 //!
 //! ```text
 //!   new map --> replicas no longer assigned here: stop them, end their feeds, delete their data
@@ -34,7 +34,10 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
     for local in open {
         let shard = local.group.shard;
         if map.is_fenced(shard) {
-            tracing::warn!(shard = shard.0, "[shard_sealed] closed until it is founded anew");
+            tracing::warn!(
+                shard = shard.0,
+                "[shard_sealed] the shard is offline until its restore or recovery completes"
+            );
             close_replica(inner, &local).await;
             continue;
         }
@@ -56,13 +59,13 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             continue;
         }
         if inner.predates_data_dir(shard, replica) {
-            // The mover sees that it stays closed, and replaces it.
+            // The reconciler sees that it stays closed, and replaces it.
             continue;
         }
         let corruption = inner.wal_corruption(shard, replica);
         if let Some(why) = corruption {
             // Other local replicas are unaffected. This one is rebuilt when the map assigns it a new id.
-            tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica is hurt and stays shut");
+            tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica's WAL records are corrupt; it stays closed until it is rebuilt from its peers");
             continue;
         }
         match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
@@ -83,7 +86,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
         tracing::info!(
             shard = shard.0,
             replica = replica.0,
-            "a replica went while it was closed"
+            "deleted a closed replica that is no longer assigned to this node"
         );
     }
     Ok(())
@@ -131,7 +134,7 @@ pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
 async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(), String> {
     LogStore::discard(shard.0, &inner.context.wal)
         .await
-        .map_err(|error| format!("throwing a replica away: {error}"))?;
+        .map_err(|error| format!("deleting a replica's log: {error}"))?;
     let file = SnapshotFile::new(&inner.context.snapshots, shard.0);
     let cold_dir = inner.context.cold.clone();
     run_blocking(move || {
@@ -139,18 +142,22 @@ async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(
         cold::clear(&cold_dir.disk, &cold_dir.dir, shard.0)
     })
     .await
-    .map_err(|error| format!("throwing a snapshot away: {error}"))
+    .map_err(|error| format!("deleting a replica's snapshot and cold files: {error}"))
 }
 
 async fn remove_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<(), String> {
     let group = &local.group;
     stop_replica(inner, local).await;
     delete_replica_data(inner, group.shard).await?;
-    tracing::info!(shard = group.shard.0, replica = group.id, "a replica has moved away");
+    tracing::info!(
+        shard = group.shard.0,
+        replica = group.id,
+        "deleted a replica that moved to another node"
+    );
     Ok(())
 }
 
-/// The local handler for the mover's requests.
+/// The local handler for the reconciler's requests.
 pub(super) struct HostHandle(pub(super) Weak<HostInner>);
 
 impl MoveHandler for HostHandle {
@@ -169,7 +176,7 @@ impl MoveHandler for HostHandle {
         let inner = self.0.clone();
         Box::pin(async move {
             let inner = inner.upgrade().ok_or("this node is stopping")?;
-            let local = inner.replica(shard).ok_or("no replica of that shard here")?;
+            let local = inner.replica(shard).ok_or("this node has no replica of the shard")?;
             match work {
                 GroupOp::TransferLeadership(to) => {
                     local
@@ -199,7 +206,7 @@ impl MoveHandler for HostHandle {
                 Ok(_) => Err(StoreMapError::Stale),
                 Err(crate::ProposeError::NotLeader { hint, .. }) => Err(StoreMapError::NotLeader(hint)),
                 Err(crate::ProposeError::Unknown) => Err(StoreMapError::Unknown(
-                    "no majority of shard 0 has answered: it may be stored, or may not".into(),
+                    "no quorum of shard 0 responded, so the map may or may not have been stored".into(),
                 )),
             }
         })
@@ -213,10 +220,11 @@ impl HostInner {
         closed_log.get(&shard.0)?.corruption(replica.0).map(str::to_owned)
     }
 
-    /// Whether a replica belongs to a previous data directory of this node, and so may have voted or acknowledged there.
+    /// Whether a replica belongs to a previous data directory of this node, and so may have voted or acknowledged
+    /// there.
     ///
-    /// Replica ids only increase, and a directory gets its meta replica first. So any lower id without a log here is older
-    /// than the directory.
+    /// Replica ids only increase, and a directory gets its meta replica first. So any lower id without a log here is
+    /// older than the directory.
     fn predates_data_dir(&self, shard: ShardId, replica: ReplicaId) -> bool {
         let older = |meta: Arc<LocalReplica>| replica.0 < meta.group.id;
         self.closed_replica_id(shard) != Some(replica) && self.replica(ShardId::META).is_none_or(older)
@@ -250,7 +258,7 @@ impl HostInner {
 
     fn node_report(&self) -> NodeReport {
         let me = self.options.node;
-        // Read before the seats: the mover takes a replica that is missing at the current version for lost.
+        // Read before the replicas: the reconciler takes a replica that is missing at the current version for lost.
         let version = self.reconciled_version.load(Ordering::Acquire);
         let locals = self.replicas();
         let led = locals.iter().filter_map(|local| {

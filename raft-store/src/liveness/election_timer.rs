@@ -2,20 +2,21 @@
 //!
 //! It replaces openraft's timers, so that ticking all replicas of a node costs about as much as one group's timer.
 //!
-//! **A leader** sends a heartbeat when the last acknowledgement of its slowest live follower is `fresh` old. A shard
-//! with a live auction commits ten tick entries a second and needs none. After `quiesce_after_ms` of idleness, with all live
-//! followers caught up, the leader sends a quiesce request *instead of* a heartbeat. It quiesces once all have agreed,
-//! unless something happened in between. Otherwise its next heartbeat wakes the followers that already quiesced.
+//! **A leader** sends a heartbeat when the last acknowledgement of its slowest live follower is `fresh_ack_ms` old. A
+//! shard with a live auction commits ten tick entries a second and needs none. After `quiesce_after_ms` of idleness,
+//! with all live followers caught up, the leader sends a quiesce request *instead of* a heartbeat. It quiesces once all
+//! have agreed, unless something happened in between. Otherwise its next heartbeat wakes the followers that already
+//! quiesced.
 //!
-//! **A follower** campaigns when its leader is gone. Followers go in succession order, one `step` apart, to avoid split
-//! votes. The timeout depends on the evidence (`silence` is the leader's lease):
+//! **A follower** campaigns when its leader is gone. Followers go in succession order, one step (`stagger_ms`) apart,
+//! to avoid split votes. The timeout depends on the evidence:
 //!
 //! ```text
-//!   leader's process exited (`lives`)    none, and voters ignore the lease. Tried once, as it works only if the log
+//!   leader's process exited              none, and voters ignore the lease. Tried once, as it works only if the log
 //!                                        matches that leader's; after that, as in the next row
-//!   leader's node lost or restarted      `silence` since the leader's last message, and not before the detection
-//!   no known leader (election failed)    `silence` since any message; after a forced campaign, a step plus jitter
-//!   node alive, but its replica silent   3 x `silence`, because the node may only be busy
+//!   leader's node lost or restarted      one lease since the leader's last message, and not before the detection
+//!   no known leader (election failed)    one lease since any message; after a forced campaign, a step plus jitter
+//!   node alive, but its replica silent   three leases, because the node may only be busy
 //! ```
 //!
 //! Rejected votes reveal which log is longer. A replica with a longer log campaigns at once, and one with a shorter log
@@ -25,7 +26,7 @@ use super::failure_detector::PeerLiveness;
 
 /// Intervals, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Options {
+pub(crate) struct TimerOptions {
     /// Minimum interval between heartbeats.
     pub(crate) heartbeat_ms: u64,
     /// A follower that acknowledged within this time needs no heartbeat.
@@ -148,12 +149,12 @@ impl ElectionTimer {
         }
     }
 
-    /// A leader's next action. `still` is called lazily, and returns whether the shard has no commands, timers or
+    /// A leader's next action. `is_idle` is called lazily, and returns whether the shard has no commands, timers or
     /// imminent starts.
     pub(crate) fn tick_leader(
         &mut self,
         now: u64,
-        options: &Options,
+        options: &TimerOptions,
         leader: LeaderStatus,
         is_idle: impl FnOnce() -> bool,
     ) -> Option<TimerAction> {
@@ -192,7 +193,7 @@ impl ElectionTimer {
     pub(crate) fn tick_follower(
         &mut self,
         now: u64,
-        options: &Options,
+        options: &TimerOptions,
         follower: FollowerStatus,
     ) -> Option<TimerAction> {
         (self.round, self.last_activity) = (None, now);
@@ -248,7 +249,7 @@ impl ElectionTimer {
 mod tests {
     use super::*;
 
-    const O: Options = Options {
+    const O: TimerOptions = TimerOptions {
         heartbeat_ms: 50,
         fresh_ack_ms: 150,
         lease_ms: 300,
@@ -267,7 +268,7 @@ mod tests {
     /// The times of a leader's heartbeats, given its follower's acknowledgements. Ticks every 25 ms from 10,000.
     fn heartbeat_times(acked: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
         let mut timer = ElectionTimer::new(0);
-        let options = Options {
+        let options = TimerOptions {
             quiesce_after_ms: 0,
             ..O
         };
@@ -279,22 +280,25 @@ mod tests {
 
     #[test]
     fn leader_sends_heartbeats_only_when_acks_are_stale() {
-        assert!(heartbeat_times(|now| Some(now - 100)).is_empty(), "beats do it");
+        assert!(
+            heartbeat_times(|now| Some(now - 100)).is_empty(),
+            "tick entries replace heartbeats"
+        );
         assert_eq!(
             heartbeat_times(|_| None).first(),
             Some(&10_000),
-            "a follower that never answered"
+            "a follower that never acknowledged"
         );
         assert_eq!(
             heartbeat_times(|_| Some(9_900)),
             (10_050..10_401).step_by(50).collect::<Vec<_>>(),
             "one that stopped"
         );
-        // A follower that acknowledges each heartbeat gets one every `fresh`.
+        // A follower that acknowledges each heartbeat gets one every `fresh_ack_ms`.
         let mut timer = ElectionTimer::new(0);
         let (mut acked, mut heartbeats) = (9_900, 0);
         for now in (10_000..13_000).step_by(25) {
-            let options = Options {
+            let options = TimerOptions {
                 quiesce_after_ms: 0,
                 ..O
             };
@@ -327,12 +331,12 @@ mod tests {
                 Some(TimerAction::Heartbeat),
             ),
             (
-                "answers to another question",
+                "responses to an older request",
                 |w| (0..2).for_each(|_| w.record_quiesce_response(19_000, true)),
                 None,
             ),
             (
-                "both, but it stirred",
+                "both, but there was activity",
                 |w| {
                     (0..2).for_each(|_| w.record_quiesce_response(20_000, true));
                     w.record_activity(20_010);
@@ -365,7 +369,7 @@ mod tests {
             ("idle", 2_000, true, true, true),
             ("not for long enough", 1_999, true, true, false),
             ("a follower lags", 5_000, false, true, false),
-            ("a timer pends", 5_000, true, false, false),
+            ("a timer is pending", 5_000, true, false, false),
         ] {
             let mut timer = ElectionTimer::new(0);
             timer.tick_leader(10_000, &O, leader(Some(10_000), true), || true);
@@ -392,7 +396,7 @@ mod tests {
         assert_eq!(
             timer.tick_leader(12_200, &O, leader(Some(12_150), true), || true),
             None,
-            "it waits its time again"
+            "the idle timer restarts"
         );
     }
 
@@ -422,7 +426,7 @@ mod tests {
             ("its node is lost", lost(10_290), 0, 10_300),
             ("its node is lost, second", lost(10_290), 1, 10_365),
             (
-                "lost late: a shard that rests hears nothing for hours",
+                "lost late: a quiesced shard gets no message for hours",
                 lost(11_000),
                 0,
                 11_000,
@@ -430,7 +434,7 @@ mod tests {
             ("lost late, third", lost(11_000), 2, 11_150),
             ("its node started again", alive(10_100), 0, 10_300),
             ("its node started again, later", alive(10_500), 1, 10_575),
-            ("its node lives", alive(9_000), 0, 10_900),
+            ("its node is alive", alive(9_000), 0, 10_900),
             ("its node may be starting", Some(PeerLiveness::Unknown), 1, 10_975),
         ] {
             assert_eq!(
@@ -522,7 +526,7 @@ mod tests {
     #[test]
     fn rejected_forced_campaign_is_retried_at_once_with_the_longer_log() {
         for (name, rank, has_longer_log, jitter, at) in [
-            ("a step and a throw", 0, false, 30, 10_155 + 75 + 30),
+            ("one step plus jitter", 0, false, 30, 10_155 + 75 + 30),
             ("its log is the longer one", 0, true, 30, 10_156),
             ("its log is the shorter one", 3, false, 0, 10_155 + 75),
         ] {
@@ -555,14 +559,14 @@ mod tests {
         assert_eq!(
             again.next(),
             Some((10_300, TimerAction::Campaign)),
-            "when the lease is over"
+            "when the lease expires"
         );
         assert_eq!(again.next(), Some((10_375, TimerAction::Campaign)), "a step later");
         drop(again);
         assert_eq!(
             tick(12_100, 12_090),
             Some(TimerAction::ForceCampaign),
-            "of the next one that ends"
+            "when the next leader exits"
         );
     }
 
@@ -585,14 +589,14 @@ mod tests {
         assert_eq!(
             timer.tick_follower(60_001, &O, follower(true)),
             Some(TimerAction::Campaign),
-            "whoever stood can't win"
+            "the other candidate cannot win"
         );
     }
 
     #[test]
     fn longer_log_campaigns_early_only_without_a_leader() {
         for (name, leader, expected) in [
-            ("a leader that lives", Some(PeerLiveness::Alive { since: 9_000 }), None),
+            ("a live leader", Some(PeerLiveness::Alive { since: 9_000 }), None),
             (
                 "one that is silent",
                 Some(PeerLiveness::Lost {
@@ -602,7 +606,7 @@ mod tests {
                 None,
             ),
             (
-                "one that has ended",
+                "one that has exited",
                 Some(PeerLiveness::Lost {
                     at: 10_000,
                     exited: true,

@@ -1,16 +1,16 @@
 //! Sans-IO leader state for one leader epoch (`LeaderState`): admits, timestamps, queues and batches commands.
 //!
-//! A leader epoch is (Raft term, turn). It starts when its marker, a no-op entry, is applied. Its entries are numbered
-//! 1, 2, 3 and so on, and replicas void any entry that is out of sequence. One rejected proposal therefore voids
-//! everything pipelined behind it, and no timestamp outlives its epoch. The same replica then starts the next turn,
-//! with a new base time and grace period.
+//! A leader epoch is (Raft term, sub-epoch). It starts when its marker, a no-op entry, is applied. Its entries are
+//! numbered 1, 2, 3 and so on, and replicas void any entry that is out of sequence. One rejected proposal therefore
+//! voids everything pipelined behind it, and no timestamp outlives its epoch. The same replica then starts the next
+//! epoch, with a new base time and grace period.
 //!
 //! ```text
 //!   sockets --submit--> admit, timestamp, queue ---.
 //!                                                  |  next_entry --> Entry --> Log::propose
 //!   runtime --poll every few ms ------------------>|
-//!                                                  |  settle     <-- applied | void | not logged | unknown
-//!   waiters <--(W, Reply)--------------------------'  lose       <-- leadership lost, or a proposal failed
+//!                                                  |  complete   <-- applied | void | not logged | unknown
+//!   waiters <--(W, Reply)--------------------------'  end_epoch  <-- leadership lost, or a proposal failed
 //! ```
 //!
 //! Methods take the monotonic time and the applied shard, and return what to do. `proposer` owns the lock, the task and
@@ -48,11 +48,11 @@ mod tests;
 
 /// Limits of the clock and the queues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Options {
+pub struct LeaderOptions {
     /// The clock's limits.
-    pub clock: clock::Options,
+    pub clock: clock::ClockOptions,
     /// The queues' limits.
-    pub queue: fair_queue::Options,
+    pub queue: fair_queue::QueueOptions,
 }
 
 /// An entry in flight.
@@ -80,7 +80,7 @@ pub enum ProposalOutcome<'a> {
 pub enum EpochFlow {
     /// The epoch continues.
     Continue,
-    /// The epoch has ended: call `lose`, then start the next turn.
+    /// The epoch has ended: call `end_epoch`, then start the next epoch.
     End,
 }
 
@@ -111,14 +111,14 @@ pub struct LeaderLoad {
 /// The leader's state for one epoch. `W` is the handle used to reply to a sender.
 #[derive(Debug)]
 pub struct LeaderState<W> {
-    options: Options,
+    options: LeaderOptions,
     id: auction::LeaderEpoch,
     n: u64,
     clock: LeaderClock,
     queue: FairQueue,
     pending: PendingCommands<W>,
     in_flight_entries: VecDeque<InFlightEntry>,
-    /// Commands in `flights`.
+    /// Commands in `in_flight_entries`.
     in_flight: usize,
     /// Smoothed commit latency in milliseconds, scaled by 8 like TCP's SRTT.
     commit_latency_x8: u64,
@@ -145,10 +145,10 @@ pub struct LeaderState<W> {
 }
 
 impl<W> LeaderState<W> {
-    /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `heard_ago_ms` is the time
+    /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `top_age_ms` is the time
     /// since this replica received the entry that set the shard's `top`.
     #[must_use]
-    pub fn start(options: Options, id: auction::LeaderEpoch, mono: u64, shard: &Shard, top_age_ms: u64) -> Self {
+    pub fn start(options: LeaderOptions, id: auction::LeaderEpoch, mono: u64, shard: &Shard, top_age_ms: u64) -> Self {
         let has_timers = shard.has_timers();
         Self {
             options,
@@ -376,7 +376,7 @@ impl<W> LeaderState<W> {
 
     /// Whether to wait for a fuller batch. A few entries in flight keep the log busy, and many small ones cost more.
     fn should_wait_for_fuller_batch(&self) -> bool {
-        let Options { queue, .. } = self.options;
+        let LeaderOptions { queue, .. } = self.options;
         self.in_flight_entries.len() >= queue.pipeline_depth && self.queue.queued() < queue.max_batch
     }
 
@@ -388,7 +388,7 @@ impl<W> LeaderState<W> {
 
     /// How many commands the next entry may carry.
     fn batch_capacity(&self, needs_tick: bool) -> usize {
-        let Options { queue, .. } = self.options;
+        let LeaderOptions { queue, .. } = self.options;
         if self.should_wait_for_fuller_batch() && !needs_tick {
             0
         } else {
@@ -598,8 +598,8 @@ impl<W> LeaderState<W> {
         }
     }
 
-    /// Ends the epoch and fails all pending commands. Queued ones were never proposed and get `unproposed` (`NotExecuted`
-    /// or a leader hint). Those in flight may still be applied and get `Unknown`.
+    /// Ends the epoch and fails all pending commands. Queued ones were never proposed and get `unproposed`
+    /// (`NotExecuted` or a leader hint). Those in flight may still be applied and get `Unknown`.
     pub fn end_epoch(&mut self, unproposed: &Reply, out: &mut Vec<(W, Reply)>) {
         for waiting in self.queue.drain() {
             for waiter in waiting

@@ -9,11 +9,12 @@ use super::{backup, restore, restore_all, rolling_restart, tables};
 use crate::admin::convert::{ClusterOverview, encode_change};
 use crate::admin::json;
 use crate::cli::{print_stderr, print_stdout};
+use crate::wall_clock::wall_ms;
 use anyhow::Result;
 use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
 use proto::cluster::v1 as pb;
 use std::process::ExitCode;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// Exit code for an unreachable node.
 const EXIT_UNREACHABLE: u8 = 3;
@@ -25,12 +26,6 @@ const FRESH_MAP_TIMEOUT: Duration = Duration::from_secs(2);
 const MAP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Poll interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// Wall-clock time in Unix milliseconds, for display and for expiry times.
-pub(crate) fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
-}
 
 /// Runs one admin command and maps its errors to exit codes.
 pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::Shell) -> String) -> Result<ExitCode> {
@@ -211,7 +206,7 @@ impl AdminSession<'_> {
                 let overview = self.fresh_overview().await?;
                 if *id > overview.map.shards {
                     let refusal = placement::ChangeRejection::UnknownShard(ShardId(*id));
-                    return self.report_refusal(&pb::Refused {
+                    return self.report_refusal(&pb::Rejection {
                         code: refusal.code().into(),
                         why: refusal.to_string(),
                         may_be_forced: false,
@@ -274,7 +269,7 @@ impl AdminSession<'_> {
     }
 
     /// Reports a rejection on stderr, and with `--json` also on stdout.
-    fn report_refusal(&self, refused: &pb::Refused) -> Result<ExitCode> {
+    fn report_refusal(&self, refused: &pb::Rejection) -> Result<ExitCode> {
         if self.args.json {
             print_stdout(&format!("{:#}\n", json::refusal_json(refused)))?;
         }
@@ -368,7 +363,7 @@ impl AdminSession<'_> {
 }
 
 /// Formats a rejection for the terminal.
-pub(crate) fn refusal_line(refused: &pb::Refused) -> String {
+pub(crate) fn refusal_line(refused: &pb::Rejection) -> String {
     let hint = if refused.may_be_forced {
         " (--force REASON overrides this)"
     } else {

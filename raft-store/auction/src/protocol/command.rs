@@ -1,6 +1,9 @@
 //! The state machine's input: commands, and the log entries that carry them.
 
-use crate::{ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime, rules::terms::Definition};
+use crate::{
+    ApprovalStatus, AuctionId, Id, LeaderEpoch, Money, ShardTime,
+    rules::{RULES_V3, phase::CommandKind, terms::Definition},
+};
 use alloc::{boxed::Box, string::String, vec::Vec};
 
 /// One actor's request to change one auction.
@@ -13,7 +16,8 @@ pub struct Command {
     /// The idempotency key: a retry with the same id gets the original verdict. `None` for the leader's own commands.
     pub id: Option<Id>,
     /// A shard time no later than the first attempt with this id, unchanged on retries. It tells the shard that it may
-    /// already have dropped a rejection of this id (`once`). `None`: unknown, so the command is treated as new.
+    /// already have dropped a rejection of this id (`state::idempotency`). `None`: unknown, so the command is treated
+    /// as new.
     pub first_sent: Option<ShardTime>,
     /// The requested operation.
     pub action: Action,
@@ -152,12 +156,34 @@ pub enum Action {
 }
 
 impl Action {
+    /// The command kind, regardless of the actor.
+    #[must_use]
+    pub fn kind(&self) -> CommandKind {
+        match self {
+            Action::Create(_) => CommandKind::Create,
+            Action::Edit { .. } => CommandKind::Edit,
+            Action::Schedule { .. } => CommandKind::Schedule,
+            Action::Start { .. } => CommandKind::Start,
+            Action::Bid { .. } => CommandKind::Bid,
+            Action::MaxBid { .. } => CommandKind::MaxBid,
+            Action::Pause { .. } => CommandKind::Pause,
+            Action::Resume => CommandKind::Resume,
+            Action::Extend { .. } => CommandKind::Extend,
+            Action::Cancel { .. } => CommandKind::Cancel,
+            Action::StreamUp { .. } => CommandKind::StreamUp,
+            Action::StreamDown { .. } => CommandKind::StreamDown,
+            Action::RequestApproval => CommandKind::RequestApproval,
+            Action::SetApproval { .. } => CommandKind::SetApproval,
+            Action::Delete { .. } => CommandKind::Delete,
+        }
+    }
+
     /// The lowest rules version that supports this action and its arguments.
     #[must_use]
     pub fn min_rules_version(&self) -> u32 {
         match self {
             Action::Create(definition) | Action::Edit { definition, .. } => definition.terms.min_rules_version(),
-            Action::RequestApproval | Action::SetApproval { .. } => crate::rules::terms::RULES_V3,
+            Action::RequestApproval | Action::SetApproval { .. } => RULES_V3,
             _ => 1,
         }
     }
@@ -172,7 +198,7 @@ pub struct TimedCommand {
     pub command: Command,
 }
 
-/// A clock stall: the shard's clock stayed at `stamp` for `lost_ms` of real time.
+/// A clock stall: the shard's clock stayed at `at` for `lost_ms` of real time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ClockStall {
     /// The shard time at which the clock stalled.
