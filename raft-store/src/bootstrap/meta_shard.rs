@@ -63,16 +63,16 @@ pub(crate) async fn store_initial_map(meta: Arc<Group>, initial_members: Vec<Nod
         if map.borrow_and_update().is_some() {
             return;
         }
-        let known = *leadership.borrow_and_update();
-        if known.leading {
+        let latest = *leadership.borrow_and_update();
+        if latest.leading {
             let first = Box::new(initial_map(&initial_members, shards));
             let command = MetaCommand::StoreMap {
                 expected: 0,
                 map: first,
             };
-            match meta.write_with_timeout(known.term, Payload::Meta(command)).await {
+            match meta.write_with_timeout(latest.term, Payload::Meta(command)).await {
                 Ok(ApplyResponse::Meta { epoch, stored: true }) => {
-                    tracing::info!(epoch, shards, "cluster bootstrapped")
+                    tracing::info!(epoch, shards, "cluster bootstrapped");
                 }
                 Ok(_) => {}
                 Err(error) => tracing::debug!(%error, "the first map was not stored"),

@@ -42,8 +42,8 @@ pub(crate) struct LeaderTransfer {
 
 impl LeaderTransfer {
     /// Whether this replica still leads in the term in which the transfer began.
-    fn is_current(&self, known: Leadership) -> bool {
-        known.leading && known.term == self.term
+    fn is_current(&self, leadership: Leadership) -> bool {
+        leadership.leading && leadership.term == self.term
     }
 }
 
@@ -100,7 +100,7 @@ impl Group {
         work: GroupOp,
         expected_membership: Option<LogId>,
     ) -> Result<(), String> {
-        let present = {
+        let current = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
             (
@@ -108,7 +108,7 @@ impl Group {
                 metrics.membership_config.voter_ids().collect::<BTreeSet<_>>(),
             )
         };
-        if present.0 != expected_membership {
+        if current.0 != expected_membership {
             return Err("the group's membership changed after this step was planned".into());
         }
         let (change, retain) = match work {
@@ -120,7 +120,7 @@ impl Group {
             GroupOp::Remove {
                 replica,
                 keep_as_learner: keep,
-            } if present.1.contains(&replica.0) => (ChangeMembers::RemoveVoters([replica.0].into()), keep),
+            } if current.1.contains(&replica.0) => (ChangeMembers::RemoveVoters([replica.0].into()), keep),
             GroupOp::Remove { replica, .. } => (ChangeMembers::RemoveNodes([replica.0].into()), true),
             // An empty change completes a joint configuration, leaving only its new voter set.
             GroupOp::LeaveJoint => (ChangeMembers::AddVoterIds(BTreeSet::new()), true),
@@ -207,8 +207,8 @@ impl Group {
         }
         let lag = lag(&metrics);
         let mut members = metrics.membership_config.nodes();
-        let there = members.find(|(_, member)| member.node() == node);
-        there.is_some_and(|(replica, _)| {
+        let target_replica = members.find(|(_, member)| member.node() == node);
+        target_replica.is_some_and(|(replica, _)| {
             lag.get(&ReplicaId(*replica))
                 .is_some_and(|entries| *entries <= MAX_CANDIDATE_LAG)
         })

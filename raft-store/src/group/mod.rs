@@ -235,9 +235,9 @@ impl Group {
 
     /// Reports a fatal error to the host. The first reason wins.
     pub(crate) fn fail(&self, why: &str) {
-        self.failed.send_if_modified(|present| {
-            let first = present.is_none();
-            present.get_or_insert(format!("shard {}: {why}", self.shard.0));
+        self.failed.send_if_modified(|current| {
+            let first = current.is_none();
+            current.get_or_insert(format!("shard {}: {why}", self.shard.0));
             first
         });
     }
@@ -340,8 +340,8 @@ impl Group {
         match tokio::time::timeout(timeout, confirmed).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(())) | Err(_) => {
-                let known = *self.leadership.borrow();
-                Err(known.leader.filter(|_| !known.leading))
+                let latest = *self.leadership.borrow();
+                Err(latest.leader.filter(|_| !latest.leading))
             }
         }
     }
@@ -440,12 +440,12 @@ async fn open_storage(
 
 /// Opens the replica's cold store at the extent recorded in its snapshot.
 async fn open_cold_store(context: &GroupContext, shard: ShardId, id: u64, file: SnapshotFile) -> io::Result<ColdStore> {
-    let place = context.cold.clone();
+    let owned = context.cold.clone();
     run_blocking(move || {
         let cold = file
             .read()?
             .map_or_else(ColdSummary::default, |(_, stored)| stored.cold);
-        ColdStore::open(place.disk, &place.dir, shard.0, id, &cold)
+        ColdStore::open(owned.disk, &owned.dir, shard.0, id, &cold)
     })
     .await
 }
@@ -458,7 +458,7 @@ async fn check_snapshot(
     id: u64,
     recovered: Option<&RecoveredLog>,
 ) -> io::Result<Option<LogId>> {
-    let place = context.clone();
+    let owned = context.clone();
     let file = SnapshotFile::new(&context.snapshots, shard.0);
     // In that case any snapshot file was left by another replica.
     let foreign = recovered.and_then(RecoveredLog::owner) != Some(id);
@@ -467,12 +467,12 @@ async fn check_snapshot(
             file.remove()?;
             return Ok(None);
         }
-        adopt_staged_snapshot(&place.snapshots, shard, id)?;
+        adopt_staged_snapshot(&owned.snapshots, shard, id)?;
         let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
         if last.is_some() {
             // The previous process may have died between the rename and its fsync. The log is about to be purged up to
             // here.
-            place.snapshots.disk.sync_dir(&place.snapshots.dir)?;
+            owned.snapshots.disk.sync_dir(&owned.snapshots.dir)?;
         }
         Ok(last)
     });
@@ -539,17 +539,17 @@ async fn publish_leadership(
     let mut data = group.raft.data_metrics();
     loop {
         let applied = data.borrow_watched().last_applied;
-        let known = leadership(&server.borrow_watched(), applied, group.id);
-        let changed = group.leadership.send_if_modified(|present| {
-            let changed = *present != known;
-            *present = known;
+        let latest = leadership(&server.borrow_watched(), applied, group.id);
+        let changed = group.leadership.send_if_modified(|current| {
+            let changed = *current != latest;
+            *current = latest;
             changed
         });
         if changed {
             leadership_changes.send_modify(|count| *count += 1);
         }
         // The applied index changes constantly, so only a newly elected leader watches it.
-        let waits = known.elected && !known.leading;
+        let waits = latest.elected && !latest.leading;
         let changed = tokio::select! {
             changed = server.changed() => changed,
             changed = data.changed(), if waits => changed,
@@ -558,9 +558,9 @@ async fn publish_leadership(
             break;
         }
     }
-    group.leadership.send_modify(|known| {
-        (known.elected, known.leading) = (false, false);
-        known.leader = None;
+    group.leadership.send_modify(|latest| {
+        (latest.elected, latest.leading) = (false, false);
+        latest.leader = None;
     });
     if group.replica.corruption.get().is_some() && group.shard != ShardId::META {
         // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.

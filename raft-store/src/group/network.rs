@@ -77,7 +77,7 @@ pub(crate) struct GroupNetwork {
 }
 
 impl GroupNetwork {
-    fn client(&self, target: u64, home: &ReplicaNode, class: TrafficClass) -> ReplicaClient {
+    fn client(&self, target: u64, member: &ReplicaNode, class: TrafficClass) -> ReplicaClient {
         ReplicaClient {
             peers: self.peers.clone(),
             group: self.group,
@@ -85,7 +85,7 @@ impl GroupNetwork {
             cold: self.cold.clone(),
             vote_hints: self.vote_hints.clone(),
             target,
-            node: home.node(),
+            node: member.node(),
             class,
         }
     }

@@ -78,10 +78,10 @@ impl Host {
     /// The gRPC service for other nodes' reconcilers. Mount it next to `raft_service`.
     #[must_use]
     pub fn moves_service(&self) -> MovesServer<MovesService> {
-        let here = Arc::new(HostHandle(Arc::downgrade(&self.inner)));
+        let handle = Arc::new(HostHandle(Arc::downgrade(&self.inner)));
         MovesServer::new(MovesService {
-            handler: here.clone(),
-            admission: here,
+            handler: handle.clone(),
+            admission: handle,
         })
     }
 
@@ -156,8 +156,8 @@ impl Host {
     pub async fn node_versions(&self) -> Vec<NodeVersion> {
         let map = self.map().borrow().clone();
         let gone = |node: &NodeId| matches!(map.node_state(*node), NodeState::Lost | NodeState::Decommissioned);
-        let here = map.nodes.keys().copied().filter(|node| !gone(node));
-        let reports = self.move_client().poll_all(here).await.into_iter();
+        let nodes = map.nodes.keys().copied().filter(|node| !gone(node));
+        let reports = self.move_client().poll_all(nodes).await.into_iter();
         let version = |(node, report): (NodeId, Option<NodeReport>)| NodeVersion {
             node,
             build: report.map(|report| (report.build, report.max_cluster_version)),
@@ -180,8 +180,8 @@ impl Host {
                 ))
             }
             MapChange::Upgrade(to) => {
-                for NodeVersion { node, build: known } in self.node_versions().await {
-                    let (_, newest) = known.ok_or(ChangeRejection::Unreachable(node))?;
+                for NodeVersion { node, build } in self.node_versions().await {
+                    let (_, newest) = build.ok_or(ChangeRejection::Unreachable(node))?;
                     if newest < *to {
                         return Err(too_old(node, newest, *to));
                     }

@@ -115,7 +115,7 @@ async fn read_barrier(group: &Group) -> Result<(), ReadError> {
 async fn read_at_least(group: &Group, auction: &AuctionId, seq: u64) -> Result<AuctionView, ReadError> {
     let mut applied = group.replica.applied.subscribe();
     let mut is_confirmed_leader = false;
-    let read_at_least = async {
+    let read = async {
         loop {
             applied.borrow_and_update();
             match group.replica.view(auction).await? {
@@ -133,7 +133,7 @@ async fn read_at_least(group: &Group, auction: &AuctionId, seq: u64) -> Result<A
         }
     };
     let timed_out = Err(ReadError::Behind);
-    tokio::time::timeout(READ_TIMEOUT, read_at_least)
+    tokio::time::timeout(READ_TIMEOUT, read)
         .await
         .unwrap_or(timed_out)
 }
@@ -431,8 +431,8 @@ impl Host {
     #[must_use]
     pub fn leaders(&self) -> Vec<(ShardId, u64, Option<NodeId>)> {
         let leader = |local: &Arc<LocalReplica>| {
-            let known = local.group.current_leadership();
-            (local.group.shard, known.term, known.leader)
+            let leadership = local.group.current_leadership();
+            (local.group.shard, leadership.term, leadership.leader)
         };
         self.inner.replicas().iter().map(leader).collect()
     }

@@ -261,17 +261,17 @@ fn claim_directory(path: &Path, node: NodeId) -> Result<(), OpenError> {
 
 /// Deletes the cold files of replicas that no longer exist in the WAL.
 async fn remove_orphaned_cold_files(inner: &HostInner) -> Result<(), OpenError> {
-    let here = |recovered: &(&u32, &RecoveredLog)| !recovered.1.is_unowned();
-    let here: BTreeSet<u32> = inner
+    let is_owned = |recovered: &(&u32, &RecoveredLog)| !recovered.1.is_unowned();
+    let in_use: BTreeSet<u32> = inner
         .closed_logs
         .lock()
         .iter()
-        .filter(here)
+        .filter(is_owned)
         .map(|recovered| *recovered.0)
         .collect();
     let cold_dir = inner.context.cold.clone();
     let swept =
-        run_blocking(move || cold::remove_orphans(&cold_dir.disk, &cold_dir.dir, |group| here.contains(&group)));
+        run_blocking(move || cold::remove_orphans(&cold_dir.disk, &cold_dir.dir, |group| in_use.contains(&group)));
     let files = swept.await.map_err(|source| OpenError::Io {
         what: format!("deleting orphaned files in {}", inner.context.cold.dir.display()),
         source,
@@ -286,8 +286,8 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     remove_orphaned_cold_files(inner).await?;
     let options = &inner.options;
     // The WAL takes precedence over the config: the node may have rejoined since.
-    let known = inner.closed_replica_id(ShardId::META).or(options.joined_replica);
-    match known {
+    let meta_replica = inner.closed_replica_id(ShardId::META).or(options.joined_replica);
+    match meta_replica {
         Some(replica) => start_meta(inner, Some(replica)).await?,
         // A single initial member has no peer to wait for.
         None if options.initial_members.len() <= 1 => admit_and_start_meta(inner).await?,
@@ -409,7 +409,7 @@ pub(super) async fn open_meta(
 }
 
 fn groups(inner: &HostInner) -> Vec<Arc<Group>> {
-    inner.replicas().iter().map(|seat| seat.group.clone()).collect()
+    inner.replicas().iter().map(|local| local.group.clone()).collect()
 }
 
 /// Applies each new cluster map: first the peer addresses, then the replica assignments. Also closes corrupt replicas.
@@ -435,7 +435,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                 inner
                     .context
                     .failed
-                    .send_if_modified(|present| present.replace(why).is_none());
+                    .send_if_modified(|current| current.replace(why).is_none());
                 return;
             }
             inner.context.cluster_version.adopt(version);
@@ -452,7 +452,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                 inner
                     .context
                     .failed
-                    .send_if_modified(|present| present.replace(why).is_none());
+                    .send_if_modified(|current| current.replace(why).is_none());
             }
             inner.reconciled_version.store(map.rebalance.version, Ordering::Release);
             inner.map.send_replace(map);
@@ -506,7 +506,7 @@ pub(super) async fn open_replica(
 
 fn initialization_order(inner: &HostInner, shard: ShardId, members: &BTreeMap<u64, ReplicaNode>) -> Vec<u64> {
     let meta = inner.replica(ShardId::META);
-    let map = meta.and_then(|seat| seat.group.replica.map.borrow().clone());
+    let map = meta.and_then(|local| local.group.replica.map.borrow().clone());
     map.map_or_else(
         || members.keys().copied().collect(),
         |map| map.replicas_of(shard).iter().map(|(_, replica)| replica.0).collect(),

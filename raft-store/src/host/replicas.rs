@@ -195,13 +195,13 @@ impl MoveHandler for HostHandle {
             let group = local
                 .map(|local| local.group.clone())
                 .ok_or(StoreMapError::NotLeader(None))?;
-            let known = *group.leadership().borrow();
-            if !known.leading {
-                return Err(StoreMapError::NotLeader(known.leader));
+            let leadership = *group.leadership().borrow();
+            if !leadership.leading {
+                return Err(StoreMapError::NotLeader(leadership.leader));
             }
             let map = Box::new(map);
             let command = Payload::Meta(MetaCommand::UpdateMap { expected, map });
-            match group.write_with_timeout(known.term, command).await {
+            match group.write_with_timeout(leadership.term, command).await {
                 Ok(ApplyResponse::Meta { stored: true, .. }) => Ok(()),
                 Ok(_) => Err(StoreMapError::Stale),
                 Err(crate::ProposeError::NotLeader { hint, .. }) => Err(StoreMapError::NotLeader(hint)),

@@ -611,9 +611,9 @@ async fn write_meta_replica(
     let (mut state, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
         .await
         .map_err(io)?;
-    let known = state.map.take();
-    let known = known.ok_or_else(|| RecoveryError::NoData("this node has no map".into()))?;
-    let mut map = (*known).clone();
+    let current = state.map.take();
+    let current = current.ok_or_else(|| RecoveryError::NoData("this node has no map".into()))?;
+    let mut map = (*current).clone();
     let replica = map.allocate_replica_id();
     let replicas = vec![(me, replica)];
     map.placement.insert(ShardId::META, Placement { replicas });

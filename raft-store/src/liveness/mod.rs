@@ -37,28 +37,15 @@ mod leader_balancer;
 mod replica_status;
 mod ticker;
 
-use crate::{
-    clock::cluster_time::ClusterTime,
-    codec::raft_proto,
-    config::RaftOptions,
-    group::{Group, GroupContext, GroupRegistry, LocalReplica},
-    metrics,
-    proposer::ProposerHandle,
-    state::cluster_version::{self, ClusterVersion},
-    transport::peers::PeerConnections,
-};
-use failure_detector::FailureDetector;
+use crate::{clock::cluster_time::ClusterTime, codec::raft_proto, config::RaftOptions, group::{Group, GroupContext, GroupRegistry, LocalReplica}, metrics, proposer::ProposerHandle, state::cluster_version::{self, ClusterVersion}, transport::peers::PeerConnections};
+use failure_detector::{FailureDetector, PeerLiveness, HeartbeatStatus};
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU32, Ordering},
-    },
-};
-use tokio::{sync::watch as news, time::Instant};
+use std::{collections::{BTreeMap, BTreeSet}, sync::{Arc, atomic::{AtomicBool, AtomicU32, Ordering}}};
+use tokio::{sync::watch, time::Instant};
+use election_timer::TimerOptions;
+use leader_balancer::BalancerOptions;
 
 pub(crate) use ticker::{HostView, run};
 
@@ -69,10 +56,10 @@ type Outbox = BTreeMap<NodeId, (Vec<pb::QuiesceRequest>, Vec<pb::StateDigest>)>;
 pub(crate) struct NodeLiveness {
     me: NodeId,
     started_at: Instant,
-    options: election_timer::TimerOptions,
+    options: TimerOptions,
     /// In milliseconds.
     wake_ahead: u64,
-    balancer_options: leader_balancer::BalancerOptions,
+    balancer_options: BalancerOptions,
     raft: RaftOptions,
     peers: Arc<PeerConnections>,
     groups: GroupRegistry,
@@ -86,7 +73,7 @@ pub(crate) struct NodeLiveness {
     leaving: AtomicBool,
     /// Maximum interval until the next heartbeat while all local replicas are quiesced, and otherwise 0.
     next_ms: AtomicU32,
-    wakeups: news::Sender<u64>,
+    wakeups: watch::Sender<u64>,
 }
 
 impl NodeLiveness {
@@ -98,7 +85,7 @@ impl NodeLiveness {
     ) -> NodeLiveness {
         let raft = &context.raft;
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let options = election_timer::TimerOptions {
+        let options = TimerOptions {
             heartbeat_ms: ms(raft.heartbeat).max(2),
             fresh_ack_ms: ms(raft.election_max) / 2,
             lease_ms: ms(raft.election_max),
@@ -110,9 +97,9 @@ impl NodeLiveness {
             started_at: context.started_at,
             options,
             wake_ahead: ms(raft.wake_ahead),
-            balancer_options: leader_balancer::BalancerOptions {
+            balancer_options: BalancerOptions {
                 min_uptime_idle: ms(raft.leader_return_after),
-                ..leader_balancer::BalancerOptions::default()
+                ..BalancerOptions::default()
             },
             raft: raft.clone(),
             peers: context.peers.clone(),
@@ -167,7 +154,7 @@ impl NodeLiveness {
             && !self.cluster_time.is_faulty(node)
             && matches!(
                 detector.liveness(self.now(), node),
-                failure_detector::PeerLiveness::Alive { .. }
+                PeerLiveness::Alive { .. }
             )
     }
 
@@ -175,7 +162,7 @@ impl NodeLiveness {
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
         matches!(
             self.detector.lock().liveness(self.now(), node),
-            failure_detector::PeerLiveness::Alive { .. }
+            PeerLiveness::Alive { .. }
         )
     }
 
@@ -245,6 +232,13 @@ impl NodeLiveness {
             .send_heartbeat(node, pb::NodeHeartbeat { clock, ..heartbeat });
     }
 
+    /// Asks the group's leader, which is on `node`, to wake and send a Raft heartbeat.
+    fn request_group_heartbeat(&self, node: NodeId, group: &Group) {
+        let mut heartbeat = self.heartbeat();
+        heartbeat.wake.push(group.shard.0);
+        self.send(node, heartbeat);
+    }
+
     /// Handles a peer's heartbeat.
     pub(crate) fn handle_heartbeat(&self, heartbeat: pb::NodeHeartbeat) {
         let node = NodeId(heartbeat.node);
@@ -256,7 +250,7 @@ impl NodeLiveness {
         }
         // Do this first, because any delay counts as round-trip time.
         self.cluster_time.record_sample(node, heartbeat.life, heartbeat.clock);
-        let status = failure_detector::HeartbeatStatus {
+        let status = HeartbeatStatus {
             incarnation: heartbeat.life,
             leaving: heartbeat.leaving,
             unhealthy: heartbeat.unfit,
@@ -360,14 +354,7 @@ impl NodeLiveness {
         };
         if group.quiescence.wake_with_live_leader() {
             metrics::wakeup("wanted");
-            let wake = vec![group.shard.0];
-            self.send(
-                node,
-                pb::NodeHeartbeat {
-                    wake,
-                    ..self.heartbeat()
-                },
-            );
+            self.request_group_heartbeat(node, group);
         }
     }
 
@@ -397,14 +384,7 @@ impl NodeLiveness {
         }
         if let Some(node) = leader.leader.filter(|_| leader_is_alive) {
             group.quiescence.reject_votes_for(self.options.lease_ms);
-            let wake = vec![group.shard.0];
-            self.send(
-                node,
-                pb::NodeHeartbeat {
-                    wake,
-                    ..self.heartbeat()
-                },
-            );
+            self.request_group_heartbeat(node, group);
         }
         leader_is_alive
     }

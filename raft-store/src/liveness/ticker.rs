@@ -15,28 +15,12 @@
 //! `NodeLiveness` handles incoming heartbeats. The decisions are made in `failure_detector`, `election_timer` and
 //! `leader_balancer`.
 
-use super::{
-    NodeLiveness, Outbox,
-    election_timer::{ElectionTimer, TimerAction},
-    failure_detector,
-    leader_balancer::{LeaderBalancer, MisplacedLeader},
-    replica_status::{self, ReplicaRole},
-};
-use crate::{
-    codec::raft_proto,
-    config::QUIESCED_MULTIPLIER,
-    group::{Group, LocalReplica},
-    metrics,
-    proposer::ProposerHandle,
-    types::Vote,
-};
+use super::{NodeLiveness, Outbox, election_timer::{ElectionTimer, TimerAction}, leader_balancer::{LeaderBalancer, MisplacedLeader}, replica_status::{self, ReplicaRole}, failure_detector::PeerLiveness};
+use crate::{codec::raft_proto, config::QUIESCED_MULTIPLIER, group::{Group, LocalReplica}, metrics, proposer::ProposerHandle, types::Vote};
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
 use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use proto::raft::v1 as pb;
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-};
+use std::{collections::{BTreeMap, BTreeSet, VecDeque}, sync::Arc};
 
 /// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
 const FULL_SCAN_MS: u64 = 1_000;
@@ -129,25 +113,25 @@ pub(crate) async fn run(liveness: Arc<NodeLiveness>, host: impl Fn(u64) -> Optio
         for node in liveness.peers.take_refused() {
             liveness.connection_refused(node);
         }
-        let Some(now) = host(version) else { return };
-        if let Some(locals) = now.replicas {
+        let Some(view) = host(version) else { return };
+        if let Some(locals) = view.replicas {
             ticker.sync_replicas(locals);
-            version = now.version;
+            version = view.version;
         }
         // Read before the tick, so that a concurrent wake-up triggers another.
         let wakeup_count = *liveness.wakeups.borrow();
         ticker.quiesced &= wakeup_count == seen_wakeups;
         seen_wakeups = wakeup_count;
         let paused = if slow { ticker.quiesced_interval_ms() } else { 0 };
-        ticker.tick(&now.map, paused).await;
+        ticker.tick(&view.map, paused).await;
         ticker.send_node_heartbeats();
     }
 }
 
 impl Ticker {
     fn sync_replicas(&mut self, locals: Vec<Arc<LocalReplica>>) {
-        let here: BTreeSet<ShardId> = locals.iter().map(|local| local.group.shard).collect();
-        self.replicas.retain(|shard, _| here.contains(shard));
+        let open: BTreeSet<ShardId> = locals.iter().map(|local| local.group.shard).collect();
+        self.replicas.retain(|shard, _| open.contains(shard));
         self.quiesced = false;
         for local in locals {
             let now = self.liveness.now();
@@ -182,7 +166,7 @@ impl Ticker {
         let gone = |node: &NodeId| {
             matches!(
                 detector.liveness(now, *node),
-                failure_detector::PeerLiveness::Lost { .. }
+                PeerLiveness::Lost { .. }
             )
         };
         let others = liveness.peers.nodes().into_iter().filter(|node| *node != liveness.me);
@@ -442,7 +426,7 @@ impl Ticker {
         let Some(preferred) = map.preferred_leader(shard).filter(|node| *node != liveness.me) else {
             return;
         };
-        let failure_detector::PeerLiveness::Alive { since } = liveness.detector.lock().liveness(now, preferred) else {
+        let PeerLiveness::Alive { since } = liveness.detector.lock().liveness(now, preferred) else {
             return;
         };
         if !tracked.local.group.current_leadership().leading || !liveness.can_lead(preferred) {
@@ -512,14 +496,7 @@ impl Ticker {
             let leader = group.current_leadership();
             liveness.wake_group(group, "start");
             if let Some(node) = leader.leader.filter(|_| !leader.leading) {
-                let wake = vec![group.shard.0];
-                liveness.send(
-                    node,
-                    pb::NodeHeartbeat {
-                        wake,
-                        ..liveness.heartbeat()
-                    },
-                );
+                liveness.request_group_heartbeat(node, group);
             }
             return false;
         }
@@ -573,6 +550,7 @@ mod tests {
     use super::*;
     use crate::{
         Host, Options, RaftOptions,
+        liveness::failure_detector::FailureDetector,
         types::{LogEntry, LogId, LogPayload, Membership, ReplicaNode, TypeConfig},
     };
     use openraft::{RaftState, raft::AppendEntriesRequest};
@@ -675,7 +653,7 @@ mod tests {
         follow(&group, 5).await;
         follow(&group, 6).await;
         let last = group.raft.data_metrics().borrow_watched().last_log.unwrap().index;
-        let detector = failure_detector::FailureDetector::new(100, 300, 0);
+        let detector = FailureDetector::new(100, 300, 0);
         let can_request =
             |applied| replica_status::quiesce_request_for(&group, &detector, NodeId(1), 0, applied).is_some();
         assert_eq!((can_request(last - 1), can_request(last)), (false, true));

@@ -78,9 +78,9 @@ pub(crate) async fn run(
     let mut maps = meta.replica.map.subscribe();
     let mut timers = Timers::default();
     loop {
-        let known = *leadership.borrow_and_update();
+        let latest = *leadership.borrow_and_update();
         let map = maps.borrow_and_update().clone();
-        let (Some(map), true) = (map, known.leading) else {
+        let (Some(map), true) = (map, latest.leading) else {
             timers = Timers::default();
             metrics::moves_in_progress(0, 0);
             let _ = blockers.send_if_modified(|blockers| !std::mem::take(blockers).is_empty());
@@ -93,7 +93,7 @@ pub(crate) async fn run(
                 Err(_) => return,
             }
         };
-        let acted = reconcile(&meta, &client, &limits, known.term, &map, &mut timers, &blockers).await;
+        let acted = reconcile(&meta, &client, &limits, latest.term, &map, &mut timers, &blockers).await;
         let busy = acted || !map.rebalance.moves.is_empty() || !map.rebalance.target.is_empty();
         tokio::select! {
             () = tokio::time::sleep(if busy { intervals.busy } else { intervals.idle }) => {}
@@ -121,9 +121,9 @@ async fn reconcile(
     let elapsed_ms = last_poll.map_or(0, |at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
     timers.quiet_waits.record(map, &facts, &decision, limits, elapsed_ms);
     metrics::moves_in_progress(map.rebalance.moves.len(), map.rebalance.target.len());
-    blockers.send_if_modified(|present| {
-        let changed = *present != decision.waits;
-        present.clone_from(&decision.waits);
+    blockers.send_if_modified(|current| {
+        let changed = *current != decision.waits;
+        current.clone_from(&decision.waits);
         changed
     });
     let mut acted = false;

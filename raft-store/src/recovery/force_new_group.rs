@@ -59,8 +59,8 @@ pub(crate) async fn load_survivor(
                 Ok(())
             };
             let gaps = salvage(&cold_dir, shard.0, log.owner().unwrap_or(0), &cold, each)?;
-            let image = StateSnapshot::capture(&state).with_cold(parts);
-            state = image.into_state(limits)?;
+            let captured = StateSnapshot::capture(&state).with_cold(parts);
+            state = captured.into_state(limits)?;
             record_lost(&mut lost, &gaps);
             record_lost(&mut state.lost_auctions, &gaps);
         }
@@ -161,8 +161,8 @@ pub(crate) async fn write_single_voter_replica(
     run_blocking(move || {
         let mut state = state;
         state.applied = last.index;
-        let image = StateSnapshot::capture(&state);
-        staged.write(&meta, &image.cold(), &image.encode(), || ()).map(drop)
+        let captured = StateSnapshot::capture(&state);
+        staged.write(&meta, &captured.cold(), &captured.encode(), || ()).map(drop)
     })
     .await?;
     let vote = Vote {

@@ -95,8 +95,8 @@ impl Raft for RaftService {
 
     async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotProgress>, Status> {
         let peer = peer_identity(&head);
-        let here = snapshot_receiver::received(&self.groups, peer, &head.into_inner()).await?;
-        Ok(Response::new(here))
+        let progress = snapshot_receiver::received(&self.groups, peer, &head.into_inner()).await?;
+        Ok(Response::new(progress))
     }
 
     async fn pulse(
@@ -107,15 +107,15 @@ impl Raft for RaftService {
         let mut heartbeats = request.into_inner();
         let work = async {
             let mut stream_guard: Option<HeartbeatStreamGuard> = None;
-            while let Some(pulse) = heartbeats.message().await? {
-                let node = NodeId(pulse.node);
-                if peer.is_some_and(|PeerIdentity(node)| node.0 != pulse.node) {
+            while let Some(heartbeat) = heartbeats.message().await? {
+                let node = NodeId(heartbeat.node);
+                if peer.is_some_and(|PeerIdentity(node)| node.0 != heartbeat.node) {
                     return Err(Status::permission_denied(
                         "[not_yours] a node can only send its own heartbeats",
                     ));
                 }
                 self.groups.check_fence().map_err(Status::failed_precondition)?;
-                self.liveness.handle_heartbeat(pulse);
+                self.liveness.handle_heartbeat(heartbeat);
                 if stream_guard.as_ref().is_none_or(|stream_guard| stream_guard.1 != node) {
                     self.liveness.stream_opened(node);
                     stream_guard = Some(HeartbeatStreamGuard(&self.liveness, node));
@@ -308,10 +308,10 @@ async fn dispatch_append(
     let Some(request::Body::Append(append)) = request.body else {
         return Err("not an append".into());
     };
-    let known = sessions
+    let is_current = sessions
         .get(&request.group)
         .is_some_and(|session| session.number == append.session && session.vote == append.vote);
-    if !known {
+    if !is_current {
         let group = groups.find(request.group, request.to)?;
         groups.authorize(peer, &group, append.vote.as_ref())?;
         let (tx, rx) = mpsc::channel(SESSION_MAX);
