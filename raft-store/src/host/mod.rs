@@ -133,9 +133,7 @@ async fn read_at_least(group: &Group, auction: &AuctionId, seq: u64) -> Result<A
         }
     };
     let timed_out = Err(ReadError::Behind);
-    tokio::time::timeout(READ_TIMEOUT, read)
-        .await
-        .unwrap_or(timed_out)
+    tokio::time::timeout(READ_TIMEOUT, read).await.unwrap_or(timed_out)
 }
 
 impl Host {

@@ -37,15 +37,30 @@ mod leader_balancer;
 mod replica_status;
 mod ticker;
 
-use crate::{clock::cluster_time::ClusterTime, codec::raft_proto, config::RaftOptions, group::{Group, GroupContext, GroupRegistry, LocalReplica}, metrics, proposer::ProposerHandle, state::cluster_version::{self, ClusterVersion}, transport::peers::PeerConnections};
-use failure_detector::{FailureDetector, PeerLiveness, HeartbeatStatus};
+use crate::{
+    clock::cluster_time::ClusterTime,
+    codec::raft_proto,
+    config::RaftOptions,
+    group::{Group, GroupContext, GroupRegistry, LocalReplica},
+    metrics,
+    proposer::ProposerHandle,
+    state::cluster_version::{self, ClusterVersion},
+    transport::peers::PeerConnections,
+};
+use election_timer::TimerOptions;
+use failure_detector::{FailureDetector, HeartbeatStatus, PeerLiveness};
+use leader_balancer::BalancerOptions;
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1 as pb;
-use std::{collections::{BTreeMap, BTreeSet}, sync::{Arc, atomic::{AtomicBool, AtomicU32, Ordering}}};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
+};
 use tokio::{sync::watch, time::Instant};
-use election_timer::TimerOptions;
-use leader_balancer::BalancerOptions;
 
 pub(crate) use ticker::{HostView, run};
 
@@ -152,10 +167,7 @@ impl NodeLiveness {
         !detector.is_leaving(node)
             && !detector.is_unhealthy(node)
             && !self.cluster_time.is_faulty(node)
-            && matches!(
-                detector.liveness(self.now(), node),
-                PeerLiveness::Alive { .. }
-            )
+            && matches!(detector.liveness(self.now(), node), PeerLiveness::Alive { .. })
     }
 
     /// Whether the failure detector considers `node` alive.

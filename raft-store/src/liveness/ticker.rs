@@ -15,12 +15,28 @@
 //! `NodeLiveness` handles incoming heartbeats. The decisions are made in `failure_detector`, `election_timer` and
 //! `leader_balancer`.
 
-use super::{NodeLiveness, Outbox, election_timer::{ElectionTimer, TimerAction}, leader_balancer::{LeaderBalancer, MisplacedLeader}, replica_status::{self, ReplicaRole}, failure_detector::PeerLiveness};
-use crate::{codec::raft_proto, config::QUIESCED_MULTIPLIER, group::{Group, LocalReplica}, metrics, proposer::ProposerHandle, types::Vote};
+use super::{
+    NodeLiveness, Outbox,
+    election_timer::{ElectionTimer, TimerAction},
+    failure_detector::PeerLiveness,
+    leader_balancer::{LeaderBalancer, MisplacedLeader},
+    replica_status::{self, ReplicaRole},
+};
+use crate::{
+    codec::raft_proto,
+    config::QUIESCED_MULTIPLIER,
+    group::{Group, LocalReplica},
+    metrics,
+    proposer::ProposerHandle,
+    types::Vote,
+};
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
 use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use proto::raft::v1 as pb;
-use std::{collections::{BTreeMap, BTreeSet, VecDeque}, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 /// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
 const FULL_SCAN_MS: u64 = 1_000;
@@ -163,12 +179,7 @@ impl Ticker {
             tracing::info!(node = node.0, "peer heartbeats timed out");
         }
         // This includes peers that never sent a heartbeat.
-        let gone = |node: &NodeId| {
-            matches!(
-                detector.liveness(now, *node),
-                PeerLiveness::Lost { .. }
-            )
-        };
+        let gone = |node: &NodeId| matches!(detector.liveness(now, *node), PeerLiveness::Lost { .. });
         let others = liveness.peers.nodes().into_iter().filter(|node| *node != liveness.me);
         liveness.peers.set_lost(others.filter(gone).collect());
         metrics::peers_alive(detector.alive_count());

@@ -162,7 +162,9 @@ pub(crate) async fn write_single_voter_replica(
         let mut state = state;
         state.applied = last.index;
         let captured = StateSnapshot::capture(&state);
-        staged.write(&meta, &captured.cold(), &captured.encode(), || ()).map(drop)
+        staged
+            .write(&meta, &captured.cold(), &captured.encode(), || ())
+            .map(drop)
     })
     .await?;
     let vote = Vote {
