@@ -64,7 +64,15 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     (
         "chaos",
-        &["archive", "auction", "placement", "proto", "client", "judge", "local-cluster"],
+        &[
+            "archive",
+            "auction",
+            "placement",
+            "proto",
+            "client",
+            "judge",
+            "local-cluster",
+        ],
     ),
     ("sim", &["auction", "placement", "client", "judge"]),
     (

@@ -506,10 +506,7 @@ async fn expiring_certificate(test: &mut AlertTest) -> Result<()> {
         test,
         &format!("cert --ca {} --node 9 --days 5 --out {}", at("ca"), at("now")),
     )?;
-    let (http, grpc) = (
-        cluster::free_port()?,
-        cluster::free_port()?,
-    );
+    let (http, grpc) = (cluster::free_port()?, cluster::free_port()?);
     let text = format!(
         "[node]\nid = 9\ndir = \"{}\"\n[http]\nlisten = \"127.0.0.1:{http}\"\n[grpc]\nlisten = \"127.0.0.1:{grpc}\"\n[cluster]\nshards = 1\n\
          [tls]\nca = \"{}\"\ncert = \"{}\"\nkey = \"{}\"\nreload_interval_ms = 500\n",
@@ -580,10 +577,7 @@ async fn stuck_move(test: &mut AlertTest) -> Result<()> {
     let (settings, _) = test.cluster.files(1)?;
     let template: toml::Table = toml::from_str(&std::fs::read_to_string(settings)?)?;
     let secret = template["cluster"]["secret"].as_str().context("a secret")?.to_owned();
-    let (http, grpc) = (
-        cluster::free_port()?,
-        cluster::free_port()?,
-    );
+    let (http, grpc) = (cluster::free_port()?, cluster::free_port()?);
     let text = format!(
         "[node]\nid = 4\nzone = \"d\"\nregion = \"tokyo\"\ndir = \"{}\"\n[http]\nlisten = \"127.0.0.1:{http}\"\n\
          [grpc]\nlisten = \"127.0.0.1:{grpc}\"\n[cluster]\nsecret = \"{secret}\"\njoin = \"{}\"\n[log]\nsegment_bytes = 1048576\n",

@@ -18,7 +18,10 @@ const PORT_RANGE: Range<u16> = 12_000..30_000;
 
 /// A node in a different region than node `id`.
 pub(crate) fn far_from(id: u64) -> u64 {
-    let region = INITIAL_MEMBERS.iter().find(|node| node.id == id).map(|node| node.region);
+    let region = INITIAL_MEMBERS
+        .iter()
+        .find(|node| node.id == id)
+        .map(|node| node.region);
     let far = INITIAL_MEMBERS.iter().find(|node| Some(node.region) != region);
     far.map_or(id, |node| node.id)
 }
@@ -94,12 +97,21 @@ impl Cluster {
     }
 
     fn write_config(&mut self, member: Member, ports: Ports, cluster: &str) -> Result<()> {
-        let Options { dir, tls, extra_config, .. } = &self.options;
+        let Options {
+            dir, tls, extra_config, ..
+        } = &self.options;
         let mut extra = format!("[auth]\nguest_sellers = true\n\n[demo]\nenabled = true\n{extra_config}");
         if *tls {
             extra += &local_cluster::tls_section(&dir.join("tls"), member.id);
         }
-        let config = NodeConfig { member, ports, secret: &self.secret, cluster, media: "ip = '127.0.0.1'", extra: &extra };
+        let config = NodeConfig {
+            member,
+            ports,
+            secret: &self.secret,
+            cluster,
+            media: "ip = '127.0.0.1'",
+            extra: &extra,
+        };
         self.nodes.push(Node::create(dir, &config)?);
         Ok(())
     }
@@ -151,7 +163,8 @@ impl Cluster {
     /// Starts a stopped node. Call it on the main thread: the parent-death signal is tied to the spawning thread.
     pub(crate) fn spawn(&mut self, id: u64) -> Result<()> {
         let mut command = Command::new(&self.binary);
-        self.node(id)?.spawn(command.env_remove("RUSHROOM_BIN").env("RUST_BACKTRACE", "1"))
+        self.node(id)?
+            .spawn(command.env_remove("RUSHROOM_BIN").env("RUST_BACKTRACE", "1"))
     }
 
     /// Kills a node with SIGKILL and reaps it.
@@ -184,9 +197,15 @@ impl Cluster {
 
     /// Waits until a node reports that it is ready.
     pub(crate) async fn ready(&mut self, id: u64, api: &Api, within: Duration) -> Result<()> {
-        let index = self.nodes.iter().position(|node| node.id == id).context("no such node")?;
+        let index = self
+            .nodes
+            .iter()
+            .position(|node| node.id == id)
+            .context("no such node")?;
         let (deadline, interval) = (Instant::now() + within, Duration::from_millis(20));
-        self.nodes[index].wait_until_ready(deadline, interval, || api.ready(index)).await
+        self.nodes[index]
+            .wait_until_ready(deadline, interval, || api.ready(index))
+            .await
     }
 
     /// Waits until the three initial members are ready.

@@ -35,7 +35,12 @@ impl Cluster {
         if let Some(tls_dir) = &tls_dir {
             local_cluster::issue_certificates(&binary, tls_dir, Some("demo"), Some(CERTIFICATE_DAYS))?;
         }
-        Ok(Cluster { nodes, tls_dir, binary, ports_file })
+        Ok(Cluster {
+            nodes,
+            tls_dir,
+            binary,
+            ports_file,
+        })
     }
 
     /// Starts the nodes that are not running, and waits until all are ready.
@@ -106,10 +111,23 @@ pub fn write_configs(dir: &Path, base_port: Option<u16>, tls_dir: Option<&Path>)
     let bootstrap = local_cluster::bootstrap_lines(SHARDS, &all_ports);
     let [recordings, items] = ["recordings", "items"].map(|name| toml_path("file://", &dir.join(name)));
     let nodes = INITIAL_MEMBERS.into_iter().zip(all_ports).map(|(member, ports)| {
-        let tls = tls_dir.map(|dir| local_cluster::tls_section(dir, member.id)).unwrap_or_default();
-        let media = format!("ip = '127.0.0.1'\ntcp_port = {}\nrecord = true\nrecord_to = {recordings}", ports.media);
-        let extra = format!("[items]\nstore = {items}\n\n[auth]\nguest_sellers = true\n\n[demo]\nenabled = true\n{tls}");
-        let config = NodeConfig { member, ports, secret: &secret, cluster: &bootstrap, media: &media, extra: &extra };
+        let tls = tls_dir
+            .map(|dir| local_cluster::tls_section(dir, member.id))
+            .unwrap_or_default();
+        let media = format!(
+            "ip = '127.0.0.1'\ntcp_port = {}\nrecord = true\nrecord_to = {recordings}",
+            ports.media
+        );
+        let extra =
+            format!("[items]\nstore = {items}\n\n[auth]\nguest_sellers = true\n\n[demo]\nenabled = true\n{tls}");
+        let config = NodeConfig {
+            member,
+            ports,
+            secret: &secret,
+            cluster: &bootstrap,
+            media: &media,
+            extra: &extra,
+        };
         Node::create(dir, &config)
     });
     nodes.collect()

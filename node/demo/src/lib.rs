@@ -144,7 +144,12 @@ async fn start_and_run(demo: &DemoArgs, cluster: &mut Cluster, parse_export: Exp
     }
 }
 
-async fn run_smoke_test(demo: &DemoArgs, cluster: &mut Cluster, clients: &ClientFactory, parse_export: ExportParser) -> Result<ExitCode> {
+async fn run_smoke_test(
+    demo: &DemoArgs,
+    cluster: &mut Cluster,
+    clients: &ClientFactory,
+    parse_export: ExportParser,
+) -> Result<ExitCode> {
     let report = smoke::run(cluster, clients, demo.seed, demo.seconds.unwrap_or(60), parse_export).await?;
     let text = serde_json::to_string_pretty(&report).context("writing the report")? + "\n";
     if let Some(path) = &demo.report {

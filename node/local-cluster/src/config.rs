@@ -88,9 +88,15 @@ pub fn issue_certificates(binary: &Path, dir: &Path, operator: Option<&str>, day
         let mut command = Command::new(binary);
         command.arg("node").args(args).arg("--out").arg(dir);
         command.args(days.map(|days| format!("--days={days}")));
-        let output = command.output().with_context(|| format!("starting {}", binary.display()))?;
+        let output = command
+            .output()
+            .with_context(|| format!("starting {}", binary.display()))?;
         let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`rushroom node {}` failed: {stderr}", args.join(" "));
+        ensure!(
+            output.status.success(),
+            "`rushroom node {}` failed: {stderr}",
+            args.join(" ")
+        );
         Ok(())
     };
     if !dir.join("ca.crt").exists() {

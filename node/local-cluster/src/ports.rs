@@ -78,6 +78,10 @@ impl PortBlock {
 
     /// Takes free ports for one node.
     pub fn take(&mut self) -> Result<Ports> {
-        Ports::from_fn(|| self.unused.find(|port| is_free(*port)).context("the port block is used up"))
+        Ports::from_fn(|| {
+            self.unused
+                .find(|port| is_free(*port))
+                .context("the port block is used up")
+        })
     }
 }

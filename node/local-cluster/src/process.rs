@@ -56,7 +56,10 @@ impl Node {
     /// outlive the node, because the kernel ties the parent-death signal to that thread.
     pub fn spawn(&mut self, command: &mut Command) -> Result<()> {
         ensure!(self.child.is_none(), "node {} is already running", self.id);
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(&self.log_file);
+        let log = std::fs::OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(&self.log_file);
         let log = log.with_context(|| format!("opening {}", self.log_file.display()))?;
         command.args(["node", "--die-with", &std::process::id().to_string(), "--config"]);
         command.arg(&self.config_file);
@@ -80,7 +83,10 @@ impl Node {
 
     /// Kills the process with SIGKILL and reaps it.
     pub fn kill(&mut self) -> Result<()> {
-        let mut child = self.child.take().with_context(|| format!("node {} is not running", self.id))?;
+        let mut child = self
+            .child
+            .take()
+            .with_context(|| format!("node {} is not running", self.id))?;
         child.kill()?;
         child.wait()?;
         Ok(())
@@ -173,7 +179,8 @@ pub async fn wait_until_all_ready(nodes: &mut [Node], http: &reqwest::Client, ti
             let response = http.get(url).send().await;
             response.is_ok_and(|response| response.status().is_success())
         };
-        node.wait_until_ready(deadline, Duration::from_millis(50), is_ready).await?;
+        node.wait_until_ready(deadline, Duration::from_millis(50), is_ready)
+            .await?;
     }
     Ok(())
 }

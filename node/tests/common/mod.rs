@@ -236,7 +236,9 @@ impl Cluster {
     pub(crate) async fn start_all(&mut self) {
         self.spawn_all();
         let http = client::tls::http().timeout(Duration::from_secs(2)).build().unwrap();
-        local_cluster::wait_until_all_ready(&mut self.nodes, &http, TIMEOUT).await.unwrap();
+        local_cluster::wait_until_all_ready(&mut self.nodes, &http, TIMEOUT)
+            .await
+            .unwrap();
     }
 
     /// Sends SIGKILL to all these nodes before waiting for any of them.

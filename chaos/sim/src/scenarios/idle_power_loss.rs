@@ -114,7 +114,12 @@ pub(crate) fn run(seed: u64) -> run::RunOutcome {
     }
     run::RunOutcome {
         faults: 1,
-        ..run::RunOutcome::of_scenario(scenario.cluster.now_ms, scenario.trace, scenario.report, &scenario.violations)
+        ..run::RunOutcome::of_scenario(
+            scenario.cluster.now_ms,
+            scenario.trace,
+            scenario.report,
+            &scenario.violations,
+        )
     }
 }
 

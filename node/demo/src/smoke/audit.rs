@@ -1,8 +1,8 @@
 //! Post-run checker: compares each replica's event log with the acknowledged bids and with what viewers saw.
 
 use super::bidder::{AcceptedBid, BidLog};
-use crate::guests::ClientFactory;
 use super::report::Report;
+use crate::guests::ClientFactory;
 use anyhow::{Context as _, Result};
 use auction::verify::{ExportHeader, ExportedEvent, verify};
 use client::bots::WatcherReport;
@@ -83,7 +83,12 @@ fn report_violation(holds: &mut bool, auction: &str, node_index: usize, reason: 
 }
 
 /// Fetches one replica's export. Waits up to `CATCH_UP_TIMEOUT` for it to include the close.
-async fn closed_export(clients: &ClientFactory, id: &str, node_index: usize, parse_export: ExportParser) -> Result<(ExportHeader, Vec<ExportedEvent>)> {
+async fn closed_export(
+    clients: &ClientFactory,
+    id: &str,
+    node_index: usize,
+    parse_export: ExportParser,
+) -> Result<(ExportHeader, Vec<ExportedEvent>)> {
     let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
     let api = clients.api().pinned(node_index);
     loop {
@@ -95,7 +100,9 @@ async fn closed_export(clients: &ClientFactory, id: &str, node_index: usize, par
         };
         let timed_out = tokio::time::Instant::now() >= deadline;
         match export {
-            Some((header, events)) if timed_out || events.last().is_some_and(|e| e.ty == "close") => return Ok((header, events)),
+            Some((header, events)) if timed_out || events.last().is_some_and(|e| e.ty == "close") => {
+                return Ok((header, events));
+            }
             None if timed_out => anyhow::bail!("node {} returned no export of {id}", node_index + 1),
             _ => tokio::time::sleep(POLL_INTERVAL).await,
         }

@@ -24,18 +24,18 @@ mod report;
 mod victim;
 
 use self::audit::ExportParser;
+use self::bidder::{BidLog, RecordingBidder};
+use self::report::{ClockSample, Report, clock_step};
 use self::victim::{KillTarget, leader_of};
 use crate::cluster::Cluster;
-use local_cluster::INITIAL_MEMBERS;
-use self::bidder::{BidLog, RecordingBidder};
 use crate::guests::ClientFactory;
-use self::report::{ClockSample, Report, clock_step};
-use crate::video::{DemoPublisher, FrameCounter};
 use crate::scenario::wall_ms;
+use crate::video::{DemoPublisher, FrameCounter};
 use anyhow::{Context as _, Result, bail};
 use client::bots::{Watcher, WatcherReport};
 use client::wire::{NewAuction, Rush};
 use client::{Role, SeededRng};
+use local_cluster::INITIAL_MEMBERS;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -68,7 +68,13 @@ pub(crate) struct Workload {
 }
 
 /// Runs the smoke test and returns its report.
-pub(crate) async fn run(cluster: &mut Cluster, clients: &ClientFactory, seed: u64, seconds: u64, parse_export: ExportParser) -> Result<Report> {
+pub(crate) async fn run(
+    cluster: &mut Cluster,
+    clients: &ClientFactory,
+    seed: u64,
+    seconds: u64,
+    parse_export: ExportParser,
+) -> Result<Report> {
     let mut rng = SeededRng::new(seed);
     let seller = clients.sign_in("Smoke", Role::Seller).await?;
     let api = clients.api().with_token(&seller.token);

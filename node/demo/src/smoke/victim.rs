@@ -10,14 +10,14 @@
 //! The choice is made just before the kill. During the twelve seconds of bidding, leadership may move to the first
 //! viewer's node, and killing that node would not show that video in the other region keeps playing.
 
-use crate::cluster::SHARDS;
-use local_cluster::INITIAL_MEMBERS;
-use crate::guests::ClientFactory;
 use super::{FRAMES_REQUIRED, FRAMES_TIMEOUT, VIEWER, Workload};
+use crate::cluster::SHARDS;
+use crate::guests::ClientFactory;
 use crate::video::FrameCounter;
 use anyhow::{Context as _, Result, bail};
 use client::SeededRng;
 use client::wire::Cluster;
+use local_cluster::INITIAL_MEMBERS;
 use std::time::Duration;
 
 /// Attempts to find a stable leader. Each takes about a second.
