@@ -131,9 +131,9 @@ impl Fixture {
                 a.phase, a.price, a.leader, a.ends_at, a.bids
             ));
             let events = self.api.events(id, 0, 500).await.unwrap().items;
-            let verdicts =
+            let describe =
                 |e: &client::wire::Event| format!("{} {} {:?} {:?} {} {}", e.seq, e.ty, e.actor, e.id, e.price, e.h);
-            state.events.push(events.iter().map(verdicts).collect());
+            state.events.push(events.iter().map(describe).collect());
         }
         state
     }
