@@ -32,7 +32,7 @@ const NO_FLOATS: &[&str] = &[
 ];
 
 /// The workspace crates that each crate may depend on, as drawn in docs/architecture.md. Tests may also use `client`,
-/// `emulator` and `testkit`.
+/// `emulator`, `local-cluster` and `testkit`.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("auction", &[]),
     ("marketplace", &["auction"]),
@@ -46,6 +46,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("emulator", &[]),
     ("judge", &[]),
     ("testkit", &[]),
+    ("local-cluster", &[]),
+    ("demo", &["auction", "placement", "client", "local-cluster"]),
     ("raft-store", &["auction", "marketplace", "placement", "proto"]),
     ("sfu", &["forward", "placement", "proto"]),
     (
@@ -62,7 +64,15 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     (
         "chaos",
-        &["archive", "auction", "placement", "proto", "client", "judge"],
+        &[
+            "archive",
+            "auction",
+            "placement",
+            "proto",
+            "client",
+            "judge",
+            "local-cluster",
+        ],
     ),
     ("sim", &["auction", "placement", "client", "judge"]),
     (
@@ -77,7 +87,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "raft-store",
             "router",
             "sfu",
-            "client",
+            "demo",
         ],
     ),
 ];
@@ -212,7 +222,7 @@ fn crates_depend_only_on_allowed_crates() {
     for package in &metadata.packages {
         for dependency in package.dependencies.iter().filter(|d| ours.contains(&d.name)) {
             let test_only = dependency.kind == cargo_metadata::DependencyKind::Development
-                && ["client", "emulator", "testkit"].contains(&&*dependency.name);
+                && ["client", "emulator", "local-cluster", "testkit"].contains(&&*dependency.name);
             // The simulator links `raft-store`, but only as an optional dependency.
             let sim_only = dependency.optional && (package.name.as_str(), &*dependency.name) == ("sim", "raft-store");
             if !test_only && !sim_only && !allowed[package.name.as_str()].contains(&dependency.name.as_str()) {
