@@ -118,7 +118,12 @@ fn assert_corruption_reported(dir: &Path, mut corrupt: Vec<u8>, lines: &[Value])
     // A corrupt segment header would stop the node from starting.
     corrupt[20] ^= 1;
     std::fs::write(segment(dir), &corrupt).unwrap();
-    check(&["verify"], dir, 1, &["a node would refuse to start", "corrupt segment header"]);
+    check(
+        &["verify"],
+        dir,
+        1,
+        &["a node would refuse to start", "corrupt segment header"],
+    );
     check(
         &["verify", "--group", "2"],
         dir,

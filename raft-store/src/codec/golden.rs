@@ -10,7 +10,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{MAX_ENTRY_FORMAT, ProtoCodec};
-use crate::{state::{ReplicatedState, cluster_version, snapshot}, types::{EncodedPayload, MetaCommand, Payload}};
+use crate::{
+    state::{ReplicatedState, cluster_version, snapshot},
+    types::{EncodedPayload, MetaCommand, Payload},
+};
 use auction::{
     Action, Actor, ApprovalStatus, ClockStall, Command, Currency, Definition, Id, LeaderEpoch, Reason, RejectionLimits,
     Reserve, Rights, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, WallTime,
@@ -431,8 +434,8 @@ fn file(name: &str) -> PathBuf {
 
 /// The name, entry format and scenarios of every golden file.
 fn all() -> Vec<(String, u32, Vec<Vec<Payload>>)> {
-    let forms = (1..=MAX_ENTRY_FORMAT)
-        .map(|entry_format| (entry_format.to_string(), entry_format, vec![auctions(), maps()]));
+    let forms =
+        (1..=MAX_ENTRY_FORMAT).map(|entry_format| (entry_format.to_string(), entry_format, vec![auctions(), maps()]));
     // A change to unreleased rules, or to their digest, deletes and regenerates their file.
     let rules = [
         ("rules-2".to_owned(), 1, vec![rules_2_scenario()]),

@@ -16,8 +16,8 @@ mod map;
 mod moderation;
 mod order;
 pub(crate) mod raft_proto;
-mod snapshot;
 mod rebalance;
+mod snapshot;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -245,11 +245,7 @@ impl ProtoCodec for RebalanceState {
                 finished_ms: ended_ms,
             })
         });
-        check_version(
-            "the cluster",
-            proto.cluster_version,
-            MAX_CLUSTER_VERSION,
-        )?;
+        check_version("the cluster", proto.cluster_version, MAX_CLUSTER_VERSION)?;
         Ok(RebalanceState {
             version: proto.version,
             node_states: standings.collect::<Result<_, DecodeError>>()?,

@@ -1,7 +1,7 @@
 //! Property tests of the protobuf encodings: random values round-trip, and malformed input is rejected.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::{MAX_CLUSTER_VERSION, MAX_ENTRY_FORMAT, DecodeError, ProtoCodec};
+use super::{DecodeError, MAX_CLUSTER_VERSION, MAX_ENTRY_FORMAT, ProtoCodec};
 use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};
 use auction::{
     Action, Actor, AuctionView, ClockStall, Command, Currency, Definition, Event, EventKind, Id, LeaderEpoch,

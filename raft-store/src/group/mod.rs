@@ -36,7 +36,27 @@ mod vote_log_hints;
 pub(crate) use local_replica::LocalReplica;
 pub(crate) use registry::GroupRegistry;
 
-use crate::{config::RaftOptions, error::ReadError, group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints}, state::{ReplicatedState, cluster_version::ClusterVersion, machine::{AppliedReplica, StateMachine}, replicated_log::{Leadership, ProposeError, ReplicatedLog}}, storage::{run_blocking, cold::{ColdDir, ColdStore}, disk::Disk, log_store::{LogStore, RecoveredLog}, snapshot::{SnapshotDir, SnapshotFile}, wal::Wal}, transport::peers::PeerConnections, types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig}};
+use crate::{
+    config::RaftOptions,
+    error::ReadError,
+    group::{membership::LeaderTransfer, network::GroupNetwork, quiescence::Quiescence, vote_log_hints::VoteLogHints},
+    state::{
+        ReplicatedState,
+        cluster_version::ClusterVersion,
+        machine::{AppliedReplica, StateMachine},
+        replicated_log::{Leadership, ProposeError, ReplicatedLog},
+    },
+    storage::{
+        cold::{ColdDir, ColdStore},
+        disk::Disk,
+        log_store::{LogStore, RecoveredLog},
+        run_blocking,
+        snapshot::{SnapshotDir, SnapshotFile},
+        wal::Wal,
+    },
+    transport::peers::PeerConnections,
+    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
+};
 use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
 use forwarder::{LeaseKeeper, forward_proposals};
 use futures_util::future::BoxFuture;

@@ -16,7 +16,21 @@
 //! Every transport error maps to `Unreachable`, which makes openraft back off. In particular, a pre-vote that cannot be
 //! delivered is not granted.
 
-use crate::{codec::{DecodeError, raft_proto}, group::{quiescence::{LogComparison, Quiescence}, vote_log_hints::VoteLogHints}, metrics, storage::{run_blocking, cold::ColdStore, snapshot::{VerifiedSnapshot, SnapshotData}}, transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass}, types::{LogId, ReplicaNode, SnapshotMeta, TypeConfig, Vote}};
+use crate::{
+    codec::{DecodeError, raft_proto},
+    group::{
+        quiescence::{LogComparison, Quiescence},
+        vote_log_hints::VoteLogHints,
+    },
+    metrics,
+    storage::{
+        cold::ColdStore,
+        run_blocking,
+        snapshot::{SnapshotData, VerifiedSnapshot},
+    },
+    transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
+    types::{LogId, ReplicaNode, SnapshotMeta, TypeConfig, Vote},
+};
 use futures_util::{
     Stream, StreamExt,
     future::{Either, select},

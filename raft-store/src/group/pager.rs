@@ -10,7 +10,11 @@
 //!
 //! It sends no messages, so it does not wake a quiesced shard.
 
-use crate::{group::Group, metrics, storage::{run_blocking, disk::Disk}};
+use crate::{
+    group::Group,
+    metrics,
+    storage::{disk::Disk, run_blocking},
+};
 use auction::FinalizedAuction;
 use std::{
     collections::{BTreeMap, VecDeque},

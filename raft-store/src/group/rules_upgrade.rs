@@ -48,4 +48,3 @@ async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
     }
     done
 }
-

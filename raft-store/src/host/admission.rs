@@ -4,7 +4,12 @@
 //! decisions.
 
 use super::{ChangeError, ChangeRequest, Host, HostInner, replicas::HostHandle};
-use crate::{bootstrap::{self, Action, Bootstrap, DiskState}, rebalance::rpc::{AdmissionHandler, request_rejoin}, storage::run_blocking, transport::peers::TrafficClass};
+use crate::{
+    bootstrap::{self, Action, Bootstrap, DiskState},
+    rebalance::rpc::{AdmissionHandler, request_rejoin},
+    storage::run_blocking,
+    transport::peers::TrafficClass,
+};
 use futures_util::future::{BoxFuture, join_all};
 use placement::{ChangeRejection, MapChange, Node, NodeId, ReplicaId};
 use proto::cluster::v1 as pb;

@@ -1,7 +1,12 @@
 //! Takes a linearizable backup of a shard at its leader. `recovery::backup` describes and verifies the format.
 
 use super::Host;
-use crate::{error::ReadError, recovery::backup::{BackupError, VerifiedBackup, verify_backup}, storage::run_blocking, state::snapshot::StateSnapshot};
+use crate::{
+    error::ReadError,
+    recovery::backup::{BackupError, VerifiedBackup, verify_backup},
+    state::snapshot::StateSnapshot,
+    storage::run_blocking,
+};
 use bytes::Bytes;
 use placement::ShardId;
 use std::time::Duration;

@@ -1,7 +1,11 @@
 //! Accounts, chat moderation, orders and item media. Their commands use the Raft log but bypass the shard's clock.
 
 use super::{Host, read_barrier};
-use crate::{error::ReadError, state::{cluster_version, replicated_log::ProposeError, lookup::AuctionLocation}, types::{ApplyResponse, Payload}};
+use crate::{
+    error::ReadError,
+    state::{cluster_version, lookup::AuctionLocation, replicated_log::ProposeError},
+    types::{ApplyResponse, Payload},
+};
 use auction::{AuctionId, Id, Reason};
 use marketplace::{
     account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},

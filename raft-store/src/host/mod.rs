@@ -28,7 +28,18 @@ pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
 pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
 
-use crate::{clock::ClockStatus, error::{HealthProblem, OpenError, ReadError}, group::{Group, GroupContext, GroupRegistry, LocalReplica}, health::NodeHealth, liveness::NodeLiveness, proposer::ProposerHandle, server::RaftService, state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog}, storage::{run_blocking, env::IoEnv, log_store::RecoveredLog, wal}, transport::peers::MESSAGE_MAX};
+use crate::{
+    clock::ClockStatus,
+    error::{HealthProblem, OpenError, ReadError},
+    group::{Group, GroupContext, GroupRegistry, LocalReplica},
+    health::NodeHealth,
+    liveness::NodeLiveness,
+    proposer::ProposerHandle,
+    server::RaftService,
+    state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog},
+    storage::{env::IoEnv, log_store::RecoveredLog, run_blocking, wal},
+    transport::peers::MESSAGE_MAX,
+};
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
 use futures_util::{
     future::{BoxFuture, join_all},

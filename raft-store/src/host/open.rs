@@ -16,7 +16,31 @@ use super::{
     health_monitor,
     replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
 };
-use crate::{bootstrap::{self, DiskState, meta_shard}, clock::{cluster_time::ClusterTime, skew}, error::OpenError, group::{Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica, compaction, pager, rules_upgrade}, health::NodeHealth, liveness::{self, NodeLiveness}, proposer::{Proposer, WallClock, leader_state}, rebalance::{reconciler, rpc::MoveClient}, state::{cluster_version::{self, ClusterVersion}, replicated_log::ReplicatedLog}, storage::{run_blocking, cold::{self, ColdDir}, disk::AnyDisk, env::IoEnv, log_store::RecoveredLog, snapshot::SnapshotDir, wal::{self, RecordVisitor, Wal, WalError}}, transport::peers::PeerConnections, types::ReplicaNode};
+use crate::{
+    bootstrap::{self, DiskState, meta_shard},
+    clock::{cluster_time::ClusterTime, skew},
+    error::OpenError,
+    group::{Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica, compaction, pager, rules_upgrade},
+    health::NodeHealth,
+    liveness::{self, NodeLiveness},
+    proposer::{Proposer, WallClock, leader_state},
+    rebalance::{reconciler, rpc::MoveClient},
+    state::{
+        cluster_version::{self, ClusterVersion},
+        replicated_log::ReplicatedLog,
+    },
+    storage::{
+        cold::{self, ColdDir},
+        disk::AnyDisk,
+        env::IoEnv,
+        log_store::RecoveredLog,
+        run_blocking,
+        snapshot::SnapshotDir,
+        wal::{self, RecordVisitor, Wal, WalError},
+    },
+    transport::peers::PeerConnections,
+    types::ReplicaNode,
+};
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
 use std::{

@@ -9,7 +9,18 @@
 //! never reused: a later replica of the shard on this node has a new one.
 
 use super::{HostInner, LocalReplica, open::open_replica};
-use crate::{group::GroupOpenError, rebalance::rpc::{MoveHandler, NodeReport, StoreMapError}, state::{cluster_version, replicated_log::ReplicatedLog}, storage::{run_blocking, cold, log_store::{LogStore, RecoveredLog}, snapshot::SnapshotFile}, types::{ApplyResponse, LogId, MetaCommand, Payload}};
+use crate::{
+    group::GroupOpenError,
+    rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
+    state::{cluster_version, replicated_log::ReplicatedLog},
+    storage::{
+        cold,
+        log_store::{LogStore, RecoveredLog},
+        run_blocking,
+        snapshot::SnapshotFile,
+    },
+    types::{ApplyResponse, LogId, MetaCommand, Payload},
+};
 use futures_util::future::BoxFuture;
 use placement::{ClusterMap, GroupOp, NodeId, ReplicaId, ShardId};
 use std::{

@@ -25,7 +25,16 @@
 //! Backups are taken by `node::backup`.
 
 use super::{ChangeError, ChangeRequest, Host, HostInner, open, replicas};
-use crate::{rebalance::{reconciler::wall_ms, rpc::NodeReport}, recovery::{backup::{self, VerifiedBackup}, force_new_group::{self, is_restored}}, state::{LostAuctions, ReplicatedState, cluster_version}, storage::{run_blocking, log_store::RecoveredLog}, types::ReplicaNode};
+use crate::{
+    rebalance::{reconciler::wall_ms, rpc::NodeReport},
+    recovery::{
+        backup::{self, VerifiedBackup},
+        force_new_group::{self, is_restored},
+    },
+    state::{LostAuctions, ReplicatedState, cluster_version},
+    storage::{log_store::RecoveredLog, run_blocking},
+    types::ReplicaNode,
+};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use placement::{

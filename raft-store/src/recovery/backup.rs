@@ -10,7 +10,10 @@
 //!
 //! `node::backup` stores the backups.
 
-use crate::{error::ReadError, state::{ReplicatedState, snapshot}};
+use crate::{
+    error::ReadError,
+    state::{ReplicatedState, snapshot},
+};
 use auction::verify;
 use bytes::Bytes;
 use std::io;

@@ -16,7 +16,22 @@
 //!
 //! `host::restore` and the operator decide whether a recovery is appropriate.
 
-use crate::{group::{GroupContext, adopt_staged_snapshot}, state::{LostAuctions, ReplicatedState, snapshot::{self, StateSnapshot}}, storage::{run_blocking, cold::salvage::{UnreadableAuction, salvage}, log_store::{LogStore, RecoveredLog}, snapshot::SnapshotFile}, types::{LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote}};
+use crate::{
+    group::{GroupContext, adopt_staged_snapshot},
+    state::{
+        LostAuctions, ReplicatedState,
+        snapshot::{self, StateSnapshot},
+    },
+    storage::{
+        cold::salvage::{UnreadableAuction, salvage},
+        log_store::{LogStore, RecoveredLog},
+        run_blocking,
+        snapshot::SnapshotFile,
+    },
+    types::{
+        LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote,
+    },
+};
 use auction::{ColdSummary, FinalizedAuction, ShardEntry};
 use openraft::vote::RaftLeaderId;
 use placement::{NodeId, ReplicaId, ShardId};

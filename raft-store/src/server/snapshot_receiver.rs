@@ -12,7 +12,19 @@
 //!
 //! `snapshot::incoming` manages the file. The sender does the rate limiting.
 
-use crate::{codec::raft_proto, group::{Group, GroupRegistry}, storage::{run_blocking, disk::{AnyDisk, Disk}, snapshot::{incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId}, SnapshotData}}, transport::connector::PeerIdentity};
+use crate::{
+    codec::raft_proto,
+    group::{Group, GroupRegistry},
+    storage::{
+        disk::{AnyDisk, Disk},
+        run_blocking,
+        snapshot::{
+            SnapshotData,
+            incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId},
+        },
+    },
+    transport::connector::PeerIdentity,
+};
 use proto::raft::v1::{self as pb, snapshot_chunk::Part};
 use std::{io, sync::Arc};
 use tonic::{Status, Streaming};

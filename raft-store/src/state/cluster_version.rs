@@ -20,7 +20,10 @@
 
 pub use crate::codec::MAX_CLUSTER_VERSION;
 
-use crate::{storage::disk::{Disk, replace_file}, codec::MAX_ENTRY_FORMAT};
+use crate::{
+    codec::MAX_ENTRY_FORMAT,
+    storage::disk::{Disk, replace_file},
+};
 use parking_lot::Mutex;
 use placement::NodeId;
 use std::{

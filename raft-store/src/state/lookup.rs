@@ -3,7 +3,13 @@
 //! Disk reads do not hold the state lock. This is safe because a record below the state's cold count is immutable and
 //! stays for the lifetime of the replica, and a settled auction never changes.
 
-use crate::{error::ReadError, metrics, state::{ReplicatedState, machine::AppliedReplica}, storage::run_blocking, types::Payload};
+use crate::{
+    error::ReadError,
+    metrics,
+    state::{ReplicatedState, machine::AppliedReplica},
+    storage::run_blocking,
+    types::Payload,
+};
 use auction::{AuctionId, AuctionView, Command, Event, FinalizedAuction, Phase, Reason, Shard, ShardTime, Verdict};
 use marketplace::order::Order;
 use std::{io, sync::Arc};

@@ -17,10 +17,11 @@ pub(crate) mod snapshot;
 
 pub use history_gap::{HistoryGap, LostAuctions};
 
-use crate::{types::{ApplyResponse, MetaCommand, Payload}, codec::ProtoCodec};
-use auction::{
-    Action, ApplyResult, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access,
+use crate::{
+    codec::ProtoCodec,
+    types::{ApplyResponse, MetaCommand, Payload},
 };
+use auction::{Action, ApplyResult, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access};
 use marketplace::{account::Accounts, item_media::Galleries, moderation::ChatModerations, order::Orders};
 use placement::{ClusterMap, RecoverySource};
 use std::sync::Arc;

@@ -192,4 +192,3 @@ pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<Replica
             .map_err(|error| invalid(error.to_string()))?,
     })
 }
-

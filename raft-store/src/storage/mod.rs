@@ -33,4 +33,3 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
         .await
         .unwrap_or_else(|error| Err(io::Error::other(error)))
 }
-

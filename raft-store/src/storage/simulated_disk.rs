@@ -27,8 +27,7 @@ impl SimulatedDisk {
     /// Flips a random bit in a cold record. Returns false if the disk has none.
     #[must_use]
     pub fn corrupt_cold_record(&self) -> bool {
-        self.0
-            .flip_random_bit("cold", FILE_HEADER_LEN as usize)
+        self.0.flip_random_bit("cold", FILE_HEADER_LEN as usize)
     }
 
     /// Returns the disk as a restart finds it. A power loss drops some or all unsynced writes.

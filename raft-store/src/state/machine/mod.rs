@@ -10,7 +10,24 @@
 //!
 //! The business rules are in `ReplicatedState` and `auction`. `janitor` decides when to take a snapshot.
 
-use crate::{state::{ReplicatedState, backlog_audit::BacklogAudit, consistency_check::{self, ConsistencyCheck}, feed::EventFeed, snapshot::{self, StateSnapshot}}, storage::{cold::ColdStore, log_store::LogStore, snapshot::{SnapshotFile, SnapshotData}, run_blocking}, types::{ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig}};
+use crate::{
+    state::{
+        ReplicatedState,
+        backlog_audit::BacklogAudit,
+        consistency_check::{self, ConsistencyCheck},
+        feed::EventFeed,
+        snapshot::{self, StateSnapshot},
+    },
+    storage::{
+        cold::ColdStore,
+        log_store::LogStore,
+        run_blocking,
+        snapshot::{SnapshotData, SnapshotFile},
+    },
+    types::{
+        ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig,
+    },
+};
 use auction::{ApplyResult, RejectionLimits};
 use futures_util::{Stream, StreamExt};
 use openraft::{

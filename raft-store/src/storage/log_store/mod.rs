@@ -17,7 +17,11 @@ mod reconcile;
 #[cfg(test)]
 mod tests;
 
-use crate::{config::RaftOptions, storage::wal::{RecordKind, Wal, WalRecord, WriteOp, payload}, types::{LogEntry, LogId, TypeConfig, Vote}};
+use crate::{
+    config::RaftOptions,
+    storage::wal::{RecordKind, Wal, WalRecord, WriteOp, payload},
+    types::{LogEntry, LogId, TypeConfig, Vote},
+};
 use bytes::Bytes;
 use openraft::{
     LogState, OptionalSend, RaftLogReader,

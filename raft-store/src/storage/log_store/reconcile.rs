@@ -4,7 +4,10 @@
 //! precedence. As in Raft's `InstallSnapshot` (paper, figure 13), a log that lacks the snapshot's last entry is discarded.
 
 use super::{LogStore, SkippedWrite, mutant_skips};
-use crate::{storage::wal::{RecordKind, payload}, types::{LogId, Vote}};
+use crate::{
+    storage::wal::{RecordKind, payload},
+    types::{LogId, Vote},
+};
 use std::io;
 
 impl LogStore {

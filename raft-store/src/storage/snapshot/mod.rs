@@ -28,7 +28,11 @@
 pub(crate) mod incoming;
 pub(crate) mod rate_limit;
 
-use crate::{codec::{self, raft_proto}, storage::disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at}, types::{LogId, SnapshotMeta}};
+use crate::{
+    codec::{self, raft_proto},
+    storage::disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
+    types::{LogId, SnapshotMeta},
+};
 use auction::ColdSummary;
 use bytes::Bytes;
 use parking_lot::Mutex;

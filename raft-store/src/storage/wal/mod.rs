@@ -51,9 +51,9 @@ mod tests;
 mod writer;
 
 pub use disk_status::DiskPressure;
+pub use error::WalError;
 pub(crate) use record::{RecordKind, WalRecord};
 pub(crate) use recover::RecordVisitor;
-pub use error::WalError;
 
 #[cfg(feature = "sim")]
 use crate::storage::disk::slow::SlowDisk;

@@ -14,7 +14,10 @@
 //! `log_store` and `inspect` use it. The writer and recovery read nothing of a payload but its first u64.
 
 use super::record::{RecordKind, WalRecord};
-use crate::{codec::raft_proto, types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Vote}};
+use crate::{
+    codec::raft_proto,
+    types::{EncodedPayload, LeaderId, LogEntry, LogId, LogPayload, Vote},
+};
 use bytes::{Buf, Bytes};
 use openraft::vote::RaftLeaderId;
 use prost::Message;
