@@ -1,8 +1,8 @@
 //! Hooks for deterministic simulation: injected bugs (mutants) and coverage counters.
 //!
 //! The simulator (`chaos-sim`) runs this crate's real code on simulated time and networks. This module and
-//! `storage::SimulatedDisk`, behind the `sim` feature, are all that it needs beyond the public API. An injected bug is process-wide, because each simulation
-//! is its own process and a real bug would be in every node's build.
+//! `storage::SimulatedDisk`, behind the `sim` feature, are all that it needs beyond the public API. An injected bug is
+//! process-wide, because each simulation is its own process and a real bug would be in every node's build.
 //!
 //! The runtime provides simulated time. Fault schedules and checkers are in `chaos`.
 
@@ -27,7 +27,7 @@ pub(crate) fn is_simulation() -> bool {
     RUNNING.load(Ordering::Relaxed)
 }
 
-/// Bugs that can be injected into this crate. The auction core has its own (`auction::sow`).
+/// Bugs that can be injected into this crate. The auction core has its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Mutant {
@@ -63,7 +63,7 @@ pub enum Mutant {
     DeadNodeUndetected,
     /// A node campaigns for all of a dead node's shards in the same tick.
     CampaignsUnstaggered,
-    /// Settled auctions leave memory before they are durable.
+    /// Finalized auctions leave memory before they are durable.
     PagedOutUnsynced,
     /// A replica that receives a snapshot acknowledges the accompanying cold records but discards them.
     ColdRecordsDiscarded,

@@ -1,8 +1,8 @@
 //! Integration tests of `raft-store`: real hosts with logs on disk (`common`), and the proposer in virtual time
-//! (`clock_support`).
+//! (`in_memory`).
 //!
 //! All files form one test binary, so shared code is compiled and linked once. `cargo test -p raft-store NAME::` runs
-//! one file.
+//! one module.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

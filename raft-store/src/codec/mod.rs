@@ -1,10 +1,10 @@
 //! Conversions between domain types and their protobuf messages (`proto/rushroom/log/v1`), for disk and network.
 //!
-//! `to_proto` cannot fail. `from_proto` validates every field, and `DecodeError` names the invalid one. An unknown kind of
-//! command, event or payload is an error and is never skipped: a replica that cannot apply an entry must stop, or it
+//! `to_proto` cannot fail. `from_proto` validates every field, and `DecodeError` names the invalid one. An unknown kind
+//! of command, event or payload is an error and is never skipped: a replica that cannot apply an entry must stop, or it
 //! would diverge from those that can.
 //!
-//! Domain types deliberately do not derive `Serialize`. `wire` converts openraft's types.
+//! Domain types deliberately do not derive `Serialize`. `raft_proto` converts openraft's types.
 
 mod account;
 mod command;
@@ -152,7 +152,7 @@ impl EncodedPayload {
         EncodedPayload::encode_in_format(payload, 1)
     }
 
-    /// Encodes a payload in `format`, which every replica must support (see `versions`).
+    /// Encodes a payload in `format`, which every replica must support (see `state::cluster_version`).
     pub(crate) fn encode_in_format(payload: Payload, format: u32) -> EncodedPayload {
         let mut proto = payload.to_proto();
         if format >= 2 {

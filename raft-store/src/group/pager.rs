@@ -1,7 +1,7 @@
-//! The pager: one task per node that moves auctions from memory to the cold store some time after they settle.
+//! The pager: one task per node that moves auctions from memory to the cold store some time after they are finalized.
 //!
 //! ```text
-//!   poll: settled `cold_after` ago? --clone Arcs (read lock)--> append, sync (no lock) --> page_out (write lock)
+//!   poll: finalized `cold_after` ago? --clone Arcs (read lock)--> append, sync (no lock) --> page_out (write lock)
 //! ```
 //!
 //! Nothing waits for the pager. It works in bounded batches, lowest sequence number first, and frees the memory outside
@@ -34,7 +34,7 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Retry delay for a shard after a failed write.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Samples of a shard's settled count over time, which give the age of its settled auctions.
+/// Samples of a shard's finalized count over time, which give the age of its finalized auctions.
 #[derive(Default)]
 struct AgeTracker {
     samples: VecDeque<(u64, Instant)>,
@@ -44,7 +44,7 @@ struct AgeTracker {
 }
 
 impl AgeTracker {
-    /// Records the current settled `count`, and returns how many auctions settled at least `after` ago.
+    /// Records the current finalized `count`, and returns how many auctions were finalized at least `after` ago.
     fn observe(&mut self, count: u64, now: Instant, after: Duration) -> u64 {
         if self.samples.back().is_none_or(|(known, _)| *known < count) && count > self.eligible {
             self.samples.push_back((count, now));
@@ -113,7 +113,7 @@ async fn page_out_group(group: &Arc<Group>, ages: &mut AgeTracker, after: Durati
     ages.not_before = None;
 }
 
-/// Pages out one batch of auctions numbered below `ripe`, and returns its size.
+/// Pages out one batch of auctions numbered below `eligible`, and returns its size.
 async fn page_out(group: &Arc<Group>, eligible: u64) -> io::Result<u64> {
     let batch = batch(group, eligible);
     let (store, dir, low_water) = (
@@ -166,7 +166,7 @@ mod tests {
         let began = Instant::now();
         let after = Duration::from_secs(60);
         let mut ages = AgeTracker::default();
-        // (second, settled count, count old enough)
+        // (second, finalized count, count old enough)
         for (at, count, eligible) in [
             (0, 0, 0),
             (1, 3, 0),

@@ -40,7 +40,7 @@ async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
         }
         match group.write_with_timeout(known.term, Payload::Rules(rules)).await {
             Ok(ApplyResponse::Empty) => {
-                tracing::info!(shard = group.shard.0, rules, "raised the shard's rules version")
+                tracing::info!(shard = group.shard.0, rules, "raised the shard's rules version");
             }
             // Leadership changed or the outcome is unknown. The current leader will retry.
             Ok(_) | Err(_) => done = false,

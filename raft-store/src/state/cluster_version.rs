@@ -1,7 +1,7 @@
 //! The cluster version, which gates new protocol features, log formats and auction rules during a rolling upgrade.
 //!
 //! ```text
-//!   a build supports 1..=NEWEST      rolling upgrade: nodes restart with a newer build, but use nothing new yet
+//!   a build supports 1..=N           rolling upgrade: nodes restart with a newer build, but use nothing new yet
 //!   cluster_version, in shard 0      raised by an operator once every node supports it; irreversible
 //!        '--> each leader: writes entries in that version's format, and logs Rules{…} once per shard
 //!        '--> each node:   writes DIR/format, so that an old build refuses the data directory
@@ -16,7 +16,7 @@
 //! A new protobuf field that is safe to ignore needs no version, because readers skip unknown fields. `codec` rejects
 //! anything that must not be ignored (an entry format, a rules version, a step of a move) with `[version_newer]`.
 //!
-//! `host::steer` checks that every node supports a version before it is raised.
+//! `host::admin` checks that every node supports a version before it is raised.
 
 pub use crate::codec::MAX_CLUSTER_VERSION;
 
@@ -97,7 +97,8 @@ impl ClusterVersion {
         format_of(self.current())
     }
 
-    /// Whether to accept a peer, given the versions in its heartbeat. Stops this node if `cluster` exceeds `MAX_CLUSTER_VERSION`.
+    /// Whether to accept a peer, given the versions in its heartbeat. Stops this node if `cluster` exceeds
+    /// `MAX_CLUSTER_VERSION`.
     pub(crate) fn accepts_peer(&self, node: NodeId, cluster: u32, newest: u32) -> bool {
         if cluster > MAX_CLUSTER_VERSION {
             let reason = format!(

@@ -1,9 +1,9 @@
 //! The consistency check between replicas: each takes a state digest at the same log indexes, and they are compared.
 //!
 //! Replicas that applied the same log must have the same state. Divergence (from a bug, a memory error or a different
-//! build) would otherwise go unnoticed until that replica became leader. Each replica takes a digest every `DIGEST_INTERVAL`
-//! entries, and the leader sends its own with the next node heartbeat. A follower with a different digest at that index
-//! stops with an error. A shard that quiesces is also compared at its last index.
+//! build) would otherwise go unnoticed until that replica became leader. Each replica takes a digest every
+//! `DIGEST_INTERVAL` entries, and the leader sends its own with the next node heartbeat. A follower with a different
+//! digest at that index stops with an error. A shard that quiesces is also compared at its last index.
 //!
 //! If the leader is the one that diverged, its followers stop and it loses its quorum: consistency over availability.
 //!
@@ -27,7 +27,7 @@ pub(crate) struct StateDiverged {
     pub(crate) index: u64,
 }
 
-/// The recent digests of this replica (`own`) and of the leader (`told`), which may be ahead.
+/// The recent digests of this replica (`own`) and of the leader (`leader`), which may be ahead.
 #[derive(Debug, Default)]
 pub(crate) struct ConsistencyCheck {
     own: VecDeque<(u64, StateDigest)>,

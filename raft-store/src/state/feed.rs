@@ -1,6 +1,6 @@
 //! The change feed: streams an auction's committed events to subscribers on this replica.
 //!
-//! A subscriber is called a follower here. It is an edge (`router::room`), not a Raft follower. An auction's events are
+//! A subscriber is an edge (`router::room`). An auction's events are
 //! numbered from 1 and stay in the state as long as the auction does, so a subscriber needs only a bounded buffer and
 //! gap detection.
 //!
@@ -10,8 +10,9 @@
 //!   state's event log  <---------------- read after `last` (read lock) ------------------' no: catch up here
 //! ```
 //!
-//! **No gaps or duplicates.** `follow` subscribes and reads the history under one read lock, and `publish` runs under
-//! the write lock. Each event is therefore in the history, the channel, or both; sequence numbers drop duplicates.
+//! **No gaps or duplicates.** `subscribe` subscribes and reads the history under one read lock, and `publish` runs
+//! under the write lock. Each event is therefore in the history, the channel, or both; sequence numbers drop
+//! duplicates.
 //!
 //! **A slow subscriber never blocks `apply`.** The ring overwrites unread events, and the subscriber catches up from
 //! the event log. If it is more than `MAX_CATCH_UP` events behind, it restarts from a snapshot.
@@ -22,8 +23,8 @@
 //! A cold auction has no new events. Its subscriber gets the stored ones and then waits. An unreadable record fails or
 //! ends the feed, so that the edge can try another replica.
 //!
-//! **The archiver** needs all auctions, so it gets the set of changed ids (`ChangeTracker`) instead of events, and reads them
-//! at its own pace. Its backlog is at most one id per auction.
+//! **The archiver** needs all auctions, so it gets the set of changed ids (`ChangeTracker`) instead of events, and
+//! reads them at its own pace. Its backlog is at most one id per auction.
 //!
 //! Encoding, coalescing and fan-out to viewers happen on the edge.
 

@@ -20,7 +20,7 @@ pub struct HistoryGap {
     pub auctions: BTreeMap<AuctionId, u64>,
 }
 
-/// Settled auctions whose cold records were unreadable during an unsafe recovery. Requests for them fail as lost, and
+/// Finalized auctions whose cold records were unreadable during an unsafe recovery. Requests for them fail as lost, and
 /// they cannot be created again.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LostAuctions {

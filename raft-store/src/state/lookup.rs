@@ -1,7 +1,7 @@
 //! A replica's auction lookups, which fall back from memory (`auction::Shard`) to the cold store.
 //!
 //! Disk reads do not hold the state lock. This is safe because a record below the state's cold count is immutable and
-//! stays for the lifetime of the replica, and a settled auction never changes.
+//! stays for the lifetime of the replica, and a finalized auction never changes.
 
 use crate::{
     error::ReadError,
@@ -148,7 +148,7 @@ impl AppliedReplica {
         }
     }
 
-    /// Returns the view of an auction that has settled on this replica. It is final, so it needs no consistent read.
+    /// Returns the view of an auction that is finalized on this replica. It is final, so it needs no consistent read.
     pub(crate) async fn final_view(&self, auction: &AuctionId) -> Option<AuctionView> {
         let in_memory = |state: &ReplicatedState| Some(state.with_history_gaps(state.shard.finalized_view(auction)?));
         match self.locate(auction, in_memory) {
@@ -183,7 +183,7 @@ impl AppliedReplica {
         }
     }
 
-    /// Returns up to `many` ids of closed auctions after `after`, sorted, including cold ones. Does no disk I/O.
+    /// Returns up to `limit` ids of closed auctions after `after`, sorted, including cold ones. Does no disk I/O.
     pub(crate) fn closed_ids(&self, after: Option<&AuctionId>, limit: usize) -> Vec<AuctionId> {
         let (mut ids, count) = {
             let state = self.state.read();

@@ -1,9 +1,9 @@
 //! A Raft group's replicated state: auctions, accounts, chat moderation, orders, item media and the cluster map.
 //!
-//! Log entries change it only through `ReplicatedState::apply`, which is deterministic. The same log gives the same state on
-//! every replica, and `ReplicatedState::digest` lets replicas verify that.
+//! Log entries change it only through `ReplicatedState::apply`, which is deterministic. The same log gives the same
+//! state on every replica, and `ReplicatedState::digest` lets replicas verify that.
 //!
-//! This module does no I/O. `state_machine` connects it to openraft, and `feed` publishes its events.
+//! This module does no I/O. `machine` connects it to openraft, and `feed` publishes its events.
 
 pub(crate) mod backlog_audit;
 pub mod cluster_version;

@@ -64,7 +64,7 @@ impl StateSnapshot {
         Ok(self.with_cold(cold))
     }
 
-    /// Inlines `cold` as the paged-out auctions. Settled auctions are renumbered, because some may have been lost.
+    /// Inlines `cold` as the paged-out auctions. Finalized auctions are renumbered, because some may have been lost.
     pub(crate) fn with_cold(mut self, cold: Vec<AuctionSnapshot>) -> StateSnapshot {
         let auctions = &mut self.shard.auctions;
         let first = auctions.iter().position(|auction| auction.finalized.is_some());

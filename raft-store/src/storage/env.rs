@@ -1,12 +1,12 @@
 //! A host's I/O environment: real files and threads in production, or an in-memory disk in deterministic simulation.
 //!
 //! ```text
-//!   Host::open(options)            --> World::real()       files, a WAL thread, threads for snapshots
-//!   Host::open_in(options, world)  --> World::simulated()  `sim`: an in-memory disk, a WAL task, no threads
+//!   Host::open(options)            --> IoEnv::real()       files, a WAL thread, threads for snapshots
+//!   Host::open_in(options, env)    --> IoEnv::simulated()  `sim`: an in-memory disk, a WAL task, no threads
 //! ```
 //!
 //! It holds only what a seed could not otherwise reproduce. Time comes from the runtime and randomness from the
-//! process, and the network is substituted in `dial`.
+//! process, and the network is substituted in `transport::connector`.
 //!
 //! The host's logic is the same in both environments.
 

@@ -172,8 +172,8 @@ async fn rejected_proposal_starts_a_new_leader_epoch() {
     }
 }
 
-/// Consecutive leader epochs that end before the clock advances all measure their stall from the same `top_received_at`. The
-/// outage must be counted once, not once per epoch.
+/// Consecutive leader epochs that end before the clock advances all measure their stall from the same
+/// `top_received_at`. The outage must be counted once, not once per epoch.
 #[tokio::test(start_paused = true)]
 async fn clock_stall_is_counted_once_across_epochs() {
     const OUTAGE: Duration = Duration::from_secs(10);

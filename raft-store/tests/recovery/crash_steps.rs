@@ -2,15 +2,16 @@
 //! fenced or fully recovered, and repeating the call completes the operation.
 //!
 //! ```text
-//!   Sealed    the map records the fence; some nodes may not know yet
-//!   Written   the state is staged in the snapshot directory; the WAL has no record of it
-//!   Born      the WAL records the new replica; the staged file is not renamed yet
-//!   Adopted   the staged file is now the snapshot; the map is not updated yet
-//!   Founded   the map lists the new replica; it has no leader yet
+//!   Fenced             the map records the fence; some nodes may not know yet
+//!   SnapshotStaged     the state is staged in the snapshot directory; the WAL has no record of it
+//!   ReplicaCreated     the WAL records the new replica; the staged file is not renamed yet
+//!   SnapshotInstalled  the staged file is now the snapshot; the map is not updated yet
+//!   Completed          the map lists the new replica; it has no leader yet
 //! ```
 //!
-//! To stop at a step, the test polls the call's future itself and checks for the step before each poll. `ReplicaCreated` starts
-//! and ends within one poll, so it is produced from `SnapshotInstalled` by renaming the snapshot back.
+//! To stop at a step, the test polls the call's future itself and checks for the step before each poll.
+//! `ReplicaCreated` starts and ends within one poll, so it is produced from `SnapshotInstalled` by renaming the
+//! snapshot back.
 
 use crate::common::{TestCluster, bid, open_auction};
 use placement::ShardId;

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::service::interceptor::InterceptedService;
 
-/// A client of node 1's Raft service whose requests carry the peer identity `speaker`.
+/// A client of node 1's Raft service whose requests carry the peer identity `identity`.
 async fn client_as(cluster: &TestCluster, identity: u64) -> RaftClient<tonic::transport::Channel> {
     let service = cluster.running[&1].host.raft_service();
     let tagged = InterceptedService::new(service, move |mut request: tonic::Request<()>| {

@@ -29,7 +29,7 @@ fn name(n: usize) -> AuctionId {
     id(&format!("lot-{n:03}"))
 }
 
-/// Runs `many` auctions to their end, each with a long description.
+/// Runs `count` auctions to their end, each with a long description.
 async fn finish(cluster: &TestCluster, from: usize, count: usize) {
     for n in from..from + count {
         let mut definition = definition(3_600_000);

@@ -50,7 +50,8 @@ pub(super) fn plan(logs: &[LogSize], budget: u64, snapshot_bytes: impl Fn(usize)
         } else {
             (log.memory_bytes() >= snapshot_bytes(at)).then_some(Compaction::Snapshot)
         };
-        // A log that has to stay is exempt from the budget. Otherwise the small logs would be snapshotted at every poll.
+        // A log that has to stay is exempt from the budget. Otherwise the small logs would be snapshotted at every
+        // poll.
         total -= log.memory_bytes();
     }
     steps

@@ -78,7 +78,8 @@ fn log_size(group: &Group) -> LogSize {
     }
 }
 
-/// Compacts one group's log if that is due. `step` is what the memory budget requires. Returns whether a snapshot began.
+/// Compacts one group's log if that is due. `step` is what the memory budget requires. Returns whether a snapshot
+/// began.
 async fn compact_group(
     group: &Group,
     options: &RaftOptions,

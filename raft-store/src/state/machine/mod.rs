@@ -1,14 +1,14 @@
 //! openraft's state machine: applies committed entries, publishes their events, and builds and installs snapshots.
 //!
 //! ```text
-//!   openraft --entries--> apply: write lock { State::apply, Feed::publish } --> response to a local proposer
-//!                           '--> heard_top, applied index, cluster map: watched by readers and the host
+//!   openraft --entries--> apply: write lock { apply to the state, publish } --> response to a local proposer
+//!                           '--> applied index, cluster map: watched by readers and the host
 //! ```
 //!
 //! `AppliedReplica` is the applied state that the rest of the node sees between entries. It is shared with the proposer
-//! (through `port::Log`), readers and feed subscribers. Only this module applies entries to it.
+//! (through `ReplicatedLog`), readers and feed subscribers. Only this module applies entries to it.
 //!
-//! The business rules are in `ReplicatedState` and `auction`. `janitor` decides when to take a snapshot.
+//! The business rules are in `ReplicatedState` and `auction`. `group::compaction` decides when to take a snapshot.
 
 use crate::{
     state::{

@@ -1,4 +1,5 @@
-//! The cold store: an append-only file of one replica's settled auctions, which keeps them out of memory and snapshots.
+//! The cold store: an append-only file of one replica's finalized auctions, which keeps them out of memory and
+//! snapshots.
 //!
 //! ```text
 //!   DIR/cold/shard-0007-1f.cold    "RUSHCOLD", version; then the records in order of sequence number (see `record`)
@@ -26,7 +27,7 @@
 //! A failed write is rolled back and retried later. After a failed fsync the contents on disk are unknown, so the store
 //! is read-only until restart. Auctions then stay in memory, and bidding is unaffected.
 //!
-//! `pager` decides when to page out. Single auctions cannot be deleted.
+//! `group::pager` decides when to page out. Single auctions cannot be deleted.
 
 mod cache;
 mod record;
@@ -158,7 +159,7 @@ struct ColdState<F> {
     sync_error: Option<String>,
 }
 
-/// One replica's settled auctions on disk.
+/// One replica's finalized auctions on disk.
 pub(crate) struct ColdStore<D: Disk = AnyDisk> {
     disk: D,
     group: u32,
@@ -225,7 +226,7 @@ fn remove<D: Disk>(disk: &D, dir: &Path, should_remove: impl Fn(&str) -> bool) -
 
 #[cfg(test)]
 impl ColdStore {
-    /// An empty store, for tests in which no auction settles.
+    /// An empty store, for tests in which no auction is finalized.
     pub(crate) fn empty() -> ColdStore {
         let dir = Path::new("/nonexistent");
         ColdStore::open(AnyDisk::Os, dir, 1, 1, &ColdSummary::default()).unwrap_or_else(|error| panic!("{error}"))
@@ -238,8 +239,8 @@ where
 {
     /// Opens the store of a replica whose snapshot refers to `cold`. Later records are not read yet. Blocks.
     ///
-    /// The files of the group's earlier replicas stay until this one has caught up (`remove_other_replicas`). The replacement of
-    /// a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
+    /// The files of the group's earlier replicas stay until this one has caught up (`remove_other_replicas`). The
+    /// replacement of a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
     pub(crate) fn open(disk: D, dir: &Path, group: u32, replica: u64, cold: &ColdSummary) -> io::Result<ColdStore<D>> {
         let name = |extension: &str| dir.join(format!("{}{extension}", own_prefix(group, replica)));
         let store = ColdStore {
@@ -394,7 +395,7 @@ where
         self.inner.lock().end - FILE_HEADER_LEN
     }
 
-    /// Appends a settled auction, unless it is already stored. Its number must be the next one. Blocks.
+    /// Appends a finalized auction, unless it is already stored. Its number must be the next one. Blocks.
     pub(crate) fn append(&self, finalized: &FinalizedAuction) -> io::Result<()> {
         if finalized.number() < self.count() {
             return Ok(());
@@ -562,7 +563,7 @@ where
         number.filter(|number| *number < below)
     }
 
-    /// Returns up to `many` cold auction ids after `after`, sorted by id, with their record numbers.
+    /// Returns up to `limit` cold auction ids after `after`, sorted by id, with their record numbers.
     pub(crate) fn ids(&self, after: Option<&AuctionId>, limit: usize, below: u64) -> Vec<(AuctionId, u64)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let inner = self.inner.lock();

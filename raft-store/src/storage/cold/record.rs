@@ -1,4 +1,4 @@
-//! The cold store's record format: one settled auction, in parts that can be read separately.
+//! The cold store's record format: one finalized auction, in parts that can be read separately.
 //!
 //! ```text
 //!   head    a log.v1.ColdHead: the view, all fields but events and ids, and the other parts' lengths and checksums

@@ -12,7 +12,7 @@
 //!
 //! Only one record is in memory at a time.
 //!
-//! `refound` turns the gaps into `state::Lost`.
+//! Unsafe recovery records the gaps as `state::LostAuctions`.
 
 use super::{
     ColdDir, ColdFiles, FILE_HEADER_LEN, INDEX_ENTRY_LEN, IndexEntry, corruption_error, is_other_replica, own_prefix,
@@ -22,7 +22,7 @@ use crate::storage::disk::{AnyFile, Disk, DiskFile, read_exact_at};
 use auction::{AuctionId, ColdSummary, DigestSum, FinalizedAuction, verify};
 use std::{io, path::Path};
 
-/// A settled auction that cannot be read.
+/// A finalized auction that cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct UnreadableAuction {
     /// Its id, if the index entry is readable.

@@ -61,7 +61,7 @@ fn command(auction: &str, who: &str, key: &str, action: Action) -> Command {
     }
 }
 
-/// A shard with `auctions` settled auctions of `bids` bids each. Ids sort in the reverse order of record numbers.
+/// A shard with `auctions` finalized auctions of `bids` bids each. Ids sort in the reverse order of record numbers.
 fn shard(auctions: usize, bids: usize) -> Shard {
     let mut shard = Shard::new(RejectionLimits::default());
     shard.raise_rules(RULES_VERSION);
@@ -511,8 +511,8 @@ fn files_of_replaced_replicas_are_deleted() {
     assert_eq!(disk.file_count(), 2, "another group's files stay");
 }
 
-/// Stores three auctions, lets `spoil` corrupt the files and salvages them. Returns the numbers that were read and the
-/// ids of the gaps.
+/// Stores three auctions, lets `corrupt` corrupt the files and salvages them. Returns the numbers that were read and
+/// the ids of the gaps.
 fn salvaged(corrupt: impl FnOnce(&Path, &str)) -> (Vec<u64>, Vec<Option<String>>) {
     let all = all(&shard(3, 300));
     let dir = tempfile::tempdir().unwrap();

@@ -5,7 +5,7 @@
 //!   crash:       `durable`, any subset of the dirty sectors, and any prefix of the unsynced directory operations
 //! ```
 //!
-//! For tests and simulations (`lag_disk`) only: it panics if one of its own files is missing.
+//! For tests and simulations (`slow`) only: it panics if one of its own files is missing.
 #![allow(clippy::unwrap_used)]
 
 use crate::storage::disk::{Disk, DiskFile};
@@ -198,7 +198,7 @@ impl FaultyDisk {
         state.names.values().map(|id| state.inodes[id].durable.len()).sum()
     }
 
-    /// The paths and sizes of all files with extension `ending`.
+    /// The paths and sizes of all files with extension `extension`.
     #[cfg(feature = "sim")]
     pub(crate) fn files_with_extension(&self, extension: &str) -> Vec<(PathBuf, usize)> {
         let state = self.0.0.lock();

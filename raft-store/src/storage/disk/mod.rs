@@ -1,13 +1,14 @@
 //! The file system abstraction under the WAL and the snapshots. Tests use it to inject disk faults.
 //!
 //! ```text
-//!   writer, pool, recover, snapshot --> Disk --> Os          real files (production)
-//!                                           |--> SimDisk     in memory, can crash at any byte (tests)
-//!                                           '--> LagDisk     SimDisk with fsync latency (simulation)
+//!   WAL, snapshots and cold store   --> Disk --> OsDisk      real files (production)
+//!                                           |--> FaultyDisk  in memory, can crash at any byte (tests)
+//!                                           '--> SlowDisk    FaultyDisk with fsync latency (simulation)
 //! ```
 //!
-//! Callers are generic over `Disk` and `Os` is zero-sized, so the abstraction costs nothing in production. `fdatasync`
-//! persists both a file's data and its length. Creating, renaming or deleting a file also needs a directory sync.
+//! Callers are generic over `Disk` and `OsDisk` is zero-sized, so the abstraction costs nothing in production.
+//! `fdatasync` persists both a file's data and its length. Creating, renaming or deleting a file also needs a directory
+//! sync.
 //!
 //! There are no retries and no buffering. A segment is read once, in full, at startup; snapshots are read in chunks.
 

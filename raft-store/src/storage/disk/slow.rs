@@ -1,16 +1,16 @@
-//! A simulated disk with fsync latency: writes are visible at once, but a sync takes effect only at `settle`.
+//! A simulated disk with fsync latency: writes are visible at once, but a sync takes effect only at `complete_pending`.
 //!
 //! ```text
 //!   write, sync, rename … --> cache (what reads see)
-//!                    '------> journal --settle--> behind (the backing disk)
-//!   crash: a random prefix of the journal is applied to `behind`, which then loses unsynced data
+//!                    '------> journal --complete_pending--> backing disk
+//!   crash: a random prefix of the journal is applied to the backing disk, which then loses unsynced data
 //! ```
 //!
 //! A real fsync blocks, so no later operation can reach the disk before it. In a simulation the call returns at once
 //! and the task sleeps at the end of the batch. The prefixes of the journal are exactly the states that a crash during
-//! the real fsyncs could leave. `lag` only draws a latency; the caller sleeps for it.
+//! the real fsyncs could leave. `sample_sync_latency` only draws a latency; the caller sleeps for it.
 //!
-//! Callers that need durability but cannot sleep, such as snapshot writes, use `prompt`, which settles at every sync.
+//! Callers that need durability but cannot sleep, such as snapshot writes, use `with_immediate_sync`.
 
 use super::{
     Disk, DiskFile,
@@ -42,7 +42,7 @@ struct SlowDiskState {
     cache: FaultyDisk,
     backing: FaultyDisk,
     journal: Vec<JournalOp>,
-    /// Open files on `behind`, keyed by the handle that opened them on `cache`.
+    /// Open files on `backing`, keyed by the handle that opened them on `cache`.
     handles: BTreeMap<u64, FaultyFile>,
     next: u64,
     latency_us: (u64, u64),
@@ -113,8 +113,8 @@ impl SlowDisk {
         });
     }
 
-    /// Flips a random bit after the first `head` bytes of a file with extension `ending`. False if there is no such
-    /// file.
+    /// Flips a random bit after the first `header_len` bytes of a file with extension `extension`. False if there is no
+    /// such file.
     pub(crate) fn flip_random_bit(&self, extension: &str, header_len: usize) -> bool {
         let mut state = self.state.lock();
         // Bit rot affects the backing disk, so apply all pending operations first.
@@ -140,7 +140,8 @@ impl SlowDisk {
         state.replay(all);
     }
 
-    /// Returns the disk after a power loss or, without `power`, after a process crash, which keeps unsynced writes.
+    /// Returns the disk after a power loss or, without `power_loss`, after a process crash, which keeps unsynced
+    /// writes.
     pub(crate) fn crash(&self, power_loss: bool) -> SlowDisk {
         let mut state = self.state.lock();
         let all = state.journal.len();

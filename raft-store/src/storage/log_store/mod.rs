@@ -4,7 +4,7 @@
 //!   openraft --append--> memory (readable at once) --push--> wal --fsync--> callback --> openraft counts it as durable
 //! ```
 //!
-//! Compaction (`janitor`) bounds the log's size (`RaftOptions::snapshot_bytes` and `keep_bytes`), so all live entries
+//! `group::compaction` bounds the log's size (`RaftOptions::snapshot_bytes` and `keep_bytes`), so all live entries
 //! fit in memory, and replication and apply never read the disk. Appends update memory and the WAL queue under one
 //! lock, so both see the same order, even with a concurrent `rewrite`.
 //!
@@ -94,7 +94,8 @@ impl RecoveredLog {
             RecordKind::Commit => self.committed = Some(payload::read_log_id(&payload)?),
             RecordKind::ReplicaCreated => {
                 let created = payload::read_replica_id(&payload)?;
-                // Reset only if the id changes: a format 1 checkpoint puts `ReplicaCreated` after the replica's other records.
+                // Reset only if the id changes: a format 1 checkpoint puts `ReplicaCreated` after the replica's other
+                // records.
                 if self.owner.is_some_and(|before| before != created) {
                     *self = RecoveredLog::default();
                 }
@@ -542,8 +543,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Returns only once the truncation is durable. openraft may next install a snapshot or save a commit index, and either
-    /// can reach the disk ahead of the WAL's queue, where it would contradict the entries removed here.
+    /// Returns only once the truncation is durable. openraft may next install a snapshot or save a commit index, and
+    /// either can reach the disk ahead of the WAL's queue, where it would contradict the entries removed here.
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let from = last.map_or(0, |id| id.index + 1);
         // Memory first, so that a concurrent `rewrite` cannot queue the removed entries behind the truncation.

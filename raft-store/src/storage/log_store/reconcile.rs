@@ -1,7 +1,8 @@
 //! Brings a recovered log in line with its replica's snapshot.
 //!
-//! The snapshot is a separate file, so a crash can leave it ahead of the WAL. It holds only committed entries, so it takes
-//! precedence. As in Raft's `InstallSnapshot` (paper, figure 13), a log that lacks the snapshot's last entry is discarded.
+//! The snapshot is a separate file, so a crash can leave it ahead of the WAL. It holds only committed entries, so it
+//! takes precedence. As in Raft's `InstallSnapshot` (paper, figure 13), a log that lacks the snapshot's last entry is
+//! discarded.
 
 use super::{LogStore, SkippedWrite, mutant_skips};
 use crate::{

@@ -16,9 +16,9 @@
 //! the old or the new one, and the log is purged only afterwards. A checksum failure stops the replica. An older
 //! snapshot never replaces a newer one (`WriterState`).
 //!
-//! openraft and the transport pass around an open file (`VerifiedSnapshot`) instead of bytes. The sender reads it in chunks and
-//! is unaffected if a newer snapshot takes its name. The receiver writes the same file in chunks (`incoming`) and
-//! installs it by renaming. Only decoding needs the whole body in memory.
+//! openraft and the transport pass around an open file (`VerifiedSnapshot`) instead of bytes. The sender reads it in
+//! chunks and is unaffected if a newer snapshot takes its name. The receiver writes the same file in chunks
+//! (`incoming`) and installs it by renaming. Only decoding needs the whole body in memory.
 //!
 //! For auctions paged out to the cold store (`cold`), the body and the meta part hold only their count and the sum of
 //! their digests. They are durable before they leave memory, so a snapshot never refers to a missing one.

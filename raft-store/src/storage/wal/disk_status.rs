@@ -1,7 +1,7 @@
 //! Disk health as the WAL sees it: free space level, write stalls and preallocation errors.
 //!
 //! ```text
-//!   Ample ── free < low_water ──> Low ── preallocation hit a full disk, reserve in use ──────> Reserve
+//!   Normal ─ free < low_water ──> Low ── preallocation hit a full disk, reserve in use ──────> Reserve
 //!     ^                            |  ^                                                          |
 //!     '── free > low_water + 1/8 ──'  '─────────────────── reserve refilled ─────────────────────'
 //! ```
@@ -10,7 +10,7 @@
 //! node stops, without losing acknowledged writes. Admission control decides what to refuse at each level. Closes,
 //! votes and membership changes need little space and continue.
 //!
-//! The disk is degraded (`ailing`) if preallocation failed for a reason other than space. That file held no
+//! The disk is degraded (`degraded`) if preallocation failed for a reason other than space. That file held no
 //! acknowledged data, so the WAL continues, but the same error on a commit would stop the node.
 
 use parking_lot::Mutex;
@@ -26,13 +26,13 @@ pub enum DiskPressure {
     /// Enough free space.
     #[default]
     Normal,
-    /// Less than `Options::low_water_bytes` is free.
+    /// Less than `WalOptions::low_water_bytes` is free.
     Low,
     /// The disk is full, and writes go to the reserve segments.
     Reserve,
 }
 
-/// Disk status, published by the writer and preparer threads.
+/// Disk status, published by the writer and allocator threads.
 pub(super) struct DiskStatus {
     pub(super) pressure: watch::Sender<DiskPressure>,
     /// Start time of the batch in flight.

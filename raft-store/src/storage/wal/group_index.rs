@@ -1,17 +1,17 @@
 //! The WAL's per-group index: record counts, live entry ranges, latest metadata records and pinned segments.
 //!
-//! Recovery and the writer update it through the same function (`take`), from records read and records made durable
+//! Recovery and the writer update it through the same function (`apply`), from records read and records made durable
 //! respectively. The writer periodically logs the counts as a *tally*. A tally must match what recovery has counted up
 //! to that position, and a mismatch identifies the groups that lost records.
 //!
 //! ```text
-//!   tally: groups u64, then for each  group u32 · nth u64 · first u64 · end u64
+//!   tally: groups u64, then for each  group u32 · seq u64 · first u64 · end u64
 //!                                             |        '--------'--- live entries: first..end
 //!                                             '--- the group's record count
 //! ```
 //!
-//! A *checkpoint* is a tally plus copies of each group's latest metadata records (`METADATA_KINDS`). Every segment starts with
-//! one, so an older segment is needed only for its live entries. This module does no I/O.
+//! A *checkpoint* is a tally plus copies of each group's latest metadata records (`METADATA_KINDS`). Every segment
+//! starts with one, so an older segment is needed only for its live entries. This module does no I/O.
 
 use super::{
     mutants::{self, WalMutant},
@@ -20,7 +20,8 @@ use super::{
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// The metadata records that a checkpoint copies, in order. `ReplicaCreated` is first because it can invalidate earlier records.
+/// The metadata records that a checkpoint copies, in order. `ReplicaCreated` is first because it can invalidate earlier
+/// records.
 const METADATA_KINDS: [RecordKind; 5] = [
     RecordKind::ReplicaCreated,
     RecordKind::Vote,
@@ -82,7 +83,7 @@ impl GroupIndex {
         self.groups.get(&group).map_or(0, |state| state.last_seq)
     }
 
-    /// Applies a record stored in segment `seq`. The caller maintains `nth`.
+    /// Applies a record stored in segment `seq`. The caller maintains `last_seq`.
     pub(super) fn apply(&mut self, seq: u64, record: &WalRecord) {
         if !record.kind.belongs_to_group() {
             return;

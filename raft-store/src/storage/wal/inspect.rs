@@ -1,12 +1,12 @@
 //! Read-only inspection of a WAL directory, for the `rushroom wal` commands.
 //!
-//! It shares `scan` and `proof` with recovery, so its verdict matches what a node would find at startup. It also works
-//! while a node is running. In that case an incomplete last batch may be a write in progress, and a segment may be
-//! deleted between two reads.
+//! It shares `scan` and `integrity` with recovery, so its verdict matches what a node would find at startup. It also
+//! works while a node is running. In that case an incomplete last batch may be a write in progress, and a segment may
+//! be deleted between two reads.
 //!
 //! ```text
-//!   data or WAL directory --> read --> Report { segments, shards, lost, end }      (ls, verify)
-//!                         '-> dump --> one Line per record, in file order          (dump)
+//!   data or WAL directory --> read --> WalReport: segments, shards, corrupt ranges (ls, verify)
+//!                         '-> dump --> one RecordSummary per record, in file order (dump)
 //! ```
 //!
 //! User data is never shown: an entry is described by its log id and size.
@@ -202,7 +202,7 @@ fn segment_dir(dir: &Path) -> Result<PathBuf, WalError> {
     }
 }
 
-/// Looks up the lock file next to `home` in `/proc/locks`, without taking the lock.
+/// Looks up the lock file next to `segment_dir` in `/proc/locks`, without taking the lock.
 fn lock_state(segment_dir: &Path) -> LockState {
     let lock = segment_dir.parent().map(|parent| parent.join("lock"));
     let Some(Ok(lock)) = lock.map(std::fs::metadata) else {
@@ -222,7 +222,7 @@ fn lock_state(segment_dir: &Path) -> LockState {
     holder.map_or(LockState::Free, LockState::Held)
 }
 
-/// Retries `look` if a file disappears, because a running node deletes old segments.
+/// Retries `attempt` if a file disappears, because a running node deletes old segments.
 fn retry_if_deleted<T>(mut attempt: impl FnMut() -> Result<T, WalError>) -> Result<T, WalError> {
     let is_deleted =
         |error: &WalError| matches!(error, WalError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound);
@@ -404,7 +404,7 @@ fn for_each_segment(
     Ok(())
 }
 
-/// Passes the records of one shard, or all records, to `tell` in file order, until it returns `false`.
+/// Passes the records of one shard, or all records, to `emit` in file order, until it returns `false`.
 ///
 /// # Errors
 /// If there is no WAL or an I/O operation fails.

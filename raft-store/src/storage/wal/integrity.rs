@@ -1,7 +1,7 @@
 //! The WAL's integrity check: attributes corruption to Raft groups and proves that the other groups lost nothing.
 //!
-//! Each record has a per-group sequence number (`nth`), and a periodic *tally* record lists the current number of every
-//! group. Gaps show whose records were in an unreadable range:
+//! Each record has a per-group sequence number (`group_seq`), and a periodic *tally* record lists the current number of
+//! every group. Gaps show whose records were in an unreadable range:
 //!
 //! ```text
 //!   [g1 7][g2 3][tally 7 3] ##lost## [g1 9][g2 4] … [tally 9 4 g3:1]
@@ -15,7 +15,7 @@
 //! group's live entries, and a group that lacks one is corrupt. This catches a deleted segment, which leaves no
 //! unreadable bytes. Nothing is inferred from the unreadable bytes themselves.
 //!
-//! A corrupt (`Corrupt`) replica must stay offline, because it may have forgotten a vote or an acknowledged entry. It is
+//! A corrupt replica must stay offline, because it may have forgotten a vote or an acknowledged entry. It is
 //! rebuilt from its peers under a new replica id, whose `ReplicaCreated` record clears the flag.
 
 use super::{
@@ -118,7 +118,7 @@ impl IntegrityCheck {
         group_index.groups.entry(group).or_default().last_seq = found.meta.group_seq;
     }
 
-    /// Compares a tally with `ledger` and adopts its counts. Fails if data was lost before the first tally.
+    /// Compares a tally with `group_index` and adopts its counts. Fails if data was lost before the first tally.
     pub(super) fn check_tally(&mut self, group_index: &mut GroupIndex, rows: &[TallyRow]) -> Result<(), WalError> {
         let has_baseline = std::mem::replace(&mut self.has_baseline, true);
         if let Some((path, at)) = self.unattributed_loss.take()

@@ -12,18 +12,18 @@
 //!   group 7 --'                 |
 //!                               '--> segment full: write its footer, take the preallocated file, write a checkpoint
 //!                                       ^
-//!                 preparer thread ------'  zero-fills the next file, so that a commit never extends one
+//!                 allocator thread -----'  zero-fills the next file, so that a commit never extends one
 //! ```
 //!
 //! **Recovery** (`recover`) replays the segments in order and passes each record (see `record` for the format) to its
 //! group. The last batch may be a torn write (`scan`). It was never acknowledged, so it is truncated. Anything
-//! unreadable before it is corruption, which `proof` attributes to groups: their replicas stop and are rebuilt under
-//! new ids, while the other groups continue. If the corruption cannot be attributed, the node refuses to start.
+//! unreadable before it is corruption, which `integrity` attributes to groups: their replicas stop and are rebuilt
+//! under new ids, while the other groups continue. If the corruption cannot be attributed, the node refuses to start.
 //!
-//! **Space.** Each segment starts with a checkpoint of every group's metadata (`ledger`), so the oldest segment is
+//! **Space.** Each segment starts with a checkpoint of every group's metadata (`group_index`), so the oldest segment is
 //! deleted as soon as it holds no live entries. An idle group would pin it forever, so compaction rewrites a short log
-//! at the tail (`WriteOp::rewrites_group`) and snapshots a long one. `space` reports low disk space early, and reserve segments
-//! keep the log writable for a while on a full disk.
+//! at the tail (`WriteOp::rewrites_group`) and snapshots a long one. `disk_status` reports low disk space early, and
+//! reserve segments keep the log writable for a while on a full disk.
 //!
 //! **A failed fsync is fatal.** The kernel may have dropped the dirty pages, so a retry could falsely report success.
 //! The first error stops the log: pending writes fail, `failed` notifies the host, and the node must restart and

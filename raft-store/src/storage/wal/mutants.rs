@@ -1,9 +1,9 @@
 //! Injected bugs (mutants) that check whether the WAL's tests can fail.
 //!
-//! Error-prone steps of the WAL call `is` to see whether their bug is enabled. `tests::plants` enables each one in turn
-//! and requires a test to catch it.
+//! Error-prone steps of the WAL call `is_enabled` to see whether their bug is enabled. `tests::mutants` enables each
+//! one in turn and requires a test to catch it.
 //!
-//! Outside test builds `is` returns `false`, and the branches are optimized away.
+//! Outside test builds `is_enabled` returns `false`, and the branches are optimized away.
 
 /// A bug that can be injected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -28,7 +28,7 @@ pub(super) enum WalMutant {
     RewriteUnpinsOwnSegment,
     /// A purge unpins one entry too many.
     PurgeOffByOne,
-    /// A truncation is not applied to the ledger.
+    /// A truncation is not applied to the group index.
     TruncationNotIndexed,
     /// Recovery does not zero a torn tail.
     TornTailNotZeroed,

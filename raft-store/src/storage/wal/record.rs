@@ -5,7 +5,7 @@
 //!   0  magic    "RUSHWAL" 0x02        the 8th byte is the format's version
 //!   8  seq      u64                   1, 2, 3 … without gaps
 //!  16  salt     u64                   random; seeds the checksum of every record in this file
-//!  24  before   u64                   the previous segment's salt, or 0
+//!  24  previous u64                   the previous segment's salt, or 0
 //!  32  batch    u64                   the number of the segment's first batch
 //!  40  crc32c   u32  of bytes 0..40
 //!  44  zero     u32
@@ -19,7 +19,7 @@
 //!  20  kind     u8   see `RecordKind`
 //!  21  flags    u8   bit 0: last record of its batch; bit 1: checkpoint copy of an earlier record
 //!  22  zero     u16
-//!  24  nth      u64  sequence number within the group; 0 if the record belongs to no group
+//!  24  seq      u64  sequence number within the group; 0 if the record belongs to no group
 //!  32  payload, then zeros up to a multiple of 8
 //! ```
 //!
@@ -28,11 +28,12 @@
 //!
 //! The checksum covers the file offset so that the records in a misdirected disk block are invalid.
 //!
-//! `batch` and the `last` flag distinguish a torn tail from corruption. After corruption, `nth` shows which groups lost
-//! nothing. See `recover`.
+//! `batch` and the `last` flag distinguish a torn tail from corruption. After corruption, `group_seq` shows which
+//! groups lost nothing. See `recover`.
 //!
-//! **Format 1** lacks the header's `before` and `batch`, the offset in the checksum, and `nth`. Its segment header is
-//! 32 bytes (crc32c at 24) and its record header 24. It is still read, and its segments get a format 1 footer.
+//! **Format 1** lacks the header's previous salt and `batch`, the offset in the checksum, and `group_seq`. Its segment
+//! header is 32 bytes (crc32c at 24) and its record header 24. It is still read, and its segments get a format 1
+//! footer.
 
 use super::mutants::{self, WalMutant};
 use bytes::Bytes;
@@ -40,7 +41,7 @@ use bytes::Bytes;
 const MAGIC: [u8; 7] = *b"RUSHWAL";
 /// The format version of new segments.
 pub(super) const VERSION: u8 = 2;
-/// Maximum payload size, far above the largest entry (`lanes::Options::max_batch` commands). More means corruption.
+/// Maximum payload size, far above the largest batch of commands. More means corruption.
 pub(super) const MAX_PAYLOAD_LEN: usize = 256 * 1024 * 1024;
 
 const FLAG_LAST: u8 = 1;
@@ -66,7 +67,7 @@ pub(crate) enum RecordKind {
     TornTail = 7,
     /// A replica was created. Payload: its id, u64, or 0 for none. A new id invalidates the group's earlier records.
     ReplicaCreated = 8,
-    /// Every group's record count and live entry range at this position. Payload: see `ledger`.
+    /// Every group's record count and live entry range at this position. Payload: see `group_index`.
     Tally = 9,
     /// The group lost records to corruption, so its replica must stay offline. Payload: the reason, as text.
     Corrupt = 10,

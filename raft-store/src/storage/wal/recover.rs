@@ -1,17 +1,17 @@
 //! WAL crash recovery: replays the segments, truncates a torn tail and attributes earlier corruption to groups.
 //!
 //! ```text
-//!   segments, oldest first --> scan (records, corrupt ranges, the end) --> proof (affected groups)
+//!   segments, oldest first --> scan (records, corrupt ranges, the end) --> integrity (affected groups)
 //!                                             |                          |
 //!                                             v                          v
-//!                                          ledger, visit              visit(Hurt), or the WAL fails to open
+//!                                          group index, visit         visit(Corrupt), or the WAL fails to open
 //! ```
 //!
 //! Truncation zeroes the segment from the torn offset and writes a `TornTail` record as its own batch, so that the next
 //! recovery sees only complete batches. The readable prefix of the torn batch is kept: it was neither acknowledged nor
 //! reported as failed.
 //!
-//! **Missing and extra files.** A segment gets its footer (`Footer`) only after the next file is durable. So a blank last
+//! **Missing and extra files.** A segment gets its footer only after the next file is durable. So a blank last
 //! segment after one without a footer is harmless and is deleted, while a footer without a next segment means data
 //! loss. A segment missing in the middle counts as corruption. If the directory does not replay cleanly, but its newer
 //! segments hold every entry that they list as live, the older files are strays (from an old backup, say) and are

@@ -15,7 +15,7 @@
 //! this window by appending a tally record as a new last batch, after a second of idleness and at shutdown. Raft
 //! replication covers the remaining risk.
 //!
-//! This module does no I/O. `proof` works out which groups the corruption affects.
+//! This module does no I/O. `integrity` works out which groups the corruption affects.
 
 use super::{
     mutants::{self, WalMutant},

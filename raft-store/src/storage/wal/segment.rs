@@ -6,13 +6,13 @@
 //!   reserve-N.tmp, if the disk is full ┘
 //! ```
 //!
-//! A file with a segment's name always has a complete header. The preparer thread keeps one file ready, refills the
+//! A file with a segment's name always has a complete header. The allocator thread keeps one file ready, refills the
 //! reserve and polls free space once a second. On a full disk it retries at each poll and after each segment deletion.
 //!
 //! **An I/O error during preallocation** does not stop the WAL, because the file holds no acknowledged data. The file
 //! is deleted without another fsync, and the next poll starts a new one. Until one succeeds the disk counts as degraded
-//! (`space`), so the node leads no shard. If the writer runs out of files meanwhile, it makes one last attempt, and an
-//! error there is fatal.
+//! (`disk_status`), so the node leads no shard. If the writer runs out of files meanwhile, it makes one last attempt,
+//! and an error there is fatal.
 
 use super::{
     WalOptions,
@@ -32,7 +32,7 @@ use std::{
 
 /// Interval between free space polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Chunk size for zero-filling. The preparer checks for shutdown between chunks.
+/// Chunk size for zero-filling. The allocator checks for shutdown between chunks.
 const ZERO_FILL_CHUNK: usize = 1 << 20;
 
 /// An open segment.
@@ -107,7 +107,7 @@ pub(super) struct SegmentAllocator<D: Disk> {
 }
 
 impl<D: Disk> SegmentAllocator<D> {
-    /// Starts the preparer thread if `preallocate` is set. It stops when the `SegmentAllocator` is dropped.
+    /// Starts the allocator thread if `preallocate` is set. It stops when the `SegmentAllocator` is dropped.
     pub(super) fn start(
         disk: D,
         dir: PathBuf,
@@ -223,7 +223,7 @@ impl<D: Disk> FilePool<D> {
         }
     }
 
-    /// The preparer thread's loop.
+    /// The allocator thread's loop.
     fn run(&self) {
         while let Some(what) = self.wait_for_work() {
             self.poll_free_space();
@@ -287,7 +287,7 @@ impl<D: Disk> FilePool<D> {
         };
         let state = self.state.lock();
         let full = state.failed.as_ref().is_some_and(|(kind, _)| is_full(*kind));
-        // Stay at `Reserve` until the reserve is fully refilled, even if the disk had space for one file.
+        // Stay at `Reserve` until the reserve is fully refilled, even if the disk had space for one module.
         let used = state.reserve_in_use || full && state.reserve.len() < self.options.reserve_segments;
         drop(state);
         self.disk_status

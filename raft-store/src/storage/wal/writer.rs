@@ -4,7 +4,7 @@
 //!
 //! Startup writes a checkpoint after the recovered records, so that a torn checkpoint is never the only one and those
 //! records are no longer the last batch. A tally (per-group record counts) is written every `tally_bytes`, a second
-//! after the last batch, and at shutdown. `proof` and `scan` depend on tallies to detect and attribute corruption.
+//! after the last batch, and at shutdown. `integrity` and `scan` depend on tallies to detect and attribute corruption.
 //!
 //! I/O errors are never retried; see `wal`.
 
@@ -264,7 +264,7 @@ impl<D: Disk> WalWriter<D> {
         self.write_and_sync(&[&tally], false)
     }
 
-    /// Writes and syncs `records` as one batch, then adds them to the ledger.
+    /// Writes and syncs `records` as one batch, then adds them to the group index.
     fn append_records(&mut self, records: &[WalRecord]) -> io::Result<()> {
         let format = self.current.header.format;
         let size = GroupIndex::encoded_size(records, format);

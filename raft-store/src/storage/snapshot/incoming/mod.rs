@@ -1,14 +1,14 @@
 //! The receiving side of a resumable, chunked snapshot transfer.
 //!
 //! ```text
-//!   sender --head{id}--> have(id)?  --> shard-0007-SIZE-CRC-INDEX.part: its length is the resume offset
-//!          --piece{at, crc, bytes}--> appended                     (a different id deletes the old file and restarts)
-//!          --...-->  complete: fsynced, file checksum verified --> Stored --> installed by renaming
+//!   sender --header{id}--> id known? --> shard-0007-SIZE-CRC-INDEX.part: its length is the resume offset
+//!          --chunk{at, crc, bytes}--> appended                     (a different id deletes the old file and restarts)
+//!          --...-->  complete: fsynced, file checksum verified --> opened --> installed by renaming
 //! ```
 //!
-//! A snapshot is identified by size, checksum and log index (`SnapshotId`). Senders with the same id have the same bytes, so a
-//! transfer resumes after a reconnect or a leader change. The id is in the file name, so it also resumes after this
-//! node restarts.
+//! A snapshot is identified by size, checksum and log index (`SnapshotId`). Senders with the same id have the same
+//! bytes, so a transfer resumes after a reconnect or a leader change. The id is in the file name, so it also resumes
+//! after this node restarts.
 //!
 //! Each chunk has a checksum, so corruption in transit costs only that chunk. The file's checksum catches corruption on
 //! disk. Chunks are not synced individually: after a power loss the file's checksum may fail, and the transfer

@@ -34,7 +34,7 @@ fn open(disk: &FaultyDisk, id: SnapshotId) -> IncomingSnapshot<FaultyDisk> {
     IncomingSnapshot::open(disk.clone(), Path::new(DIR), id).unwrap()
 }
 
-/// Sends at most `pieces` chunks, starting at the receiver's offset.
+/// Sends at most `chunks` chunks, starting at the receiver's offset.
 fn send(incoming: &mut IncomingSnapshot<FaultyDisk>, file: &[u8], chunks: usize) -> Result<(), ChunkError> {
     for _ in 0..chunks {
         let at = incoming.received() as usize;

@@ -32,7 +32,7 @@ pub(super) struct TestWal {
     history: Vec<(ModelState, Vec<(PathBuf, Vec<u8>)>)>,
 }
 
-/// Builds a WAL from random batches. `well` adds the final tally of a clean shutdown.
+/// Builds a WAL from random batches. `clean_shutdown` adds the final tally of a clean shutdown.
 fn build_wal(seed: u64, batches: usize, clean_shutdown: bool) -> TestWal {
     build_wal_with(seed, batches, clean_shutdown, TINY.segment_bytes)
 }

@@ -1,6 +1,6 @@
 //! Randomized crash tests: recovery must return a prefix of the writes that includes every acknowledged one.
 //!
-//! Each seed restarts one WAL several times. A run (`life`) writes random operations and ends in a power loss at any
+//! Each seed restarts one WAL several times. A run writes random operations and ends in a power loss at any
 //! byte, a failed fsync, a full disk, a kill or a clean shutdown. The next run checks the recovered state against the
 //! model.
 

@@ -71,7 +71,7 @@ async fn failed_fsync_is_fatal() {
     assert_eq!(entries, 1, "exactly the acknowledged entries survive");
 }
 
-/// No write is acknowledged while an fsync hangs, and `stalled` shows it. All writes complete afterwards.
+/// No write is acknowledged while an fsync hangs, and `stall_duration` shows it. All writes complete afterwards.
 #[tokio::test]
 async fn hung_fsync_acknowledges_nothing_and_reports_a_stall() {
     let disk = FaultyDisk::default();

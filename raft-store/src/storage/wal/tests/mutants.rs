@@ -1,7 +1,7 @@
-//! Mutation tests: injects each bug in `wal::plant` and requires a WAL test to fail.
+//! Mutation tests: injects each bug in `wal::mutants` and requires a WAL test to fail.
 //!
-//! Run them with `cargo test -p raft-store --lib wal::tests::plants`. If a bug goes undetected, either the tests have a
-//! gap or the step that it breaks is unnecessary.
+//! Run them with `cargo test -p raft-store --lib wal::tests::mutants`. If a bug goes undetected, either the tests have
+//! a gap or the step that it breaks is unnecessary.
 //!
 //! Injected bugs are thread-local, so the WAL's background threads are not covered.
 
