@@ -23,9 +23,9 @@ impl ProtoCodec for AccountCommand {
     type Proto = pb::AccountCommand;
 
     fn to_proto(&self) -> pb::AccountCommand {
-        use pb::account_command::{self as ask, Wish as Pb};
+        use pb::account_command::{self as command, Wish as Pb};
         let op = match self.op.clone() {
-            AccountOp::Read => Pb::Look(ask::Look {}),
+            AccountOp::Read => Pb::Look(command::Look {}),
             AccountOp::SignIn {
                 issuer,
                 subject,
@@ -33,7 +33,7 @@ impl ProtoCodec for AccountCommand {
                 session,
                 device,
                 idle_timeout_ms: lasts_ms,
-            } => Pb::SignIn(ask::SignIn {
+            } => Pb::SignIn(command::SignIn {
                 issuer,
                 subject,
                 name,
@@ -45,25 +45,25 @@ impl ProtoCodec for AccountCommand {
                 session,
                 generation: turn,
                 idle_timeout_ms: lasts_ms,
-            } => Pb::Turn(ask::Turn {
+            } => Pb::Turn(command::Turn {
                 session: (&session).into(),
                 turn,
                 lasts_ms,
             }),
-            AccountOp::SignOut { session } => Pb::SignOut(ask::SignOut {
+            AccountOp::SignOut { session } => Pb::SignOut(command::SignOut {
                 session: session.as_ref().map(Into::into),
             }),
             AccountOp::Rename { name } => Pb::Rename(name),
             AccountOp::SetRights { rights } => Pb::Grant(u32::from(rights.0)),
-            AccountOp::Ban { reason } => Pb::Block(ask::Block { reason }),
-            AccountOp::Erase => Pb::Erase(ask::Erase {}),
-            AccountOp::Relate { auction, add, drop } => Pb::Note(ask::Note {
+            AccountOp::Ban { reason } => Pb::Block(command::Block { reason }),
+            AccountOp::Erase => Pb::Erase(command::Erase {}),
+            AccountOp::Relate { auction, add, drop } => Pb::Note(command::Note {
                 auction: (&auction).into(),
                 add: u32::from(add.0),
                 drop: u32::from(drop.0),
             }),
             AccountOp::Link(link) => Pb::Link(link.to_proto()),
-            AccountOp::SetPush { session, to } => Pb::Push(ask::Push {
+            AccountOp::SetPush { session, to } => Pb::Push(command::Push {
                 session: (&session).into(),
                 to: to.as_ref().map(ProtoCodec::to_proto),
             }),
@@ -79,35 +79,35 @@ impl ProtoCodec for AccountCommand {
         use pb::account_command::Wish as Pb;
         let op = match required(proto.wish, "wish")? {
             Pb::Look(_) => AccountOp::Read,
-            Pb::SignIn(ask) => AccountOp::SignIn {
-                issuer: ask.issuer,
-                subject: ask.subject,
-                name: ask.name,
-                session: parse_id(&ask.session, "session")?,
-                device: ask.device,
-                idle_timeout_ms: ask.lasts_ms,
+            Pb::SignIn(command) => AccountOp::SignIn {
+                issuer: command.issuer,
+                subject: command.subject,
+                name: command.name,
+                session: parse_id(&command.session, "session")?,
+                device: command.device,
+                idle_timeout_ms: command.lasts_ms,
             },
-            Pb::Turn(ask) => AccountOp::Refresh {
-                session: parse_id(&ask.session, "session")?,
-                generation: ask.turn,
-                idle_timeout_ms: ask.lasts_ms,
+            Pb::Turn(command) => AccountOp::Refresh {
+                session: parse_id(&command.session, "session")?,
+                generation: command.turn,
+                idle_timeout_ms: command.lasts_ms,
             },
-            Pb::SignOut(ask) => AccountOp::SignOut {
-                session: super::optional_id(ask.session, "session")?,
+            Pb::SignOut(command) => AccountOp::SignOut {
+                session: super::optional_id(command.session, "session")?,
             },
             Pb::Rename(name) => AccountOp::Rename { name },
             Pb::Grant(bits) => AccountOp::SetRights { rights: rights(bits)? },
-            Pb::Block(ask) => AccountOp::Ban { reason: ask.reason },
+            Pb::Block(command) => AccountOp::Ban { reason: command.reason },
             Pb::Erase(_) => AccountOp::Erase,
-            Pb::Note(ask) => AccountOp::Relate {
-                auction: parse_id(&ask.auction, "auction")?,
-                add: relations(ask.add)?,
-                drop: relations(ask.drop)?,
+            Pb::Note(command) => AccountOp::Relate {
+                auction: parse_id(&command.auction, "auction")?,
+                add: relations(command.add)?,
+                drop: relations(command.drop)?,
             },
             Pb::Link(link) => AccountOp::Link(LinkOp::from_proto(link)?),
-            Pb::Push(ask) => AccountOp::SetPush {
-                session: parse_id(&ask.session, "session")?,
-                to: ask.to.map(PushSubscription::from_proto).transpose()?,
+            Pb::Push(command) => AccountOp::SetPush {
+                session: parse_id(&command.session, "session")?,
+                to: command.to.map(PushSubscription::from_proto).transpose()?,
             },
         };
         Ok(AccountCommand {
@@ -156,7 +156,7 @@ impl ProtoCodec for LinkOp {
     type Proto = pb::AccountLinkCommand;
 
     fn to_proto(&self) -> pb::AccountLinkCommand {
-        use pb::account_link_command::{self as ask, Link as Pb};
+        use pb::account_link_command::{self as command, Link as Pb};
         let link = match self.clone() {
             LinkOp::Add {
                 identity,
@@ -174,17 +174,17 @@ impl ProtoCodec for LinkOp {
                 session,
                 device,
                 idle_timeout_ms: lasts_ms,
-            } => Pb::Enter(ask::Enter {
+            } => Pb::Enter(command::Enter {
                 by: (&by).into(),
                 session: (&session).into(),
                 device,
                 lasts_ms,
             }),
-            LinkOp::SetAlias { to, from } => Pb::Lead(ask::Lead {
+            LinkOp::SetAlias { to, from } => Pb::Lead(command::Lead {
                 to: to.as_ref().map(Into::into),
                 from: from.as_ref().map(Into::into),
             }),
-            LinkOp::SetHandle { handle } => Pb::Handle(ask::Handle {
+            LinkOp::SetHandle { handle } => Pb::Handle(command::Handle {
                 place: handle.as_ref().map(Into::into),
             }),
         };
@@ -202,18 +202,18 @@ impl ProtoCodec for LinkOp {
             Pb::Drop(identity) => LinkOp::Remove {
                 identity: parse_id(&identity, "identity")?,
             },
-            Pb::Enter(ask) => LinkOp::SignIn {
-                by: parse_id(&ask.by, "by")?,
-                session: parse_id(&ask.session, "session")?,
-                device: ask.device,
-                idle_timeout_ms: ask.lasts_ms,
+            Pb::Enter(command) => LinkOp::SignIn {
+                by: parse_id(&command.by, "by")?,
+                session: parse_id(&command.session, "session")?,
+                device: command.device,
+                idle_timeout_ms: command.lasts_ms,
             },
-            Pb::Lead(ask) => LinkOp::SetAlias {
-                to: super::optional_id(ask.to, "to")?,
-                from: super::optional_id(ask.from, "from")?,
+            Pb::Lead(command) => LinkOp::SetAlias {
+                to: super::optional_id(command.to, "to")?,
+                from: super::optional_id(command.from, "from")?,
             },
-            Pb::Handle(ask) => LinkOp::SetHandle {
-                handle: super::optional_id(ask.place, "place")?,
+            Pb::Handle(command) => LinkOp::SetHandle {
+                handle: super::optional_id(command.place, "place")?,
             },
         })
     }
@@ -387,14 +387,14 @@ mod tests {
     fn commands_and_resulting_state_round_trip() {
         let mut people = Accounts::default();
         for op in operations() {
-            let ask = AccountCommand {
+            let command = AccountCommand {
                 account: Id::parse("m-ann").unwrap(),
                 now_ms: 7,
                 op,
             };
-            assert_eq!(AccountCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
-            if let Ok(person) = people.apply(&ask) {
-                assert_eq!(Account::from_bytes(person.to_bytes()).unwrap(), *person, "{ask:?}");
+            assert_eq!(AccountCommand::from_bytes(command.to_bytes()).unwrap(), command);
+            if let Ok(person) = people.apply(&command) {
+                assert_eq!(Account::from_bytes(person.to_bytes()).unwrap(), *person, "{command:?}");
             }
         }
     }

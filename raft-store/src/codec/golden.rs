@@ -60,7 +60,7 @@ fn definition(reserve: Option<u64>) -> Box<Definition> {
 struct Scenario {
     new_epoch: LeaderEpoch,
     n: u64,
-    told: Vec<Payload>,
+    payloads: Vec<Payload>,
 }
 
 impl Scenario {
@@ -87,11 +87,11 @@ impl Scenario {
         };
         self.n += 1;
         let entry = Arc::new(entry);
-        self.told.push(Payload::Entry {
+        self.payloads.push(Payload::Entry {
             entry,
             traces: Vec::new(),
         });
-        match self.told.last_mut() {
+        match self.payloads.last_mut() {
             Some(Payload::Entry { entry, .. }) => Arc::get_mut(entry).unwrap(),
             _ => unreachable!(),
         }
@@ -111,13 +111,13 @@ fn auctions() -> Vec<Payload> {
     let mut scenario = Scenario {
         new_epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
         n: 0,
-        told: vec![Payload::Rules(1)],
+        payloads: vec![Payload::Rules(1)],
     };
     open(&mut scenario);
     bids(&mut scenario);
     pauses(&mut scenario);
     leader_change(&mut scenario);
-    scenario.told
+    scenario.payloads
 }
 
 fn start() -> Action {
@@ -272,7 +272,7 @@ fn rules_2_scenario() -> Vec<Payload> {
     let mut scenario = Scenario {
         new_epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
         n: 0,
-        told: vec![Payload::Rules(1)],
+        payloads: vec![Payload::Rules(1)],
     };
     scenario.entry(0, &[]);
     let forever = Pause { for_ms: None };
@@ -302,7 +302,7 @@ fn rules_2_scenario() -> Vec<Payload> {
     );
     first_sent(anew, &[0, 2], 900);
     first_sent(anew, &[4], 606_900);
-    scenario.told.push(Payload::Rules(2));
+    scenario.payloads.push(Payload::Rules(2));
     let late = scenario.entry(
         1_250_000,
         &[
@@ -320,7 +320,7 @@ fn rules_2_scenario() -> Vec<Payload> {
     first_sent(late, &[5, 7], 900);
     first_sent(late, &[6], u64::MAX);
     scenario.entry(1_900_000, &[]);
-    scenario.told
+    scenario.payloads
 }
 
 /// Rules 3: commitments to maximum bids, maxima that meet the reserve, bidder approval, pauses and buy-now.
@@ -329,7 +329,7 @@ fn rules_3_scenario() -> Vec<Payload> {
     let mut scenario = Scenario {
         new_epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
         n: 0,
-        told: vec![Payload::Rules(3)],
+        payloads: vec![Payload::Rules(3)],
     };
     scenario.entry(0, &[]);
     let mut wanted = definition(Some(3_000));
@@ -368,7 +368,7 @@ fn rules_3_scenario() -> Vec<Payload> {
         ],
     );
     scenario.entry(900_000, &[]);
-    scenario.told
+    scenario.payloads
 }
 
 /// Sets the first-sent time of the commands at positions `which`.
@@ -394,19 +394,19 @@ fn maps() -> Vec<Payload> {
         nodes: (1..=4).map(|id| (NodeId(id), node(id))).collect(),
         ..ClusterMap::default()
     };
-    let born = ClusterMap {
+    let initial = ClusterMap {
         epoch: 1,
         ..place(&bare, PlacementRules::default())
     };
     let drained = plan(
-        &born,
+        &initial,
         &MapChange::Drain(NodeId(2)),
         PlacementRules::default(),
         1_000,
         None,
     )
     .unwrap();
-    let (first, next) = (Box::new(born), Box::new(drained.map));
+    let (first, next) = (Box::new(initial), Box::new(drained.map));
     vec![
         Payload::Meta(MetaCommand::StoreMap {
             expected: 0,
@@ -480,9 +480,9 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
         for (n, line) in text.lines().enumerate() {
             let (what, expected) = line.split_once(' ').unwrap();
             if what == "state" {
-                let kept = snapshot::decode(unhex(expected), RejectionLimits::default()).unwrap();
+                let restored = snapshot::decode(unhex(expected), RejectionLimits::default()).unwrap();
                 assert_eq!(
-                    hex(&kept.digest()),
+                    hex(&restored.digest()),
                     hex(&state.digest()),
                     "{name}, line {n}: restored from a snapshot"
                 );
@@ -508,8 +508,8 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
                 "{name}, line {n}"
             );
         }
-        let told: usize = scenarios.iter().map(Vec::len).sum();
-        assert_eq!((entries, snapshots), (told, scenarios.len()), "{name}");
+        let total: usize = scenarios.iter().map(Vec::len).sum();
+        assert_eq!((entries, snapshots), (total, scenarios.len()), "{name}");
     }
 }
 
@@ -548,33 +548,33 @@ fn golden_scenario_covers_every_event_kind() {
 #[test]
 fn rules_3_scenario_covers_its_features() {
     let mut state = ReplicatedState::new(RejectionLimits::default());
-    let mut told = Vec::new();
+    let mut outcomes = Vec::new();
     for payload in rules_3_scenario() {
         if let crate::types::ApplyResponse::Entry(applied) = state.apply(&payload)
             && let auction::ApplyResult::Applied(done) = &*applied
         {
-            told.extend(done.verdicts.iter().map(|v| v.outcome.err().map_or("ok", Reason::code)));
+            outcomes.extend(done.verdicts.iter().map(|v| v.outcome.err().map_or("ok", Reason::code)));
         }
     }
     let made = ["ok", "ok", "ok", "ok", "ok", "approval", "ok", "ok", "ok", "barred"];
     let bids = ["ok", "ok", "ok", "limit", "ok", "ok", "ok", "ok", "ok", "ok", "closed"];
-    assert_eq!(told, [&made[..], &bids].concat());
+    assert_eq!(outcomes, [&made[..], &bids].concat());
 }
 
 /// A retry whose stored rejection has expired is executed again under rules 1, but rejected under rules 2.
 #[test]
 fn rules_2_scenario_differs_from_rules_1() {
     let mut state = ReplicatedState::new(RejectionLimits::default());
-    let mut told = Vec::new();
+    let mut outcomes = Vec::new();
     for payload in rules_2_scenario() {
         if let crate::types::ApplyResponse::Entry(applied) = state.apply(&payload)
             && let auction::ApplyResult::Applied(done) = &*applied
         {
-            told.extend(done.verdicts.iter().map(|v| v.outcome.err().map_or("ok", Reason::code)));
+            outcomes.extend(done.verdicts.iter().map(|v| v.outcome.err().map_or("ok", Reason::code)));
         }
     }
     let before = ["ok", "ok", "ok", "low", "ok", "paused", "paused"];
     let first = ["paused", "ok", "ok", "ok", "paused"];
     let second = ["paused", "expired", "ok", "expired", "ok", "ok", "ok", "expired"];
-    assert_eq!(told, [&before[..], &first, &second].concat());
+    assert_eq!(outcomes, [&before[..], &first, &second].concat());
 }

@@ -242,7 +242,7 @@ mod tests {
         let (mut galleries, seller) = (Galleries::default(), id("sel"));
         for (n, step) in steps.into_iter().enumerate() {
             let rights = Rights::SYSTEM.and(Rights::OPERATOR);
-            let ask = MediaCommand {
+            let command = MediaCommand {
                 auction: id("lot"),
                 actor: Actor {
                     id: seller.clone(),
@@ -251,8 +251,8 @@ mod tests {
                 now_ms: n as u64 * 1_000_000,
                 action: step,
             };
-            assert_eq!(MediaCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
-            galleries.apply(&ask, |_| Some(&seller)).unwrap();
+            assert_eq!(MediaCommand::from_bytes(command.to_bytes()).unwrap(), command);
+            galleries.apply(&command, |_| Some(&seller)).unwrap();
             for (auction, gallery) in galleries.iter() {
                 let one = (auction.clone(), gallery.clone());
                 assert_eq!(<(AuctionId, Gallery)>::from_bytes(one.to_bytes()).unwrap(), one);

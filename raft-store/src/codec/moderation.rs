@@ -9,19 +9,19 @@ impl ProtoCodec for ModerationCommand {
     type Proto = pb::ModerationCommand;
 
     fn to_proto(&self) -> pb::ModerationCommand {
-        use pb::moderation_command::{self as ask, Order as Pb};
+        use pb::moderation_command::{self as command, Order as Pb};
         let order = match self.action.clone() {
             ModerationAction::SlowMode { interval_s: s } => Pb::SlowS(s),
             ModerationAction::Mute {
                 user: who,
                 duration_ms: for_ms,
-            } => Pb::Quiet(ask::Quiet {
+            } => Pb::Quiet(command::Quiet {
                 who: (&who).into(),
                 for_ms,
             }),
-            ModerationAction::SetModerator { user: who, enabled: is } => Pb::Host(ask::Host { who: (&who).into(), is }),
+            ModerationAction::SetModerator { user: who, enabled: is } => Pb::Host(command::Host { who: (&who).into(), is }),
             ModerationAction::Pin { text } => Pb::Pin(text),
-            ModerationAction::BanWord { word, enabled: is } => Pb::Word(ask::Word { word, is }),
+            ModerationAction::BanWord { word, enabled: is } => Pb::Word(command::Word { word, is }),
         };
         pb::ModerationCommand {
             auction: (&self.auction).into(),
@@ -36,18 +36,18 @@ impl ProtoCodec for ModerationCommand {
         use pb::moderation_command::Order as Pb;
         let order = match required(proto.order, "order")? {
             Pb::SlowS(s) => ModerationAction::SlowMode { interval_s: s },
-            Pb::Quiet(ask) => ModerationAction::Mute {
-                user: parse_id(&ask.who, "who")?,
-                duration_ms: ask.for_ms,
+            Pb::Quiet(command) => ModerationAction::Mute {
+                user: parse_id(&command.who, "who")?,
+                duration_ms: command.for_ms,
             },
-            Pb::Host(ask) => ModerationAction::SetModerator {
-                user: parse_id(&ask.who, "who")?,
-                enabled: ask.is,
+            Pb::Host(command) => ModerationAction::SetModerator {
+                user: parse_id(&command.who, "who")?,
+                enabled: command.is,
             },
             Pb::Pin(text) => ModerationAction::Pin { text },
-            Pb::Word(ask) => ModerationAction::BanWord {
-                word: ask.word,
-                enabled: ask.is,
+            Pb::Word(command) => ModerationAction::BanWord {
+                word: command.word,
+                enabled: command.is,
             },
         };
         Ok(ModerationCommand {
@@ -129,14 +129,14 @@ mod tests {
                 rights: Rights::SELLER,
             };
             let (auction, now_ms) = (id("lot"), 5);
-            let ask = ModerationCommand {
+            let command = ModerationCommand {
                 auction,
                 actor,
                 now_ms,
                 action: order,
             };
-            assert_eq!(ModerationCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
-            houses.apply(&ask, |_| Some(&seller)).unwrap();
+            assert_eq!(ModerationCommand::from_bytes(command.to_bytes()).unwrap(), command);
+            houses.apply(&command, |_| Some(&seller)).unwrap();
         }
         let said = (id("lot"), (*houses.get(&id("lot"), &seller)).clone());
         assert_eq!(

@@ -136,14 +136,14 @@ mod tests {
                 rights: Rights::MEMBER,
             };
             let (auction, now_ms) = (id("lot"), 5);
-            let ask = OrderCommand {
+            let command = OrderCommand {
                 auction,
                 actor,
                 now_ms,
                 action: step,
             };
-            assert_eq!(OrderCommand::from_bytes(ask.to_bytes()).unwrap(), ask);
-            if let Ok(order) = orders.apply(&ask, |_| Some(sale.clone())) {
+            assert_eq!(OrderCommand::from_bytes(command.to_bytes()).unwrap(), command);
+            if let Ok(order) = orders.apply(&command, |_| Some(sale.clone())) {
                 let said = (id("lot"), (*order).clone());
                 assert_eq!(<(AuctionId, Order)>::from_bytes(said.to_bytes()).unwrap(), said);
             }

@@ -202,7 +202,7 @@ impl TestCluster {
             }
             None => TcpListener::bind(address).await.unwrap(),
         };
-        let (cut, asked) = (self.partition.clone(), self.partition.clone());
+        let (cut, counter) = (self.partition.clone(), self.partition.clone());
         let service = InterceptedService::new(host.raft_service(), move |request: Request<()>| {
             match cut.blocks(id, &request) {
                 true => Err(Status::unavailable("cut off")),
@@ -210,8 +210,8 @@ impl TestCluster {
             }
         });
         let moves = InterceptedService::new(host.moves_service(), move |request: Request<()>| {
-            if is_from(asked.isolated_node.load(Ordering::Relaxed), &request) {
-                asked.reconciler_rpcs.fetch_add(1, Ordering::Relaxed);
+            if is_from(counter.isolated_node.load(Ordering::Relaxed), &request) {
+                counter.reconciler_rpcs.fetch_add(1, Ordering::Relaxed);
             }
             Ok(request)
         });

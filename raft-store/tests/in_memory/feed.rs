@@ -251,9 +251,9 @@ async fn lookup_is_atomic_and_corruption_is_not_reported_as_not_found() {
         log: replica.log.clone(),
         state_accesses: AtomicUsize::new(0),
     });
-    let told = replica.log.feed.subscribe(away.clone(), &id("vase"), None).await;
+    let items = replica.log.feed.subscribe(away.clone(), &id("vase"), None).await;
     assert_eq!(
-        (told.err(), away.state_accesses.load(Ordering::Relaxed)),
+        (items.err(), away.state_accesses.load(Ordering::Relaxed)),
         (Some(ReadError::Corrupt), 1)
     );
 }

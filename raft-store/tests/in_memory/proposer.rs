@@ -126,8 +126,8 @@ async fn live_auction_ticks_ten_times_a_second() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = log.proposed();
     tokio::time::sleep(Duration::from_secs(5)).await;
-    let beats = log.proposed() - before;
-    assert!((45..=52).contains(&beats), "{beats} ticks in 5 s");
+    let ticks = log.proposed() - before;
+    assert!((45..=52).contains(&ticks), "{ticks} ticks in 5 s");
 }
 
 #[tokio::test(start_paused = true)]
@@ -185,16 +185,16 @@ async fn clock_stall_is_counted_once_across_epochs() {
         *log.fault.lock() = Some(Fault::Reject);
         let reply = proposer.submit(bid(&lamp, "ann", "b", amount)).await;
         assert!(!matches!(reply, Reply::Verdict(_)), "{reply:?}");
-        let in_office = async {
+        let leading = async {
             while proposer.reading().is_none_or(|reading| reading.epoch.sub_epoch < turn) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(1), in_office).await.unwrap();
+        tokio::time::timeout(Duration::from_secs(1), leading).await.unwrap();
     }
-    let held = proposer.stalled_total_ms();
+    let stalled = proposer.stalled_total_ms();
     let outage = OUTAGE.as_millis() as u64;
-    assert!((outage..outage + 2_000).contains(&held), "{held} ms of one outage");
+    assert!((outage..outage + 2_000).contains(&stalled), "{stalled} ms of one outage");
 }
 
 #[tokio::test(start_paused = true)]
@@ -360,9 +360,9 @@ async fn full_disk_restricts_admission() {
         Ok(())
     );
     let create = || seller(&vase, "1", Action::Create(Box::new(definition(10_000))));
-    let no_room = |reply: Reply| matches!(reply, Reply::DiskFull { retry_after_ms } if retry_after_ms > 0);
+    let refused = |reply: Reply| matches!(reply, Reply::DiskFull { retry_after_ms } if retry_after_ms > 0);
     proposer.set_admission_level(AdmissionLevel::NoNewAuctions);
-    assert!(no_room(proposer.submit(create()).await));
+    assert!(refused(proposer.submit(create()).await));
     assert_eq!(
         submit_until_verdict(&proposer, bid(&lamp, "bob", "b2", 160))
             .await
@@ -371,7 +371,7 @@ async fn full_disk_restricts_admission() {
     );
     proposer.set_admission_level(AdmissionLevel::NoBids);
     let at = log.proposed();
-    assert!(no_room(proposer.submit(bid(&lamp, "ann", "b3", 170)).await));
+    assert!(refused(proposer.submit(bid(&lamp, "ann", "b3", 170)).await));
     assert_eq!(log.proposed(), at, "nothing was logged for it");
     assert!(
         submit_until_verdict(&proposer, bid(&lamp, "bob", "b2", 160))

@@ -267,12 +267,12 @@ async fn reconciler_of_a_deposed_leader_undoes_nothing() {
         })
         .await;
     // Each reconciler pass queries two nodes. A removed member would soon be re-added, so check on every poll.
-    let asked = |c: &TestCluster| c.partition.reconciler_rpcs.load(Ordering::Relaxed);
-    let before = asked(&cluster);
+    let rpcs = |c: &TestCluster| c.partition.reconciler_rpcs.load(Ordering::Relaxed);
+    let before = rpcs(&cluster);
     cluster
         .wait_until("the old leader's reconciler has polled", |c| {
             assert_membership_matches_map(c, old);
-            asked(c) >= before + 12
+            rpcs(c) >= before + 12
         })
         .await;
     assert!(
@@ -341,20 +341,20 @@ async fn dead_node_is_replaced_after_the_grace_period() {
 async fn map_changes_are_version_checked_and_audited() {
     let cluster = TestCluster::start_three(2).await;
     let host = &cluster.running[&2].host;
-    let ask = |version, dry_run| raft_store::ChangeRequest {
+    let request = |version, dry_run| raft_store::ChangeRequest {
         version,
         dry_run,
         ..crate::common::change_request(MapChange::PauseRebalance)
     };
     let before = cluster.map();
-    host.apply_change(ask(None, true)).await.unwrap();
+    host.apply_change(request(None, true)).await.unwrap();
     assert_eq!(cluster.map(), before, "a dry run changed something");
     let plan = host
-        .apply_change(ask(Some(before.rebalance.version), false))
+        .apply_change(request(Some(before.rebalance.version), false))
         .await
         .unwrap();
     let refused = host
-        .apply_change(ask(Some(before.rebalance.version), false))
+        .apply_change(request(Some(before.rebalance.version), false))
         .await
         .unwrap_err();
     assert_eq!(

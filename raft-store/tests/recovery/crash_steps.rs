@@ -138,7 +138,7 @@ async fn each_step(survivor: bool) {
             RestoreSource::Backup(cluster.running[&leader].host.backup(shard).await.unwrap().1)
         };
         recover_up_to(&cluster, shard, source.clone(), step).await;
-        let sealed = cluster.running[&NODE]
+        let fenced = cluster.running[&NODE]
             .host
             .map()
             .borrow()
@@ -149,9 +149,9 @@ async fn each_step(survivor: bool) {
         for node in 1..=3 {
             cluster.crash(node).await;
         }
-        if let (RecoveryStep::ReplicaCreated, Some(seal)) = (step, &sealed) {
-            let (snap, plant) = files(&cluster, shard, seal.replica.0);
-            std::fs::rename(snap, plant).unwrap();
+        if let (RecoveryStep::ReplicaCreated, Some(seal)) = (step, &fenced) {
+            let (snap, staged) = files(&cluster, shard, seal.replica.0);
+            std::fs::rename(snap, staged).unwrap();
         }
         cluster.start_all().await;
         assert_eq!(
@@ -159,14 +159,14 @@ async fn each_step(survivor: bool) {
             step != RecoveryStep::Completed,
             "{step:?}"
         );
-        if let Some(seal) = sealed {
+        if let Some(seal) = fenced {
             let open = |r: &crate::common::RunningNode| r.host.status().iter().any(|group| group.shard == shard);
             assert!(!cluster.running.values().any(open), "{step:?}: a fenced shard is open");
             let host = cluster.running[&NODE].host.clone();
-            let founded = host.recover_shard(shard, source, "test", Some("again")).await;
-            let founded = founded.unwrap_or_else(|error| panic!("{step:?}: {error}"));
+            let recovered = host.recover_shard(shard, source, "test", Some("again")).await;
+            let recovered = recovered.unwrap_or_else(|error| panic!("{step:?}: {error}"));
             assert_eq!(
-                founded.replica, seal.replica,
+                recovered.replica, seal.replica,
                 "{step:?}: the recovery resumes under the same replica id"
             );
         }

@@ -42,19 +42,19 @@ async fn interrupted_recovery_stays_fenced_across_restarts_and_resumes() {
     cluster.start_all().await;
     closed(&cluster, shard).await;
 
-    let founded = host(&cluster, 2)
+    let recovered = host(&cluster, 2)
         .recover_shard(shard, RestoreSource::Survivor, "test", Some("again"))
         .await;
-    let founded = founded.unwrap();
+    let recovered = recovered.unwrap();
     assert_eq!(
-        founded.replica, before.rebalance.fenced[&shard].replica,
+        recovered.replica, before.rebalance.fenced[&shard].replica,
         "the recovery resumes under the same replica id"
     );
     assert!(
         !before
             .replicas_of(shard)
             .iter()
-            .any(|replica| replica.1 == founded.replica),
+            .any(|replica| replica.1 == recovered.replica),
         "a new replica id"
     );
     cluster.wait_for_three_replicas(shard).await;
@@ -67,7 +67,7 @@ async fn interrupted_recovery_stays_fenced_across_restarts_and_resumes() {
     let cuts: Vec<u64> = view.truncations.iter().map(|cut| cut.0).collect();
     assert_eq!(
         (view.bids, view.price, cuts),
-        (2, 1_200, vec![founded.epoch]),
+        (2, 1_200, vec![recovered.epoch]),
         "all acknowledged events, and the history gap"
     );
 }
@@ -77,7 +77,7 @@ async fn subscriber_from_before_a_restore_restarts_from_a_snapshot() {
     let cluster = TestCluster::start_three(2).await;
     let (shard, lamp) = open_auction(&cluster, "lamp", 600_000).await;
     assert_eq!(bid(&cluster, shard, &lamp, 1).await.outcome, Ok(()));
-    let (_, image) = {
+    let (_, backup) = {
         let leader = cluster.leader_of(shard).unwrap();
         host(&cluster, leader).backup(shard).await.unwrap()
     };
@@ -85,11 +85,11 @@ async fn subscriber_from_before_a_restore_restarts_from_a_snapshot() {
     assert_eq!(bid(&cluster, shard, &lamp, 2).await.outcome, Ok(()));
     let one = host(&cluster, 1);
     let refused = one
-        .recover_shard(shard, RestoreSource::Backup(image.clone()), "test", None)
+        .recover_shard(shard, RestoreSource::Backup(backup.clone()), "test", None)
         .await;
     assert_eq!(refused, Err(RecoveryError::NotEmpty(shard)));
-    let founded = one
-        .recover_shard(shard, RestoreSource::Backup(image), "test", Some("a drill"))
+    let recovered = one
+        .recover_shard(shard, RestoreSource::Backup(backup), "test", Some("a drill"))
         .await
         .unwrap();
     cluster.wait_for_three_replicas(shard).await;
@@ -103,7 +103,7 @@ async fn subscriber_from_before_a_restore_restarts_from_a_snapshot() {
         let FeedItem::Snapshot { position, view } = first else {
             panic!("node {node} resumed the feed across the restore: {first:?}")
         };
-        assert_eq!((position.epoch, view.price), (founded.epoch, 1_400), "node {node}");
+        assert_eq!((position.epoch, view.price), (recovered.epoch, 1_400), "node {node}");
     }
 }
 
@@ -130,11 +130,11 @@ async fn recovery_with_a_quorum_or_a_bad_backup_is_refused_without_fencing() {
         matches!(refused, Err(RecoveryError::QuorumAvailable { .. })),
         "{refused:?}"
     );
-    let (_, image) = {
+    let (_, backup) = {
         let leader = cluster.leader_of(shard).unwrap();
         host(&cluster, leader).backup(shard).await.unwrap()
     };
-    let cut = image.slice(..image.len() - 3);
+    let cut = backup.slice(..backup.len() - 3);
     let refused = one
         .recover_shard(shard, RestoreSource::Backup(cut), "test", Some("x"))
         .await;

@@ -63,6 +63,6 @@ async fn node_may_send_only_for_its_own_replicas() {
         life: 1,
         ..NodeHeartbeat::default()
     };
-    let told = client.pulse(tokio_stream::once(pulse)).await.unwrap_err();
-    assert_eq!(told.code(), tonic::Code::PermissionDenied, "{told}");
+    let reply = client.pulse(tokio_stream::once(pulse)).await.unwrap_err();
+    assert_eq!(reply.code(), tonic::Code::PermissionDenied, "{reply}");
 }

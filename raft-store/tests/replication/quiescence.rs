@@ -322,14 +322,14 @@ async fn diverged_replica_stops() {
         }
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
         // Followers learn of a commit slightly after the bidder.
-        let at_one_place = |c: &TestCluster| {
+        let at_same_index = |c: &TestCluster| {
             let digests = digests(c);
             let applied: Vec<_> = digests.iter().map(|d| d.map(|d| d.0)).collect();
             differ = digests.iter().any(|d| *d != digests[0]);
             applied.iter().all(|at| *at == applied[0])
         };
         cluster
-            .wait_until("all replicas are at the same log index", at_one_place)
+            .wait_until("all replicas are at the same log index", at_same_index)
             .await;
     }
     assert!(differ, "the replicas did not diverge");
@@ -361,7 +361,7 @@ async fn leadership_returns_to_the_preferred_node() {
     );
     cluster.start_all().await;
     let shard = ShardId(1);
-    let home = cluster.running[&1]
+    let preferred = cluster.running[&1]
         .host
         .map()
         .borrow()
@@ -369,20 +369,20 @@ async fn leadership_returns_to_the_preferred_node() {
         .unwrap()
         .0;
     cluster
-        .wait_until("the preferred node leads", |c| c.leader_of(shard) == Some(home))
+        .wait_until("the preferred node leads", |c| c.leader_of(shard) == Some(preferred))
         .await;
-    cluster.crash(home).await;
+    cluster.crash(preferred).await;
     cluster
         .wait_until("another node leads", |c| c.leader_of(shard).is_some())
         .await;
-    cluster.start(home).await;
+    cluster.start(preferred).await;
     cluster
         .wait_until("leadership returns to the preferred node", |c| {
-            c.leader_of(shard) == Some(home)
+            c.leader_of(shard) == Some(preferred)
         })
         .await;
     wait_until_quiesced(&cluster).await;
-    assert_eq!(cluster.leader_of(shard), Some(home));
+    assert_eq!(cluster.leader_of(shard), Some(preferred));
 }
 
 /// A scheduled start wakes its shard, even after the leader that accepted the schedule has crashed.
@@ -430,12 +430,12 @@ async fn transfer_to_a_partitioned_node_picks_another_target() {
     for led in [ShardId::META, ShardId(1)] {
         wait_until_quiesced(&cluster).await;
         let old = cluster.leader_of(led).unwrap();
-        let heir = (1..=3).find(|id| *id != old).unwrap();
-        cluster.partition.isolated_node.store(heir, Ordering::Relaxed);
+        let successor = (1..=3).find(|id| *id != old).unwrap();
+        cluster.partition.isolated_node.store(successor, Ordering::Relaxed);
         let host = &cluster.running[&old].host;
         let before = term(&cluster, led);
         // The transfer either fails or has already gone to the third node.
-        let _ = host.transfer_leadership(led, NodeId(old), Some(NodeId(heir))).await;
+        let _ = host.transfer_leadership(led, NodeId(old), Some(NodeId(successor))).await;
         if led == ShardId::META {
             host.apply_change(change_request(MapChange::PauseRebalance))
                 .await

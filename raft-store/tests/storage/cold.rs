@@ -374,24 +374,24 @@ async fn restore_and_unsafe_recovery_keep_cold_auctions() {
     paged_out(&cluster, &[1, 2, 3], 30).await;
     let known = all(host(&cluster, 1), 30).await;
     let leader = cluster.leader_of(SHARD).unwrap();
-    let (proven, image) = loop {
-        let (proven, image) = host(&cluster, leader).backup(SHARD).await.unwrap();
+    let (proven, backup) = loop {
+        let (proven, backup) = host(&cluster, leader).backup(SHARD).await.unwrap();
         // Tick entries keep advancing the log, so retry until the backup and the digest have the same index.
         let (index, digest) = host(&cluster, leader).digest(SHARD).unwrap();
         if index == proven.index {
             assert_eq!(proven.digest, digest);
-            break (proven, image);
+            break (proven, backup);
         }
     };
     assert_eq!((proven.auctions, proven.events), (31, 30 * (BIDS + 2) + 2));
     // Restore from the backup.
     assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()));
     let one = host(&cluster, 1).clone();
-    let founded = one
-        .recover_shard(SHARD, RestoreSource::Backup(image), "test", Some("a drill"))
+    let recovered = one
+        .recover_shard(SHARD, RestoreSource::Backup(backup), "test", Some("a drill"))
         .await
         .unwrap();
-    assert_eq!(founded.auctions, 31);
+    assert_eq!(recovered.auctions, 31);
     cluster.wait_for_three_replicas(SHARD).await;
     paged_out(&cluster, &[1, 2, 3], 30).await;
     assert_unchanged(&cluster, &known).await;
@@ -401,19 +401,19 @@ async fn restore_and_unsafe_recovery_keep_cold_auctions() {
         cluster.crash(node).await;
     }
     let one = host(&cluster, 1).clone();
-    let founded = one
+    let recovered = one
         .recover_shard(SHARD, RestoreSource::Survivor, "test", Some("two are gone"))
         .await;
-    assert!(founded.is_err(), "shard 0 has no majority either: {founded:?}");
+    assert!(recovered.is_err(), "shard 0 has no majority either: {recovered:?}");
     for node in [2, 3] {
         cluster.start(node).await;
     }
     cluster.fence_shard(SHARD, 1).await;
-    let founded = one
+    let recovered = one
         .recover_shard(SHARD, RestoreSource::Survivor, "test", Some("two are gone"))
         .await
         .unwrap();
-    assert_eq!(founded.auctions, 31);
+    assert_eq!(recovered.auctions, 31);
     cluster.wait_for_three_replicas(SHARD).await;
     paged_out(&cluster, &[1, 2, 3], 30).await;
     assert_unchanged(&cluster, &known).await;
@@ -425,7 +425,7 @@ async fn restore_and_unsafe_recovery_keep_cold_auctions() {
 /// compare its log, and refuse a survivor with a shorter one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
-    let (shut, open, gone) = (1, 2, 3);
+    let (offline, open, gone) = (1, 2, 3);
     let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
     finish(&cluster, 0, 40).await;
@@ -433,7 +433,7 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     finish(&cluster, 40, 20).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
     cluster
-        .wait_until("a snapshot refers to cold records", |c| snapshot_index(c, shut) > 260)
+        .wait_until("a snapshot refers to cold records", |c| snapshot_index(c, offline) > 260)
         .await;
     let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
     assert_eq!(bid(&cluster, SHARD, &live, 1).await.outcome, Ok(()));
@@ -445,22 +445,22 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
         "unknown on that node"
     );
     cluster.crash(gone).await;
-    let over = read_and_verify(host(&cluster, shut), &name(0)).await;
-    let path = records(&cluster, shut, "cold").unwrap();
+    let over = read_and_verify(host(&cluster, offline), &name(0)).await;
+    let path = records(&cluster, offline, "cold").unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[16 + 2_000] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
-    let read = host(&cluster, shut)
+    let read = host(&cluster, offline)
         .read(SHARD, &name(0), ReadConsistency::AtLeast(0))
         .await;
     assert_eq!(read, Err(ReadError::Corrupt));
-    cluster.crash(shut).await;
+    cluster.crash(offline).await;
     cluster.start(open).await;
-    cluster.start(shut).await;
+    cluster.start(offline).await;
     cluster
         .wait_until("the meta shard has a leader and one replica is open", |c| {
             let has = |node| host(c, node).status().iter().any(|group| group.shard == SHARD);
-            c.leader_of(ShardId::META).is_some() && has(open) && !has(shut)
+            c.leader_of(ShardId::META).is_some() && has(open) && !has(offline)
         })
         .await;
 
@@ -471,20 +471,20 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     let Err(RecoveryError::ShorterLog { node, theirs, ours }) = refused else {
         panic!("an acknowledged bid was dropped: {refused:?}")
     };
-    assert_eq!(node, NodeId(shut));
+    assert_eq!(node, NodeId(offline));
     assert!(theirs > ours && ours > 0, "{theirs} {ours}");
     assert!(!cluster.map().is_fenced(SHARD), "the shard was not fenced");
-    let founded = host(&cluster, shut)
+    let recovered = host(&cluster, offline)
         .recover_shard(SHARD, RestoreSource::Survivor, "test", why)
         .await;
-    let founded = founded.unwrap();
+    let recovered = recovered.unwrap();
     assert!(
-        founded.lost.is_empty(),
+        recovered.lost.is_empty(),
         "the corrupt record is kept in both replicas' files: {:?}",
-        founded.lost
+        recovered.lost
     );
-    assert_eq!(read_and_verify(host(&cluster, shut), &name(0)).await, over);
-    let view = host(&cluster, shut)
+    assert_eq!(read_and_verify(host(&cluster, offline), &name(0)).await, over);
+    let view = host(&cluster, offline)
         .read(SHARD, &live, ReadConsistency::Linearizable)
         .await
         .unwrap();

@@ -43,8 +43,8 @@ fn group(cluster: &TestCluster, node: u64, shard: ShardId) -> Option<GroupStatus
 
 /// The size of a node's partially received snapshot, if there is one.
 fn partial_snapshot_size(cluster: &TestCluster, node: u64) -> Option<u64> {
-    let folder = cluster.data_dir(node).join("snapshots");
-    let mut files = std::fs::read_dir(folder).ok()?.flatten();
+    let dir = cluster.data_dir(node).join("snapshots");
+    let mut files = std::fs::read_dir(dir).ok()?.flatten();
     let part = files.find(|file| file.path().extension().is_some_and(|e| e == "part"))?;
     Some(part.metadata().ok()?.len())
 }
@@ -158,8 +158,8 @@ async fn transfer_resumes_after_receiver_crash() {
 }
 
 fn segments(cluster: &TestCluster, node: u64) -> Vec<PathBuf> {
-    let folder = std::fs::read_dir(cluster.data_dir(node).join("wal")).unwrap();
-    let mut paths: Vec<PathBuf> = folder.flatten().map(|file| file.path()).collect();
+    let dir = std::fs::read_dir(cluster.data_dir(node).join("wal")).unwrap();
+    let mut paths: Vec<PathBuf> = dir.flatten().map(|file| file.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|e| e == "seg"));
     paths.sort();
     paths
@@ -178,8 +178,8 @@ async fn replica_with_corrupt_wal_is_replaced() {
     let before = cluster.map().assigned_replica(shard, NodeId(3)).unwrap();
     cluster.crash(3).await;
     let mut place = None;
-    let folder = cluster.data_dir(3).join("wal");
-    inspect::dump(&folder, Some(shard.0), &mut |line| {
+    let dir = cluster.data_dir(3).join("wal");
+    inspect::dump(&dir, Some(shard.0), &mut |line| {
         if line.kind == "entry" && !line.copy {
             place = Some((line.segment, line.offset));
         }
@@ -194,7 +194,7 @@ async fn replica_with_corrupt_wal_is_replaced() {
     let mut file = std::fs::read(&path).unwrap();
     file[at + 40] ^= 1;
     std::fs::write(&path, file).unwrap();
-    let report = inspect::read(&folder).unwrap();
+    let report = inspect::read(&dir).unwrap();
     assert_eq!(report.verdict(Some(shard.0)), Some(inspect::WalVerdict::Damaged));
 
     cluster.start(3).await;

@@ -46,11 +46,11 @@ impl Fixture {
         };
         let wal = Wal::open(&dir.path().join("wal"), options, &mut |_, _, _| Ok(())).unwrap();
         let log = LogStore::open(GROUP, 7, wal.clone(), None, &RaftOptions::default()).await;
-        let place = SnapshotDir {
+        let snapshot_dir = SnapshotDir {
             disk: AnyDisk::Os,
             dir: dir.path().to_owned(),
         };
-        let file = SnapshotFile::new(&place, GROUP);
+        let file = SnapshotFile::new(&snapshot_dir, GROUP);
         let machine = StateMachine::open(
             log.unwrap(),
             file.clone(),

@@ -33,7 +33,7 @@ pub(crate) struct UnreadableAuction {
 
 /// Passes each readable auction below `cold.count` to `each`, in order, and returns the unreadable ones. Blocks.
 pub(crate) fn salvage(
-    place: &ColdDir,
+    cold_dir: &ColdDir,
     group: u32,
     replica: u64,
     cold: &ColdSummary,
@@ -42,20 +42,20 @@ pub(crate) fn salvage(
     if cold.count == 0 {
         return Ok(Vec::new());
     }
-    let own = ReplicaFiles::open(place, own_prefix(group, replica).trim_end_matches('.'));
-    let predecessors = open_predecessors(place, group, replica)?;
+    let own = ReplicaFiles::open(cold_dir, own_prefix(group, replica).trim_end_matches('.'));
+    let predecessors = open_predecessors(cold_dir, group, replica)?;
     let (mut gaps, mut sum) = (Vec::new(), DigestSum::default());
     for number in 0..cold.count {
         let read = own.read(number).or_else(|error| {
             // Accept an earlier replica's record only if its digest matches our index entry.
             let wanted = own.entry(number).map_err(|_| error.to_string());
-            let known = wanted.and_then(|place| {
-                let same = |finalized: &FinalizedAuction| *finalized.digest() == place.digest;
+            let known = wanted.and_then(|entry| {
+                let same = |finalized: &FinalizedAuction| *finalized.digest() == entry.digest;
                 let mut candidates = predecessors.iter().filter_map(|files| files.read(number).ok());
                 candidates.find(same).ok_or_else(|| error.to_string())
             });
             known.map_err(|reason| UnreadableAuction {
-                auction: own.entry(number).ok().map(|place| place.id),
+                auction: own.entry(number).ok().map(|entry| entry.id),
                 reason,
             })
         });
@@ -77,23 +77,23 @@ pub(crate) fn salvage(
 }
 
 /// Opens the files that earlier replicas of the group left on this node.
-fn open_predecessors(place: &ColdDir, group: u32, replica: u64) -> io::Result<Vec<ReplicaFiles>> {
-    let names = match place.disk.list_dir(&place.dir) {
+fn open_predecessors(cold_dir: &ColdDir, group: u32, replica: u64) -> io::Result<Vec<ReplicaFiles>> {
+    let names = match cold_dir.disk.list_dir(&cold_dir.dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         names => names?,
     };
     let is_former = is_other_replica(group, replica);
     let others = names.iter().filter(|name| is_former(name));
     let stems = others.filter_map(|name| name.strip_suffix(".cold"));
-    Ok(stems.map(|stem| ReplicaFiles::open(place, stem)).collect())
+    Ok(stems.map(|stem| ReplicaFiles::open(cold_dir, stem)).collect())
 }
 
 /// One replica's record and index files, or the error from opening them.
 struct ReplicaFiles(io::Result<ColdFiles<AnyFile>>);
 
 impl ReplicaFiles {
-    fn open(place: &ColdDir, stem: &str) -> ReplicaFiles {
-        let open = |extension: &str| place.disk.open(&place.dir.join(format!("{stem}.{extension}")));
+    fn open(cold_dir: &ColdDir, stem: &str) -> ReplicaFiles {
+        let open = |extension: &str| cold_dir.disk.open(&cold_dir.dir.join(format!("{stem}.{extension}")));
         let index = open("cidx").or_else(|error| match error.kind() {
             // `ColdStore::mark_corrupt` renames the index of a corrupt replica.
             io::ErrorKind::NotFound => open("damaged"),
@@ -104,7 +104,7 @@ impl ReplicaFiles {
             Ok(ColdFiles { records, index })
         });
         ReplicaFiles(
-            files.map_err(|error| corruption_error(format!("{}: {error}", place.dir.join(Path::new(stem)).display()))),
+            files.map_err(|error| corruption_error(format!("{}: {error}", cold_dir.dir.join(Path::new(stem)).display()))),
         )
     }
 
@@ -122,7 +122,7 @@ impl ReplicaFiles {
     fn read(&self, number: u64) -> io::Result<FinalizedAuction> {
         let known = self.entry(number);
         let (at, end) = match &known {
-            Ok(place) => (place.offset, place.offset.saturating_add(place.len)),
+            Ok(entry) => (entry.offset, entry.offset.saturating_add(entry.len)),
             Err(_) => self.infer_range(number)?,
         };
         let records = &self.files()?.records;
@@ -133,7 +133,7 @@ impl ReplicaFiles {
         read_exact_at(records, &mut bytes, at)?;
         let (finalized, head) = record::decode(&bytes)?;
         let is_valid = match &known {
-            Ok(place) => *finalized.digest() == place.digest && head == place.header_len,
+            Ok(entry) => *finalized.digest() == entry.digest && head == entry.header_len,
             Err(_) => verifies_standalone(&finalized),
         };
         if finalized.number() == number && is_valid {
@@ -146,10 +146,10 @@ impl ReplicaFiles {
     /// Infers a record's byte range from its neighbours' index entries.
     fn infer_range(&self, number: u64) -> io::Result<(u64, u64)> {
         let at = match number.checked_sub(1) {
-            Some(before) => self.entry(before).map(|place| place.offset.saturating_add(place.len))?,
+            Some(before) => self.entry(before).map(|entry| entry.offset.saturating_add(entry.len))?,
             None => FILE_HEADER_LEN,
         };
-        let next = self.entry(number + 1).map(|place| place.offset);
+        let next = self.entry(number + 1).map(|entry| entry.offset);
         Ok((at, next.or_else(|_| self.files()?.records.len())?))
     }
 }

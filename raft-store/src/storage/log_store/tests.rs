@@ -65,11 +65,11 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, WalGuard> for Builder {
         let log = LogStore::open(GROUP, 0, wal.clone(), None, &RaftOptions::default())
             .await
             .unwrap();
-        let place = crate::storage::snapshot::SnapshotDir {
+        let snapshot_dir = crate::storage::snapshot::SnapshotDir {
             disk: crate::storage::disk::AnyDisk::Os,
             dir: dir.path().to_owned(),
         };
-        let file = SnapshotFile::new(&place, GROUP);
+        let file = SnapshotFile::new(&snapshot_dir, GROUP);
         let machine = StateMachine::open(log.clone(), file, RejectionLimits::default(), ColdStore::empty()).unwrap();
         Ok((WalGuard { wal, _dir: dir }, log, machine))
     }

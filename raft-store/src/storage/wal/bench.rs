@@ -135,9 +135,9 @@ async fn append(log: &Wal, group: u32, indexes: &AtomicU64, body: &Bytes) -> io:
     // Mimics `log_store`'s entry prefix: index, term, replica, then the payload type.
     let mut prefix: Vec<u8> = [index, 1, 1].iter().flat_map(|word| word.to_le_bytes()).collect();
     if index > 0 && index.is_multiple_of(PURGE_EVERY) {
-        let room = log.reserve().await?;
+        let permit = log.reserve().await?;
         let purge = WalRecord::new(group, RecordKind::Purge, prefix.clone(), Bytes::new());
-        log.push(room, WriteOp::new(vec![purge], None));
+        log.push(permit, WriteOp::new(vec![purge], None));
     }
     prefix.push(2);
     log.write(vec![WalRecord::new(group, RecordKind::Entry, prefix, body.clone())])

@@ -54,9 +54,9 @@ fn finish_and_install(disk: &FaultyDisk, incoming: IncomingSnapshot<FaultyDisk>,
         disk: AnyDisk::Os,
         dir: DIR.into(),
     };
-    let place = SnapshotFile::new(&dir, 7);
-    place.install_on(disk, &stored.path).unwrap();
-    let (_, stored) = place.read_from(disk).unwrap().unwrap();
+    let target = SnapshotFile::new(&dir, 7);
+    target.install_on(disk, &stored.path).unwrap();
+    let (_, stored) = target.read_from(disk).unwrap().unwrap();
     assert_eq!(stored.read_chunk(0, file.len()).unwrap(), file);
     assert_eq!(disk.file_count(), 1, "nothing else is left");
 }
