@@ -185,11 +185,10 @@ fn quiesced_peer_times_out_by_its_announced_interval() {
     }
 }
 
-/// Once a node wakes, it applies the normal timeout to all peers, whatever interval they announced.
-#[test]
-fn active_node_applies_the_normal_timeout_to_all_peers() {
-    const B: NodeId = NodeId(2);
-    let all_quiesced = || {
+const B: NodeId = NodeId(2);
+
+/// A quiesced node whose peers A and B have both announced an interval of 500 ms.
+fn all_quiesced() -> FailureDetector {
         let mut detector = detector();
         detector.record_heartbeat(1_000, A, quiesced(500));
         detector.record_heartbeat(1_000, B, quiesced(500));
@@ -197,7 +196,11 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
         assert!(detector.all_quiesced());
         assert_eq!(detector.tick(1_500, 500, false), []);
         detector
-    };
+}
+
+/// Once a node wakes, it applies the normal timeout to all peers, whatever interval they announced.
+#[test]
+fn active_node_applies_the_normal_timeout_to_all_peers() {
     let mut local = all_quiesced();
     assert!(
         local.is_fresh(1_749, A, 150) && !local.is_fresh(1_750, A, 150),
@@ -235,7 +238,10 @@ fn active_node_applies_the_normal_timeout_to_all_peers() {
     assert_eq!(frozen.tick(9_150, 0, true), []);
     assert_eq!(frozen.tick(9_299, 0, true), []);
     assert_eq!(frozen.tick(9_300, 0, true), [A, B]);
+}
 
+#[test]
+fn one_active_peer_ends_full_quiescence() {
     let mut peer = all_quiesced();
     assert_eq!(
         peer.record_heartbeat(1_700, B, status(7)),

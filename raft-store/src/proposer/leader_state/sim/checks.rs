@@ -98,7 +98,7 @@ impl Simulation {
         self.check_ends(&shard);
         self.check_late(&shard, &clock);
         self.check_declared(&shard, &clock);
-        self.violation
+        self.violations
     }
 
     fn check_exactly_once(&mut self, shard: &Shard) {

@@ -315,7 +315,7 @@ struct Simulation {
     known_epoch: usize,
     faults_end: u64,
     bursts: u64,
-    violation: Vec<(&'static str, String)>,
+    violations: Vec<(&'static str, String)>,
 }
 
 /// In half of the hot schedules, all auctions close at the same time.
@@ -329,16 +329,10 @@ fn id(text: &str) -> Id {
 
 impl Simulation {
     fn new(seed: u64, mutant: Option<LeaderMutant>, kind: Option<ScheduleKind>) -> Self {
+        use ScheduleKind::{FaultFree, Faults, Hot};
         let mut rng = Rng::new(seed);
-        let kinds = [
-            ScheduleKind::Faults,
-            ScheduleKind::Faults,
-            ScheduleKind::Faults,
-            ScheduleKind::FaultFree,
-            ScheduleKind::Hot,
-        ];
-        let kind = kind.unwrap_or(kinds[(seed % 5) as usize]);
-        let count = if kind == ScheduleKind::Hot {
+        let kind = kind.unwrap_or([Faults, Faults, Faults, FaultFree, Hot][(seed % 5) as usize]);
+        let count = if kind == Hot {
             rng.range(3, 13)
         } else {
             rng.range(1, 5)
@@ -356,7 +350,7 @@ impl Simulation {
             wake: None,
             completions: BTreeMap::new(),
         };
-        let window = if kind == ScheduleKind::Faults {
+        let window = if kind == Faults {
             rng.pick(&[3, 8, 32])
         } else {
             32
@@ -396,12 +390,12 @@ impl Simulation {
             known_epoch: 0,
             faults_end: 0,
             bursts: 0,
-            violation: Vec::new(),
+            violations: Vec::new(),
         }
     }
 
     fn violation(&mut self, name: &'static str, text: String) {
-        self.violation
+        self.violations
             .push((name, format!("t={} {:?}: {text}", self.t, self.kind)));
     }
 
