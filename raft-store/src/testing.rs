@@ -29,7 +29,7 @@ pub(crate) fn is_simulation() -> bool {
     RUNNING.load(Ordering::Relaxed)
 }
 
-/// Bugs that can be injected into this crate. The auction core has its own (`auction::sow`).
+/// Bugs that can be injected into this crate. The auction core has its own (`auction::enable_mutant`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Mutant {

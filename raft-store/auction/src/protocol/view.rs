@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::{ApprovalStatus, AuctionId, Definition, Id, Money, Outcome, Phase, ProxyBid, ShardTime};
+use crate::{ApprovalStatus, AuctionId, Definition, Id, Money, Phase, ProxyBid, ShardTime};
 
 /// One version of an auction. The reserve and the proxy maxima are included only after it closed sold or unsold. Until
 /// then only `reserve_met` is visible.
