@@ -240,7 +240,7 @@ pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Reco
 
 /// Writes staff actions to the archive's audit log.
 #[derive(Clone)]
-pub(crate) struct AuditLog(pub(crate) archive::Journal);
+pub(crate) struct AuditLog(pub(crate) archive::Outbox);
 
 impl AuditLog {
     pub(crate) fn record(&self, who: &User, what: &str, why: Option<&str>) {
