@@ -9,10 +9,9 @@
 //! `GOLDEN=write cargo test -p raft-store golden` writes the missing files.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::ProtoCodec;
+use super::{MAX_ENTRY_FORMAT, ProtoCodec};
 use crate::{
-    state::{ReplicatedState, cluster_version},
-    storage::snapshot,
+    state::{ReplicatedState, cluster_version, snapshot},
     types::{EncodedPayload, MetaCommand, Payload},
 };
 use auction::{
@@ -435,8 +434,8 @@ fn file(name: &str) -> PathBuf {
 
 /// The name, entry format and scenarios of every golden file.
 fn all() -> Vec<(String, u32, Vec<Vec<Payload>>)> {
-    let forms = (1..=cluster_version::MAX_ENTRY_FORMAT)
-        .map(|entry_format| (entry_format.to_string(), entry_format, vec![auctions(), maps()]));
+    let forms =
+        (1..=MAX_ENTRY_FORMAT).map(|entry_format| (entry_format.to_string(), entry_format, vec![auctions(), maps()]));
     // A change to unreleased rules, or to their digest, deletes and regenerates their file.
     let rules = [
         ("rules-2".to_owned(), 1, vec![rules_2_scenario()]),
@@ -476,7 +475,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
         if entry_format >= 2 && !file(&name).exists() {
             continue;
         }
-        let text = std::fs::read_to_string(file(&name)).expect("a golden log for each released form");
+        let text = std::fs::read_to_string(file(&name)).expect("a golden log for each released format");
         let (mut state, mut entries, mut snapshots) = (ReplicatedState::new(RejectionLimits::default()), 0, 0);
         for (n, line) in text.lines().enumerate() {
             let (what, expected) = line.split_once(' ').unwrap();
@@ -485,7 +484,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
                 assert_eq!(
                     hex(&kept.digest()),
                     hex(&state.digest()),
-                    "{name}, line {n}: a snapshot of then"
+                    "{name}, line {n}: restored from a snapshot"
                 );
                 state = ReplicatedState::new(RejectionLimits::default());
                 snapshots += 1;
@@ -499,7 +498,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
             assert_eq!(
                 hex(&state.digest()),
                 expected,
-                "{name}, line {n}: the state behind {logged}"
+                "{name}, line {n}: the state after {logged}"
             );
             // Re-encoding must keep the payload.
             let again = EncodedPayload::encode_in_format(logged.payload().clone(), entry_format);

@@ -23,10 +23,13 @@ use crate::{
         vote_log_hints::VoteLogHints,
     },
     metrics,
-    state::machine::run_blocking,
-    storage::{cold::ColdStore, snapshot::VerifiedSnapshot},
+    storage::{
+        cold::ColdStore,
+        run_blocking,
+        snapshot::{SnapshotData, VerifiedSnapshot},
+    },
     transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
-    types::{LogId, ReplicaNode, SnapshotData, SnapshotMeta, TypeConfig, Vote},
+    types::{LogId, ReplicaNode, SnapshotMeta, TypeConfig, Vote},
 };
 use futures_util::{
     Stream, StreamExt,
@@ -77,7 +80,7 @@ pub(crate) struct GroupNetwork {
 }
 
 impl GroupNetwork {
-    fn client(&self, target: u64, home: &ReplicaNode, class: TrafficClass) -> ReplicaClient {
+    fn client(&self, target: u64, member: &ReplicaNode, class: TrafficClass) -> ReplicaClient {
         ReplicaClient {
             peers: self.peers.clone(),
             group: self.group,
@@ -85,7 +88,7 @@ impl GroupNetwork {
             cold: self.cold.clone(),
             vote_hints: self.vote_hints.clone(),
             target,
-            node: home.node(),
+            node: member.node(),
             class,
         }
     }

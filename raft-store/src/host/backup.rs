@@ -4,8 +4,8 @@ use super::Host;
 use crate::{
     error::ReadError,
     recovery::backup::{BackupError, VerifiedBackup, verify_backup},
-    state::machine::run_blocking,
-    storage::snapshot::StateSnapshot,
+    state::snapshot::StateSnapshot,
+    storage::run_blocking,
 };
 use bytes::Bytes;
 use placement::ShardId;

@@ -36,8 +36,8 @@ use crate::{
     liveness::NodeLiveness,
     proposer::ProposerHandle,
     server::RaftService,
-    state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog},
-    storage::{env::IoEnv, log_store::RecoveredLog, wal},
+    state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog},
+    storage::{env::IoEnv, log_store::RecoveredLog, run_blocking, wal},
     transport::peers::MESSAGE_MAX,
 };
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
@@ -115,7 +115,7 @@ async fn read_barrier(group: &Group) -> Result<(), ReadError> {
 async fn read_at_least(group: &Group, auction: &AuctionId, seq: u64) -> Result<AuctionView, ReadError> {
     let mut applied = group.replica.applied.subscribe();
     let mut is_confirmed_leader = false;
-    let read_at_least = async {
+    let read = async {
         loop {
             applied.borrow_and_update();
             match group.replica.view(auction).await? {
@@ -133,9 +133,7 @@ async fn read_at_least(group: &Group, auction: &AuctionId, seq: u64) -> Result<A
         }
     };
     let timed_out = Err(ReadError::Behind);
-    tokio::time::timeout(READ_TIMEOUT, read_at_least)
-        .await
-        .unwrap_or(timed_out)
+    tokio::time::timeout(READ_TIMEOUT, read).await.unwrap_or(timed_out)
 }
 
 impl Host {
@@ -431,8 +429,8 @@ impl Host {
     #[must_use]
     pub fn leaders(&self) -> Vec<(ShardId, u64, Option<NodeId>)> {
         let leader = |local: &Arc<LocalReplica>| {
-            let known = local.group.current_leadership();
-            (local.group.shard, known.term, known.leader)
+            let leadership = local.group.current_leadership();
+            (local.group.shard, leadership.term, leadership.leader)
         };
         self.inner.replicas().iter().map(leader).collect()
     }

@@ -16,15 +16,16 @@ use crate::{
         backlog_audit::BacklogAudit,
         consistency_check::{self, ConsistencyCheck},
         feed::EventFeed,
+        snapshot::{self, StateSnapshot},
     },
     storage::{
         cold::ColdStore,
         log_store::LogStore,
-        snapshot::{self, SnapshotFile, StateSnapshot},
+        run_blocking,
+        snapshot::{SnapshotData, SnapshotFile},
     },
     types::{
-        ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotData, SnapshotMeta, StoredMembership,
-        TraceContext, TypeConfig,
+        ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig,
     },
 };
 use auction::{ApplyResult, RejectionLimits};
@@ -302,7 +303,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let need = 2 * self.file.bytes() + self.log.bytes() + WAL_HEADROOM_BYTES;
         let free = self.file.free_space().unwrap_or(u64::MAX);
         if !force && free < need {
-            tracing::debug!(free, need, "no room for a snapshot");
+            tracing::debug!(free, need, "not enough disk space; postponing the snapshot");
             return None;
         }
         Some(self.get_snapshot_builder().await)
@@ -373,7 +374,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<RaftSnapshot, io::Error> {
         let Some(state_copy) = self.state_copy.take() else {
-            return Err(io::Error::other("an image is built once"));
+            return Err(io::Error::other("the snapshot was already built"));
         };
         let (meta, file, store) = (self.meta.clone(), self.file.clone(), self.cold.clone());
         let (meta, stored) = run_blocking(move || {
@@ -394,20 +395,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             snapshot: SnapshotData(Arc::new(stored)),
         })
     }
-}
-
-/// Runs disk I/O on the blocking thread pool.
-pub(crate) async fn run_blocking<T: Send + 'static>(
-    f: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    // A simulated disk never blocks, and a real thread would make the run nondeterministic.
-    #[cfg(feature = "sim")]
-    if crate::testing::is_simulation() {
-        return f();
-    }
-    tokio::task::spawn_blocking(f)
-        .await
-        .unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 
 #[cfg(test)]

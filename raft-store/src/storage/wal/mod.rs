@@ -36,10 +36,12 @@
 
 pub mod bench;
 mod disk_status;
+mod error;
 mod group_index;
 pub mod inspect;
 mod integrity;
 mod mutants;
+pub(crate) mod payload;
 pub(crate) mod record;
 mod recover;
 mod scan;
@@ -49,10 +51,12 @@ mod tests;
 mod writer;
 
 pub use disk_status::DiskPressure;
+pub use error::WalError;
 pub(crate) use record::{RecordKind, WalRecord};
 pub(crate) use recover::RecordVisitor;
-pub use recover::WalError;
 
+#[cfg(feature = "sim")]
+use crate::storage::disk::slow::SlowDisk;
 use crate::storage::disk::{Disk, OsDisk};
 use disk_status::DiskStatus;
 use parking_lot::{Condvar, Mutex};
@@ -184,7 +188,7 @@ impl Wal {
             move || writer.run(&shared)
         });
         let thread = thread.map_err(|source| WalError::Io {
-            what: "starting the writer".into(),
+            what: "starting the WAL writer".into(),
             source,
         })?;
         Ok(Wal {
@@ -196,7 +200,7 @@ impl Wal {
     /// Like `open`, for simulations: the writer is a task, and the disk sets the fsync latency.
     #[cfg(feature = "sim")]
     pub(crate) fn open_as_task(
-        disk: crate::storage::disk::slow::SlowDisk,
+        disk: SlowDisk,
         dir: &Path,
         options: WalOptions,
         visit: &mut recover::RecordVisitor<'_>,
@@ -236,7 +240,7 @@ impl Wal {
     pub(crate) async fn reserve(&self) -> io::Result<QueuePermit> {
         match self.shared.permits.clone().acquire_owned().await {
             Ok(permit) => Ok(QueuePermit(permit)),
-            Err(_) => Err(io::Error::other("the log is closed")),
+            Err(_) => Err(io::Error::other("the WAL is closed")),
         }
     }
 
@@ -264,7 +268,7 @@ impl Wal {
         let (tx, rx) = tokio::sync::oneshot::channel();
         let callback: WriteCallback = Box::new(move |result| drop(tx.send(result)));
         self.push(permit, WriteOp::new(records, Some(callback)));
-        rx.await.unwrap_or_else(|_| Err(io::Error::other("the log is closed")))
+        rx.await.unwrap_or_else(|_| Err(io::Error::other("the WAL is closed")))
     }
 
     /// Watches for the error that stopped the WAL.
@@ -313,7 +317,7 @@ impl Wal {
 impl WriteOp {
     fn reject_closed(self) {
         if let Some(callback) = self.callback {
-            callback(Err(io::Error::other("the log is closed")));
+            callback(Err(io::Error::other("the WAL is closed")));
         }
     }
 }

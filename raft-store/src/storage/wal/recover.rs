@@ -20,6 +20,7 @@
 //! Recovery repairs nothing. A corrupt replica is rebuilt from its peers.
 
 use super::{
+    WalError,
     group_index::{self, GroupIndex},
     integrity::IntegrityCheck,
     mutants::{self, WalMutant},
@@ -37,47 +38,6 @@ use std::{
 
 /// Receives each group record as (group, kind, payload), and finally a `Corrupt` for each group affected by corruption.
 pub(crate) type RecordVisitor<'a> = dyn FnMut(u32, RecordKind, Bytes) -> Result<(), String> + 'a;
-
-/// Why the WAL cannot be opened.
-#[derive(Debug, thiserror::Error)]
-pub enum WalError {
-    /// An I/O operation failed.
-    #[error("{what}: {source}")]
-    Io {
-        /// The operation that failed.
-        what: String,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// Durable data is corrupt, and the affected groups cannot be determined.
-    #[error("{} at byte {at}: {what}", path.display())]
-    Corrupt {
-        /// The file.
-        path: PathBuf,
-        /// The byte offset.
-        at: usize,
-        /// What is wrong.
-        what: String,
-    },
-    /// The directory contains no WAL.
-    #[error("{} holds no log", dir.display())]
-    Missing {
-        /// The directory that was searched.
-        dir: PathBuf,
-    },
-}
-
-impl WalError {
-    /// A stable, machine-readable error code.
-    #[must_use]
-    pub fn code(&self) -> &'static str {
-        match self {
-            WalError::Io { .. } => "wal_io",
-            WalError::Corrupt { .. } => "wal_damaged",
-            WalError::Missing { .. } => "wal_missing",
-        }
-    }
-}
 
 /// The recovered state from which the writer starts.
 pub(super) struct RecoveredWal<F> {
@@ -128,11 +88,12 @@ pub(super) fn recover<D: Disk>(
 ) -> Result<RecoveredWal<D::File>, WalError> {
     let failed = |what: String| move |source| WalError::Io { what, source };
     disk.create_dir_all(dir)
-        .map_err(failed(format!("making {}", dir.display())))?;
-    segment::remove_preallocated(disk, dir).map_err(failed(format!("sweeping {}", dir.display())))?;
+        .map_err(failed(format!("creating {}", dir.display())))?;
+    segment::remove_preallocated(disk, dir)
+        .map_err(failed(format!("removing preallocated files from {}", dir.display())))?;
     let read = read(disk, dir, visit)?;
     let rename_stray = |path: &PathBuf| {
-        tracing::warn!(path = %path.display(), "put a stray segment aside: the log doesn't need it");
+        tracing::warn!(path = %path.display(), "segment does not belong to this WAL; renaming it to *.stray");
         disk.rename(path, &path.with_extension("stray"))
     };
     read.strays
@@ -140,9 +101,9 @@ pub(super) fn recover<D: Disk>(
         .try_for_each(rename_stray)
         .and_then(|()| read.blank.as_ref().map_or(Ok(()), |path| disk.remove(path)))
         .and_then(|()| disk.sync_dir(dir))
-        .map_err(failed(format!("tidying {}", dir.display())))?;
+        .map_err(failed(format!("removing unused segments from {}", dir.display())))?;
     for (group, reason) in &read.corrupt {
-        tracing::error!(group, %reason, "damage in the log hurt this group's replica: it must not go on");
+        tracing::error!(group, %reason, "WAL corruption affects this group; its replica stays offline until it is rebuilt");
         let reason = Bytes::from(reason.clone().into_bytes());
         visit(*group, RecordKind::Corrupt, reason).map_err(|what| corruption_error(dir, 0, what))?;
     }
@@ -173,7 +134,7 @@ impl<F: DiskFile> RecoveredWal<F> {
         if tail.torn {
             at = self.truncate_torn_tail(&file, &tail).map_err(failed)?;
             crate::metrics::wal_torn_tail();
-            tracing::warn!(path = %tail.path.display(), at = tail.offset, "cut the torn end of the log");
+            tracing::warn!(path = %tail.path.display(), at = tail.offset, "truncated a torn write at the end of the WAL");
         }
         let segment = Segment {
             header: tail.header,
@@ -283,7 +244,7 @@ fn replay(
         return Err(corruption_error(
             path,
             *at,
-            "is sealed, and the segment after it is missing",
+            "the segment has a footer, but the next segment is missing",
         ));
     }
     replay.out.previous_salt = replay.previous_format.map_or(0, |format| format.salt);
@@ -333,7 +294,11 @@ impl Replay<'_, '_> {
             Err(what) => return Err(corruption_error(path, 0, what)),
         };
         if header.seq != seq {
-            return Err(corruption_error(path, 8, "has another segment's number"));
+            return Err(corruption_error(
+                path,
+                8,
+                "the header's sequence number does not match the file name",
+            ));
         }
         let previous = self.previous_format.replace(header.format);
         if header.format.version > 1 && previous.is_some_and(|previous_salt| previous_salt.salt != header.previous_salt)
@@ -341,7 +306,7 @@ impl Replay<'_, '_> {
             return Err(corruption_error(
                 path,
                 24,
-                "doesn't follow the segment before it: one of them is of another log",
+                "the segment and its predecessor belong to different WALs",
             ));
         }
         self.out.group_index.pins.entry(seq).or_default();
@@ -353,7 +318,7 @@ impl Replay<'_, '_> {
                 // Format 1 has no per-group sequence numbers to attribute the loss.
                 let is_format_1 = header.format.version == 1;
                 if is_format_1 {
-                    Err(corruption_error(path, from, "can't be read"))
+                    Err(corruption_error(path, from, "unreadable data"))
                 } else {
                     Ok(())
                 }
@@ -366,7 +331,7 @@ impl Replay<'_, '_> {
                 return Err(corruption_error(
                     path,
                     end.offset,
-                    "can't be read, and it isn't the end of the log",
+                    "unreadable data before the end of the WAL",
                 ));
             }
         }

@@ -17,6 +17,8 @@ use super::{
     recover::RecoveredWal,
     segment::{Segment, SegmentAllocator},
 };
+#[cfg(feature = "sim")]
+use crate::storage::disk::slow::SlowDisk;
 use crate::storage::disk::{Disk, DiskFile};
 use bytes::Bytes;
 use std::{
@@ -71,8 +73,8 @@ impl<D: Disk> WalWriter<D> {
             let what = format!("{what} in {}", dir.display());
             move |source| WalError::Io { what, source }
         };
-        let allocator =
-            SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone()).map_err(failed("starting"))?;
+        let allocator = SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone())
+            .map_err(failed("starting the segment allocator"))?;
         let RecoveredWal {
             tail,
             next_seq,
@@ -86,7 +88,7 @@ impl<D: Disk> WalWriter<D> {
             None => {
                 let needed = GroupIndex::encoded_size(&group_index.checkpoint(), NEW_FORMAT) + NEW_FORMAT.footer_len();
                 let made = allocator.create(next_seq, previous_salt, next_batch, needed as u64);
-                (made.map_err(failed("making a segment"))?, SEGMENT_HEADER_LEN as u64)
+                (made.map_err(failed("creating a segment"))?, SEGMENT_HEADER_LEN as u64)
             }
         };
         let mut writer = WalWriter {
@@ -375,7 +377,7 @@ impl<D: Disk> WalWriter<D> {
 
     /// Stops the WAL after a disk error and fails all queued writes.
     fn fail(self, shared: &WalShared, error: &io::Error) {
-        tracing::error!(%error, dir = %self.dir.display(), "the log's disk failed: this node must stop");
+        tracing::error!(%error, dir = %self.dir.display(), "WAL write failed; this node must stop");
         let mut queue = shared.queue.lock();
         queue.closed = true;
         let waiting = std::mem::take(&mut queue.ops);
@@ -389,10 +391,10 @@ impl<D: Disk> WalWriter<D> {
 }
 
 #[cfg(feature = "sim")]
-impl WalWriter<crate::storage::disk::slow::SlowDisk> {
+impl WalWriter<SlowDisk> {
     /// The writer loop as a simulation task, which sleeps for the fsync latency. A crash during the sleep loses some or
     /// all of the batch, which has not been acknowledged yet.
-    pub(super) async fn run_as_task(mut self, shared: Arc<WalShared>, disk: crate::storage::disk::slow::SlowDisk) {
+    pub(super) async fn run_as_task(mut self, shared: Arc<WalShared>, disk: SlowDisk) {
         while let Some(batch) = self.wait_for_batch_async(&shared).await {
             let written = self.write_batch(batch);
             if !crate::testing::is_enabled(crate::testing::Mutant::AckBeforeFsync) {
