@@ -30,6 +30,7 @@ mod network;
 pub(crate) mod pager;
 pub(crate) mod quiescence;
 mod registry;
+pub(crate) mod rules_upgrade;
 mod vote_log_hints;
 
 pub(crate) use local_replica::LocalReplica;
@@ -42,13 +43,14 @@ use crate::{
     state::{
         ReplicatedState,
         cluster_version::ClusterVersion,
-        machine::{AppliedReplica, StateMachine, run_blocking},
+        machine::{AppliedReplica, StateMachine},
         replicated_log::{Leadership, ProposeError, ReplicatedLog},
     },
     storage::{
         cold::{ColdDir, ColdStore},
         disk::Disk,
         log_store::{LogStore, RecoveredLog},
+        run_blocking,
         snapshot::{SnapshotDir, SnapshotFile},
         wal::Wal,
     },

@@ -7,7 +7,7 @@ use super::{ChangeError, ChangeRequest, Host, HostInner, replicas::HostHandle};
 use crate::{
     bootstrap::{self, Action, Bootstrap, DiskState},
     rebalance::rpc::{AdmissionHandler, request_rejoin},
-    state::machine::run_blocking,
+    storage::run_blocking,
     transport::peers::TrafficClass,
 };
 use futures_util::future::{BoxFuture, join_all};

@@ -3,8 +3,7 @@
 use super::{Host, read_barrier};
 use crate::{
     error::ReadError,
-    state::{cluster_version, replicated_log::ProposeError},
-    storage::cold::AuctionLocation,
+    state::{cluster_version, lookup::AuctionLocation, replicated_log::ProposeError},
     types::{ApplyResponse, Payload},
 };
 use auction::{AuctionId, Id, Reason};

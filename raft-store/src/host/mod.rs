@@ -36,8 +36,8 @@ use crate::{
     liveness::NodeLiveness,
     proposer::ProposerHandle,
     server::RaftService,
-    state::{backlog_audit::EpochBacklog, machine::run_blocking, replicated_log::ReplicatedLog},
-    storage::{env::IoEnv, log_store::RecoveredLog, wal},
+    state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog},
+    storage::{env::IoEnv, log_store::RecoveredLog, run_blocking, wal},
     transport::peers::MESSAGE_MAX,
 };
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};

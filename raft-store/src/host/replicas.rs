@@ -12,10 +12,11 @@ use super::{HostInner, LocalReplica, open::open_replica};
 use crate::{
     group::GroupOpenError,
     rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
-    state::{cluster_version, machine::run_blocking, replicated_log::ReplicatedLog},
+    state::{cluster_version, replicated_log::ReplicatedLog},
     storage::{
         cold,
         log_store::{LogStore, RecoveredLog},
+        run_blocking,
         snapshot::SnapshotFile,
     },
     types::{ApplyResponse, LogId, MetaCommand, Payload},

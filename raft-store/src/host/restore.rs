@@ -31,8 +31,8 @@ use crate::{
         backup::{self, VerifiedBackup},
         force_new_group::{self, is_restored},
     },
-    state::{LostAuctions, ReplicatedState, cluster_version, machine::run_blocking},
-    storage::log_store::RecoveredLog,
+    state::{LostAuctions, ReplicatedState, cluster_version},
+    storage::{log_store::RecoveredLog, run_blocking},
     types::ReplicaNode,
 };
 use bytes::Bytes;

@@ -18,11 +18,15 @@
 
 use crate::{
     group::{GroupContext, adopt_staged_snapshot},
-    state::{LostAuctions, ReplicatedState, machine::run_blocking},
+    state::{
+        LostAuctions, ReplicatedState,
+        snapshot::{self, StateSnapshot},
+    },
     storage::{
         cold::salvage::{UnreadableAuction, salvage},
         log_store::{LogStore, RecoveredLog},
-        snapshot::{self, SnapshotFile, StateSnapshot},
+        run_blocking,
+        snapshot::SnapshotFile,
     },
     types::{
         LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote,
