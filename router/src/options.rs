@@ -3,8 +3,8 @@
 //! Every queue is bounded, and its field describes what happens when it is full. `node` fills these options from its
 //! configuration. Nothing in this crate reads the environment.
 
-use auction::Id;
 use crate::http::trusted_proxies::Proxies;
+use auction::Id;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
 

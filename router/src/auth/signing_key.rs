@@ -2,11 +2,14 @@
 //!
 //! Third parties can verify the tokens with `/.well-known/jwks.json`.
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use crate::options::Secret;
-use jsonwebtoken::{Algorithm, DecodingKey};
-use ring::{digest::{SHA256, digest}, signature::{Ed25519KeyPair, KeyPair}};
 use super::jwt_crypto;
+use crate::options::Secret;
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use jsonwebtoken::{Algorithm, DecodingKey};
+use ring::{
+    digest::{SHA256, digest},
+    signature::{Ed25519KeyPair, KeyPair},
+};
 
 pub(super) struct SigningKey {
     /// The key id in each token's header.

@@ -3,8 +3,8 @@
 //! An encoder keeps its credential in its settings, where a seller's access token would expose all of the seller's
 //! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
 
-use auction::{AuctionId, Id, Rights};
 use super::{TokenError, Tokens, User};
+use auction::{AuctionId, Id, Rights};
 
 pub(super) const AUDIENCE: &str = "rushroom-publish";
 

@@ -1,8 +1,8 @@
 //! Bounds the memory of chats that have no subscriber. The least recently used chats of finished auctions are evicted.
 
-use auction::AuctionId;
-use crate::{ports::ChatMessage, presence::REGISTERS};
 use super::{ChatRegistry, OpenChat};
+use crate::{ports::ChatMessage, presence::REGISTERS};
+use auction::AuctionId;
 use tokio::sync::broadcast;
 
 /// A chat without messages: its map entry, viewer sketch and minimal channel.

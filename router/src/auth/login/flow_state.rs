@@ -7,9 +7,9 @@
 //! | `nonce` | the provider, which puts it in the ID token | binds the ID token to this flow |
 //! | `verifier` | the provider, at first only as a hash | makes a stolen code useless (PKCE) |
 
+use crate::auth::signer::Signer;
 use auction::Id;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use crate::auth::signer::Signer;
 use ring::digest::{SHA256, digest};
 
 /// How long the user may spend at the provider.

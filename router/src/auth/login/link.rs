@@ -9,10 +9,10 @@
 //! identity for a victim's account and lure the victim into submitting it. Without the final token, an attacker could
 //! send a victim through a provider where the victim is logged in, and capture that identity.
 
+use super::{VerifiedIdentity, flow_state::FLOW_TTL_MS};
+use crate::auth::signer::Signer;
 use auction::Id;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use crate::auth::signer::Signer;
-use super::{VerifiedIdentity, flow_state::FLOW_TTL_MS};
 
 const TICKET: &str = "link";
 const PROOF: &str = "linked";

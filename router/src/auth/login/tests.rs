@@ -1,15 +1,34 @@
 //! Login against a mock provider that sends invalid responses. `node/tests/security/sign_in.rs` tests a certified provider.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use axum::{Form, Json, Router, body::{Body, Bytes}, extract::State, http::StatusCode, response::{IntoResponse, Response}, routing::{get, post}};
+use super::{LoginError, Provider as _, client::HttpClient, flow_state::LoginFlow, naver::Naver, oidc::Oidc};
+use crate::{
+    auth::signer::Signer,
+    options::{LoginProtocol, Options, ProviderOptions, SecretString},
+    util::time::wall_ms,
+};
+use axum::{
+    Form, Json, Router,
+    body::{Body, Bytes},
+    extract::State,
+    http::StatusCode,
+    response::{IntoResponse, Response},
+    routing::{get, post},
+};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use crate::{auth::signer::Signer, options::{LoginProtocol, Options, ProviderOptions, SecretString}, util::time::wall_ms};
 use futures_util::stream;
 use parking_lot::Mutex;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
-use std::{collections::HashMap, convert::Infallible, sync::{Arc, atomic::{AtomicUsize, Ordering}}, time::Duration};
-use super::{LoginError, Provider as _, client::HttpClient, flow_state::LoginFlow, naver::Naver, oidc::Oidc};
+use std::{
+    collections::HashMap,
+    convert::Infallible,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 use testkit::timing;
 use tokio::time;
 
