@@ -12,10 +12,11 @@ use super::{HostInner, LocalReplica, open::open_replica};
 use crate::{
     group::GroupOpenError,
     rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
-    state::{cluster_version, machine::run_blocking, replicated_log::ReplicatedLog},
+    state::{cluster_version, replicated_log::ReplicatedLog},
     storage::{
         cold,
         log_store::{LogStore, RecoveredLog},
+        run_blocking,
         snapshot::SnapshotFile,
     },
     types::{ApplyResponse, LogId, MetaCommand, Payload},
@@ -195,13 +196,13 @@ impl MoveHandler for HostHandle {
             let group = local
                 .map(|local| local.group.clone())
                 .ok_or(StoreMapError::NotLeader(None))?;
-            let known = *group.leadership().borrow();
-            if !known.leading {
-                return Err(StoreMapError::NotLeader(known.leader));
+            let leadership = *group.leadership().borrow();
+            if !leadership.leading {
+                return Err(StoreMapError::NotLeader(leadership.leader));
             }
             let map = Box::new(map);
             let command = Payload::Meta(MetaCommand::UpdateMap { expected, map });
-            match group.write_with_timeout(known.term, command).await {
+            match group.write_with_timeout(leadership.term, command).await {
                 Ok(ApplyResponse::Meta { stored: true, .. }) => Ok(()),
                 Ok(_) => Err(StoreMapError::Stale),
                 Err(crate::ProposeError::NotLeader { hint, .. }) => Err(StoreMapError::NotLeader(hint)),
