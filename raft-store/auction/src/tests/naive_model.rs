@@ -177,8 +177,7 @@ fn terms(rng: &mut Rng) -> Terms {
     };
     Terms {
         start_price: rng.pick(&[0, 1, 40, 999, money::MONEY_MAX - 500]),
-        increments: rng
-            .pick(&[vec![(0, 1)], vec![(0, 1), (50, 5), (500, 25)], vec![(0, 100)]]),
+        increments: rng.pick(&[vec![(0, 1)], vec![(0, 1), (50, 5), (500, 25)], vec![(0, 100)]]),
         reserve: rng.pick(&[None, Some(60), Some(5_000)]).map(reserve_of),
         duration_ms: 1_000 + rng.below(30_000),
         time: TimeRule {
