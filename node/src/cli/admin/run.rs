@@ -462,10 +462,10 @@ mod tests {
         check(&two, None, 4, 2, expected);
         check(
             &two,
-            Some("node 4 to answer"),
+            Some("node 4 is unreachable"),
             4,
             2,
-            &format!("{expected}; blocked: node 4 to answer"),
+            &format!("{expected}; blocked: node 4 is unreachable"),
         );
         let first = "1: planned, 2: planned, 3: planned, 4: planned";
         let expected = format!("[####....................] 5 remaining; {first}");

@@ -159,15 +159,7 @@ fn apply_change(
             let until_ms = o.until_ms.min(now_ms.saturating_add(OVERRIDE_MAX_MS));
             add_override(next, Override { until_ms, ..o.clone() }).map_err(unforceable)?
         }
-        MapChange::ClearOverride(shard, node) => {
-            let before = next.rebalance.overrides.len();
-            let theirs = |o: &Override| o.shard == *shard && o.constraint.node() == *node;
-            next.rebalance.overrides.retain(|o| !theirs(o));
-            if next.rebalance.overrides.len() == before {
-                return Err(unforceable(ChangeRejection::NothingToCancel));
-            }
-            Scope::One(*shard)
-        }
+        MapChange::ClearOverride(shard, node) => clear_override(next, *shard, *node).map_err(unforceable)?,
         MapChange::Move { shard, from, to, owner } => return move_replica(next, (*shard, *from, *to), owner, now_ms),
         MapChange::Rebalance => Scope::All,
         MapChange::Cancel(shard) => cancel(next, *shard).map_err(unforceable)?,
@@ -346,6 +338,16 @@ fn add_override(next: &mut ClusterMap, o: Override) -> Result<Scope, ChangeRejec
         return Err(ChangeRejection::TooMany("overrides"));
     }
     next.rebalance.overrides.push(o);
+    Ok(Scope::One(shard))
+}
+
+fn clear_override(next: &mut ClusterMap, shard: ShardId, node: NodeId) -> Result<Scope, ChangeRejection> {
+    let overrides = &mut next.rebalance.overrides;
+    let before = overrides.len();
+    overrides.retain(|o| o.shard != shard || o.constraint.node() != node);
+    if overrides.len() == before {
+        return Err(ChangeRejection::NothingToCancel);
+    }
     Ok(Scope::One(shard))
 }
 

@@ -13,12 +13,12 @@ impl ReconcilePass<'_> {
                 continue;
             }
             let Some(group) = self.observed.groups.get(&shard) else {
-                self.wait(shard, "a reachable leader of its Raft group");
+                self.wait(shard, "its Raft group has no reachable leader");
                 continue;
             };
             if group.is_changing() {
                 // `repair_memberships` completes the membership change first.
-                self.wait(shard, "a membership change to finish");
+                self.wait(shard, "a membership change is in progress");
             } else if current.rolling_back {
                 self.roll_back(shard, &current, group);
             } else {
@@ -42,7 +42,7 @@ impl ReconcilePass<'_> {
                 if self.observed.open_replicas.get(&node).and_then(|open| open.get(&shard)) == Some(&replica) {
                     self.request(shard, GroupOp::AddLearner(replica, node));
                 } else {
-                    self.wait(shard, format!("node {} to open its replica", node.0));
+                    self.wait(shard, format!("node {} has not opened its replica yet", node.0));
                 }
             }
             (MoveStep::Planned, Some(_)) => self.record_step(shard, MoveStep::Learner),
@@ -56,7 +56,7 @@ impl ReconcilePass<'_> {
                     let lag = lag.map_or("all".to_owned(), |lag| lag.to_string());
                     self.wait(
                         shard,
-                        format!("node {} to catch up: it is missing {lag} entries", node.0),
+                        format!("node {} is catching up: it is missing {lag} entries", node.0),
                     );
                 }
             }
@@ -165,7 +165,7 @@ impl ReconcilePass<'_> {
         // A voter that is down only raises the quorum, so removing it is a repair.
         let removes_failed = matches!(op, GroupOp::Remove { replica, .. } if !self.is_open(shard, replica));
         if !self.has_running_quorum(shard, new_voters) {
-            self.wait(shard, "a majority of the new voters to be reachable");
+            self.wait(shard, "too few of the new voters are reachable");
             if current.to.is_none() && !current.rolling_back && self.has_corrupt_replica(shard, new_voters) {
                 // Avoid a deadlock: this move needs the corrupt replica replaced, and that waits for this move.
                 if let Some(stored) = self.map.rebalance.moves.get_mut(&shard) {
@@ -252,7 +252,7 @@ impl ReconcilePass<'_> {
             !is_meta_learner && open.and_then(|open| open.get(&shard)) == Some(replica)
         });
         if let Some((node, _)) = still {
-            self.wait(shard, format!("node {} to delete its replica", node.0));
+            self.wait(shard, format!("node {} has not deleted its replica yet", node.0));
             return;
         }
         self.map.rebalance.finish_move(shard, self.observed.now_ms);

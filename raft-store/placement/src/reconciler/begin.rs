@@ -40,11 +40,11 @@ impl ReconcilePass<'_> {
     fn begin(&mut self, shard: ShardId, from: Option<NodeId>, to: Option<NodeId>) {
         let forced = self.map.rebalance.forced.clone();
         let Some(group) = self.observed.groups.get(&shard) else {
-            self.wait(shard, "a reachable leader of its Raft group");
+            self.wait(shard, "its Raft group has no reachable leader");
             return;
         };
         if group.is_changing() {
-            self.wait(shard, "a membership change to finish");
+            self.wait(shard, "a membership change is in progress");
             return;
         }
         if to.is_some_and(|to| self.map.node_state(to) != NodeState::Active) {
@@ -59,7 +59,7 @@ impl ReconcilePass<'_> {
         if let Some(to) = to
             && !self.observed.is_reachable(to)
         {
-            self.wait(shard, format!("node {} to be reachable", to.0));
+            self.wait(shard, format!("node {} is unreachable", to.0));
             return;
         }
         if to.is_none() {
@@ -67,7 +67,7 @@ impl ReconcilePass<'_> {
             let mut left = group.all_voters();
             left.retain(|replica| Some(*replica) != leaving);
             if self.has_corrupt_replica(shard, &left) {
-                self.wait(shard, "a corrupt replica to be replaced");
+                self.wait(shard, "a corrupt replica must be replaced first");
                 return;
             }
         }
@@ -76,7 +76,7 @@ impl ReconcilePass<'_> {
             .flatten()
             .find(|node| self.is_at_move_limit(shard, *node));
         if let Some(node) = busy {
-            self.wait(shard, format!("other moves of node {} to finish", node.0));
+            self.wait(shard, format!("node {} is at its limit of concurrent moves", node.0));
             return;
         }
         if self.defers_move(shard, forced.is_some()) {

@@ -374,7 +374,7 @@ impl ReconcilePass<'_> {
                     self.request(*shard, GroupOp::TransferLeadership(Some(to)));
                     continue;
                 }
-                None => "an active node with a replica to be reachable",
+                None => "an active node with a replica must be reachable",
             };
             // Keep the wait reason of the shard's move, if it has one.
             if !self.out.waits.contains_key(shard) {
