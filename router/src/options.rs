@@ -3,7 +3,7 @@
 //! Every queue is bounded, and its field describes what happens when it is full. `node` fills these options from its
 //! configuration. Nothing in this crate reads the environment.
 
-use crate::{http::trusted_proxies::Proxies, options::IceServers};
+use crate::http::trusted_proxies::Proxies;
 use auction::Id;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;

@@ -2,14 +2,15 @@
 
 mod admin;
 mod certs;
+#[cfg(feature = "demo")]
+mod demo;
 mod reset;
-pub(crate) mod verify;
+mod verify;
 mod wal;
 
 use self::admin::AdminArgs;
 use self::certs::CertCommand;
 use crate::config::{self, Environment, Flags, Source, TomlFile};
-use crate::demo::{self, DemoArgs};
 use crate::{app, observability::telemetry};
 use anyhow::{Context as _, Result};
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
@@ -46,7 +47,8 @@ enum Command {
         die_with: Option<u32>,
     },
     /// Run a three-node demo cluster with a simulated auction on this machine.
-    Demo(Box<DemoArgs>),
+    #[cfg(feature = "demo")]
+    Demo(Box<demo::DemoArgs>),
     /// Verify an exported auction: its hash chain, rules and outcome.
     Verify {
         /// The response body of `GET /api/v1/auctions/{id}/export`.
@@ -99,7 +101,8 @@ struct ConfigArgs {
 
 /// Parses the command line and runs the subcommand.
 pub(crate) fn run() -> Result<ExitCode> {
-    client::tls::ready();
+    // HTTP clients take their crypto provider from the process. An error means that one is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
     match Cli::parse().command {
         Command::Node { what: Some(what), .. } => match what {
             NodeCommand::Certs(what) => print_stdout(&certs::run(&what)?),
@@ -109,11 +112,10 @@ pub(crate) fn run() -> Result<ExitCode> {
             },
         },
         Command::Node { settings, die_with, .. } => run_node(settings, die_with),
-        Command::Demo(demo) => {
-            telemetry::init_logging(
-                "warn,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error,rushroom=info,rushroom::demo::show=warn",
-            )?;
-            runtime()?.block_on(demo::run(*demo))
+        #[cfg(feature = "demo")]
+        Command::Demo(args) => {
+            telemetry::init_logging(demo::LOG_FILTER)?;
+            runtime()?.block_on(demo::run(*args))
         }
         Command::Verify { file } => run_verify(&file),
         Command::Wal(what) => wal::run(&what),

@@ -23,10 +23,13 @@ use crate::{
         vote_log_hints::VoteLogHints,
     },
     metrics,
-    state::machine::run_blocking,
-    storage::{cold::ColdStore, snapshot::VerifiedSnapshot},
+    storage::{
+        cold::ColdStore,
+        run_blocking,
+        snapshot::{SnapshotData, VerifiedSnapshot},
+    },
     transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
-    types::{LogId, ReplicaNode, SnapshotData, SnapshotMeta, TypeConfig, Vote},
+    types::{LogId, ReplicaNode, SnapshotMeta, TypeConfig, Vote},
 };
 use futures_util::{
     Stream, StreamExt,

@@ -6,10 +6,8 @@
 use crate::{
     error::ReadError,
     metrics,
-    state::{
-        ReplicatedState,
-        machine::{AppliedReplica, run_blocking},
-    },
+    state::{ReplicatedState, machine::AppliedReplica},
+    storage::run_blocking,
     types::Payload,
 };
 use auction::{AuctionId, AuctionView, Command, Event, FinalizedAuction, Phase, Reason, Shard, ShardTime, Verdict};
