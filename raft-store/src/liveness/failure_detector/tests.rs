@@ -189,13 +189,13 @@ const B: NodeId = NodeId(2);
 
 /// A quiesced node whose peers A and B have both announced an interval of 500 ms.
 fn all_quiesced() -> FailureDetector {
-        let mut detector = detector();
-        detector.record_heartbeat(1_000, A, quiesced(500));
-        detector.record_heartbeat(1_000, B, quiesced(500));
-        assert_eq!(detector.tick(1_000, 0, false), []);
-        assert!(detector.all_quiesced());
-        assert_eq!(detector.tick(1_500, 500, false), []);
-        detector
+    let mut detector = detector();
+    detector.record_heartbeat(1_000, A, quiesced(500));
+    detector.record_heartbeat(1_000, B, quiesced(500));
+    assert_eq!(detector.tick(1_000, 0, false), []);
+    assert!(detector.all_quiesced());
+    assert_eq!(detector.tick(1_500, 500, false), []);
+    detector
 }
 
 /// Once a node wakes, it applies the normal timeout to all peers, whatever interval they announced.

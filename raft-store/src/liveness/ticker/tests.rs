@@ -108,8 +108,7 @@ async fn no_quiesce_request_while_an_entry_is_unapplied() {
     follow(&group, 6).await;
     let last = group.raft.data_metrics().borrow_watched().last_log.unwrap().index;
     let detector = FailureDetector::new(100, 300, 0);
-    let can_request =
-        |applied| replica_status::quiesce_request_for(&group, &detector, NodeId(1), 0, applied).is_some();
+    let can_request = |applied| replica_status::quiesce_request_for(&group, &detector, NodeId(1), 0, applied).is_some();
     assert_eq!((can_request(last - 1), can_request(last)), (false, true));
     host.halt().await;
 }

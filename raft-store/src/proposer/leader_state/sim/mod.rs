@@ -332,11 +332,7 @@ impl Simulation {
         use ScheduleKind::{FaultFree, Faults, Hot};
         let mut rng = Rng::new(seed);
         let kind = kind.unwrap_or([Faults, Faults, Faults, FaultFree, Hot][(seed % 5) as usize]);
-        let count = if kind == Hot {
-            rng.range(3, 13)
-        } else {
-            rng.range(1, 5)
-        };
+        let count = if kind == Hot { rng.range(3, 13) } else { rng.range(1, 5) };
         let (shard, auctions) = initial_shard(count as usize, seed, closes_together(kind, seed));
         let node = || Node {
             shard: shard.clone(),
@@ -350,11 +346,7 @@ impl Simulation {
             wake: None,
             completions: BTreeMap::new(),
         };
-        let window = if kind == Faults {
-            rng.pick(&[3, 8, 32])
-        } else {
-            32
-        };
+        let window = if kind == Faults { rng.pick(&[3, 8, 32]) } else { 32 };
         Self {
             seed,
             mutant,
