@@ -1,4 +1,4 @@
-//! The node side of backup, restore and unsafe recovery. An "image" is a backup, and a "founding" recreates a shard.
+//! The node side of backup, restore and unsafe recovery. The protobuf and JSON messages call a backup an "image".
 //!
 //! The gRPC and HTTP APIs share their checks, audit entries and error codes. A node backs up only shards that it leads,
 //! and otherwise names the leader. It restores a shard only onto itself. Requests are never forwarded, because a backup
@@ -130,7 +130,7 @@ impl NodeAdmin {
         Ok((head, body))
     }
 
-    /// Like `image`, but with JSON results for the HTTP API. A `not_leader` error includes the leader's URL.
+    /// Like `backup`, but with JSON results for the HTTP API. A `not_leader` error includes the leader's URL.
     pub(crate) async fn backup_for_http(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
         match self.backup(shard, who, dry_run).await {
             Ok((head, body)) => Ok(ShardBackup {
@@ -193,7 +193,7 @@ impl NodeAdmin {
                 return;
             }
             let _ = steps.send(AdminProgress::Running(about)).await;
-            // Free the uploaded bytes: `weighed` holds everything that the restore needs.
+            // Free the uploaded bytes: `plan` holds everything that the restore needs.
             drop(source);
             let mut done = spawn_restore(host, shard, plan, who, force);
             let mut is_fenced = false;
@@ -249,7 +249,7 @@ fn local_replica(host: &raft_store::Host, shard: ShardId) -> Option<(String, u64
     Some((own.role.as_str().to_string(), own.applied, own.last_log))
 }
 
-/// Like `here`, for a peer's replica. The outer `None` means that the peer did not respond.
+/// Like `local_replica`, for a peer's replica. The outer `None` means that the peer did not respond.
 async fn remote_replica(
     peers: &crate::grpc::PeerPool,
     node: NodeId,

@@ -1,6 +1,6 @@
 //! The `cluster.v1.Admin` gRPC service, which every node serves to operators.
 //!
-//! `tls::gate` has already authorized the call by the role in the client certificate. The audit log records that
+//! `tls::authz` has already authorized the call by the role in the client certificate. The audit log records that
 //! certificate's identity next to the name that the caller claims. Without TLS it has only the claimed name. A node
 //! certificate may request only the node's own join or address change. The edge authorizes admin requests over HTTP.
 
@@ -86,7 +86,7 @@ async fn submit_change(host: &raft_store::Host, request: pb::ChangeRequest) -> p
     if let Some(why) = super::wildcard::refusal(&change, &map, host.node()).await {
         return refusal_reply("invalid", why, false);
     }
-    let ask = ChangeRequest {
+    let change_request = ChangeRequest {
         change,
         requester: request.who,
         force: request.force,
@@ -94,7 +94,7 @@ async fn submit_change(host: &raft_store::Host, request: pb::ChangeRequest) -> p
         dry_run: request.dry_run,
         max_cluster_version: request.newest,
     };
-    match host.apply_change(ask).await {
+    match host.apply_change(change_request).await {
         Ok(plan) => encode_plan(&plan),
         Err(error) => pb::ChangeReply {
             refused: Some(to_refusal(&error)),
@@ -252,7 +252,7 @@ impl Admin for AdminService {
         let plan = host
             .plan_recovery(shard, &source, force_reason(head.force.as_deref()))
             .await;
-        // Free the uploaded bytes: `weighed` holds everything that the restore needs.
+        // Free the uploaded bytes: `plan` holds everything that the restore needs.
         drop(source);
         let done = match plan {
             Ok(plan) if head.dry_run => {
@@ -313,8 +313,8 @@ impl Admin for AdminService {
 fn dry_run_reply(plan: &RecoveryPlan) -> pb::RestoreReply {
     let image = plan.backup.as_ref();
     pb::RestoreReply {
-        index: image.map_or(0, |proven| proven.index),
-        auctions: image.map_or(0, |proven| proven.auctions),
+        index: image.map_or(0, |summary| summary.index),
+        auctions: image.map_or(0, |summary| summary.auctions),
         lost: (!plan.lost.is_empty()).then(|| plan.lost.to_proto()),
         ..pb::RestoreReply::default()
     }

@@ -162,13 +162,13 @@ impl NodeAdmin {
         }
         // Commit the leader preference or the audit entry first, so that the transfer is always recorded.
         let change = if let (Some(to), true) = (to, shard != ShardId::META) {
-            let wish = placement::Override {
+            let preference = placement::Override {
                 shard,
                 constraint: placement::Constraint::PreferLeader(to),
                 owner: who.to_owned(),
                 until_ms: wall_ms() + for_ms.unwrap_or(MANUAL_MOVE_PIN_MS).min(MANUAL_MOVE_PIN_MS),
             };
-            placement::MapChange::Override(wish)
+            placement::MapChange::Override(preference)
         } else {
             placement::MapChange::LeadershipTransferred { shard, from: leader }
         };
@@ -234,9 +234,9 @@ impl NodeAdmin {
         let what = placement::MapChange::Backup;
         let (text, now) = (what.to_string(), wall_ms());
         let is_recorded = |map: &ClusterMap| {
-            let mut said = map.rebalance.audit_log.iter().rev();
-            said.any(|said| {
-                said.actor == who && said.description == text && now.saturating_sub(said.at_ms) < BACKUP_AUDIT_WINDOW_MS
+            let mut entries = map.rebalance.audit_log.iter().rev();
+            entries.any(|entry| {
+                entry.actor == who && entry.description == text && now.saturating_sub(entry.at_ms) < BACKUP_AUDIT_WINDOW_MS
             })
         };
         if is_recorded(&self.map.borrow()) {
@@ -322,13 +322,13 @@ impl NodeAdmin {
 /// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
 /// timestamps around those changes.
 fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
-    let word = |b: raft_store::EpochBacklog| {
+    let to_json = |b: raft_store::EpochBacklog| {
         json!({
             "term": b.epoch.term, "turn": b.epoch.sub_epoch, "base": b.base.0,
             "auction": b.auction.as_str(), "stamp": b.watermark.0, "seq": b.seq,
         })
     };
-    host.epoch_backlogs(shard).into_iter().map(word).collect()
+    host.epoch_backlogs(shard).into_iter().map(to_json).collect()
 }
 
 #[async_trait]

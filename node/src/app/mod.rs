@@ -218,21 +218,17 @@ fn on_leader_change(chats: ChatAdapter, clocks: Arc<ClockEstimates>) -> impl Fn(
 async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let (me, limits) = (NodeId(config.node_id), grpc_limits(config));
     let tls = open_tls(config)?;
-    let departed = DepartedNodes::default();
-    let dial = departed.dial(tls.clone());
-    let host = open_host(config, tls.as_ref(), dial.clone()).await?;
+    let (host, dial) = open_host(config, tls.as_ref()).await?;
     let map = host.map();
-    departed.follow(map.clone());
     let local: Arc<dyn ShardBackend> = Arc::new(HostBackend(host.clone()));
     let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
     let peers = PeerPool::start(me, limits, dial, clocks.clone(), map.clone());
-    let leaders = LeaderCache::default();
     let shards = ShardAdapter {
         me,
         local: local.clone(),
         peers: peers.clone(),
         clocks: clocks.clone(),
-        leaders: leaders.clone(),
+        leaders: LeaderCache::default(),
     };
 
     let (events, stream_events) = mpsc::channel(STREAM_EVENTS_MAX);
@@ -247,7 +243,8 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let settings = admin.settings.clone();
 
     let mut tasks = JoinSet::new();
-    tasks.spawn(leaders.run(host.clone(), on_leader_change(chats.clone(), clocks.clone())));
+    let changed = on_leader_change(chats.clone(), clocks.clone());
+    tasks.spawn(shards.leaders.clone().run(host.clone(), changed));
     tasks.spawn(local_clocks::run(me, local.clone(), clocks));
     tasks.spawn(relay_peers::run(map.clone(), peers, relay_peers_tx));
     tasks.spawn(streams.clone().submit_events(stream_events));
@@ -340,11 +337,16 @@ fn spawn_maintenance(
     }
 }
 
-async fn open_host(config: &Config, tls: Option<&Tls>, dial: Connector) -> Result<Host> {
+/// Joins the cluster if necessary, and opens the local replicas. Also returns the connector for reaching peers.
+async fn open_host(config: &Config, tls: Option<&Tls>) -> Result<(Host, Connector)> {
+    let departed = DepartedNodes::default();
+    let dial = departed.dial(tls.cloned());
     let joined = join::ensure_joined(config, tls).await?;
-    let host = Host::open(host_options(config, joined, dial)).await;
+    let host = Host::open(host_options(config, joined, dial.clone())).await;
     let host = host.map_err(|error| with_remedy(error, config));
-    host.context("opening node.dir")
+    let host = host.context("opening node.dir")?;
+    departed.follow(host.map());
+    Ok((host, dial))
 }
 
 /// Adds the remedy to an error that means that the node's own Raft data is unusable.

@@ -39,7 +39,7 @@ enum Command {
     #[command(args_conflicts_with_subcommands = true)]
     Node {
         #[command(subcommand)]
-        what: Option<NodeCommand>,
+        command: Option<NodeCommand>,
         #[command(flatten)]
         settings: ConfigArgs,
         /// Kill this node when its parent, the process with this id, exits. Used by the demo and by tests.
@@ -66,7 +66,7 @@ enum Command {
     /// Validate a configuration, or print the defaults and the reference.
     Config {
         #[command(subcommand)]
-        what: ConfigCommand,
+        command: ConfigCommand,
     },
 }
 
@@ -104,8 +104,8 @@ pub(crate) fn run() -> Result<ExitCode> {
     // HTTP clients take their crypto provider from the process. An error means that one is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     match Cli::parse().command {
-        Command::Node { what: Some(what), .. } => match what {
-            NodeCommand::Certs(what) => print_stdout(&certs::run(&what)?),
+        Command::Node { command: Some(command), .. } => match command {
+            NodeCommand::Certs(command) => print_stdout(&certs::run(&command)?),
             NodeCommand::Reset(settings) => match load_config(&settings)? {
                 Some(config) => print_stdout(&reset::run(&config)?),
                 None => Ok(ExitCode::FAILURE),
@@ -118,7 +118,7 @@ pub(crate) fn run() -> Result<ExitCode> {
             runtime()?.block_on(demo::run(*args))
         }
         Command::Verify { file } => run_verify(&file),
-        Command::Wal(what) => wal::run(&what),
+        Command::Wal(command) => wal::run(&command),
         Command::Admin(args) => runtime()?.block_on(admin::run(*args, |shell| {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "rushroom", &mut script);
@@ -126,7 +126,7 @@ pub(crate) fn run() -> Result<ExitCode> {
         })),
         Command::Openapi => print_stdout(&(router::openapi() + "\n")),
         Command::Asyncapi => print_stdout(&(router::asyncapi() + "\n")),
-        Command::Config { what } => match what {
+        Command::Config { command } => match command {
             ConfigCommand::Check(settings) => check_config(&settings),
             ConfigCommand::Default => print_stdout(&config::default_file()),
             ConfigCommand::Doc => print_stdout(&config::reference_table()),

@@ -96,7 +96,7 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
     fn jobs(&self, _query: &JobFilter, _limit: usize) -> Vec<MediaJob> {
         Vec::new()
     }
-    /// Applies the command `ask`, if any, and returns the auction's item media.
+    /// Applies the command, if any, and returns the auction's item media.
     async fn media_command(
         &self,
         _shard: ShardId,
@@ -105,7 +105,7 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
     ) -> Result<item_media::MediaResult, PortError> {
         Ok(Err(Reason::NotFound))
     }
-    /// Applies the command `ask`, if any, and returns the auction's order.
+    /// Applies the command, if any, and returns the auction's order.
     async fn order_command(
         &self,
         _shard: ShardId,

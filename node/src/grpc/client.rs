@@ -245,7 +245,7 @@ impl PeerClient {
         convert::decode_account_result(reply.into_inner()).map_err(|e| self.malformed(e))
     }
 
-    /// Applies the command `ask`, if any, and returns the auction's order.
+    /// Applies the command, if any, and returns the auction's order.
     pub(crate) async fn order_command(
         &self,
         shard: ShardId,
@@ -261,7 +261,7 @@ impl PeerClient {
         convert::decode_order_result(reply.into_inner()).map_err(|e| self.malformed(e))
     }
 
-    /// Applies the command `ask`, if any, and returns the auction's item media.
+    /// Applies the command, if any, and returns the auction's item media.
     pub(crate) async fn media_command(
         &self,
         shard: ShardId,

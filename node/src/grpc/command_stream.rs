@@ -1,8 +1,8 @@
 //! Forwards commands to one peer, batched and pipelined over a single bidirectional gRPC stream.
 //!
 //! ```text
-//!   submit --Ask (bounded)--> writer --CommandBatch--> ~~~ stream ~~~> the peer
-//!      ^                        | waiting: correlation id -> caller
+//!   submit --bounded queue--> writer --CommandBatch--> ~~~ stream ~~~> the peer
+//!      ^                        | in_flight: correlation id -> caller
 //!      '------- Reply ------- reader <--ReplyBatch-- ~~~ stream ~~~
 //! ```
 //!

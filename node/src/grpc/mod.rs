@@ -1,10 +1,10 @@
 //! Node-to-node gRPC: forwarded commands, reads, feeds, clock readings, chat and status calls.
 //!
 //! ```text
-//!   edge of node A                                node B
-//!   Peers -> Peer -> link  ==Commands stream==>  server -> Local (its shards)     one stream per node pair, pipelined
-//!                  -> unary reads, feeds    -->  server -> Local
-//!                  -> pings                 -->  server -> Local::readings        A estimates B's clocks
+//!   edge of node A                               node B
+//!   PeerPool -> PeerClient ==CommandStream====>  server -> ShardBackend     one stream per node pair, pipelined
+//!                          --reads, feeds----->  server -> ShardBackend
+//!                          --pings------------>  server -> clock_readings   A estimates B's clocks
 //! ```
 //!
 //! The edge's `routing` picks the node and retries, because it knows which responses are final. A transport failure

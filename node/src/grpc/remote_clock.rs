@@ -9,7 +9,7 @@
 //! sample with the lowest RTT is used, until a newer one contradicts it. That happens after a clock stall: the clock
 //! then lags behind the prediction, and the newest sample replaces the old one.
 //!
-//! The estimate is extrapolated for at most `hold` after the last pong, and then reported as stalled (`held`). A silent
+//! The estimate is extrapolated for at most `stale_after` after the last pong, and then reported as stalled. A silent
 //! leader's clock may have stalled, and viewers must not be shown less time than they have.
 //!
 //! The local time is passed in as an argument, in microseconds, which keeps the logic deterministic.
@@ -28,12 +28,12 @@ use tokio::sync::watch;
 struct RemoteClock {
     node: NodeId,
     epoch: LeaderEpoch,
-    /// The local time at the midpoint of the best sample. `now` is that sample's reading.
+    /// The local time at the midpoint of the best sample. `sample_reading` is that sample's reading.
     sampled_at: u64,
     sample_reading: u64,
     /// Half the best sample's RTT.
     half_rtt: u64,
-    /// The local time of the latest pong. `last` is its reading.
+    /// The local time of the latest pong. `last_reading` is its reading.
     last_pong_at: u64,
     last_reading: u64,
     /// The clock is stalled: the latest reading equals the previous one.
@@ -98,7 +98,7 @@ pub(crate) struct ClockEstimates {
 }
 
 impl ClockEstimates {
-    /// Creates an empty set of estimates. One that gets no reading for `hold` counts as stalled.
+    /// Creates an empty set of estimates. One that gets no reading for `stale_after` counts as stalled.
     pub(crate) fn new(stale_after: Duration) -> ClockEstimates {
         ClockEstimates {
             started: Instant::now(),
@@ -181,7 +181,7 @@ impl ClockEstimates {
             .filter(|drains| *drains > 0)
     }
 
-    /// The leader and term of the shard's latest reading, or `None` if that is older than `hold`.
+    /// The leader and term of the shard's latest reading, or `None` if that is older than `stale_after`.
     pub(crate) fn leader(&self, shard: ShardId, t: u64) -> Option<(NodeId, u64)> {
         let by_shard = self.by_shard.lock();
         by_shard
@@ -196,7 +196,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Feeds (sent, received, reading) samples in ms, and expects (time, error, stalled) at `ask`.
+    /// Feeds (sent, received, reading) samples in ms, and expects (time, error, stalled) at `at_ms`.
     fn check(samples: &[(u64, u64, u64)], at_ms: u64, expect: (u64, u32, bool)) {
         let clocks = ClockEstimates::new(Duration::from_millis(200));
         for (sent, received, now) in samples {

@@ -1,4 +1,4 @@
-//! The gRPC servers of `shard/v1` and `cluster/v1`, which delegate to the backends in `local`.
+//! The gRPC servers of `shard/v1` and `cluster/v1`, which delegate to the traits in `backend`.
 //!
 //! One task serves each command stream. It polls each command as soon as it is read, which timestamps its arrival.
 //! Above the in-flight limit it replies `Busy` but keeps reading, because an unread command has no timestamp yet.

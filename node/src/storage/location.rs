@@ -26,7 +26,7 @@ enum Location {
 }
 
 fn parse_location(url: &str) -> Result<Location, OpenError> {
-    let bad = |what: String| OpenError::Url(format!("{url}: {what}"));
+    let bad = |message: String| OpenError::Url(format!("{url}: {message}"));
     if let Some(dir) = url.strip_prefix("file://") {
         if !dir.starts_with('/') {
             return Err(bad(
@@ -56,7 +56,7 @@ pub(crate) fn open(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError>
     })
 }
 
-/// Whether the file system of `folder` still has `free` bytes of free space after writing `more` bytes.
+/// Whether the file system of `dir` still has `free` bytes of free space after writing `more` bytes.
 pub(crate) fn has_free_space(dir: &std::path::Path, free: u64, more: u64) -> std::io::Result<bool> {
     let space = rustix::fs::statvfs(dir)?;
     Ok(space.f_bavail.saturating_mul(space.f_frsize) >= free.saturating_add(more))

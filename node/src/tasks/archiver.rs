@@ -197,7 +197,7 @@ impl Archiver {
         }
     }
 
-    /// Brings the archive up to date for `auctions`. `cards` caches their archived summaries.
+    /// Brings the archive up to date for `auctions`. `summaries` caches what the archive has of them.
     async fn write(
         &self,
         shard: ShardId,

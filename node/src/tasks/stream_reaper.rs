@@ -98,11 +98,11 @@ mod tests {
             let nodes = [(NodeId(1), true), (NodeId(2), is_alive)];
             down_since.observe(nodes.into_iter(), start + Duration::from_millis(after_ms))
         };
-        assert!(look(0, false).is_empty());
-        assert!(look(2_999, false).is_empty());
-        assert_eq!(look(3_000, false), [NodeId(2)]);
-        assert!(look(4_000, true).is_empty(), "the node has recovered");
-        assert!(look(5_000, false).is_empty());
-        assert_eq!(look(8_000, false), [NodeId(2)]);
+        assert!(observe(0, false).is_empty());
+        assert!(observe(2_999, false).is_empty());
+        assert_eq!(observe(3_000, false), [NodeId(2)]);
+        assert!(observe(4_000, true).is_empty(), "the node has recovered");
+        assert!(observe(5_000, false).is_empty());
+        assert_eq!(observe(8_000, false), [NodeId(2)]);
     }
 }

@@ -4,7 +4,7 @@
 //! |---|---|---|---|
 //! | raft, moves, shards, chats, relay | yes | | |
 //! | `Admin` reads, `Cluster.Status` | yes | yes | yes |
-//! | `Admin.Change` | own join or address only (`admin::service`) | yes | |
+//! | `Admin.Change` | own join or address only (`admin::grpc`) | yes | |
 //! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | yes | |
 //! | `Cluster.Stop` (demo) | yes | yes | |
 //!

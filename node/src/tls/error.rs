@@ -33,17 +33,17 @@ pub(crate) const CODES: [&str; 11] = [
 
 /// A TLS error: a rejected certificate or a failed handshake.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("[{code}] {what}")]
+#[error("[{code}] {message}")]
 pub(crate) struct TlsError {
     pub(crate) code: &'static str,
-    pub(crate) what: String,
+    pub(crate) message: String,
 }
 
 impl TlsError {
-    pub(crate) fn new(code: &'static str, what: impl Into<String>) -> TlsError {
+    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> TlsError {
         TlsError {
             code,
-            what: what.into(),
+            message: message.into(),
         }
     }
 }

@@ -82,7 +82,7 @@ impl Identity {
 
     /// Extracts a certificate's identity and its expiry in Unix seconds. Does not verify the signature.
     pub(super) fn from_certificate(der: &CertificateDer<'_>) -> Result<(Identity, i64), TlsError> {
-        let bad = |what: String| TlsError::new("tls_bad_certificate", what);
+        let bad = |message: String| TlsError::new("tls_bad_certificate", message);
         let (_, parsed) = X509Certificate::from_der(der).map_err(|error| bad(error.to_string()))?;
         let names = parsed
             .subject_alternative_name()

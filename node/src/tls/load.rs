@@ -30,7 +30,7 @@ impl TlsFiles {
 }
 
 fn bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let bad = |what: String| TlsError::new("tls_file", format!("{}: {what}", path.display()));
+    let bad = |message: String| TlsError::new("tls_file", format!("{}: {message}", path.display()));
     let size = std::fs::metadata(path).map_err(|error| bad(error.to_string()))?.len();
     if size > FILE_MAX {
         return Err(bad(format!("the file is too large ({size} bytes)")));
@@ -62,8 +62,8 @@ impl LoadedCerts {
         if let Some(node) = files.node
             && identity != Identity::Node(node)
         {
-            let what = format!("{} was issued to {identity}, not to node {node}", files.cert.display());
-            return Err(TlsError::new("tls_wrong_name", what));
+            let message = format!("{} was issued to {identity}, not to node {node}", files.cert.display());
+            return Err(TlsError::new("tls_wrong_name", message));
         }
         let mut roots = RootCertStore::empty();
         let mut ca_not_after = i64::MIN;
@@ -103,7 +103,7 @@ impl LoadedCerts {
 }
 
 fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let bad = |what: String| TlsError::new("tls_file", format!("{}: {what}", path.display()));
+    let bad = |message: String| TlsError::new("tls_file", format!("{}: {message}", path.display()));
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let read = read.map_err(|error| bad(error.to_string()))?;
     if read.is_empty() {

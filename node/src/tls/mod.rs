@@ -1,10 +1,10 @@
 //! Mutual TLS for gRPC, with certificates from the cluster's private CA and rotation without a restart.
 //!
 //! ```text
-//!   files: ca, cert, key --polled--> Loaded (validated together) --atomic swap--> Tls
+//!   files: ca, cert, key --polled--> LoadedCerts (validated together) --atomic swap--> Tls
 //!
-//!   dial:   tonic connector --handshake with the current Loaded, verify the node's name--> channel
-//!   accept: listener --handshake with the current Loaded--> Conn + Identity --> gate (authorization) --> service
+//!   dial:   tonic connector --handshake with the current certs, verify the node's name--> channel
+//!   accept: listener --handshake with the current certs--> Conn + Identity --> authz --> service
 //! ```
 //!
 //! A certificate's SAN identifies its holder (`identity`), such as node 3 or the operator alice. That identity
@@ -16,7 +16,7 @@
 //! at a time), another node's certificate or an expired one is logged, and the old files stay in use. To rotate the CA,
 //! use a CA file that contains both the old and the new one for a while.
 //!
-//! Both ends report each rejection with an error code such as `tls_expired` (`fault`).
+//! Both ends report each rejection with an error code such as `tls_expired` (`error`).
 //!
 //! Not supported: revocation lists (certificates are short-lived, and a leaked key requires a new CA), TLS 1.2, and
 //! session tickets (handshakes are rare, and a ticket would outlive its certificate).
@@ -64,7 +64,7 @@ impl Tls {
         })
     }
 
-    /// Polls the files at the interval `look` and reloads them when they change. Never returns.
+    /// Polls the files every `interval` and reloads them when they change. Never returns.
     pub(crate) async fn watch_files(self, interval: Duration) {
         let mut every = tokio::time::interval(interval);
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

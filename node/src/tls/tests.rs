@@ -52,7 +52,7 @@ impl TestPki {
         issue_certificate(&self.path(ca), subject, validity, &self.path(out)).unwrap()
     }
 
-    /// A valid TLS configuration for `whom`, issued by and trusting `ca`.
+    /// A valid TLS configuration for `subject`, issued by and trusting `ca`.
     fn tls(&self, subject: &Identity) -> Tls {
         let (cert, key) = self.issue("ca", subject, DAYS, &subject.to_string());
         Tls::open(self.path("ca/ca.crt"), cert, key, None).unwrap()
@@ -139,13 +139,13 @@ fn client(tls: Option<&Tls>, node: Option<u64>, to: SocketAddr) -> Client {
 fn code(status: &Status) -> String {
     let mut error: Option<&dyn std::error::Error> = std::error::Error::source(status);
     while let Some(inner) = error {
-        if let Some(fault) = inner.downcast_ref::<TlsError>() {
-            return fault.code.into();
+        if let Some(tls_error) = inner.downcast_ref::<TlsError>() {
+            return tls_error.code.into();
         }
         if let Some(io) = inner.downcast_ref::<std::io::Error>()
-            && let Some(fault) = io.get_ref().and_then(|e| e.downcast_ref::<TlsError>())
+            && let Some(tls_error) = io.get_ref().and_then(|e| e.downcast_ref::<TlsError>())
         {
-            return fault.code.into();
+            return tls_error.code.into();
         }
         error = inner.source();
     }
@@ -366,7 +366,7 @@ fn a_ca_is_never_overwritten_and_keys_are_private() {
         node: None,
     };
     assert_eq!(
-        LoadedCerts::read(&files).err().map(|fault| fault.code),
+        LoadedCerts::read(&files).err().map(|tls_error| tls_error.code),
         Some("tls_nobody"),
         "a CA certificate has no identity"
     );

@@ -108,11 +108,11 @@ async fn a_node_joins_drains_and_is_decommissioned() {
             "pause",
             "node 4 has weight 0",
             "cancel all",
-            "go on",
+            "resume",
             "node 4 has weight 0",
             "node 4 has weight 1",
             "node 4 drains",
-            "node 4 goes for good"
+            "node 4 is decommissioned"
         ]
     );
 }

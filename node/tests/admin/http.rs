@@ -461,7 +461,7 @@ async fn check_event_stream(admin: &AdminClient, cluster: &Cluster) {
     let mut read = Vec::new();
     let mut seen = next_event(&mut stream, &mut read).await;
     assert_eq!(seen["paused"], false, "{seen}");
-    for (kind, paused, text) in [("pause", true, "pause"), ("go", false, "go on")] {
+    for (kind, paused, text) in [("pause", true, "pause"), ("go", false, "resume")] {
         let req = json!({"change": {"kind": kind}});
         let (status, done) = fetch(admin.request(cluster, 1, Method::POST, "changes").json(&req)).await;
         assert_eq!((status, &done["stored"]), (200, &json!(true)), "{done}");

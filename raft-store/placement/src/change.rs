@@ -94,7 +94,7 @@ impl fmt::Display for MapChange {
             MapChange::Drain(node) => write!(f, "node {} drains", node.0),
             MapChange::Resume(node) => write!(f, "node {} takes shards again", node.0),
             MapChange::Weight(node, weight) => write!(f, "node {} has weight {weight}", node.0),
-            MapChange::Decommission(node) => write!(f, "node {} goes for good", node.0),
+            MapChange::Decommission(node) => write!(f, "node {} is decommissioned", node.0),
             MapChange::MarkLost(node) => write!(f, "node {} is lost", node.0),
             MapChange::Override(o) => write!(
                 f,
@@ -116,7 +116,7 @@ impl fmt::Display for MapChange {
             MapChange::Cancel(Some(shard)) => write!(f, "shard {}: cancel", shard.0),
             MapChange::Cancel(None) => f.write_str("cancel all"),
             MapChange::PauseRebalance => f.write_str("pause"),
-            MapChange::ResumeRebalance => f.write_str("go on"),
+            MapChange::ResumeRebalance => f.write_str("resume"),
             MapChange::LeadershipTransferred { shard, from } => {
                 write!(f, "shard {}: leadership away from node {}", shard.0, from.0)
             }
@@ -127,11 +127,11 @@ impl fmt::Display for MapChange {
                 let from = from.as_str();
                 write!(
                     f,
-                    "shard {}: closed, to be founded anew from {from} on node {}",
+                    "shard {}: closed for recovery from {from} on node {}",
                     shard.0, node.0
                 )
             }
-            MapChange::FinishRecovery(shard) => write!(f, "shard {}: founded anew", shard.0),
+            MapChange::FinishRecovery(shard) => write!(f, "shard {}: recovery finished", shard.0),
         }
     }
 }

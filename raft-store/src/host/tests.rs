@@ -421,7 +421,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     assert_eq!((outcome.auctions, &outcome.lost), (2, named));
     let map = host.map().borrow().clone();
     let audit = map.rebalance.audit_log.iter().any(|audit| {
-        audit.description.contains("founded anew")
+        audit.description.contains("recovery")
             && audit
                 .force_reason
                 .as_ref()

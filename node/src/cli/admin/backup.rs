@@ -1,6 +1,6 @@
 //! `rushroom admin backup`: copies shard backups from their leaders to an object store, and lists and verifies them.
 //!
-//! Only the CLI has the object store's credentials. The leader verifies each backup ("image") before it sends it. The
+//! Only the CLI has the object store's credentials. The leader verifies each backup before it sends it. The
 //! CLI verifies it again before the upload, to catch corruption in transit.
 
 use super::args::{BackupArgs, BackupCommand};
@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use placement::ShardId;
 use proto::cluster::v1 as pb;
-use serde_json::{Value, json as told};
+use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -75,7 +75,7 @@ pub(crate) async fn create(client: &NodeClient, args: &BackupArgs, as_json: bool
     }
     if as_json {
         let key = if args.dry_run { "would_be" } else { "backups" };
-        print_stdout(&format!("{:#}\n", told!({key: done, "failed": failed})))?;
+        print_stdout(&format!("{:#}\n", json!({key: done, "failed": failed})))?;
     } else if args.dry_run {
         print_stderr("dry run: nothing was written");
     }
@@ -107,12 +107,12 @@ async fn back_up_shard(
 ) -> Result<(String, BackupManifest)> {
     let (head, body) = download_with_retries(client, shard, false).await?;
     let body = Bytes::from(body);
-    let proven = raft_store::verify_backup(body.clone()).context("the downloaded backup failed verification")?;
+    let summary = raft_store::verify_backup(body.clone()).context("the downloaded backup failed verification")?;
     anyhow::ensure!(
-        proven.digest[..] == head.digest[..] && proven.index == head.index,
+        summary.digest[..] == head.digest[..] && summary.index == head.index,
         "the downloaded backup does not match the leader's digest"
     );
-    Ok(store.put(shard.0, head.shards, &proven, &body, taken_ms).await?)
+    Ok(store.put(shard.0, head.shards, &summary, &body, taken_ms).await?)
 }
 
 async fn download_with_retries(
@@ -159,7 +159,7 @@ pub(crate) async fn inspect(args: &BackupCommand, as_json: bool) -> Result<ExitC
             let listed = BackupStore::open(&at.url)?.list(at.shard).await?;
             if as_json {
                 let rows: Vec<Value> = listed.iter().map(entry_json).collect();
-                print_stdout(&format!("{:#}\n", told!({ "backups": rows })))?;
+                print_stdout(&format!("{:#}\n", json!({ "backups": rows })))?;
             } else {
                 print_stdout(&table(&listed))?;
             }
@@ -182,10 +182,10 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
         let read = store.read(&listed.name).await;
         let failure = read.as_ref().err().map(ToString::to_string);
         match &read {
-            Ok((manifest, proven, _)) => {
+            Ok((manifest, summary, _)) => {
                 valid.push(manifest.clone());
                 if !as_json {
-                    let (auctions, events) = (proven.auctions, proven.events);
+                    let (auctions, events) = (summary.auctions, summary.events);
                     print_stdout(&format!(
                         "valid    {}  {auctions} auctions, {events} events verified\n",
                         summary_line(&listed.name, manifest)
@@ -197,7 +197,7 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
             }
             Err(_) => {}
         }
-        rows.push(told!({"name": listed.name, "sound": failure.is_none(), "why": failure}));
+        rows.push(json!({"name": listed.name, "sound": failure.is_none(), "why": failure}));
     }
     let unfinished = listed.len() - finished.len();
     let missing = match shard {
@@ -206,7 +206,7 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
     };
     let (valid, found) = (valid.len(), finished.len());
     if as_json {
-        let report = told!({"verified": rows, "unfinished": unfinished, "missing_shards": missing});
+        let report = json!({"verified": rows, "unfinished": unfinished, "missing_shards": missing});
         print_stdout(&format!("{report:#}\n"))?;
     } else {
         print_stdout(&format!("{valid} of {found} backups valid, {unfinished} unfinished\n"))?;
@@ -231,7 +231,7 @@ fn summary_line(name: &str, m: &BackupManifest) -> String {
 
 fn entry_json(listed: &BackupEntry) -> Value {
     match &listed.manifest {
-        Some(Err(why)) => told!({"name": listed.name, "finished": true, "damaged": why}),
+        Some(Err(why)) => json!({"name": listed.name, "finished": true, "damaged": why}),
         Some(Ok(manifest)) => backup_json(&listed.name, Some(manifest)),
         None => backup_json(&listed.name, None),
     }
@@ -239,8 +239,8 @@ fn entry_json(listed: &BackupEntry) -> Value {
 
 fn backup_json(name: &str, manifest: Option<&BackupManifest>) -> Value {
     match manifest {
-        None => told!({"name": name, "finished": false}),
-        Some(m) => told!({
+        None => json!({"name": name, "finished": false}),
+        Some(m) => json!({
             "name": name, "finished": true, "shard": m.shard, "index": m.index, "bytes": m.bytes, "auctions": m.auctions,
             "events": m.events, "digest": m.digest, "taken_ms": m.taken_ms,
         }),

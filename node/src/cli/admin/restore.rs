@@ -1,4 +1,4 @@
-//! `rushroom admin restore` and `unsafe-recover`: recreates ("refounds") a shard from a backup or a surviving replica.
+//! `rushroom admin restore` and `unsafe-recover`: recreates a shard from a backup or a surviving replica.
 //!
 //! ```text
 //!   restore:         object store --> CLI verifies --> target node: verify again, fence, install, bootstrap
@@ -8,7 +8,7 @@
 //! Both commands print their plan first. An interrupted run leaves the shard fenced on all nodes (`[shard_sealed]` in
 //! `admin status`), and running the same command again resumes it.
 //!
-//! Neither command waits for the other replicas. The mover rebuilds them, as it does after any replica loss.
+//! Neither command waits for the other replicas. The rebalancer rebuilds them, as it does after any replica loss.
 
 use super::args::{AdminArgs, RecoverArgs, RestoreArgs};
 use super::client::{NodeClient, RequestError};
@@ -152,12 +152,12 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
     if shard.0 > overview.map.shards {
         bail!("[unknown_shard] the shards are 0 to {}", overview.map.shards);
     }
-    let left = replica_states(client, &overview, shard).await;
+    let states = replica_states(client, &overview, shard).await;
     if !args.json {
-        print_stdout(&replicas_table(&overview, shard, &left))?;
+        print_stdout(&replicas_table(&overview, shard, &states))?;
     }
     let sealed = overview.map.rebalance.fenced.get(&shard).map(|seal| seal.node);
-    let most = left
+    let most = states
         .iter()
         .filter_map(|one| Some((one.log.as_ref().ok()?.as_ref()?.2, one.node)));
     let node = request.on.map(NodeId).or(sealed).or(most.max().map(|most| most.1));
@@ -173,7 +173,7 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
         let reply = dry_run_recovery(client, &overview, node, head).await?;
         if args.json {
             let output = json!({
-                "shard": shard.0, "node": node.0, "replicas": replicas_json(&overview, &left), "lost": lost_json(&reply),
+                "shard": shard.0, "node": node.0, "replicas": replicas_json(&overview, &states), "lost": lost_json(&reply),
                 "would_be": json::parse_refusal(&reply.refused), "done": false,
             });
             print_stdout(&format!("{output:#}\n"))?;
@@ -237,7 +237,7 @@ fn lost_json(reply: &pb::RestoreReply) -> Value {
 }
 
 async fn replica_states(client: &NodeClient, overview: &ClusterOverview, shard: ShardId) -> Vec<ReplicaState> {
-    let mut left = Vec::new();
+    let mut states = Vec::new();
     for (node, _) in overview.map.replicas_of(shard) {
         let address = overview.map.nodes.get(node).map_or("", |known| &known.grpc);
         let status = async { client.connect_to(address).await?.status().await };
@@ -246,12 +246,12 @@ async fn replica_states(client: &NodeClient, overview: &ClusterOverview, shard: 
             let replica = replicas.find(|replica| replica.shard == shard.0)?;
             Some((replica.role, replica.applied, replica.last))
         });
-        left.push(ReplicaState { node: *node, log: has });
+        states.push(ReplicaState { node: *node, log: has });
     }
-    left
+    states
 }
 
-fn replicas_json(overview: &ClusterOverview, left: &[ReplicaState]) -> Vec<Value> {
+fn replicas_json(overview: &ClusterOverview, states: &[ReplicaState]) -> Vec<Value> {
     let one = |one: &ReplicaState| {
         let (node, standing) = (one.node.0, overview.map.node_state(one.node).as_str());
         match &one.log {
@@ -262,11 +262,11 @@ fn replicas_json(overview: &ClusterOverview, left: &[ReplicaState]) -> Vec<Value
             Err(_) => json!({"node": node, "standing": standing, "role": "silent"}),
         }
     };
-    left.iter().map(one).collect()
+    states.iter().map(one).collect()
 }
 
-fn replicas_table(overview: &ClusterOverview, shard: ShardId, left: &[ReplicaState]) -> String {
-    let rows = left.iter().map(|one| {
+fn replicas_table(overview: &ClusterOverview, shard: ShardId, states: &[ReplicaState]) -> String {
+    let rows = states.iter().map(|one| {
         let mut row = vec![
             one.node.0.to_string(),
             overview.map.node_state(one.node).as_str().to_owned(),
@@ -279,14 +279,14 @@ fn replicas_table(overview: &ClusterOverview, shard: ShardId, left: &[ReplicaSta
         row
     });
     let rows: Vec<Vec<String>> = rows.collect();
-    let surviving = left.iter().filter(|one| matches!(one.log, Ok(Some(_)))).count();
-    let summary = if surviving * 2 > left.len() {
+    let surviving = states.iter().filter(|one| matches!(one.log, Ok(Some(_)))).count();
+    let summary = if surviving * 2 > states.len() {
         "A majority of the replicas is reachable, so no recovery is needed.".to_owned()
     } else {
         format!(
             "{surviving} of {} replicas survive. Recovery loses all writes after the last index below, even acknowledged ones.\n\
              Unreachable nodes must never be restarted with their old data.",
-            left.len()
+            states.len()
         )
     };
     let table = tables::table(&["node", "state", "replica", "applied", "last index"], &rows);

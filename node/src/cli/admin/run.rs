@@ -65,10 +65,10 @@ pub(crate) fn print_refusal_json(text: &str) -> Result<()> {
 
 async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
     if let AdminCommand::Backup(BackupArgs {
-        command: Some(what), ..
+        command: Some(request), ..
     }) = &args.command
     {
-        return backup::inspect(what, args.json).await;
+        return backup::inspect(request, args.json).await;
     }
     let client = NodeClient::connect(&args.node, &args.tls_args).await?;
     // Recovery must also work through a node whose replica of shard 0 is not open.
@@ -96,12 +96,12 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
             command: OpsCommand::List,
         } => session.show(|o| tables::ops(o, wall_ms())).await,
         AdminCommand::RollingRestart(flags) => rolling_restart::run(&session.client, flags, args).await,
-        AdminCommand::Restore(what) => match what.shard {
-            Some(shard) => restore::restore(&session.client, ShardId(shard), what, args).await,
-            None => restore_all::run(&session.client, what, args).await,
+        AdminCommand::Restore(request) => match request.shard {
+            Some(shard) => restore::restore(&session.client, ShardId(shard), request, args).await,
+            None => restore_all::run(&session.client, request, args).await,
         },
-        AdminCommand::UnsafeRecover(what) => restore::recover(&session.client, what, args).await,
-        AdminCommand::Backup(what) => backup::create(&session.client, what, args.json).await,
+        AdminCommand::UnsafeRecover(request) => restore::recover(&session.client, request, args).await,
+        AdminCommand::Backup(request) => backup::create(&session.client, request, args.json).await,
         AdminCommand::Completion { .. } => Ok(ExitCode::SUCCESS),
     }
 }

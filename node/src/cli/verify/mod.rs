@@ -27,12 +27,12 @@ pub(crate) struct Export {
 
 /// A verification failure.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{code}: {what}")]
+#[error("{code}: {message}")]
 pub(crate) struct VerifyError {
     /// The part of the export and the failed check, such as `event.hash`.
     pub(crate) code: String,
     /// The human-readable message.
-    pub(crate) what: String,
+    pub(crate) message: String,
 }
 
 /// Verifies the hash chain, the auction rules, the outcome and the header.
@@ -44,17 +44,17 @@ fn verify_error(
     FailedCheck {
         seq,
         code,
-        detail: what,
+        detail: message,
     }: FailedCheck,
 ) -> VerifyError {
     match seq {
         Some(seq) => VerifyError {
             code: format!("event.{code}"),
-            what: format!("event {seq} is invalid: {what}"),
+            message: format!("event {seq} is invalid: {message}"),
         },
         None => VerifyError {
             code: format!("head.{code}"),
-            what,
+            message,
         },
     }
 }

@@ -193,14 +193,14 @@ pub(crate) fn read(text: &str) -> Result<Export, VerifyError> {
         ("rules", auction.rules.is_some()),
     ] {
         if is != newest {
-            let (code, what) = if newest {
+            let (code, message) = if newest {
                 ("missing", "must have")
             } else {
                 ("unknown", "must not have")
             };
             return Err(file_error(
                 code,
-                format!("a {format} header {what} the field `{field}`"),
+                format!("a {format} header {message} the field `{field}`"),
             ));
         }
     }
@@ -223,18 +223,18 @@ pub(crate) fn read(text: &str) -> Result<Export, VerifyError> {
     })
 }
 
-fn file_error(code: &str, what: String) -> VerifyError {
+fn file_error(code: &str, message: String) -> VerifyError {
     VerifyError {
         code: format!("file.{code}"),
-        what,
+        message,
     }
 }
 
 /// Parses one JSON line, and maps serde's error to an error code.
 fn parse<'t, T: Deserialize<'t>>(line: &'t str, number: usize) -> Result<T, VerifyError> {
     serde_json::from_str(line).map_err(|error| {
-        let what = error.to_string();
-        let starts_with = |words: &str| what.starts_with(words);
+        let message = error.to_string();
+        let starts_with = |words: &str| message.starts_with(words);
         let code = match error.classify() {
             Category::Data if starts_with("unknown field") => "unknown",
             Category::Data if starts_with("duplicate field") => "twice",
@@ -244,7 +244,7 @@ fn parse<'t, T: Deserialize<'t>>(line: &'t str, number: usize) -> Result<T, Veri
             Category::Syntax if starts_with("number out of range") => "value",
             Category::Syntax | Category::Eof | Category::Io => "json",
         };
-        file_error(code, format!("line {number}: {what}"))
+        file_error(code, format!("line {number}: {message}"))
     })
 }
 

@@ -60,9 +60,9 @@ pub(crate) struct InspectArgs {
 }
 
 /// Runs the subcommand.
-pub(crate) fn run(what: &WalCommand) -> Result<ExitCode> {
-    let done = match what {
-        WalCommand::Bench(what) => return bench::bench(what),
+pub(crate) fn run(command: &WalCommand) -> Result<ExitCode> {
+    let done = match command {
+        WalCommand::Bench(command) => return bench::bench(command),
         WalCommand::Ls(args) => ls(args),
         WalCommand::Dump(args) => dump(args),
         WalCommand::Verify(args) => verify(args),

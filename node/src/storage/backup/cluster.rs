@@ -17,7 +17,7 @@ pub(crate) struct ClusterManifest {
     pub(crate) taken_ms: u64,
 }
 
-/// The shards that have no backup among `sound` from the `latest` run or after it.
+/// The shards that have no backup among `valid` from the `latest` run or after it.
 ///
 /// A later backup of a single shard completes the run. A location without a cluster manifest (release 0.1.0 wrote none)
 /// needs a backup of any age for each shard of the cluster that its newest backup came from.

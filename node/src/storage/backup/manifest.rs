@@ -64,7 +64,7 @@ impl BackupManifest {
 
     /// Parses a manifest and checks its format, checksum and total size.
     pub(super) fn decode(bytes: &[u8]) -> Result<BackupManifest, BackupError> {
-        let corrupt = |what: String| BackupError::Corrupt(format!("invalid manifest: {what}"));
+        let corrupt = |message: String| BackupError::Corrupt(format!("invalid manifest: {message}"));
         let manifest: BackupManifest = serde_json::from_slice(bytes).map_err(|error| corrupt(error.to_string()))?;
         if manifest.format != FORMAT {
             return Err(corrupt(format!(

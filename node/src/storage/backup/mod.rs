@@ -49,7 +49,7 @@ pub(crate) enum BackupError {
 impl From<OpenError> for BackupError {
     fn from(error: OpenError) -> BackupError {
         match error {
-            OpenError::Url(what) => BackupError::Url(what),
+            OpenError::Url(message) => BackupError::Url(message),
             OpenError::Store(error) => BackupError::Store(error),
         }
     }

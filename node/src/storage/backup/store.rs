@@ -125,7 +125,7 @@ impl BackupStore {
         let Some(path) = paths.into_iter().filter(|path| path.extension() == Some("json")).max() else {
             return Ok(None);
         };
-        let corrupt = |what: String| BackupError::Corrupt(format!("{path}: {what}"));
+        let corrupt = |message: String| BackupError::Corrupt(format!("{path}: {message}"));
         let bytes = self.read_object(&path, MAX_MANIFEST_BYTES as u64).await?;
         let manifest: ClusterManifest = serde_json::from_slice(&bytes).map_err(|error| corrupt(error.to_string()))?;
         let named_after_it = path.filename() == Some(format!("{:018}.json", manifest.taken_ms).as_str());
@@ -178,7 +178,7 @@ impl BackupStore {
             .read_object(&self.path(name).join(MANIFEST), MAX_MANIFEST_BYTES as u64)
             .await?;
         let in_name = |error| match error {
-            BackupError::Corrupt(what) => BackupError::Corrupt(format!("{name}: {what}")),
+            BackupError::Corrupt(message) => BackupError::Corrupt(format!("{name}: {message}")),
             other => other,
         };
         let manifest = BackupManifest::decode(&bytes).map_err(in_name)?;
@@ -209,7 +209,7 @@ impl BackupStore {
     /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
     pub(crate) async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, Bytes), BackupError> {
         let manifest = self.manifest(name).await?;
-        let corrupt = |what: String| BackupError::Corrupt(format!("{name}: {what}"));
+        let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
         if manifest.bytes > MAX_BACKUP_BYTES {
             return Err(corrupt(format!("{} bytes exceed the 4 GiB limit", manifest.bytes)));
         }

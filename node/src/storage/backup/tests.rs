@@ -146,8 +146,8 @@ async fn a_backup_round_trips_and_any_corruption_is_detected() {
     let image = image().await;
     assert_eq!((image.0.auctions, image.0.events), (1, 13), "an open and twelve bids");
     let stored = StoredBackup::new(&image).await;
-    let (manifest, proven, body) = stored.store.read(&stored.name).await.unwrap();
-    assert_eq!((&manifest, &proven, &body), (&stored.manifest, &image.0, &image.1));
+    let (manifest, summary, body) = stored.store.read(&stored.name).await.unwrap();
+    assert_eq!((&manifest, &summary, &body), (&stored.manifest, &image.0, &image.1));
     let parts = manifest.parts.len();
     assert!(parts >= 3, "{parts} parts of {} bytes", manifest.bytes);
     assert_eq!(stored.store.list(None).await.unwrap().len(), 1);
