@@ -5,7 +5,7 @@
 #![allow(
     dead_code,
     clippy::unwrap_used,
-    reason = "a helper of tests, and not each asks for everything"
+    reason = "shared by tests that each use only part of it"
 )]
 
 use std::{
@@ -47,7 +47,7 @@ impl Service {
     }
 
     /// A variable that the start script exported. `REDIS` reads `RUSHROOM_TEST_REDIS`.
-    pub(crate) fn says(&self, name: &str) -> &str {
+    pub(crate) fn variable(&self, name: &str) -> &str {
         &self.exports[name]
     }
 
@@ -79,7 +79,7 @@ impl Service {
     }
 
     /// Restarts killed processes with the same state and ports.
-    pub(crate) fn again(&self) {
+    pub(crate) fn restart(&self) {
         let started = Command::new(&self.script).arg("start").arg(&self.dir).output().unwrap();
         assert!(started.status.success(), "{}", String::from_utf8_lossy(&started.stderr));
     }

@@ -265,7 +265,7 @@ async fn has_archive_warning(cluster: &Cluster) -> bool {
 async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
     let home = tempfile::tempdir().unwrap();
     let cassandra = Service::start("cassandra", home.path(), &[]);
-    let url = format!("cql://{}/rushroom?replicas=1", cassandra.says("CQL"));
+    let url = format!("cql://{}/rushroom?replicas=1", cassandra.variable("CQL"));
     let mut cluster = Cluster::start(&format!("[archive]\nurl = '{url}'")).await;
     let (seller, bidders) = create_users(&cluster.api(0), 1).await;
     let selling = cluster.api(0).with_token(&seller.token);
@@ -298,7 +298,7 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         if resume_signal.is_empty() {
-            cassandra.again();
+            cassandra.restart();
         } else {
             cassandra.signal(resume_signal);
         }
@@ -307,7 +307,7 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
     found(&cluster, 2, "search?q=moon", None, &["jar"]).await;
     cassandra.signal("KILL");
     chat_then_kill_all(&mut cluster, &bidders[0]).await;
-    cassandra.again();
+    cassandra.restart();
     cluster.start_all().await;
     let deadline = Instant::now() + TIMEOUT;
     let kept = async || archive.records("chat/jar", None, 9).await.unwrap_or_default();

@@ -13,17 +13,17 @@ impl Oidc {
 
     /// The issuer URL (the `iss` claim).
     pub(crate) fn issuer(&self) -> &str {
-        self.0.says("OIDC_ISSUER")
+        self.0.variable("OIDC_ISSUER")
     }
 
     /// The OAuth client id of the nodes.
     pub(crate) fn client_id(&self) -> &str {
-        self.0.says("OIDC_CLIENT_ID")
+        self.0.variable("OIDC_CLIENT_ID")
     }
 
     /// The OAuth client secret of the nodes.
     pub(crate) fn secret(&self) -> &str {
-        self.0.says("OIDC_CLIENT_SECRET")
+        self.0.variable("OIDC_CLIENT_SECRET")
     }
 
     /// Sends the provider a signal, such as `STOP` or `CONT`.

@@ -6,8 +6,8 @@ use futures_util::TryStreamExt as _;
 use object_store::ObjectStore as _;
 use serde_json::Value;
 
-async fn bytes(cluster: &Cluster, place: usize, path: &Value) -> Vec<u8> {
-    let response = reqwest::get(format!("{}{}", cluster.nodes[place].http, path.as_str().unwrap())).await;
+async fn bytes(cluster: &Cluster, index: usize, path: &Value) -> Vec<u8> {
+    let response = reqwest::get(format!("{}{}", cluster.nodes[index].http, path.as_str().unwrap())).await;
     let response = response.unwrap().error_for_status().unwrap();
     let length = response.content_length();
     let bytes = response.bytes().await.unwrap();
@@ -16,12 +16,12 @@ async fn bytes(cluster: &Cluster, place: usize, path: &Value) -> Vec<u8> {
 }
 
 async fn recording_cluster() -> (Cluster, tempfile::TempDir) {
-    let place = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let to = format!(
         "media.record = true\nmedia.record_to = 'file://{}'",
-        place.path().display()
+        dir.path().display()
     );
-    (Cluster::start(&to).await, place)
+    (Cluster::start(&to).await, dir)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -35,12 +35,12 @@ async fn every_node_plays_back_a_sale() {
 async fn every_node_plays_back_a_sale_from_s3() {
     let home = tempfile::tempdir().unwrap();
     let s3 = S3::start(home.path());
-    let place = format!("shows-{}", std::process::id());
-    let to = format!("s3://{}/{place}", s3.bucket());
+    let prefix = format!("shows-{}", std::process::id());
+    let to = format!("s3://{}/{prefix}", s3.bucket());
     let settings = format!("media.record = true\nmedia.record_to = '{to}'");
     let cluster = Cluster::start_with(&settings, &s3.environment()).await;
     assert_playback(&cluster).await;
-    let objects: Vec<_> = s3.store().list(Some(&place.into())).try_collect().await.unwrap();
+    let objects: Vec<_> = s3.store().list(Some(&prefix.into())).try_collect().await.unwrap();
     assert!(objects.len() > 2, "the recording must be in the bucket: {objects:?}");
 }
 

@@ -12,7 +12,7 @@ use testkit::timing;
 async fn start(more: &str) -> (Cluster, tempfile::TempDir, Service) {
     let home = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", home.path(), &[]);
-    let settings = format!("{more}\n[redis]\nurl = '{}'", redis.says("REDIS"));
+    let settings = format!("{more}\n[redis]\nurl = '{}'", redis.variable("REDIS"));
     let cluster = Cluster::start_with(&settings, &[("RUSHROOM_HTTP_PROXIES", "127.0.0.1")]).await;
     (cluster, home, redis)
 }
@@ -29,7 +29,7 @@ async fn watch(cluster: &Cluster, index: usize, who: &Session, room: &str) -> (S
 }
 
 /// Waits for the first socket event for which `wanted` returns a value.
-async fn until<T>(notices: &mut SocketEvents, wanted: impl Fn(SocketEvent) -> Option<T>) -> T {
+async fn wait_until<T>(notices: &mut SocketEvents, wanted: impl Fn(SocketEvent) -> Option<T>) -> T {
     let found = async {
         loop {
             if let Some(found) = wanted(notices.recv().await.expect("the socket is open")) {
@@ -42,7 +42,7 @@ async fn until<T>(notices: &mut SocketEvents, wanted: impl Fn(SocketEvent) -> Op
 
 /// The index of the node that leads `shard`.
 async fn leader(api: &Api, shard: u32) -> usize {
-    let until = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let cluster = api.cluster().await;
         let led = cluster
@@ -51,7 +51,7 @@ async fn leader(api: &Api, shard: u32) -> usize {
         if let Some(node) = led {
             return node as usize - 1;
         }
-        assert!(Instant::now() < until, "the shard has no leader");
+        assert!(Instant::now() < deadline, "the shard has no leader");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -91,17 +91,17 @@ async fn count_until_limited(unpaced: usize, take: impl AsyncFn() -> bool) -> us
 
 /// Polls a Redis command until it returns at least `minimum`.
 async fn wait_for_redis_value(redis: &Service, command: [&str; 2], minimum: i64) {
-    let until = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let result = Command::new("redis-cli")
-            .args(["-u", redis.says("REDIS")])
+            .args(["-u", redis.variable("REDIS")])
             .args(command)
             .output();
         let result = String::from_utf8(result.unwrap().stdout).unwrap();
         if result.trim().parse().is_ok_and(|number: i64| number >= minimum) {
             return;
         }
-        assert!(Instant::now() < until, "{command:?}: {result}");
+        assert!(Instant::now() < deadline, "{command:?}: {result}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -119,7 +119,7 @@ async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
     let (ann, mut ann_notices) = watch(&cluster, one, &bidders[0], "tea").await;
     let (_bob, mut bob_notices) = watch(&cluster, two, &bidders[1], "tea").await;
     for notices in [&mut ann_notices, &mut bob_notices] {
-        until(notices, |notice| match notice {
+        wait_until(notices, |notice| match notice {
             SocketEvent::Counts { viewers: 2, .. } => Some(()),
             _ => None,
         })
@@ -131,7 +131,7 @@ async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
     let texts = |page: client::wire::Page<client::wire::ChatMessage>| {
         page.items.into_iter().map(|l| l.text).collect::<Vec<_>>()
     };
-    until(&mut ann_notices, |notice| match notice {
+    wait_until(&mut ann_notices, |notice| match notice {
         SocketEvent::Chat { line, .. } if line.text == "line 3" => Some(()),
         _ => None,
     })
@@ -140,13 +140,13 @@ async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
     wait_for_redis_value(&redis, ["zcard", "rushroom:{tea}:lines"], 3).await;
     cluster.kill(&[led]);
     let before = ["line 1", "line 2", "line 3"];
-    let until = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let result = cluster.api(one).chat("tea").await.map(texts);
         if result.as_ref().is_ok_and(|result| *result == before) {
             break;
         }
-        assert!(Instant::now() < until, "{result:?}");
+        assert!(Instant::now() < deadline, "{result:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     cluster.assert_no_panic();
@@ -165,7 +165,7 @@ async fn viewer_counts_are_summed_while_redis_hangs() {
     let (_ann, mut here) = watch(&cluster, 0, &bidders[0], "tea").await;
     let (_bob, mut there) = watch(&cluster, 1, &bidders[1], "tea").await;
     for notices in [&mut here, &mut there] {
-        until(notices, |notice| match notice {
+        wait_until(notices, |notice| match notice {
             SocketEvent::Counts { viewers: 2, .. } => Some(()),
             _ => None,
         })
@@ -247,17 +247,17 @@ async fn redis_over_tls_requires_a_trusted_certificate() {
     drop(untrusting);
     // With the certificate in the trust store, the nodes connect.
     let cluster = Cluster::start_with(&settings, &[("SSL_CERT_FILE", cert)]).await;
-    let until = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let result = Command::new("redis-cli")
-            .args(["-u", redis.says("REDIS"), "client", "list"])
+            .args(["-u", redis.variable("REDIS"), "client", "list"])
             .output()
             .unwrap();
         // `redis-cli` itself is one of the clients.
         if String::from_utf8(result.stdout).unwrap().trim().lines().count() > 1 {
             break;
         }
-        assert!(Instant::now() < until, "no node is connected to Redis");
+        assert!(Instant::now() < deadline, "no node is connected to Redis");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     wait_for_warning(&cluster.nodes[0], "redis", false).await;

@@ -36,8 +36,8 @@ async fn bidding_continues_while_optional_services_hang_or_crash() {
         "{}\n{NO_ELECTIONS}\n[items]\nstore = 's3://{}/items'\n[redis]\nurl = '{}'\n[archive]\nurl = 'cql://{}/rushroom?replicas=1'",
         oidc.config(),
         s3.bucket(),
-        redis.says("REDIS"),
-        cassandra.says("CQL"),
+        redis.variable("REDIS"),
+        cassandra.variable("CQL"),
     );
     let cluster = Cluster::start_with(&settings, &s3.environment()).await;
     cluster.wait_for_preferred_leaders().await;
@@ -66,7 +66,7 @@ async fn bidding_continues_while_optional_services_hang_or_crash() {
             if signal == "STOP" {
                 service.signal("CONT");
             } else {
-                service.again();
+                service.restart();
             }
         }
         // Services that are probed only periodically recover in parallel.

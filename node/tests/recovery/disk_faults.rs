@@ -95,7 +95,7 @@ async fn leader(cluster: &Cluster, index: usize, shard: u32) -> Option<u64> {
 }
 
 /// Polls until the condition holds.
-async fn until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
+async fn wait_until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition().await {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
@@ -166,7 +166,7 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
     let hangs = cluster.nodes[index].home.join("hangs");
     std::fs::write(&hangs, "").unwrap();
     let node = cluster.nodes[index].id;
-    until("another node leads", || async {
+    wait_until("another node leads", || async {
         leader(&cluster, elsewhere, shard)
             .await
             .is_some_and(|leader| leader != node)
@@ -187,7 +187,7 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
     };
     assert!(has_metric("rushroom_raft_degraded{", "disk_stalled", " 1"), "{page}");
     std::fs::remove_file(&hangs).unwrap();
-    until("it is ready again", || async {
+    wait_until("it is ready again", || async {
         get(&cluster.nodes[index].http, "/readyz").await.0 == 200
     })
     .await;
@@ -209,7 +209,7 @@ async fn fill(seller: &Api, from: usize, n: usize) {
 
 /// Asserts that a bid is refused with `disk_full` and a `Retry-After` header.
 async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
-    let until = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     let refused = loop {
         let request = reqwest::Client::new().post(format!("{}/api/v1/auctions/lot/bids", cluster.nodes[0].http));
         let request = request.bearer_auth(token).header("Idempotency-Key", "while-full");
@@ -222,7 +222,7 @@ async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
         if response.status().as_u16() != 504 {
             break response;
         }
-        assert!(Instant::now() < until, "the bid keeps timing out");
+        assert!(Instant::now() < deadline, "the bid keeps timing out");
     };
     assert_eq!(refused.status().as_u16(), 503);
     assert!(refused.headers().contains_key("retry-after"));
@@ -234,7 +234,7 @@ async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
 async fn assert_archives_recover(cluster: &Cluster, seller: &Api) {
     seller.create(&auction("later", 3_600_000)).await.unwrap();
     seller.start("later").await.unwrap();
-    until("every archive lists the new auction", || async {
+    wait_until("every archive lists the new auction", || async {
         let mut all = true;
         for node in &cluster.nodes {
             let (_, _, found) = get(&node.http, "/api/v1/search?state=live").await;
@@ -268,7 +268,7 @@ async fn a_full_disk_refuses_bids_until_space_is_freed() {
     };
     full(true);
     let mut drafts = 0;
-    until("the reserve is in use everywhere", || {
+    wait_until("the reserve is in use everywhere", || {
         let (cluster, seller, from) = (&cluster, &seller, drafts);
         drafts += 20;
         async move {
@@ -289,7 +289,7 @@ async fn a_full_disk_refuses_bids_until_space_is_freed() {
     assert!(again.ok && again.dup);
     seller.pause("lot", None).await.unwrap();
     full(false);
-    until("all are ready again", || async {
+    wait_until("all are ready again", || async {
         let mut all = true;
         for node in &cluster.nodes {
             all &= get(&node.http, "/readyz").await.0 == 200;

@@ -248,13 +248,13 @@ fn altered(url: &str, changes: &str) -> String {
     fn name(pair: &str) -> &str {
         pair.split('=').next().unwrap_or_default()
     }
-    let (place, query) = url.split_once('?').unwrap();
+    let (base, query) = url.split_once('?').unwrap();
     let changes = || changes.split('&').filter(|change| !change.is_empty());
     let old = query
         .split('&')
         .filter(|pair| !changes().any(|change| name(change) == name(pair)));
     let new = changes().filter(|change| change.contains('='));
-    format!("{place}?{}", old.chain(new).collect::<Vec<_>>().join("&"))
+    format!("{base}?{}", old.chain(new).collect::<Vec<_>>().join("&"))
 }
 
 /// The time `minutes` ago, in Unix ms.
@@ -327,7 +327,7 @@ impl Fixture {
             }
             RedirectTo(page) => self.visit(&format!("{node}/auth/oidc?back={page}")).await,
             ForgedAccessToken(wrong) => self.call_with_forgery(wrong).await,
-            Credential(credential, place) => self.present(&self.credential(credential).await, place).await,
+            Credential(credential, used_as) => self.present(&self.credential(credential).await, used_as).await,
             RefreshOrder(keys) => self.refresh_in_order(keys).await,
             LinkIdentity(whose, who, to) => {
                 let proof = link_proof(node, &link_ticket(node, &self.token(whose)).await, who).await;
@@ -452,8 +452,8 @@ impl Fixture {
         }
     }
 
-    async fn present(&self, credential: &str, place: &str) -> (u16, String) {
-        match place {
+    async fn present(&self, credential: &str, used_as: &str) -> (u16, String) {
+        match used_as {
             "token" => status_and_code(me(&self.node, &credential.into()).await),
             "key" => status_and_code(refresh(&self.node, credential).await),
             "ticket" => self.visit(&format!("{}/auth/oidc?link={credential}", self.node)).await,
@@ -470,8 +470,8 @@ impl Fixture {
     async fn refresh_in_order(&self, order: &[usize]) -> (u16, String) {
         let mut keys = vec![refresh_token_of(&Browser::new().sign_in(&self.node, "carol").await)];
         let mut last = (0, Value::Null);
-        for place in order {
-            last = refresh(&self.node, &keys[*place]).await;
+        for index in order {
+            last = refresh(&self.node, &keys[*index]).await;
             keys.extend(last.1["key"].as_str().map(str::to_owned));
         }
         status_and_code(last)

@@ -80,13 +80,13 @@ async fn no_secret_appears_in_any_output() {
         outputs.extend(node_outputs(node).await);
     }
     let mut leaks = Vec::new();
-    for (place, put, text) in &outputs {
+    for (output, marker, text) in &outputs {
         assert!(
-            line_containing(text, put).is_some(),
-            "{place}: the marker {put} is missing"
+            line_containing(text, marker).is_some(),
+            "{output}: the marker {marker} is missing"
         );
         for (name, secret) in &secrets {
-            leaks.extend(line_containing(text, suffix(secret)).map(|line| format!("{place}: {name}: {line}")));
+            leaks.extend(line_containing(text, suffix(secret)).map(|line| format!("{output}: {name}: {line}")));
         }
     }
     assert!(leaks.is_empty(), "{}", leaks.join("\n"));
@@ -104,7 +104,7 @@ fn suffix(secret: &str) -> &str {
 
 fn settings(oidc: &Oidc, s3: &S3, redis: &Service, push: &str) -> String {
     let redis = redis
-        .says("REDIS")
+        .variable("REDIS")
         .replacen("redis://", &format!("redis://:{REDIS}@"), 1);
     format!(
         "{}\n{NO_ELECTIONS}\n[telemetry]\nlog = 'debug'\n[items]\nstore = 's3://{}/items'\n[redis]\nurl = '{redis}'\n\
@@ -230,13 +230,13 @@ async fn subscribe_to_push(node: &str, ann: &Value, push: &str, secrets: &mut Se
     let (_, ours) = call_api(node, "GET", "/api/v1/push", &ann["token"], json!({})).await;
     let pair = agreement::EphemeralPrivateKey::generate(&agreement::ECDH_P256, &SystemRandom::new()).unwrap();
     let public = URL_SAFE_NO_PAD.encode(pair.compute_public_key().unwrap());
-    let [place, auth] = [(); 2].map(|()| URL_SAFE_NO_PAD.encode(rand::random::<[u8; 16]>()));
-    let endpoint = format!("{push}/{place}");
+    let [push_id, auth] = [(); 2].map(|()| URL_SAFE_NO_PAD.encode(rand::random::<[u8; 16]>()));
+    let endpoint = format!("{push}/{push_id}");
     let to = json!({"endpoint": endpoint, "p256dh": public, "auth": auth, "server_key": ours["key"]});
     let subscription = json!({"key": ann["key"], "to": to});
     let (status, reply) = call_api(node, "PUT", "/api/v1/me/push", &ann["token"], subscription).await;
     assert_eq!(status, 204, "{reply:#}");
-    secrets.extend([("a push endpoint", place), ("a push subscription's secret", auth)]);
+    secrets.extend([("a push endpoint", push_id), ("a push subscription's secret", auth)]);
     endpoint
 }
 
@@ -265,8 +265,8 @@ async fn error_responses(nodes: &[String], ann: &Value, encoder: &Value, endpoin
         ("GET", "/api/v1/me", key, json!({})),
     ];
     let mut received = whip_offer(encoder).await;
-    for (place, (method, path, token, body)) in wrong.into_iter().enumerate() {
-        let (status, reply) = call_api(&nodes[place % nodes.len()], method, path, token, body).await;
+    for (index, (method, path, token, body)) in wrong.into_iter().enumerate() {
+        let (status, reply) = call_api(&nodes[index % nodes.len()], method, path, token, body).await;
         assert!((400..500).contains(&status), "{method} {path}: {status} {reply:#}");
         received += &format!("\n{reply}");
     }

@@ -135,17 +135,17 @@ async fn a_user_renames_exports_and_deletes_their_account() {
     let cluster = Cluster::single_node(&oidc.config()).await;
     let node = cluster.nodes[0].http.clone();
     let (_, carol) = refresh(&node, &refresh_token_of(&Browser::new().sign_in(&node, "carol").await)).await;
-    let ask =
+    let call =
         async |method: &str, path: &str, token: &Value, body: Value| call_api(&node, method, path, token, body).await;
-    let (status, account) = ask("PUT", "/api/v1/me", &carol["token"], json!({"name": "  Caro "})).await;
+    let (status, account) = call("PUT", "/api/v1/me", &carol["token"], json!({"name": "  Caro "})).await;
     assert_eq!((status, &account["name"]), (200, &json!("Caro")));
     assert_eq!(
-        ask("PUT", "/api/v1/me", &carol["token"], json!({"name": " "})).await.0,
+        call("PUT", "/api/v1/me", &carol["token"], json!({"name": " "})).await.0,
         422
     );
     let person = format!("/api/v1/admin/people/{}", carol["user"]["id"].as_str().unwrap());
     assert_eq!(
-        ask("PUT", &person, &carol["token"], json!({"roles": ["operator"]}))
+        call("PUT", &person, &carol["token"], json!({"roles": ["operator"]}))
             .await
             .0,
         403,
@@ -170,10 +170,10 @@ async fn a_user_renames_exports_and_deletes_their_account() {
     );
     let watch = json!({"watching": true});
     assert_eq!(
-        ask("PUT", "/api/v1/me/auctions/jar", &carol["token"], watch).await.0,
+        call("PUT", "/api/v1/me/auctions/jar", &carol["token"], watch).await.0,
         204
     );
-    let (_, all) = ask("GET", "/api/v1/me/export", &carol["token"], json!({})).await;
+    let (_, all) = call("GET", "/api/v1/me/export", &carol["token"], json!({})).await;
     let jar = &all["auctions"][0];
     let seen = (
         &all["name"],
@@ -186,7 +186,7 @@ async fn a_user_renames_exports_and_deletes_their_account() {
         seen,
         (&json!("Caro"), &json!("jar"), &json!(true), &json!(false), &json!([]))
     );
-    assert_eq!(ask("DELETE", "/api/v1/me", &carol["token"], json!({})).await.0, 204);
+    assert_eq!(call("DELETE", "/api/v1/me", &carol["token"], json!({})).await.0, 204);
     assert_eq!(
         refresh(&node, carol["key"].as_str().unwrap()).await.0,
         404,
@@ -285,7 +285,7 @@ async fn a_linked_identity_signs_in_to_the_same_account() {
 async fn signing_out_everywhere_revokes_tokens_on_every_node() {
     let home = tempfile::tempdir().unwrap();
     let (oidc, redis) = (Oidc::start(home.path()), Service::start("redis", home.path(), &[]));
-    let settings = format!("{}\n[redis]\nurl = '{}'", oidc.config(), redis.says("REDIS"));
+    let settings = format!("{}\n[redis]\nurl = '{}'", oidc.config(), redis.variable("REDIS"));
     let cluster = Cluster::start(&settings).await;
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let ann = refresh_token_of(&Browser::new().sign_in(&nodes[0], "ann").await);

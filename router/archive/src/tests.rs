@@ -220,7 +220,7 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
             ("CASSANDRA_TLS", "1"),
         ],
     );
-    let (hosts, ca) = (cassandra.says("CQL"), cassandra.says("CQL_CA"));
+    let (hosts, ca) = (cassandra.variable("CQL"), cassandra.variable("CQL_CA"));
     let open = |keyspace: &str| Archive::cql(&format!("cql://{hosts}/{keyspace}?ca={ca}")).unwrap();
     let node = hosts.split(',').next().unwrap();
     create_tables(node, &open("whole")).await;

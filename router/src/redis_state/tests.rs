@@ -124,22 +124,22 @@ async fn check(urls: &str) {
 async fn state_written_by_one_edge_reaches_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", dir.path(), &[("REDIS_CLUSTER", "3")]);
-    check(redis.says("REDIS")).await;
-    check(redis.says("REDIS_CLUSTER")).await;
+    check(redis.variable("REDIS")).await;
+    check(redis.variable("REDIS_CLUSTER")).await;
 }
 
 #[tokio::test]
 async fn an_outage_is_reported_and_the_connection_recovers() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", dir.path(), &[]);
-    let redis_state = RedisState::open(redis.says("REDIS")).unwrap();
+    let redis_state = RedisState::open(redis.variable("REDIS")).unwrap();
     assert_eq!(redis_state.add_debt("bid", "ann", 1).await, Some(1));
     for (ends, begins) in [("STOP", "CONT"), ("KILL", "")] {
         redis.signal(ends);
         assert_eq!(redis_state.add_debt("bid", "ann", 1).await, None, "{ends}");
         assert!(redis_state.warning().unwrap().contains("limits"), "{ends}");
         if begins.is_empty() {
-            redis.again();
+            redis.restart();
         } else {
             redis.signal(begins);
         }
@@ -171,7 +171,7 @@ async fn chat_and_revocations_are_rewritten_after_an_outage() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", dir.path(), &[]);
     let mut edges = [(); 2].map(|()| {
-        let redis_state = RedisState::open(redis.says("REDIS")).unwrap();
+        let redis_state = RedisState::open(redis.variable("REDIS")).unwrap();
         let denials = RevocationSync::new(&redis_state).unwrap();
         (redis_state, Tokens::new(&Options::default()), denials)
     });
@@ -194,7 +194,7 @@ async fn chat_and_revocations_are_rewritten_after_an_outage() {
         edges[0].0.publish_revocations(&[denied]).await;
         assert!(edges[0].0.warning().is_some(), "{ends}");
         if begins.is_empty() {
-            redis.again();
+            redis.restart();
         } else {
             redis.signal(begins);
         }
@@ -207,7 +207,7 @@ async fn chat_and_revocations_are_rewritten_after_an_outage() {
 async fn a_fast_clock_does_not_hide_later_revocations() {
     let dir = tempfile::tempdir().unwrap();
     let server = Service::start("redis", dir.path(), &[]);
-    let redis_state = RedisState::open(server.says("REDIS")).unwrap();
+    let redis_state = RedisState::open(server.variable("REDIS")).unwrap();
     let (tokens, mut denials) = (
         Tokens::new(&Options::default()),
         RevocationSync::new(&redis_state).unwrap(),

@@ -125,7 +125,7 @@ async fn excess_bids_are_shed_with_a_retry_delay() {
 async fn the_unique_viewer_count_survives_a_redis_flush() {
     let home = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", home.path(), &[]);
-    let commons = RedisState::open(redis.says("REDIS")).unwrap();
+    let commons = RedisState::open(redis.variable("REDIS")).unwrap();
     let kit = TestEdge::with_ports(options(), |ports| Ports {
         redis: commons,
         ..ports
@@ -139,7 +139,7 @@ async fn the_unique_viewer_count_survives_a_redis_flush() {
     bob.join("tea").await;
     while ann.until(&["counts"]).await["came"] != 2 {}
     let forgets = Command::new("redis-cli")
-        .args(["-u", redis.says("REDIS"), "flushall"])
+        .args(["-u", redis.variable("REDIS"), "flushall"])
         .status();
     assert!(forgets.unwrap().success());
     let mut cat = kit.authed_socket(&kit.member("cat")).await;

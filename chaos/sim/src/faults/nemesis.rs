@@ -17,7 +17,8 @@ use futures_util::FutureExt;
 use judge::history::{FaultEvent, Record};
 use std::time::Duration;
 
-/// A fault. `at`, `from` and `to` are indexes into the cluster's machines.
+/// A fault. `at`, `from` and `to` are indexes into the cluster's machines. The `Debug` output is recorded in the
+/// history, so renaming a variant or field changes every trace hash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Fault {
     /// Kills the process. With `power` the whole machine fails, and its disk loses unsynced writes.

@@ -102,7 +102,7 @@ async fn auctions_are_found_by_their_price() {
 async fn the_live_list_is_read_from_the_database_once() {
     let home = tempfile::tempdir().unwrap();
     let cassandra = Service::start("cassandra", home.path(), &[("CASSANDRA_DURABLE", "0")]);
-    let database = Archive::cql(&format!("cql://{}/rushroom?replicas=1", cassandra.says("CQL"))).unwrap();
+    let database = Archive::cql(&format!("cql://{}/rushroom?replicas=1", cassandra.variable("CQL"))).unwrap();
     // The first client creates the schema, which may outlast one request's timeout.
     let made = async {
         while database.checkpoint(0).await.is_err() {
