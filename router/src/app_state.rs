@@ -3,7 +3,7 @@
 //! A handler names only its own feature's state, which axum extracts from [`AppState`] with one `Arc` clone.
 
 use crate::{
-    account_store::AccountStore,
+    account_store::{AccountStore, IndexQueue},
     accounts::{AccountsState, export::ExportState, my_auctions::MyAuctionsState},
     admin::{
         AdminState,
@@ -35,12 +35,14 @@ use crate::{
     room::Rooms,
     routing::ShardRouter,
     search::SearchState,
+    util::cache_capacity::CacheCapacity,
     util::time::Uptime,
     video::VideoState,
     ws::SocketState,
 };
 use axum::extract::FromRef;
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use std::{
     ops::Deref,
     sync::{Arc, atomic::AtomicUsize},
@@ -120,9 +122,11 @@ impl Services {
         let routes = Arc::new(ShardRouter::new(auctions, clocks, &*ports.map, timeout, deadline));
         let limits = Arc::new(RateLimits::new(&options, redis.is_configured()));
         let signer = Arc::new(Signer::new(&options));
+        let capacity = CacheCapacity::of(options.cache_bytes);
         let accounts = wire!(AccountStore:
-            options, routes, limits;
-            port: ports.accounts.clone(), names: Default::default(), index_queue: Default::default());
+            routes, limits;
+            port: ports.accounts.clone(), names: Cache::new(capacity.names),
+            index_queue: IndexQueue::new(capacity.index_updates));
         let rooms = wire!(Rooms: options, routes, accounts, chats, redis, uptime; rooms: Mutex::default());
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options));
         Services {
@@ -206,7 +210,8 @@ impl AppState {
         let search = wire!(SearchState:
             options, routes, limits, auction_lists, archive, chats;
             searches: Default::default(), active_cache: Default::default(),
-            scan_permits: Semaphore::new(1), closed_bodies: Mutex::default());
+            scan_permits: Semaphore::new(1),
+            closed_bodies: Cache::new(CacheCapacity::of(options.cache_bytes).summaries));
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
                 options, routes, limits, tokens, signer, providers, redis, audit, accounts, auctions),

@@ -9,18 +9,11 @@
 //! sends it again.
 
 use super::AccountStore;
-use crate::{
-    metrics,
-    util::{
-        bounded::{CacheCapacity, make_room},
-        ids::is_registered,
-    },
-};
+use crate::{metrics, util::ids::is_registered};
 use auction::{AuctionId, Id};
 use marketplace::account::{AccountOp, Relations};
-use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use std::{
-    collections::HashMap,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -32,36 +25,43 @@ const MAX_ATTEMPTS: u32 = 5;
 type IndexUpdate = (Id, AuctionId, Relations);
 
 /// Deduplicates and queues index updates.
-#[derive(Default)]
 pub(crate) struct IndexQueue {
-    sent: Mutex<HashMap<(Id, AuctionId), Relations>>,
+    sent: Cache<(Id, AuctionId), Relations>,
     queue: OnceLock<mpsc::Sender<IndexUpdate>>,
+}
+
+impl IndexQueue {
+    /// Remembers up to `capacity` sent updates.
+    pub(crate) fn new(capacity: usize) -> IndexQueue {
+        IndexQueue {
+            sent: Cache::new(capacity),
+            queue: OnceLock::new(),
+        }
+    }
 }
 
 impl AccountStore {
     /// Adds an auction to a user's index. Guests have no account and are skipped.
-    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, tie: Relations) {
+    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, relation: Relations) {
         if !is_registered(user) {
             return;
         }
         let key = (user.clone(), auction.clone());
-        {
-            let mut sent = self.index_queue.sent.lock();
-            if sent.get(&key).is_some_and(|ties| ties.any(tie)) {
-                return;
-            }
-            make_room(&mut sent, CacheCapacity::of(self.options.cache_bytes).ties, |_| false);
-            let earlier = sent.get(&key).map_or(0, |ties| ties.0);
-            sent.insert(key.clone(), Relations(earlier | tie.0));
+        let sent = self.index_queue.sent.get(&key).unwrap_or_default();
+        if sent.any(relation) {
+            return;
         }
+        self.index_queue
+            .sent
+            .insert(key.clone(), Relations(sent.0 | relation.0));
         let queue = self.index_queue.queue.get_or_init(|| {
             let (queue, updates) = mpsc::channel(QUEUE_CAPACITY);
             tokio::spawn(send_updates(Arc::downgrade(self), updates));
             queue
         });
-        if queue.try_send((key.0.clone(), key.1.clone(), tie)).is_err() {
+        if queue.try_send((key.0.clone(), key.1.clone(), relation)).is_err() {
             metrics::index_update("full");
-            self.index_queue.sent.lock().remove(&key);
+            self.index_queue.sent.remove(&key);
         }
     }
 
@@ -98,7 +98,7 @@ async fn send_updates(store: std::sync::Weak<AccountStore>, mut updates: mpsc::R
         }
         metrics::index_update(if done { "said" } else { "lost" });
         if !done {
-            store.index_queue.sent.lock().remove(&(user, auction));
+            store.index_queue.sent.remove(&(user, auction));
         }
     }
 }

@@ -7,20 +7,18 @@ mod name_cache;
 use crate::{
     auth::User,
     http::problem::{EdgeCode, Problem},
-    options::Options,
     ports::Accounts,
     rate_limits::RateLimits,
     routing::ShardRouter,
 };
 use auction::{Id, Reason, Rights};
-use auction_index::IndexQueue;
+pub(crate) use auction_index::IndexQueue;
 use marketplace::account::{self, Account, AccountOp};
 use name_cache::NameCache;
 use std::sync::Arc;
 
 /// The edge's client of the accounts in the shards.
 pub(crate) struct AccountStore {
-    pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) limits: Arc<RateLimits>,
     pub(crate) port: Arc<dyn Accounts>,

@@ -1,19 +1,13 @@
 //! A TTL cache of registered users' display names, filled from the accounts' shards.
 
 use super::AccountStore;
-use crate::{
-    http::problem::Problem,
-    util::{
-        bounded::{CacheCapacity, make_room},
-        ids::is_registered,
-    },
-};
+use crate::{http::problem::Problem, util::ids::is_registered};
 use auction::Id;
 use futures_util::{StreamExt, stream};
 use marketplace::account::AccountOp;
-use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     future,
     sync::Arc,
     time::{Duration, Instant},
@@ -22,38 +16,23 @@ use std::{
 const TTL: Duration = Duration::from_secs(300);
 const MAX_CONCURRENT_LOOKUPS: usize = 8;
 
-struct CachedName {
+#[derive(Clone)]
+pub(crate) struct CachedName {
     /// `None` if the account does not exist.
     name: Option<String>,
     at: Instant,
 }
 
-#[derive(Default)]
-pub(crate) struct NameCache(Mutex<HashMap<Id, CachedName>>);
-
-impl NameCache {
-    fn get(&self, id: &Id) -> Option<Option<String>> {
-        let names = self.0.lock();
-        let cached = names.get(id).filter(|cached| cached.at.elapsed() < TTL)?;
-        Some(cached.name.clone())
-    }
-
-    fn insert(&self, id: &Id, name: Option<String>, capacity: usize) {
-        let mut names = self.0.lock();
-        make_room(&mut names, capacity, |cached| cached.at.elapsed() < TTL);
-        let at = Instant::now();
-        names.insert(id.clone(), CachedName { name, at });
-    }
-}
+pub(crate) type NameCache = Cache<Id, CachedName>;
 
 impl AccountStore {
     /// A registered user's display name, or `None` if there is no such account.
     pub(crate) async fn name_of(&self, id: &Id) -> Result<Option<String>, Problem> {
-        if let Some(cached) = self.names.get(id) {
-            return Ok(cached);
+        if let Some(cached) = self.names.get(id).filter(|cached| cached.at.elapsed() < TTL) {
+            return Ok(cached.name);
         }
         let name = match self.command(id, AccountOp::Read).await {
-            Ok(person) => Some(person.name.clone()),
+            Ok(account) => Some(account.name.clone()),
             Err(Problem { code: "no_account", .. }) => None,
             Err(problem) => return Err(problem),
         };
@@ -78,7 +57,7 @@ impl AccountStore {
 
     /// Caches a new name, or `None` for a deleted account. Other edges see the change when their entry expires.
     pub(crate) fn cache_name(&self, id: &Id, name: Option<String>) {
-        let capacity = CacheCapacity::of(self.options.cache_bytes).names;
-        self.names.insert(id, name, capacity);
+        let at = Instant::now();
+        self.names.insert(id.clone(), CachedName { name, at });
     }
 }

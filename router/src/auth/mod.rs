@@ -23,19 +23,16 @@ mod stream_key;
 
 use crate::{
     options::{Options, Secret},
-    util::{
-        bounded::{CacheCapacity, make_room},
-        time::wall_ms,
-    },
+    util::{cache_capacity::CacheCapacity, time::wall_ms},
 };
 use arc_swap::ArcSwap;
 use auction::{Actor, AuctionId, Id, Rights};
 pub(crate) use extract::{AuthUser, Caller};
 use jsonwebtoken::Algorithm;
-use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 use signing_key::SigningKey;
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 /// The issuer and audience of access tokens. Other audiences are rejected even if the signature is valid.
 const AUDIENCE: &str = "rushroom";
@@ -180,25 +177,26 @@ pub struct Tokens {
 struct KeyRing {
     /// The first key signs.
     keys: Vec<SigningKey>,
-    /// Verified tokens. A signature check takes about 15 µs and a lookup less than 1 µs.
-    verified: Mutex<HashMap<Box<str>, User>>,
+    /// Verified tokens. A signature check takes tens of microseconds, and a lookup less than one.
+    verified: Cache<Box<str>, User>,
 }
 
 impl Tokens {
     /// Derives the keys from the configured secrets.
     #[must_use]
     pub fn new(options: &Options) -> Tokens {
+        let cache_capacity = CacheCapacity::of(options.cache_bytes).tokens;
         Tokens {
-            ring: ArcSwap::from_pointee(KeyRing::of(&options.secrets())),
+            ring: ArcSwap::from_pointee(KeyRing::of(&options.secrets(), cache_capacity)),
             ttl_ms: options.token_ttl_ms,
-            cache_capacity: CacheCapacity::of(options.cache_bytes).tokens,
+            cache_capacity,
             revocations: revocation::RevocationList::default(),
         }
     }
 
     /// Rotates the keys: the first secret signs, and all of them verify.
     pub(crate) fn replace(&self, secrets: &[Secret]) {
-        self.ring.store(Arc::new(KeyRing::of(secrets)));
+        self.ring.store(Arc::new(KeyRing::of(secrets, self.cache_capacity)));
     }
 
     /// Issues an access token with the default lifetime. `None` only if signing fails.
@@ -273,26 +271,24 @@ impl Tokens {
 
     fn verify_signed(&self, token: &str) -> Result<User, TokenError> {
         let ring = self.ring.load();
-        if let Some(user) = ring.verified.lock().get(token) {
+        if let Some(user) = ring.verified.get(token) {
             let is_valid = user.expires_at_ms > wall_ms();
-            return is_valid.then(|| user.clone()).ok_or(TokenError::Expired);
+            return is_valid.then_some(user).ok_or(TokenError::Expired);
         }
         let user = match ring.claims(token)? {
             claims if claims.aud == AUDIENCE => claims.user()?,
             _ => return Err(TokenError::StreamKey),
         };
-        let mut known = ring.verified.lock();
-        make_room(&mut known, self.cache_capacity, |user| user.expires_at_ms > wall_ms());
-        known.insert(token.into(), user.clone());
+        ring.verified.insert(token.into(), user.clone());
         Ok(user)
     }
 }
 
 impl KeyRing {
-    fn of(secrets: &[Secret]) -> KeyRing {
+    fn of(secrets: &[Secret], cache_capacity: usize) -> KeyRing {
         KeyRing {
             keys: secrets.iter().filter_map(SigningKey::of).collect(),
-            verified: Mutex::default(),
+            verified: Cache::new(cache_capacity),
         }
     }
 

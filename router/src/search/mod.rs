@@ -9,8 +9,8 @@ use crate::{
 };
 use active_cache::ActiveCache;
 use handlers::SearchCache;
-use parking_lot::Mutex;
-use std::{collections::HashMap, sync::Arc};
+use quick_cache::sync::Cache;
+use std::sync::Arc;
 
 /// State of the search endpoints.
 pub(crate) struct SearchState {
@@ -28,5 +28,5 @@ pub(crate) struct SearchState {
     /// Admits one long scan at a time.
     pub(crate) scan_permits: tokio::sync::Semaphore,
     /// Cached JSON of closed auctions that only other nodes store.
-    pub(crate) closed_bodies: Mutex<HashMap<String, String>>,
+    pub(crate) closed_bodies: Cache<String, String>,
 }

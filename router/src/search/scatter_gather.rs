@@ -6,12 +6,7 @@
 //! its place.
 
 use super::{SearchState, active_cache, handlers::archive_unavailable};
-use crate::{
-    http::problem::Problem,
-    ports::Freshness,
-    records,
-    util::bounded::{CacheCapacity, make_room},
-};
+use crate::{http::problem::Problem, ports::Freshness, records};
 use archive::{Archive, Cursor, ListEntry};
 use auction::{Id, Phase};
 use futures_util::future::{join_all, try_join_all};
@@ -189,7 +184,7 @@ impl<'s> ListReader<'s> {
 
     async fn fetch_body(&self, auction: &str) -> Option<String> {
         let bodies = &self.state.closed_bodies;
-        let known = bodies.lock().get(auction).cloned();
+        let known = bodies.get(auction);
         if known.is_some() {
             return known;
         }
@@ -201,9 +196,6 @@ impl<'s> ListReader<'s> {
         let is_closed = matches!(view.phase, Phase::Closed(_)) && !view.is_private();
         let body = is_closed.then(|| records::auction(&view, shard.0))?;
         // Closed auctions are immutable and safe to cache.
-        let mut bodies = bodies.lock();
-        let capacity = CacheCapacity::of(self.state.options.cache_bytes).summaries;
-        make_room(&mut bodies, capacity, |_| false);
         bodies.insert(auction.to_owned(), body.clone());
         Some(body)
     }

@@ -1,6 +1,6 @@
 //! General-purpose building blocks that depend on nothing else in this crate.
 
-pub(crate) mod bounded;
+pub(crate) mod cache_capacity;
 pub(crate) mod ids;
 pub(crate) mod rate_limit;
 pub(crate) mod renamed_fields;
