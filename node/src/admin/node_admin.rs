@@ -236,7 +236,9 @@ impl NodeAdmin {
         let is_recorded = |map: &ClusterMap| {
             let mut entries = map.rebalance.audit_log.iter().rev();
             entries.any(|entry| {
-                entry.actor == who && entry.description == text && now.saturating_sub(entry.at_ms) < BACKUP_AUDIT_WINDOW_MS
+                entry.actor == who
+                    && entry.description == text
+                    && now.saturating_sub(entry.at_ms) < BACKUP_AUDIT_WINDOW_MS
             })
         };
         if is_recorded(&self.map.borrow()) {

@@ -104,7 +104,9 @@ pub(crate) fn run() -> Result<ExitCode> {
     // HTTP clients take their crypto provider from the process. An error means that one is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     match Cli::parse().command {
-        Command::Node { command: Some(command), .. } => match command {
+        Command::Node {
+            command: Some(command), ..
+        } => match command {
             NodeCommand::Certs(command) => print_stdout(&certs::run(&command)?),
             NodeCommand::Reset(settings) => match load_config(&settings)? {
                 Some(config) => print_stdout(&reset::run(&config)?),
