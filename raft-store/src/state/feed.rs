@@ -1,11 +1,10 @@
 //! The change feed: streams an auction's committed events to subscribers on this replica.
 //!
-//! A subscriber is an edge (`router::room`). An auction's events are
-//! numbered from 1 and stay in the state as long as the auction does, so a subscriber needs only a bounded buffer and
-//! gap detection.
+//! A subscriber is an edge (`router::room`). An auction's events are numbered from 1 and stay in the state as long as
+//! the auction does, so a subscriber needs only a bounded buffer and gap detection.
 //!
 //! ```text
-//!   apply (state's write lock) --publish--> auction's channel --(ring of `CHANNEL_CAPACITY`)--> subscriber: next = last + 1?
+//!   apply (state's write lock) --publish--> auction's channel --(bounded ring)----> subscriber: next = last + 1?
 //!                                                                                        | yes: deliver it
 //!   state's event log  <---------------- read after `last` (read lock) ------------------' no: catch up here
 //! ```

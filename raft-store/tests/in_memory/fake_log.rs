@@ -76,12 +76,12 @@ impl FakeLog {
         let weak = Arc::downgrade(&log);
         tokio::spawn(async move {
             let mut stalled = Vec::new();
-            while let Some((term, payload, told)) = proposals.recv().await {
+            while let Some((term, payload, responder)) = proposals.recv().await {
                 tokio::time::sleep(latency).await;
                 let Some(log) = weak.upgrade() else { return };
                 match log.commit(term, &payload) {
-                    Some(result) => drop(told.send(result)),
-                    None => stalled.push(told),
+                    Some(result) => drop(responder.send(result)),
+                    None => stalled.push(responder),
                 }
             }
         });
@@ -153,8 +153,8 @@ impl ReplicatedLog for FakeLog {
         if let Payload::Entry { entry, .. } = &payload {
             self.walls.lock().extend(entry.wall);
         }
-        let (told, result) = oneshot::channel();
-        let sent = self.queue.send((term, payload, told));
+        let (responder, result) = oneshot::channel();
+        let sent = self.queue.send((term, payload, responder));
         Box::pin(async move {
             sent.map_err(|_| ProposeError::Unknown)?;
             result.await.unwrap_or(Err(ProposeError::Unknown))

@@ -136,8 +136,8 @@ async fn node_joins_drains_and_leaves_under_load() {
     let bidders = Bidders::on(&cluster, &auctions);
     cluster.join(4).await;
     wait_for_rebalance(&cluster).await;
-    let held = cluster.map().shards_on(NodeId(4)).count();
-    assert!(held >= 1, "the new node has no replicas");
+    let replicas = cluster.map().shards_on(NodeId(4)).count();
+    assert!(replicas >= 1, "the new node has no replicas");
     assert!(cluster.map().epoch > epoch);
 
     cluster.change_map(MapChange::Drain(NodeId(4))).await;

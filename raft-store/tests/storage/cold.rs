@@ -330,9 +330,9 @@ async fn replica_with_corrupt_cold_records_is_replaced() {
     );
     let late = command(&name(0), "ann", "late", Action::Bid { amount: 999 });
     let epoch = cluster.map().epoch;
-    let told = host(&cluster, 3).submit(SHARD, epoch, late).await;
+    let reply = host(&cluster, 3).submit(SHARD, epoch, late).await;
     assert_eq!(
-        told,
+        reply,
         Reply::NotExecuted,
         "a command on a corrupt record is not logged, so the node keeps running"
     );

@@ -11,8 +11,8 @@
 //! recovery sees only complete batches. The readable prefix of the torn batch is kept: it was neither acknowledged nor
 //! reported as failed.
 //!
-//! **Missing and extra files.** A segment gets its footer only after the next file is durable. So a blank last
-//! segment after one without a footer is harmless and is deleted, while a footer without a next segment means data
+//! **Missing and extra files.** A segment gets its footer only after the next file is durable. So a blank last segment
+//! after one without a footer is harmless and is deleted, while a footer without a next segment means data
 //! loss. A segment missing in the middle counts as corruption. If the directory does not replay cleanly, but its newer
 //! segments hold every entry that they list as live, the older files are strays (from an old backup, say) and are
 //! renamed to `*.stray`. Each header has the previous segment's salt, which detects a segment from another WAL.
@@ -301,7 +301,7 @@ impl Replay<'_, '_> {
             ));
         }
         let previous = self.previous_format.replace(header.format);
-        if header.format.version > 1 && previous.is_some_and(|previous_salt| previous_salt.salt != header.previous_salt)
+        if header.format.version > 1 && previous.is_some_and(|previous| previous.salt != header.previous_salt)
         {
             return Err(corruption_error(
                 path,
