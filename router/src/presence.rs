@@ -77,8 +77,8 @@ impl HyperLogLog {
         // Use linear counting for small cardinalities.
         let free = self.0.iter().filter(|register| **register == 0).count() as f64;
         let few = many <= 2.5 * size && free > 0.0;
-        let people = if few { size * (size / free).ln() } else { many };
-        people.round() as u64
+        let estimate = if few { size * (size / free).ln() } else { many };
+        estimate.round() as u64
     }
 }
 
@@ -127,7 +127,7 @@ impl PresenceTally {
 mod tests {
     use super::*;
 
-    fn people(who: std::ops::Range<u64>) -> HyperLogLog {
+    fn estimate(who: std::ops::Range<u64>) -> HyperLogLog {
         let mut sketch = HyperLogLog::default();
         who.for_each(|n| sketch.add(viewer_hash(&format!("p{n}"))));
         sketch
@@ -144,7 +144,7 @@ mod tests {
             (0..800, 200..1_000, 1_000, 50),
             (0..60_000, 40_000..100_000, 100_000, 5_000),
         ] {
-            let (mut all, there) = (people(here), people(there));
+            let (mut all, there) = (estimate(here), estimate(there));
             for _ in 0..2 {
                 all.merge(&HyperLogLog::from(there.bytes()));
             }
@@ -167,7 +167,7 @@ mod tests {
             let report = PresenceReport {
                 edge: NodeId(edge),
                 viewers,
-                unique_viewers: people(edge..edge + 1),
+                unique_viewers: estimate(edge..edge + 1),
                 ..PresenceReport::default()
             };
             let response = tally.record(&report, at_ms);

@@ -155,26 +155,26 @@ pub fn order(view: &AuctionView, order: &order::Order) -> String {
 /// The record of a chat message. `gone_by` is the moderator who deleted it. A registered user's name is not stored,
 /// because the account may be deleted later.
 #[must_use]
-pub fn chat_message(auction: &AuctionId, line: &ChatMessage, gone_by: Option<&Id>) -> Record {
+pub fn chat_message(auction: &AuctionId, message: &ChatMessage, gone_by: Option<&Id>) -> Record {
     let body = ChatRecord {
-        at_ms: line.at_ms,
-        chat_epoch: line.chat_epoch,
-        cseq: line.cseq,
-        from: (&line.from).into(),
-        name: if is_registered(&line.from) {
+        at_ms: message.at_ms,
+        chat_epoch: message.chat_epoch,
+        cseq: message.cseq,
+        from: (&message.from).into(),
+        name: if is_registered(&message.from) {
             String::new()
         } else {
-            line.name.clone()
+            message.name.clone()
         },
-        text: line.text.clone(),
-        loud: line.is_announcement,
+        text: message.text.clone(),
+        loud: message.is_announcement,
         gone_by: gone_by.map(Into::into),
     };
     Record {
         list: format!("chat/{auction}"),
-        at_ms: line.at_ms,
+        at_ms: message.at_ms,
         // Inverted, so that messages of the same millisecond also sort newest first.
-        id: format!("{:016x}-{:016x}", !line.chat_epoch, !line.cseq),
+        id: format!("{:016x}-{:016x}", !message.chat_epoch, !message.cseq),
         order: 1 + u64::from(gone_by.is_some()),
         body: json(&body),
     }
@@ -182,15 +182,15 @@ pub fn chat_message(auction: &AuctionId, line: &ChatMessage, gone_by: Option<&Id
 
 /// A copy of the message for a registered sender's data export. It survives deletion by a moderator.
 #[must_use]
-pub fn own_chat_message(auction: &AuctionId, line: &ChatMessage) -> Option<Record> {
-    is_registered(&line.from).then(|| Record {
-        list: format!("said/{}", line.from),
+pub fn own_chat_message(auction: &AuctionId, message: &ChatMessage) -> Option<Record> {
+    is_registered(&message.from).then(|| Record {
+        list: format!("said/{}", message.from),
         body: json(&OwnChatRecord {
             auction: auction.into(),
-            at_ms: line.at_ms,
-            text: line.text.clone(),
+            at_ms: message.at_ms,
+            text: message.text.clone(),
         }),
-        ..chat_message(auction, line, None)
+        ..chat_message(auction, message, None)
     })
 }
 

@@ -83,7 +83,7 @@ impl RevocationSync {
         if let Some((found, published_ms)) = redis_state.fetch_revocations(since_ms).await {
             found
                 .iter()
-                .for_each(|(person, until_ms)| tokens.revoke(person, *until_ms));
+                .for_each(|(user_id, until_ms)| tokens.revoke(user_id, *until_ms));
             // Cap at the local time. A fast clock elsewhere would otherwise hide the revocations published until then.
             self.cursor_ms = published_ms.min(wall_ms()).max(self.cursor_ms);
         }
@@ -91,12 +91,12 @@ impl RevocationSync {
 }
 
 async fn sync_limits(redis_state: &RedisState, limits: &RateLimits) {
-    let person = |id: &Id| id.as_str().to_owned();
+    let user_id = |id: &Id| id.as_str().to_owned();
     let address = |ip: &IpAddr| ip.to_string();
     tokio::join!(
-        sync_limiter(redis_state, "bid", &limits.bids, person),
-        sync_limiter(redis_state, "command", &limits.commands, person),
-        sync_limiter(redis_state, "chat", &limits.chats, person),
+        sync_limiter(redis_state, "bid", &limits.bids, user_id),
+        sync_limiter(redis_state, "command", &limits.commands, user_id),
+        sync_limiter(redis_state, "chat", &limits.chats, user_id),
         sync_limiter(redis_state, "guest", &limits.guests, address),
         sync_limiter(redis_state, "offer", &limits.offers, address),
         sync_limiter(redis_state, "names", &limits.names, address),
@@ -130,17 +130,17 @@ async fn sync_viewers(state: &Arc<RedisSync>) {
     let rooms = state.rooms.watched().into_iter().map(|room| {
         let nodes = &nodes;
         async move {
-            let (here, came) = (room.viewers(), room.take_new_viewers());
-            let all = state.redis.sync_viewers(&room.id, (me, here), nodes, &came).await;
+            let (here, viewers_seen) = (room.viewers(), room.take_new_viewers());
+            let all = state.redis.sync_viewers(&room.id, (me, here), nodes, &viewers_seen).await;
             match all {
                 Some(ViewerCounts {
                     viewers,
-                    unique_viewers: came,
+                    unique_viewers: viewers_seen,
                 }) => {
-                    room.set_remote_counts(viewers.saturating_sub(here as u64), came);
+                    room.set_remote_counts(viewers.saturating_sub(here as u64), viewers_seen);
                 }
                 // Report them in the next round.
-                None => came.iter().for_each(|who| room.add_viewer(*who)),
+                None => viewers_seen.iter().for_each(|who| room.add_viewer(*who)),
             }
         }
     });

@@ -49,11 +49,11 @@ async fn bidding_continues_while_optional_services_hang_or_crash() {
 
     // service | expected warning
     let table = [
-        (&s3.0, "the item media store gives no answer"),
+        (&s3.0, "the item media store is unavailable"),
         (&oidc.0, "new logins fail"),
-        (&redis, "redis gives no answer"),
+        (&redis, "redis is unavailable"),
         // Only the shard's leader notices, when it has something to archive.
-        (&cassandra, "the archive gives no answer"),
+        (&cassandra, "the archive is unavailable"),
     ];
     let mut price = 1_000;
     for signal in ["STOP", "KILL"] {

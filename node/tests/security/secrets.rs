@@ -300,7 +300,7 @@ async fn node_outputs(node: &Node) -> [SearchedOutput; 3] {
     // A search makes the node contact the archive.
     get("/api/v1/search?q=lamp").await;
     wait_for_warning(node, CANARY, true).await;
-    wait_for_warning(node, "redis gives no answer", true).await;
+    wait_for_warning(node, "redis is unavailable", true).await;
     let (ready, metrics, log) = (get("/readyz").await, get("/metrics").await, node.read_log());
     assert!(log.contains(" DEBUG "), "debug logging is off");
     let (name, number) = (|what: &str| format!("{what} of node {}", node.id), node.id);

@@ -45,7 +45,7 @@ const PROBE_AFTER: Duration = Duration::from_secs(5);
 
 /// The archive is unavailable. A retry may succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the archive gives no answer: {0}")]
+#[error("the archive is unavailable: {0}")]
 pub struct ArchiveError(pub String);
 
 fn failed(error: impl std::fmt::Display) -> ArchiveError {

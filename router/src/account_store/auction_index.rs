@@ -40,26 +40,26 @@ pub(crate) struct IndexQueue {
 
 impl AccountStore {
     /// Adds an auction to a user's index. Guests have no account and are skipped.
-    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, tie: Relations) {
+    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, relation: Relations) {
         if !is_registered(user) {
             return;
         }
         let key = (user.clone(), auction.clone());
         {
             let mut sent = self.index_queue.sent.lock();
-            if sent.get(&key).is_some_and(|ties| ties.any(tie)) {
+            if sent.get(&key).is_some_and(|relations| relations.any(relation)) {
                 return;
             }
             make_room(&mut sent, CacheCapacity::of(self.options.cache_bytes).ties, |_| false);
-            let earlier = sent.get(&key).map_or(0, |ties| ties.0);
-            sent.insert(key.clone(), Relations(earlier | tie.0));
+            let earlier = sent.get(&key).map_or(0, |relations| relations.0);
+            sent.insert(key.clone(), Relations(earlier | relation.0));
         }
         let queue = self.index_queue.queue.get_or_init(|| {
             let (queue, updates) = mpsc::channel(QUEUE_CAPACITY);
             tokio::spawn(send_updates(Arc::downgrade(self), updates));
             queue
         });
-        if queue.try_send((key.0.clone(), key.1.clone(), tie)).is_err() {
+        if queue.try_send((key.0.clone(), key.1.clone(), relation)).is_err() {
             metrics::index_update("full");
             self.index_queue.sent.lock().remove(&key);
         }

@@ -53,7 +53,7 @@ impl AccountStore {
             return Ok(cached);
         }
         let name = match self.command(id, AccountOp::Read).await {
-            Ok(person) => Some(person.name.clone()),
+            Ok(account) => Some(account.name.clone()),
             Err(Problem { code: "no_account", .. }) => None,
             Err(problem) => return Err(problem),
         };

@@ -73,13 +73,13 @@ pub(crate) struct RelatedAuctionBody {
 }
 
 impl RelatedAuctionBody {
-    fn of(auction: &Id, lot: AuctionRef) -> RelatedAuctionBody {
+    fn of(auction: &Id, related: AuctionRef) -> RelatedAuctionBody {
         RelatedAuctionBody {
             auction: auction.into(),
-            since_ms: lot.since_ms,
-            watching: lot.relations.any(Relations::WATCHES),
-            bids: lot.relations.any(Relations::BIDS),
-            sells: lot.relations.any(Relations::SELLS),
+            since_ms: related.since_ms,
+            watching: related.relations.any(Relations::WATCHES),
+            bids: related.relations.any(Relations::BIDS),
+            sells: related.relations.any(Relations::SELLS),
         }
     }
 }
@@ -109,9 +109,9 @@ pub(crate) async fn export(
     State(state): State<Arc<ExportState>>,
     AuthUser(user): AuthUser,
 ) -> Result<impl IntoResponse, Problem> {
-    let person = state.accounts.own_command(&user, AccountOp::Read).await?;
+    let account = state.accounts.own_command(&user, AccountOp::Read).await?;
     let (out, mut chunks) = mpsc::channel(1);
-    tokio::spawn(write(state, person, out));
+    tokio::spawn(write(state, account, out));
     // A failure before the first chunk can still be an ordinary error response.
     let first = chunks.recv().await.transpose()?;
     let rest = ReceiverStream::new(chunks).map(|chunk| chunk.map_err(|why| io::Error::other(why.code)));
@@ -125,10 +125,10 @@ pub(crate) async fn export(
 }
 
 /// Streams the export until it is complete or the client disconnects.
-async fn write(state: Arc<ExportState>, person: Arc<Account>, out: mpsc::Sender<Result<Bytes, Problem>>) {
+async fn write(state: Arc<ExportState>, account: Arc<Account>, out: mpsc::Sender<Result<Bytes, Problem>>) {
     let mut file = ExportWriter {
         state,
-        person,
+        account,
         out: out.clone(),
         text: String::new(),
         separator: "",
@@ -146,7 +146,7 @@ async fn write(state: Arc<ExportState>, person: Arc<Account>, out: mpsc::Sender<
 /// Incremental writer of the JSON document.
 struct ExportWriter {
     state: Arc<ExportState>,
-    person: Arc<Account>,
+    account: Arc<Account>,
     out: mpsc::Sender<Result<Bytes, Problem>>,
     /// Output that is not yet sent.
     text: String,
@@ -156,10 +156,10 @@ struct ExportWriter {
 
 impl ExportWriter {
     async fn write(&mut self) -> Result<(), Problem> {
-        let account = profile::AccountBody::from(&*self.person);
+        let account = profile::AccountBody::from(&*self.account);
         let account = serde_json::to_string(&account).unwrap_or_default();
         self.text.push_str(account.strip_suffix('}').unwrap_or_default());
-        let who = self.person.id.clone();
+        let who = self.account.id.clone();
         let bid_on = self.auctions().await?;
         self.records("orders", &format!("orders/{who}"), SaleRecord::belongs_to)
             .await?;
@@ -198,18 +198,18 @@ impl ExportWriter {
 
     /// Writes the auctions in the account's index and older ones from the archive. Returns those that the user bid on.
     async fn auctions(&mut self) -> Result<BTreeSet<Id>, Problem> {
-        let (state, person) = (self.state.clone(), self.person.clone());
+        let (state, account) = (self.state.clone(), self.account.clone());
         self.begin("auctions");
         let mut bid_on = BTreeSet::new();
-        for (id, lot) in &person.auctions {
-            self.row(&RelatedAuctionBody::of(id, *lot));
-            if lot.relations.any(Relations::BIDS) {
+        for (id, related) in &account.auctions {
+            self.row(&RelatedAuctionBody::of(id, *related));
+            if related.relations.any(Relations::BIDS) {
                 bid_on.insert(id.clone());
             }
         }
-        for (kind, ties) in [("seller", Relations::SELLS), ("bidder", Relations::BIDS)] {
+        for (kind, relations) in [("seller", Relations::SELLS), ("bidder", Relations::BIDS)] {
             let (list, mut lists, mut after) =
-                ([format!("{kind}/{}", person.id)], ListReader::of(&state.search)?, None);
+                ([format!("{kind}/{}", account.id)], ListReader::of(&state.search)?, None);
             loop {
                 let chunk = lists.next_batch(&list, after.as_ref(), PAGE_SIZE as usize).await?;
                 if !lists.missing.is_empty() {
@@ -218,16 +218,16 @@ impl ExportWriter {
                 for row in chunk.rows {
                     let Some(id) = Id::parse(&row.auction) else { continue };
                     let since_ms = row.at_ms;
-                    if !person.auctions.contains_key(&id) {
+                    if !account.auctions.contains_key(&id) {
                         self.row(&RelatedAuctionBody::of(
                             &id,
                             AuctionRef {
-                                relations: ties,
+                                relations,
                                 since_ms,
                             },
                         ));
                     }
-                    if ties == Relations::BIDS {
+                    if relations == Relations::BIDS {
                         bid_on.insert(id);
                     }
                 }
@@ -249,14 +249,14 @@ impl ExportWriter {
         list: &str,
         belongs_to: fn(&T, &Id) -> bool,
     ) -> Result<(), Problem> {
-        let person = self.person.clone();
+        let account = self.account.clone();
         self.begin(name);
         let mut next: Option<String> = None;
         loop {
             let (rows, more) =
                 history::handlers::page::<T>(&self.state.history, list, Some(PAGE_SIZE), next.as_deref(), true).await?;
             rows.iter()
-                .filter(|row| belongs_to(row, &person.id))
+                .filter(|row| belongs_to(row, &account.id))
                 .for_each(|row| self.row(row));
             self.send().await;
             next = more;
@@ -296,7 +296,7 @@ impl ExportWriter {
                     }
                     _ => continue,
                 };
-                if event.actor.as_ref() != Some(&self.person.id) {
+                if event.actor.as_ref() != Some(&self.account.id) {
                     continue;
                 }
                 let max = view.proxy_bids.iter().find(|maximum| maximum.seq == event.seq);

@@ -134,11 +134,11 @@ async fn try_point_to(state: &AccountsState, record: &Id, who: &Id, from: Option
 
 /// The account that the record points to, if that account points back.
 async fn owner(state: &Arc<AccountsState>, record: &Id, pointer: &Account) -> Result<Option<Arc<Account>>, Problem> {
-    let Some(leads) = &pointer.alias_of else {
+    let Some(owner_id) = &pointer.alias_of else {
         return Ok(None);
     };
-    match state.accounts.command(leads, AccountOp::Read).await {
-        Ok(person) => Ok(Some(person).filter(|person| person.handle.as_ref() == Some(record))),
+    match state.accounts.command(owner_id, AccountOp::Read).await {
+        Ok(account) => Ok(Some(account).filter(|account| account.handle.as_ref() == Some(record))),
         Err(problem) if problem.code == "no_account" => Ok(None),
         Err(problem) => Err(problem),
     }
@@ -156,10 +156,10 @@ pub(crate) async fn find(
     let not_found = || Problem::edge(EdgeCode::NoAccount);
     let record = record_id(&handle).ok_or_else(not_found)?;
     let pointer = state.accounts.command(&record, AccountOp::Read).await?;
-    let person = owner(&state, &record, &pointer).await?.ok_or_else(not_found)?;
+    let account = owner(&state, &record, &pointer).await?.ok_or_else(not_found)?;
     Ok(axum::Json(HandleBody {
         handle,
-        id: (&person.id).into(),
-        name: person.name.clone(),
+        id: (&account.id).into(),
+        name: account.name.clone(),
     }))
 }

@@ -30,7 +30,7 @@ pub(crate) struct IdentityBody {
 }
 
 impl IdentityBody {
-    pub(crate) fn all(person: &Account) -> Vec<IdentityBody> {
+    pub(crate) fn all(account: &Account) -> Vec<IdentityBody> {
         let one = |(id, linked): (&Id, &marketplace::account::LinkedIdentity)| IdentityBody {
             id: id.into(),
             issuer: linked.issuer.clone(),
@@ -38,7 +38,7 @@ impl IdentityBody {
             since_ms: linked.since_ms,
         };
         // An entry without an issuer was erased and only keeps its link to this account.
-        let known = person.linked.iter().filter(|(_, linked)| !linked.issuer.is_empty());
+        let known = account.linked.iter().filter(|(_, linked)| !linked.issuer.is_empty());
         known.map(one).collect()
     }
 }
@@ -104,7 +104,7 @@ pub(crate) async fn add(
         subject: verified.subject,
     };
     let account = state.accounts.own_command(&user, AccountOp::Link(add)).await?;
-    tracing::info!(person = %user.id, "linked an identity");
+    tracing::info!(account = %user.id, "linked an identity");
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 

@@ -211,7 +211,7 @@ async fn finish_login(
         return Ok(format!("linked={proof}"));
     }
     let key = sign_in(state, verified, device(headers)).await?;
-    tracing::info!(person = %key.account, provider = entry.id, "signed in");
+    tracing::info!(account = %key.account, provider = entry.id, "signed in");
     Ok(format!("signed-in={}", key.encode(&state.signer)))
 }
 
@@ -240,18 +240,18 @@ async fn sign_in(
         "blocked" => LoginError::Denied("blocked here".into()),
         code => LoginError::Provider(format!("the account's shard: {code}")),
     };
-    let turn = 0;
+    let rotation = 0;
     let found = state
         .accounts
         .command(&identity, command.clone())
         .await
         .map_err(failed)?;
-    let Some(person) = found.alias_of.clone() else {
-        let person = identity;
+    let Some(account) = found.alias_of.clone() else {
+        let account = identity;
         return Ok(RefreshToken {
-            account: person,
+            account,
             session,
-            rotation: turn,
+            rotation,
         });
     };
     let enter = AccountOp::Link(LinkOp::SignIn {
@@ -260,26 +260,26 @@ async fn sign_in(
         device,
         idle_timeout_ms: state.options.session_ttl_ms,
     });
-    match state.accounts.command(&person, enter).await {
+    match state.accounts.command(&account, enter).await {
         Ok(_) => {
             return Ok(RefreshToken {
-                account: person,
+                account,
                 session,
-                rotation: turn,
+                rotation,
             });
         }
         Err(problem) if problem.code == "no_account" => {}
         Err(problem) => return Err(failed(problem)),
     }
     // The link is dangling: the account was deleted or does not list this identity.
-    super::identities::release(state, &person, [&identity]).await;
+    super::identities::release(state, &account, [&identity]).await;
     let found = state.accounts.command(&identity, command).await.map_err(failed)?;
     let own = found.alias_of.is_none().then_some(identity);
-    let person = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;
+    let account = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;
     Ok(RefreshToken {
-        account: person,
+        account,
         session,
-        rotation: turn,
+        rotation,
     })
 }
 
@@ -319,16 +319,16 @@ pub(crate) async fn refresh(
         generation: refresh_token.rotation,
         idle_timeout_ms: state.options.session_ttl_ms,
     };
-    let person = state.accounts.command(&refresh_token.account, command).await?;
+    let account = state.accounts.command(&refresh_token.account, command).await?;
     let ended = || Problem::edge(EdgeCode::SessionEnded);
-    let turn = person
+    let rotation = account
         .sessions
         .get(&refresh_token.session)
         .ok_or_else(ended)?
         .generation;
-    let (token, user) = token(&state, &person)?;
+    let (token, user) = token(&state, &account)?;
     let key = RefreshToken {
-        rotation: turn,
+        rotation,
         ..refresh_token
     }
     .encode(&state.signer);
@@ -340,9 +340,9 @@ pub(crate) async fn refresh(
     })))
 }
 
-fn token(state: &AccountsState, person: &Account) -> Result<(String, crate::auth::User), Problem> {
-    let (rights, lasts_ms) = (state.rights_of(person), state.options.access_token_ttl_ms);
-    let minted = state.tokens.mint_for(&person.id, &person.name, rights, lasts_ms);
+fn token(state: &AccountsState, account: &Account) -> Result<(String, crate::auth::User), Problem> {
+    let (rights, lasts_ms) = (state.rights_of(account), state.options.access_token_ttl_ms);
+    let minted = state.tokens.mint_for(&account.id, &account.name, rights, lasts_ms);
     minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
 }
 

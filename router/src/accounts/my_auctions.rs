@@ -88,32 +88,32 @@ pub(crate) async fn list(
     let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
     let params = query(params)?;
     let bought = params.what.as_deref() == Some("bought");
-    let ties = match params.what.as_deref() {
+    let relations = match params.what.as_deref() {
         None => Relations(u8::MAX),
         Some("watching") => Relations::WATCHES,
         Some("bids" | "bought") => Relations::BIDS,
         Some("sales") => Relations::SELLS,
         Some(_) => return Err(invalid("what: watching, bids, sales or bought")),
     };
-    let person = state.accounts.own_command(&user, AccountOp::Read).await?;
-    let mut lots: Vec<(&Id, &AuctionRef)> = person
+    let account = state.accounts.own_command(&user, AccountOp::Read).await?;
+    let mut entries: Vec<(&Id, &AuctionRef)> = account
         .auctions
         .iter()
-        .filter(|(_, lot)| lot.relations.any(ties))
+        .filter(|(_, entry)| entry.relations.any(relations))
         .collect();
-    lots.sort_by(|a, b| (b.1.since_ms, b.0).cmp(&(a.1.since_ms, a.0)));
+    entries.sort_by(|a, b| (b.1.since_ms, b.0).cmp(&(a.1.since_ms, a.0)));
     // Search by position, because the cursor's auction may have left the list.
     let from = decode_cursor(params.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
-        lots.partition_point(|(id, lot)| (lot.since_ms, id.as_str()) >= (at_ms, after.as_str()))
+        entries.partition_point(|(id, entry)| (entry.since_ms, id.as_str()) >= (at_ms, after.as_str()))
     });
     let limit = params
         .limit
         .map_or(PAGE_MAX, |limit_param| limit_param as usize)
         .clamp(1, PAGE_MAX);
     // Only reading an auction shows whether it was bought, so keep reading until the page is full.
-    let scan_limit = if bought { lots.len() } else { limit };
-    let reads = lots[from..].iter().take(scan_limit).map(|(id, lot)| {
-        let (state, user, id, ties) = (state.clone(), user.clone(), (*id).clone(), lot.relations);
+    let scan_limit = if bought { entries.len() } else { limit };
+    let reads = entries[from..].iter().take(scan_limit).map(|(id, entry)| {
+        let (state, user, id, relations) = (state.clone(), user.clone(), (*id).clone(), entry.relations);
         async move {
             let view = match state.routes.read(&id, Freshness::AtLeast(0)).await {
                 Ok(view) => view,
@@ -129,9 +129,9 @@ pub(crate) async fn list(
             };
             Ok(MyAuctionRow {
                 auction: auction_body(&state.routes, &view),
-                watching: ties.any(Relations::WATCHES),
-                bid: ties.any(Relations::BIDS),
-                sells: ties.any(Relations::SELLS),
+                watching: relations.any(Relations::WATCHES),
+                bid: relations.any(Relations::BIDS),
+                sells: relations.any(Relations::SELLS),
                 order: order.map(|order| orders::handlers::order_body(&id, &order, &user)),
             })
         }
@@ -149,8 +149,8 @@ pub(crate) async fn list(
             Err(id) => missing.extend(id),
         }
     }
-    let last = lots[..upto].last().filter(|_| upto < lots.len());
-    let next = last.map(|(id, lot)| encode_cursor(lot.since_ms, id.as_str()));
+    let last = entries[..upto].last().filter(|_| upto < entries.len());
+    let next = last.map(|(id, entry)| encode_cursor(entry.since_ms, id.as_str()));
     Ok(axum::Json(MyAuctionPage { items, next, missing }))
 }
 

@@ -63,7 +63,7 @@ pub(crate) struct SessionRow {
 }
 
 impl From<&Account> for AccountBody {
-    fn from(person: &Account) -> AccountBody {
+    fn from(account: &Account) -> AccountBody {
         let session = |(id, session): (&Id, &marketplace::account::Session)| SessionRow {
             id: id.into(),
             device: session.device.clone(),
@@ -72,16 +72,16 @@ impl From<&Account> for AccountBody {
             ends_ms: session.expires_ms,
         };
         AccountBody {
-            id: (&person.id).into(),
-            name: person.name.clone(),
-            handle: person.handle.as_ref().map(handles::from_record_id),
-            issuer: person.issuer.clone(),
-            subject: person.subject.clone(),
-            since_ms: person.created_ms,
-            roles: crate::auth::roles(person.rights),
-            sessions: person.sessions.iter().map(session).collect(),
-            identities: IdentityBody::all(person),
-            blocked: person.ban_reason.clone(),
+            id: (&account.id).into(),
+            name: account.name.clone(),
+            handle: account.handle.as_ref().map(handles::from_record_id),
+            issuer: account.issuer.clone(),
+            subject: account.subject.clone(),
+            since_ms: account.created_ms,
+            roles: crate::auth::roles(account.rights),
+            sessions: account.sessions.iter().map(session).collect(),
+            identities: IdentityBody::all(account),
+            blocked: account.ban_reason.clone(),
         }
     }
 }
@@ -94,8 +94,8 @@ pub(crate) async fn get(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<AccountBody>, Problem> {
-    let person = state.accounts.own_command(&user, AccountOp::Read).await?;
-    Ok(axum::Json(AccountBody::from(&*person)))
+    let account = state.accounts.own_command(&user, AccountOp::Read).await?;
+    Ok(axum::Json(AccountBody::from(&*account)))
 }
 
 /// The editable fields of an account.
@@ -121,9 +121,9 @@ pub(crate) async fn change(
     Json(command): Json<RenameRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
     let name = display_name(&command.name)?;
-    let person = state.accounts.own_command(&user, AccountOp::Rename { name }).await?;
-    state.accounts.cache_name(&user.id, Some(person.name.clone()));
-    Ok(axum::Json(AccountBody::from(&*person)))
+    let account = state.accounts.own_command(&user, AccountOp::Rename { name }).await?;
+    state.accounts.cache_name(&user.id, Some(account.name.clone()));
+    Ok(axum::Json(AccountBody::from(&*account)))
 }
 
 /// Delete the caller's account and end its sessions. Bids and chat messages remain under an anonymous id.
@@ -191,8 +191,8 @@ pub(crate) async fn get_any(
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
     let id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let person = state.accounts.command(&id, AccountOp::Read).await?;
-    Ok(axum::Json(AccountBody::from(&*person)))
+    let account = state.accounts.command(&id, AccountOp::Read).await?;
+    Ok(axum::Json(AccountBody::from(&*account)))
 }
 
 /// An operator's change to an account.
@@ -221,7 +221,7 @@ pub(crate) async fn administer(
     if !user.rights.has(Rights::OPERATOR) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
-    let person = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
+    let target_id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
     // A token outlives a revoked role. Check the stored account, so that a demoted operator cannot restore the role.
     if is_registered(&user.id) {
         let own = state.accounts.command(&user.id, AccountOp::Read).await?;
@@ -234,33 +234,33 @@ pub(crate) async fn administer(
         let known = "roles: bidder, seller, moderator, auditor, operator";
         let unknown = || Problem::reason(Reason::Invalid).with_detail(known);
         let rights = crate::auth::rights(roles).ok_or_else(unknown)?;
-        let what = format!("roles of {person}: {}", crate::auth::roles(rights).join(" "));
+        let what = format!("roles of {target_id}: {}", crate::auth::roles(rights).join(" "));
         commands.push((AccountOp::SetRights { rights }, what, None));
     }
     let blocked = request.blocked.as_ref().map(|reason| !reason.is_empty());
     if let Some(reason) = request.blocked {
         let reason = Some(reason).filter(|reason| !reason.is_empty());
         let what = match reason {
-            Some(_) => format!("shut out {person}"),
-            None => format!("let {person} in again"),
+            Some(_) => format!("ban {target_id}"),
+            None => format!("unban {target_id}"),
         };
         commands.push((AccountOp::Ban { reason: reason.clone() }, what, reason));
     }
     let mut account = None;
     for (command, what, why) in commands {
-        tracing::info!(who = %user.id, %person, ?command, "an operator changes an account");
-        account = Some(state.accounts.command(&person, command).await?);
+        tracing::info!(who = %user.id, %target_id, ?command, "an operator is changing an account");
+        account = Some(state.accounts.command(&target_id, command).await?);
         state.audit.record(&user, &what, why.as_deref());
     }
     let account = match account {
         Some(account) => account,
-        None => state.accounts.command(&person, AccountOp::Read).await?,
+        None => state.accounts.command(&target_id, AccountOp::Read).await?,
     };
     if blocked == Some(true) {
-        state.revoke_tokens(&person);
+        state.revoke_tokens(&target_id);
     }
     if let Some(blocked) = blocked {
-        crate::auctions::bidders::set_banned_everywhere(&state.auctions, &user, &person, blocked).await?;
+        crate::auctions::bidders::set_banned_everywhere(&state.auctions, &user, &target_id, blocked).await?;
     }
     Ok(axum::Json(AccountBody::from(&*account)))
 }

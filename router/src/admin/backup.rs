@@ -88,12 +88,12 @@ pub(crate) async fn download(
 ) -> Result<Response, Problem> {
     let who = authorize(&state, user.as_ref(), Access::Write)?;
     let params = query(params)?;
-    let image = match state.admin.backup(parse_shard(&id)?, &who, params.dry_run).await {
-        Ok(image) => image,
+    let backup = match state.admin.backup(parse_shard(&id)?, &who, params.dry_run).await {
+        Ok(backup) => backup,
         Err(why) => return Ok(conflict(why)),
     };
-    let Some(body) = image.body else {
-        return Ok(axum::Json(image.metadata).into_response());
+    let Some(body) = backup.body else {
+        return Ok(axum::Json(backup.metadata).into_response());
     };
     let mut response = Response::new(Body::from(body));
     let headers = response.headers_mut();
@@ -101,7 +101,7 @@ pub(crate) async fn download(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
     );
-    if let Ok(head) = HeaderValue::from_str(&image.metadata.to_string()) {
+    if let Ok(head) = HeaderValue::from_str(&backup.metadata.to_string()) {
         headers.insert(BACKUP_METADATA, head);
     }
     Ok(response)
@@ -136,13 +136,13 @@ pub(crate) async fn restore(
             json!({"refused": {"code": "unavailable", "why": busy, "may_be_forced": false}}),
         ));
     };
-    let image = read_backup(&state, &parts.headers, body).await?;
+    let backup = read_backup(&state, &parts.headers, body).await?;
     let restore_request = RestoreRequest {
         shard,
         who,
         force: params.force,
         dry_run: params.dry_run,
-        backup: Some(image),
+        backup: Some(backup),
         drop_unreadable: false,
     };
     Ok(respond_with_progress(&parts.headers, state.admin.restore(restore_request)).await)
@@ -182,17 +182,17 @@ async fn read_backup(state: &AdminState, headers: &HeaderMap, body: Body) -> Res
     if length.is_some_and(|length| length > max) {
         return Err(too_large());
     }
-    let (mut chunks, mut image) = (body.into_data_stream(), Vec::new());
+    let (mut chunks, mut backup) = (body.into_data_stream(), Vec::new());
     let idle_timeout = Duration::from_millis(state.options.request_timeout_ms);
     loop {
         let chunk = tokio::time::timeout(idle_timeout, chunks.next()).await;
         match chunk.map_err(|_| Problem::edge(EdgeCode::Timeout).with_detail("the backup upload was interrupted"))? {
-            None => return Ok(image.into()),
+            None => return Ok(backup.into()),
             Some(Err(_)) => {
                 return Err(Problem::edge(EdgeCode::BadRequest).with_detail("the backup upload was interrupted"));
             }
-            Some(Ok(chunk)) if image.len() as u64 + chunk.len() as u64 > max => return Err(too_large()),
-            Some(Ok(chunk)) => image.extend_from_slice(&chunk),
+            Some(Ok(chunk)) if backup.len() as u64 + chunk.len() as u64 > max => return Err(too_large()),
+            Some(Ok(chunk)) => backup.extend_from_slice(&chunk),
         }
     }
 }

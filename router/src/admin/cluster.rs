@@ -41,8 +41,8 @@ pub(crate) async fn stop(
     let node = node
         .parse()
         .map_err(|_| Problem::reason(Reason::NotFound).with_detail("no such node"))?;
-    let who = user.map_or_else(|| "nobody in particular".to_owned(), |u| u.id.to_string());
-    tracing::warn!(target: "rushroom::audit", who, node, "a node is stopped from the cluster page");
+    let who = user.map_or_else(|| "anonymous".to_owned(), |u| u.id.to_string());
+    tracing::warn!(target: "rushroom::audit", who, node, "stopping a node from the cluster page");
     match state.admin.stop_node(NodeId(node)).await {
         Ok(()) => Ok(StatusCode::ACCEPTED),
         Err(PortError::NotFound) => Err(Problem::reason(Reason::NotFound).with_detail("no such node")),

@@ -38,13 +38,13 @@ async fn probe(state: &DependencyProbe) -> Vec<String> {
     if let Some(store) = &state.store {
         let result = time::timeout(PROBE_TIMEOUT, store.ping()).await;
         if !matches!(result, Ok(Ok(()))) {
-            warnings.push("the item media store gives no answer: uploads and downloads fail".to_owned());
+            warnings.push("the item media store is unavailable: uploads and downloads fail".to_owned());
         }
     }
     for entry in state.providers.iter() {
         let result = time::timeout(PROBE_TIMEOUT, entry.provider.probe()).await;
         if !matches!(result, Ok(Ok(()))) {
-            warnings.push(format!("{} gives no answer: new logins fail", entry.label));
+            warnings.push(format!("{} is unavailable: new logins fail", entry.label));
         }
     }
     warnings

@@ -243,10 +243,10 @@ async fn submit_and_read(
 /// The audit text and reason for actions that operators may take on other sellers' auctions.
 fn audit_text(action: &Action) -> Option<(&'static str, Option<String>)> {
     Some(match action {
-        Action::Pause { .. } => ("stop", None),
+        Action::Pause { .. } => ("pause", None),
         Action::Resume => ("resume", None),
         Action::Extend { .. } => ("extend", None),
-        Action::Cancel { reason } => ("call off", Some(reason.clone())),
+        Action::Cancel { reason } => ("cancel", Some(reason.clone())),
         _ => return None,
     })
 }

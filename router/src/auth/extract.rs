@@ -45,6 +45,6 @@ impl<S: AsRef<Tokens> + Send + Sync> FromRequestParts<S> for AuthUser {
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<AuthUser, Problem> {
         let Caller(user) = Caller::from_request_parts(parts, state).await?;
         user.map(AuthUser)
-            .ok_or_else(|| Problem::unauthenticated("a token is needed"))
+            .ok_or_else(|| Problem::unauthenticated("a bearer token is required"))
     }
 }

@@ -19,11 +19,11 @@ pub(crate) struct RefreshToken {
 impl RefreshToken {
     pub(crate) fn encode(&self, signer: &Signer) -> String {
         let RefreshToken {
-            account: person,
+            account,
             session,
-            rotation: turn,
+            rotation,
         } = self;
-        signer.sign(PURPOSE, &format!("{person}.{session}.{turn}"))
+        signer.sign(PURPOSE, &format!("{account}.{session}.{rotation}"))
     }
 
     /// Parses a token from a request. An invalid one is reported as an ended session.

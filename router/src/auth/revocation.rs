@@ -23,7 +23,7 @@ pub(super) struct RevocationList {
 }
 
 impl RevocationList {
-    pub(super) fn add(&self, person: &Id, until_ms: u64) {
+    pub(super) fn add(&self, user_id: &Id, until_ms: u64) {
         if until_ms <= wall_ms() {
             return;
         }
@@ -35,7 +35,7 @@ impl RevocationList {
             let live = list.len();
             list.reserve(live);
         }
-        let until = list.entry(person.clone()).or_default();
+        let until = list.entry(user_id.clone()).or_default();
         *until = until_ms.max(*until);
         self.any.store(true, Ordering::Relaxed);
     }
@@ -44,7 +44,7 @@ impl RevocationList {
     pub(super) fn all(&self) -> Vec<(Id, u64)> {
         let (list, now_ms) = (self.until_ms.lock(), wall_ms());
         let active = list.iter().filter(|(_, until_ms)| **until_ms > now_ms);
-        active.map(|(person, until_ms)| (person.clone(), *until_ms)).collect()
+        active.map(|(user_id, until_ms)| (user_id.clone(), *until_ms)).collect()
     }
 
     pub(super) fn contains(&self, user: &User) -> bool {

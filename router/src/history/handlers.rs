@@ -113,12 +113,12 @@ pub(crate) async fn chat(
     let list = format!("chat/{auction}");
     let (mut items, next) = page::<ChatRecord>(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
     let is_moderator = user.is_some_and(|user| can_moderate(&user, &view.definition.seller));
-    items.retain(|line| is_moderator || line.gone_by.is_none());
-    let people: BTreeSet<Id> = items.iter().filter_map(|line| Id::parse(&line.from)).collect();
+    items.retain(|message| is_moderator || message.gone_by.is_none());
+    let people: BTreeSet<Id> = items.iter().filter_map(|message| Id::parse(&message.from)).collect();
     let names = state.accounts.names_of(people).await;
-    for line in &mut items {
-        if let Some(name) = names.get(&line.from) {
-            line.name.clone_from(name);
+    for message in &mut items {
+        if let Some(name) = names.get(&message.from) {
+            message.name.clone_from(name);
         }
     }
     let items = items.into_iter().map(ChatRecordBody).collect();

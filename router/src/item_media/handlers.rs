@@ -89,32 +89,32 @@ pub(crate) struct Gallery {
 }
 
 impl Gallery {
-    fn of(state: &ItemMediaState, auction: &Id, goods: &[ItemMedia], own: bool) -> Gallery {
+    fn of(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia], own: bool) -> Gallery {
         let shared = state.store.as_ref().is_none_or(goods::MediaStore::is_shared);
         let (map, me) = (state.routes.map(), state.routes.me());
-        let items = goods
+        let items = gallery
             .iter()
-            .filter(|good| good.status == JobStatus::Ready || own && good.status != JobStatus::Deleted)
-            .map(|good| {
+            .filter(|media| media.status == JobStatus::Ready || own && media.status != JobStatus::Deleted)
+            .map(|media| {
                 // Without a shared store, only the node that processed it has the files.
-                let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id.0 == good.node;
+                let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id.0 == media.node;
                 let node = map.nodes.values().find(is_remote_holder);
                 let host = match node {
                     Some(node) => node.http.as_str(),
                     None if shared => state.options.media_cdn_url.as_str(),
                     None => "",
                 };
-                let is_ready = good.status == JobStatus::Ready;
+                let is_ready = media.status == JobStatus::Ready;
                 MediaBody {
-                    id: String::from(&good.id),
-                    kind: good.kind.as_str(),
-                    name: good.name.clone(),
-                    work: good.status.as_str(),
-                    done_ppm: good.progress_ppm,
-                    why: Some(good.detail.clone()).filter(|why| !is_ready && !why.is_empty()),
-                    at: base_url(state, host, auction, &good.id),
+                    id: String::from(&media.id),
+                    kind: media.kind.as_str(),
+                    name: media.name.clone(),
+                    work: media.status.as_str(),
+                    done_ppm: media.progress_ppm,
+                    why: Some(media.detail.clone()).filter(|why| !is_ready && !why.is_empty()),
+                    at: base_url(state, host, auction, &media.id),
                     shown: is_ready
-                        .then(|| serde_json::from_str(&good.detail).ok())
+                        .then(|| serde_json::from_str(&media.detail).ok())
                         .flatten()
                         .map(MediaInfoBody),
                 }
@@ -124,9 +124,9 @@ impl Gallery {
 }
 
 /// The base URL of an image's or video's files, signed if URLs expire.
-fn base_url(state: &ItemMediaState, host: &str, auction: &Id, good: &Id) -> String {
+fn base_url(state: &ItemMediaState, host: &str, auction: &Id, media: &Id) -> String {
     // CDNs are configured to fetch and cache this prefix, so URLs use it instead of `/item-media/`.
-    let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
+    let plain = format!("{}/goods/{auction}/{media}", host.trim_end_matches('/'));
     let period_ms = u64::from(state.options.signed_url_hours) * 3_600_000;
     if period_ms == 0 {
         return plain;
@@ -134,15 +134,15 @@ fn base_url(state: &ItemMediaState, host: &str, auction: &Id, good: &Id) -> Stri
     // Rounding keeps the URL stable for one period and valid for one to two.
     let end_ms = (wall_ms() / period_ms + 2) * period_ms;
     let signature = state.signer.sign(
-        &signing_purpose(auction.as_str(), good.as_str()),
+        &signing_purpose(auction.as_str(), media.as_str()),
         &format!("{end_ms:x}"),
     );
     format!("{plain}/until/{signature}")
 }
 
 /// The purpose string that binds a signature to one image or video.
-fn signing_purpose(auction: &str, good: &str) -> String {
-    format!("goods {auction}/{good}")
+fn signing_purpose(auction: &str, media: &str) -> String {
+    format!("goods {auction}/{media}")
 }
 
 /// List an item's images and videos. The seller also sees those that are not ready.
@@ -155,8 +155,8 @@ pub(crate) async fn list(
 ) -> Result<axum::Json<Gallery>, Problem> {
     let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
     let own = user.is_some_and(|user| user.id == view.definition.seller);
-    let goods = worker::read_gallery(&state, &auction).await?;
-    Ok(axum::Json(Gallery::of(&state, &auction, &goods, own)))
+    let gallery = worker::read_gallery(&state, &auction).await?;
+    Ok(axum::Json(Gallery::of(&state, &auction, &gallery, own)))
 }
 
 /// A display order.
@@ -185,9 +185,9 @@ pub(crate) async fn arrange(
     }
     // Malformed ids are ignored like unknown ones.
     let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();
-    let goods = worker::command(&state, &auction, user.actor(), MediaAction::Reorder { ids }).await?;
-    let goods = goods.map_err(Problem::reason)?;
-    Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
+    let gallery = worker::command(&state, &auction, user.actor(), MediaAction::Reorder { ids }).await?;
+    let gallery = gallery.map_err(Problem::reason)?;
+    Ok(axum::Json(Gallery::of(&state, &auction, &gallery, true)))
 }
 
 /// Delete an image or video. For the seller, moderators and operators.
@@ -195,17 +195,17 @@ pub(crate) async fn arrange(
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn delete(
     State(state): State<Arc<ItemMediaState>>,
-    Path((auction, good)): Path<(String, String)>,
+    Path((auction, media)): Path<(String, String)>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limits.check_command(&user)?;
     let not_found = || Problem::reason(Reason::NotFound);
     let (auction, id) = (
         Id::parse(&auction).ok_or_else(not_found)?,
-        Id::parse(&good).ok_or_else(not_found)?,
+        Id::parse(&media).ok_or_else(not_found)?,
     );
-    let step = MediaAction::Delete { id: id.clone() };
-    let goods = match worker::command(&state, &auction, user.actor(), step).await? {
+    let action = MediaAction::Delete { id: id.clone() };
+    let gallery = match worker::command(&state, &auction, user.actor(), action).await? {
         Err(Reason::NotFound) => {
             let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
             let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
@@ -220,7 +220,7 @@ pub(crate) async fn delete(
     if let Some(store) = &state.store {
         worker::delete_files(store, &auction, &id).await;
     }
-    Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
+    Ok(axum::Json(Gallery::of(&state, &auction, &gallery, true)))
 }
 
 /// Redirect to an auction's cover image. Returns 204 if it has none.
@@ -233,14 +233,14 @@ pub(crate) async fn cover(
 ) -> Result<Response, Problem> {
     // Drafts have no public cover. Their seller uses the media list.
     read_visible(&state.routes, &auction, Freshness::AtLeast(0), None).await?;
-    let goods = worker::read_gallery(&state, &auction).await?;
-    let first = Gallery::of(&state, &auction, &goods, false).items.into_iter().next();
+    let gallery = worker::read_gallery(&state, &auction).await?;
+    let first = Gallery::of(&state, &auction, &gallery, false).items.into_iter().next();
     let accepts = headers.get(header::ACCEPT).and_then(|accepts| accepts.to_str().ok());
     let kind = match accepts {
         Some(accepts) if accepts.contains("image/avif") => "avif",
         _ => "webp",
     };
-    let at = first.and_then(|good| Some(format!("{}/w{}.{kind}", good.at, cover_width(&good.shown?.0)?)));
+    let at = first.and_then(|media| Some(format!("{}/w{}.{kind}", media.at, cover_width(&media.shown?.0)?)));
     let mut response = match at {
         Some(at) => (StatusCode::FOUND, [(header::LOCATION, at)]).into_response(),
         None => StatusCode::NO_CONTENT.into_response(),
@@ -264,13 +264,13 @@ fn cover_width(shown: &MediaInfo) -> Option<u32> {
         (status = 416, body = Problem)))]
 pub(crate) async fn file(
     State(state): State<Arc<ItemMediaState>>,
-    Path((auction, good, name)): Path<(String, String, String)>,
+    Path((auction, media, name)): Path<(String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     if state.options.signed_url_hours > 0 {
         return Err(Problem::reason(Reason::Auth).with_detail("this URL must be signed"));
     }
-    send(&state, &auction, &good, &name, &headers, ONE_YEAR_S).await
+    send(&state, &auction, &media, &name, &headers, ONE_YEAR_S).await
 }
 
 /// Get a file of an image or video through a signed, expiring URL.
@@ -280,16 +280,16 @@ pub(crate) async fn file(
         (status = 416, body = Problem)))]
 pub(crate) async fn signed_file(
     State(state): State<Arc<ItemMediaState>>,
-    Path((auction, good, signature, name)): Path<(String, String, String, String)>,
+    Path((auction, media, signature, name)): Path<(String, String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let verified = state.signer.verify(&signing_purpose(&auction, &good), &signature);
+    let verified = state.signer.verify(&signing_purpose(&auction, &media), &signature);
     let end_ms = verified.and_then(|verified| u64::from_str_radix(verified.text, 16).ok());
     let left_s = end_ms.map_or(0, |end_ms| end_ms.saturating_sub(wall_ms()) / 1_000);
     if left_s == 0 {
         return Err(Problem::reason(Reason::Auth).with_detail("this URL has expired or has an invalid signature"));
     }
-    send(&state, &auction, &good, &name, &headers, left_s).await
+    send(&state, &auction, &media, &name, &headers, left_s).await
 }
 
 /// Serves a file or a byte range, cacheable for `max_age_s`. AVIF is encoded later, if at all, so a missing AVIF file
@@ -297,16 +297,16 @@ pub(crate) async fn signed_file(
 async fn send(
     state: &ItemMediaState,
     auction: &str,
-    good: &str,
+    media: &str,
     name: &str,
     headers: &HeaderMap,
     max_age_s: u64,
 ) -> Result<Response, Problem> {
     let cache_control = format!("public, max-age={max_age_s}, immutable");
-    let sent = send_one(state, auction, good, name, headers, &cache_control).await;
+    let sent = send_one(state, auction, media, name, headers, &cache_control).await;
     match (sent, name.strip_suffix(".avif")) {
         (Err(problem), Some(stem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => {
-            send_one(state, auction, good, &format!("{stem}.webp"), headers, FALLBACK_CACHE).await
+            send_one(state, auction, media, &format!("{stem}.webp"), headers, FALLBACK_CACHE).await
         }
         (sent, _) => sent,
     }
@@ -315,7 +315,7 @@ async fn send(
 async fn send_one(
     state: &ItemMediaState,
     auction: &str,
-    good: &str,
+    media: &str,
     name: &str,
     headers: &HeaderMap,
     cache_control: &str,
@@ -328,7 +328,7 @@ async fn send_one(
                 .all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte))
     };
     if Id::parse(auction).is_none()
-        || Id::parse(good).is_none()
+        || Id::parse(media).is_none()
         || !is_name(name)
         // The metadata stored next to the files is private.
         || matches!(goods::content_type(name), "application/octet-stream" | "application/json")
@@ -341,12 +341,12 @@ async fn send_one(
     };
     let store = state.store.as_ref().ok_or_else(not_found)?;
     let size = store
-        .size(auction, good, name)
+        .size(auction, media, name)
         .await
         .map_err(unavailable)?
         .filter(|size| *size > 0);
     let size = size.ok_or_else(not_found)?;
-    let etag = format!("{good}.{name}");
+    let etag = format!("{media}.{name}");
     // Check existence first, so that a deleted file is never revalidated.
     if etag_matches(headers, &etag) {
         return Ok(with_cache_headers(
@@ -361,7 +361,7 @@ async fn send_one(
         RangeRequest::Unsatisfiable => return Ok(range_not_satisfiable(size)),
     };
     let bytes = store
-        .read(auction, good, name, range.clone())
+        .read(auction, media, name, range.clone())
         .await
         .map_err(unavailable)?;
     Ok(with_cache_headers(

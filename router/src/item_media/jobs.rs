@@ -51,17 +51,17 @@ impl From<MediaJob> for JobBody {
         let MediaJob {
             auction,
             seller,
-            media: good,
+            media,
         } = job;
         JobBody {
-            id: String::from(&good.id),
+            id: String::from(&media.id),
             auction: String::from(&auction),
             seller: String::from(&seller),
-            kind: good.kind.as_str(),
-            work: good.status.as_str(),
-            tries: good.attempts,
-            why: Some(good.detail).filter(|why| !why.is_empty()),
-            at_ms: good.until_ms,
+            kind: media.kind.as_str(),
+            work: media.status.as_str(),
+            tries: media.attempts,
+            why: Some(media.detail).filter(|why| !why.is_empty()),
+            at_ms: media.until_ms,
         }
     }
 }
@@ -92,8 +92,8 @@ pub(crate) async fn list(
     let limit = params.limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
     let after = decode_cursor(params.cursor.as_deref())?;
     let filter = JobFilter::UnfinishedAfter(after.and_then(|(since_ms, id)| Some((since_ms, Id::parse(&id)?))));
-    let (map, shards) = (state.routes.map(), &state.jobs);
-    let result = join_all(map.nodes.keys().map(|node| shards.jobs(*node, &filter, limit))).await;
+    let (map, port) = (state.routes.map(), &state.jobs);
+    let result = join_all(map.nodes.keys().map(|node| port.jobs(*node, &filter, limit))).await;
     if result.iter().all(Result::is_err) {
         return Err(Problem::edge(EdgeCode::Unavailable).with_detail("no node is reachable"));
     }
@@ -113,7 +113,7 @@ pub(crate) async fn list(
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn retry(
     State(state): State<Arc<ItemMediaState>>,
-    Path((auction, good)): Path<(String, String)>,
+    Path((auction, media)): Path<(String, String)>,
     AuthUser(user): AuthUser,
 ) -> Result<StatusCode, Problem> {
     state.limits.check_command(&user)?;
@@ -122,7 +122,7 @@ pub(crate) async fn retry(
     }
     let not_found = || Problem::edge(EdgeCode::JobNotFound);
     let auction = Id::parse(&auction).ok_or_else(not_found)?;
-    let id = Id::parse(&good).ok_or_else(not_found)?;
+    let id = Id::parse(&media).ok_or_else(not_found)?;
     let result = worker::command(&state, &auction, user.actor(), MediaAction::Retry { id: id.clone() }).await?;
     result.map_err(|reason| match reason {
         Reason::NotFound => not_found(),

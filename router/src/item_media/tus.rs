@@ -162,7 +162,7 @@ pub(crate) async fn create(
     }
     check_free_space(store, bytes)?;
     let upload = hex::encode(rand::random::<[u8; 16]>());
-    let head = UploadMeta {
+    let meta = UploadMeta {
         auction: String::from(&auction),
         owner: String::from(&user.id),
         name: file_name(&headers).unwrap_or_default(),
@@ -172,7 +172,7 @@ pub(crate) async fn create(
         bytes,
         since_ms: wall_ms(),
     };
-    store.create_upload(&upload, &head).await.map_err(store_unavailable)?;
+    store.create_upload(&upload, &meta).await.map_err(store_unavailable)?;
     let mut response = tus_response(StatusCode::CREATED, &[]);
     // Without a shared store, the upload can continue only on this node.
     let is_alone = state.routes.map().nodes.len() < 2;
@@ -191,16 +191,16 @@ pub(crate) async fn create(
 async fn own_upload(store: &MediaStore, upload: &str, user: &User) -> Result<UploadMeta, Problem> {
     // Validate the id, because it becomes part of a storage path.
     let id = Id::parse(upload).ok_or_else(|| Problem::reason(Reason::NotFound))?;
-    let head = store.upload_meta(id.as_str()).await.map_err(store_unavailable)?;
-    let head = head.filter(|head| head.owner == user.id.as_str());
-    head.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such upload"))
+    let meta = store.upload_meta(id.as_str()).await.map_err(store_unavailable)?;
+    let meta = meta.filter(|meta| meta.owner == user.id.as_str());
+    meta.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such upload"))
 }
 
 /// The upload's offset. Deletes an upload that exceeds its declared length, which a direct `PUT` to the bucket can
 /// cause.
-async fn current_offset(store: &MediaStore, upload: &str, head: &UploadMeta) -> Result<u64, Problem> {
+async fn current_offset(store: &MediaStore, upload: &str, meta: &UploadMeta) -> Result<u64, Problem> {
     let position = store.offset(upload).await.map_err(store_unavailable)?;
-    if position > head.bytes {
+    if position > meta.bytes {
         store.delete_upload(upload).await.map_err(store_unavailable)?;
         return Err(Problem::edge(EdgeCode::TooLarge).with_detail("the upload exceeds Upload-Length"));
     }
@@ -216,16 +216,16 @@ pub(crate) async fn offset(
     AuthUser(user): AuthUser,
 ) -> Result<Response, Problem> {
     let store = store(&state)?;
-    let head = own_upload(store, &upload, &user).await?;
-    let mut position = current_offset(store, &upload, &head).await?;
-    if position == head.bytes {
-        complete(&state, store, &upload, &head, &user).await?;
-    } else if position == 0 && is_registered(&state, &upload, &head).await? {
+    let meta = own_upload(store, &upload, &user).await?;
+    let mut position = current_offset(store, &upload, &meta).await?;
+    if position == meta.bytes {
+        complete(&state, store, &upload, &meta, &user).await?;
+    } else if position == 0 && is_registered(&state, &upload, &meta).await? {
         // The upload was processed and its chunks were deleted.
-        position = head.bytes;
+        position = meta.bytes;
     }
-    let mut response = tus_response(StatusCode::OK, &[(OFFSET, position), (LENGTH, head.bytes)]);
-    let metadata = head.metadata.and_then(|value| HeaderValue::try_from(value).ok());
+    let mut response = tus_response(StatusCode::OK, &[(OFFSET, position), (LENGTH, meta.bytes)]);
+    let metadata = meta.metadata.and_then(|value| HeaderValue::try_from(value).ok());
     response.headers_mut().extend(metadata.map(|value| (METADATA, value)));
     Ok(response)
 }
@@ -245,41 +245,41 @@ pub(crate) async fn append(
     body: Body,
 ) -> Result<Response, Problem> {
     let store = store(&state)?;
-    let head = own_upload(store, &upload, &user).await?;
+    let meta = own_upload(store, &upload, &user).await?;
     if headers
         .get(header::CONTENT_TYPE)
         .is_none_or(|kind| kind.as_bytes() != BYTES.as_bytes())
     {
         return Err(Problem::edge(EdgeCode::Unsupported).with_detail(format!("send {BYTES}")));
     }
-    let (from, position) = (number(&headers, &OFFSET)?, current_offset(store, &upload, &head).await?);
+    let (from, position) = (number(&headers, &OFFSET)?, current_offset(store, &upload, &meta).await?);
     if from != position {
         return Err(Problem::reason(Reason::Stale).with_detail(format!("the upload continues at offset {position}")));
     }
-    check_free_space(store, head.bytes - position)?;
+    check_free_space(store, meta.bytes - position)?;
     let body = stream::unfold(body.into_data_stream(), |mut body| async move {
         let next = tokio::time::timeout(IDLE_TIMEOUT, body.next()).await.ok()??;
         Some((next, body))
     });
     let position = store
-        .append(&upload, position, head.bytes - position, Box::pin(body))
+        .append(&upload, position, meta.bytes - position, Box::pin(body))
         .await
         .map_err(store_unavailable)?;
     let is_new = from < SNIFF_BYTES as u64 && position >= SNIFF_BYTES as u64;
-    if is_new || position == head.bytes {
-        sniff_kind(store, &upload, &head).await?;
+    if is_new || position == meta.bytes {
+        sniff_kind(store, &upload, &meta).await?;
     }
-    if position == head.bytes {
-        complete(&state, store, &upload, &head, &user).await?;
+    if position == meta.bytes {
+        complete(&state, store, &upload, &meta, &user).await?;
     }
     Ok(tus_response(StatusCode::NO_CONTENT, &[(OFFSET, position)]))
 }
 
 /// Sniffs the upload's type. Deletes an upload that is unsupported or too large.
-async fn sniff_kind(store: &MediaStore, upload: &str, head: &UploadMeta) -> Result<MediaKind, Problem> {
+async fn sniff_kind(store: &MediaStore, upload: &str, meta: &UploadMeta) -> Result<MediaKind, Problem> {
     let first = store.magic_bytes(upload).await.map_err(store_unavailable)?;
     let refused = match goods::sniff(&first) {
-        Some(MediaKind::Image) if head.bytes > IMAGE_BYTES_MAX => {
+        Some(MediaKind::Image) if meta.bytes > IMAGE_BYTES_MAX => {
             Problem::edge(EdgeCode::TooLarge).with_detail(format!("an image may have at most {IMAGE_BYTES_MAX} bytes"))
         }
         Some(kind) => return Ok(kind),
@@ -292,10 +292,10 @@ async fn sniff_kind(store: &MediaStore, upload: &str, head: &UploadMeta) -> Resu
 }
 
 /// Whether the auction's shard already knows this upload.
-async fn is_registered(state: &ItemMediaState, upload: &str, head: &UploadMeta) -> Result<bool, Problem> {
-    let auction = Id::parse(&head.auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
-    let goods = worker::read_gallery(state, &auction).await?;
-    Ok(goods.iter().any(|good| good.id.as_str() == upload))
+async fn is_registered(state: &ItemMediaState, upload: &str, meta: &UploadMeta) -> Result<bool, Problem> {
+    let auction = Id::parse(&meta.auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
+    let gallery = worker::read_gallery(state, &auction).await?;
+    Ok(gallery.iter().any(|media| media.id.as_str() == upload))
 }
 
 /// Registers a complete upload with the auction's shard and starts processing it. Idempotent.
@@ -303,29 +303,29 @@ async fn complete(
     state: &Arc<ItemMediaState>,
     store: &MediaStore,
     upload: &str,
-    head: &UploadMeta,
+    meta: &UploadMeta,
     user: &User,
 ) -> Result<(), Problem> {
     let not_found = || Problem::reason(Reason::NotFound);
     let (auction, id) = (
-        Id::parse(&head.auction).ok_or_else(not_found)?,
+        Id::parse(&meta.auction).ok_or_else(not_found)?,
         Id::parse(upload).ok_or_else(not_found)?,
     );
-    let kind = match sniff_kind(store, upload, head).await? {
+    let kind = match sniff_kind(store, upload, meta).await? {
         MediaKind::Image => marketplace::item_media::MediaKind::Image,
         MediaKind::Video => marketplace::item_media::MediaKind::Video,
     };
-    if is_registered(state, upload, head).await? {
+    if is_registered(state, upload, meta).await? {
         return Ok(());
     }
-    let step = MediaAction::Add {
+    let action = MediaAction::Add {
         id: id.clone(),
         kind,
-        name: head.name.clone(),
+        name: meta.name.clone(),
         node: state.routes.me().0,
         lease_ms: worker::LEASE.as_millis() as u64,
     };
-    if let Err(reason) = worker::command(state, &auction, user.actor(), step).await? {
+    if let Err(reason) = worker::command(state, &auction, user.actor(), action).await? {
         store.delete_upload(upload).await.map_err(store_unavailable)?;
         return Err(Problem::reason(reason));
     }
@@ -393,8 +393,8 @@ pub(crate) async fn presign(
     Json(chunk): Json<ChunkRequest>,
 ) -> Result<axum::Json<PresignedUrl>, Problem> {
     let store = store(&state)?;
-    let head = own_upload(store, &upload, &user).await?;
-    if chunk.offset >= head.bytes {
+    let meta = own_upload(store, &upload, &user).await?;
+    if chunk.offset >= meta.bytes {
         return Err(Problem::reason(Reason::Invalid).with_detail("offset: beyond the upload's length"));
     }
     let url = store.presign(&upload, chunk.offset).await.map_err(store_unavailable)?;

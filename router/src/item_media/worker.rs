@@ -2,9 +2,9 @@
 //! eligible node takes over an abandoned one.
 //!
 //! ```text
-//!   upload complete --Add--> the auction's shard grants a lease --goods::work--> Ready or Fail
+//!   upload complete --Add--> the auction's shard grants a lease --goods::process--> Complete or Fail
 //!                                ^ heartbeat with progress, every few seconds
-//!   poll finds an expired lease --Take--> the same job, from the same chunks
+//!   poll finds an expired lease --Claim--> the same job, from the same chunks
 //! ```
 //!
 //! The shard owns the lease: a worker that returns after losing it is rejected and stops. Without a shared store, only
@@ -67,48 +67,48 @@ pub(crate) async fn command(
     state: &ItemMediaState,
     auction: &AuctionId,
     actor: Actor,
-    step: MediaAction,
+    action: MediaAction,
 ) -> Result<MediaResult, Problem> {
-    let (shard, shards) = (state.routes.shard_of(auction), &state.jobs);
+    let (shard, port) = (state.routes.shard_of(auction), &state.jobs);
     let request = MediaCommand {
         auction: auction.clone(),
         actor,
         // The leader sets the time.
         now_ms: 0,
-        action: step,
+        action,
     };
     let response = state.routes.at_leader(shard, |node| {
         let request = Some(request.clone());
-        async move { shards.media_command(node, shard, auction, request).await }
+        async move { port.media_command(node, shard, auction, request).await }
     });
     let result = response.await?;
-    if let (Ok(goods), Some(store)) = (&result, &state.store) {
-        save_manifest(store, auction, goods).await;
+    if let (Ok(gallery), Some(store)) = (&result, &state.store) {
+        save_manifest(store, auction, gallery).await;
     }
     Ok(result)
 }
 
 /// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
 pub(crate) async fn read_gallery(state: &ItemMediaState, auction: &AuctionId) -> Result<Arc<Vec<ItemMedia>>, Problem> {
-    let (shard, shards) = (state.routes.shard_of(auction), &state.jobs);
+    let (shard, port) = (state.routes.shard_of(auction), &state.jobs);
     let response = state
         .routes
-        .nearest(shard, |node| shards.media_command(node, shard, auction, None));
+        .nearest(shard, |node| port.media_command(node, shard, auction, None));
     match response.await? {
-        Ok(goods) => Ok(goods),
+        Ok(gallery) => Ok(gallery),
         Err(Reason::NotFound) => Ok(Arc::new(load_manifest(state, auction).await.unwrap_or_default())),
         Err(reason) => Err(Problem::reason(reason)),
     }
 }
 
-async fn save_manifest(store: &MediaStore, auction: &AuctionId, goods: &[ItemMedia]) {
-    let ready = goods.iter().filter(|good| good.status == JobStatus::Ready);
-    let entries = ready.map(|good| ManifestEntry {
-        id: String::from(&good.id),
-        film: good.kind == MediaKind::Video,
-        name: good.name.clone(),
-        node: good.node,
-        said: good.detail.clone(),
+async fn save_manifest(store: &MediaStore, auction: &AuctionId, gallery: &[ItemMedia]) {
+    let ready = gallery.iter().filter(|media| media.status == JobStatus::Ready);
+    let entries = ready.map(|media| ManifestEntry {
+        id: String::from(&media.id),
+        film: media.kind == MediaKind::Video,
+        name: media.name.clone(),
+        node: media.node,
+        said: media.detail.clone(),
     });
     let text = serde_json::to_vec(&entries.collect::<Vec<_>>()).unwrap_or_default();
     let put = store.put(auction.as_str(), MANIFEST.0, MANIFEST.1, Bytes::from(text));
@@ -124,7 +124,7 @@ async fn load_manifest(state: &ItemMediaState, auction: &AuctionId) -> Option<Ve
     let text = store.read(auction, MANIFEST.0, MANIFEST.1, 0..size.max(1)).await.ok()?;
     let text: Vec<Bytes> = text.try_collect().await.ok()?;
     let entries: Vec<ManifestEntry> = serde_json::from_slice(&text.concat()).ok()?;
-    let good = |entry: ManifestEntry| {
+    let media = |entry: ManifestEntry| {
         Some(ItemMedia {
             id: Id::parse(&entry.id)?,
             kind: if entry.film { MediaKind::Video } else { MediaKind::Image },
@@ -137,21 +137,21 @@ async fn load_manifest(state: &ItemMediaState, auction: &AuctionId) -> Option<Ve
             detail: entry.said,
         })
     };
-    Some(entries.into_iter().filter_map(good).collect())
+    Some(entries.into_iter().filter_map(media).collect())
 }
 
 /// Reports on a job. Returns the rejection if this node has lost the lease. An unreachable leader is ignored, because
 /// the lease outlasts an election.
-async fn report(state: &ItemMediaState, auction: &AuctionId, step: MediaAction) -> Option<Reason> {
-    command(state, auction, system_actor()?, step).await.ok()?.err()
+async fn report(state: &ItemMediaState, auction: &AuctionId, action: MediaAction) -> Option<Reason> {
+    command(state, auction, system_actor()?, action).await.ok()?.err()
 }
 
 /// Deletes the files of removed media and returns whether that succeeded. Never call it for a job that another node
 /// took over, because its files have the same names.
-pub(crate) async fn delete_files(store: &MediaStore, auction: &AuctionId, good: &Id) -> bool {
-    let deleted = store.delete_media(auction.as_str(), good.as_str()).await;
+pub(crate) async fn delete_files(store: &MediaStore, auction: &AuctionId, media: &Id) -> bool {
+    let deleted = store.delete_media(auction.as_str(), media.as_str()).await;
     if let Err(why) = &deleted {
-        tracing::warn!(%auction, %good, %why, "failed to delete the files of removed media");
+        tracing::warn!(%auction, %media, %why, "failed to delete the files of removed media");
     }
     deleted.is_ok()
 }
@@ -160,19 +160,19 @@ pub(crate) async fn delete_files(store: &MediaStore, auction: &AuctionId, good: 
 pub(crate) async fn remove_from_manifest(
     state: &ItemMediaState,
     auction: &AuctionId,
-    good: &Id,
+    media: &Id,
 ) -> Result<Arc<Vec<ItemMedia>>, Problem> {
-    let mut goods = load_manifest(state, auction).await.unwrap_or_default();
-    let at = goods.iter().position(|one| one.id == *good);
-    goods.remove(at.ok_or_else(|| Problem::reason(Reason::NotFound))?);
+    let mut gallery = load_manifest(state, auction).await.unwrap_or_default();
+    let at = gallery.iter().position(|item| item.id == *media);
+    gallery.remove(at.ok_or_else(|| Problem::reason(Reason::NotFound))?);
     if let Some(store) = &state.store {
-        save_manifest(store, auction, &goods).await;
+        save_manifest(store, auction, &gallery).await;
     }
-    Ok(Arc::new(goods))
+    Ok(Arc::new(gallery))
 }
 
 /// Runs a job that this node has claimed, in the background.
-pub(crate) fn spawn_job(state: &Arc<ItemMediaState>, auction: AuctionId, good: Id, kind: MediaKind) {
+pub(crate) fn spawn_job(state: &Arc<ItemMediaState>, auction: AuctionId, media: Id, kind: MediaKind) {
     let state = state.clone();
     tokio::spawn(async move {
         let Some(store) = state.store.clone() else {
@@ -182,35 +182,35 @@ pub(crate) fn spawn_job(state: &Arc<ItemMediaState>, auction: AuctionId, good: I
         let lease = async {
             loop {
                 time::sleep(HEARTBEAT_INTERVAL).await;
-                let step = MediaAction::RenewLease {
-                    id: good.clone(),
+                let action = MediaAction::RenewLease {
+                    id: media.clone(),
                     node,
                     lease_ms: LEASE.as_millis() as u64,
                     progress_ppm: done.load(Ordering::Relaxed),
                 };
-                if let Some(why) = report(&state, &auction, step).await {
+                if let Some(why) = report(&state, &auction, action).await {
                     return why;
                 }
             }
         };
         let result = tokio::select! {
-            result = process(&store, &auction, &good, kind, &done) => result,
+            result = process(&store, &auction, &media, kind, &done) => result,
             why = lease => {
-                tracing::info!(%auction, %good, why = why.code(), "lost the lease of a media job");
+                tracing::info!(%auction, %media, why = why.code(), "lost the lease of a media job");
                 if why == Reason::NotFound {
-                    delete_files(&store, &auction, &good).await;
+                    delete_files(&store, &auction, &media).await;
                 }
                 return;
             }
         };
-        finish(&state, &store, &auction, good, result).await;
+        finish(&state, &store, &auction, media, result).await;
     });
 }
 
 async fn process(
     store: &MediaStore,
     auction: &AuctionId,
-    good: &Id,
+    media: &Id,
     kind: MediaKind,
     done: &AtomicU32,
 ) -> Result<goods::MediaInfo, ProcessError> {
@@ -224,7 +224,7 @@ async fn process(
         goods::MediaKind::Image => None,
     };
     let on_progress = |ppm| done.store(ppm, Ordering::Relaxed);
-    goods::process(store, good.as_str(), auction.as_str(), kind, on_progress).await
+    goods::process(store, media.as_str(), auction.as_str(), kind, on_progress).await
 }
 
 async fn finish(
@@ -237,7 +237,7 @@ async fn finish(
     let node = state.routes.me().0;
     let is_transient = outcome.as_ref().is_err_and(|failed| !failed.permanent);
     let is_store_down = is_transient && store.ping().await.is_err();
-    let (step, is_final) = match outcome {
+    let (action, is_final) = match outcome {
         Err(_) if is_store_down => {
             metrics::media_job("put_off");
             (MediaAction::Postpone { id: id.clone(), node }, false)
@@ -256,17 +256,17 @@ async fn finish(
         }
         Err(ProcessError {
             code: why,
-            permanent: for_good,
+            permanent,
         }) => {
-            metrics::media_job(if for_good { "refused" } else { "failed" });
+            metrics::media_job(if permanent { "refused" } else { "failed" });
             (
                 MediaAction::Fail {
                     id: id.clone(),
                     node,
                     error: why,
-                    permanent: for_good,
+                    permanent,
                 },
-                for_good,
+                permanent,
             )
         }
     };
@@ -274,7 +274,7 @@ async fn finish(
     let reported = async {
         let actor = system_actor()?;
         loop {
-            match command(state, auction, actor.clone(), step.clone()).await {
+            match command(state, auction, actor.clone(), action.clone()).await {
                 Ok(response) => return Some(response),
                 Err(_) => time::sleep(HEARTBEAT_INTERVAL).await,
             }
@@ -294,13 +294,13 @@ async fn purge(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, 
     if !delete_files(store, auction, &id).await || store.delete_upload(id.as_str()).await.is_err() {
         return;
     }
-    let step = MediaAction::Fail {
+    let action = MediaAction::Fail {
         id,
         node: state.routes.me().0,
         error: String::new(),
         permanent: true,
     };
-    report(state, auction, step).await;
+    report(state, auction, action).await;
 }
 
 /// Lists unclaimed jobs. Without a shared store, a job for this node may be in a shard that it does not replicate, so
@@ -312,32 +312,32 @@ async fn unclaimed_jobs(state: &ItemMediaState, store: &MediaStore) -> Vec<Media
     if store.is_shared() || (1..=map.shards).map(ShardId).all(is_here) {
         return jobs;
     }
-    let (filter, shards) = (JobFilter::ClaimableOn(me.0), &state.jobs);
+    let (filter, port) = (JobFilter::ClaimableOn(me.0), &state.jobs);
     let others = map.nodes.keys().filter(|node| **node != me);
-    let response = join_all(others.map(|node| shards.jobs(*node, &filter, state.options.jobs_max))).await;
+    let response = join_all(others.map(|node| port.jobs(*node, &filter, state.options.jobs_max))).await;
     let response = response.into_iter().flatten().flatten();
     jobs.extend(response.filter(|job| !is_here(map.shard_of(job.auction.as_str()))));
     jobs
 }
 
 /// Whether a job may still need this upload.
-async fn is_wanted(state: &ItemMediaState, store: &MediaStore, upload: &str) -> object_store::Result<bool> {
-    let head = store.upload_meta(upload).await?;
-    let Some(auction) = head.and_then(|head| Id::parse(&head.auction)) else {
+async fn is_needed(state: &ItemMediaState, store: &MediaStore, upload: &str) -> object_store::Result<bool> {
+    let meta = store.upload_meta(upload).await?;
+    let Some(auction) = meta.and_then(|meta| Id::parse(&meta.auction)) else {
         return Ok(false);
     };
     // If the shard is unreachable, keep the upload until the next sweep.
-    let Ok(goods) = read_gallery(state, &auction).await else {
+    let Ok(gallery) = read_gallery(state, &auction).await else {
         return Ok(true);
     };
-    let mut goods = goods.iter();
-    Ok(goods.any(|good| good.id.as_str() == upload && good.needs_upload(wall_ms())))
+    let mut gallery = gallery.iter();
+    Ok(gallery.any(|media| media.id.as_str() == upload && media.needs_upload(wall_ms())))
 }
 
 /// Deletes abandoned uploads.
 async fn sweep(state: &ItemMediaState, store: &MediaStore) -> object_store::Result<()> {
     for upload in store.stale_uploads(wall_ms().saturating_sub(UPLOAD_TTL_MS)).await? {
-        if !is_wanted(state, store, &upload).await? {
+        if !is_needed(state, store, &upload).await? {
             store.delete_upload(&upload).await?;
         }
     }
@@ -346,12 +346,12 @@ async fn sweep(state: &ItemMediaState, store: &MediaStore) -> object_store::Resu
 
 /// Whether this node should claim a job. With a shared store that is the shard's leader, or any node once the job is
 /// overdue.
-fn should_claim(good: &ItemMedia, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
-    let is_overdue = good.until_ms.saturating_add(OVERDUE_MS) < now_ms;
+fn should_claim(media: &ItemMedia, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
+    let is_overdue = media.until_ms.saturating_add(OVERDUE_MS) < now_ms;
     if shared {
         is_overdue || leader == Some(me)
     } else {
-        good.node == me.0
+        media.node == me.0
     }
 }
 
@@ -370,26 +370,26 @@ pub(crate) async fn run(state: Weak<ItemMediaState>) {
             jobs.clear();
         }
         for MediaJob {
-            auction, media: good, ..
+            auction, media, ..
         } in jobs
         {
             let leader = state.routes.clocks.leader(state.routes.shard_of(&auction));
-            let ours = should_claim(&good, me, store.is_shared(), leader, wall_ms());
-            if ours && good.status == JobStatus::Deleted {
-                purge(&state, &store, &auction, good.id).await;
+            let ours = should_claim(&media, me, store.is_shared(), leader, wall_ms());
+            if ours && media.status == JobStatus::Deleted {
+                purge(&state, &store, &auction, media.id).await;
                 continue;
             }
-            let step = MediaAction::Claim {
-                id: good.id.clone(),
+            let action = MediaAction::Claim {
+                id: media.id.clone(),
                 node: me.0,
                 lease_ms: LEASE.as_millis() as u64,
             };
             if ours
                 && let Some(actor) = system_actor()
-                && matches!(command(&state, &auction, actor, step).await, Ok(Ok(_)))
+                && matches!(command(&state, &auction, actor, action).await, Ok(Ok(_)))
             {
-                tracing::info!(%auction, good = %good.id, tries = good.attempts, "taking over a media job");
-                spawn_job(&state, auction, good.id, good.kind);
+                tracing::info!(%auction, media = %media.id, attempts = media.attempts, "taking over a media job");
+                spawn_job(&state, auction, media.id, media.kind);
             }
         }
         if swept.elapsed() >= SWEEP_INTERVAL {
@@ -409,7 +409,7 @@ mod tests {
     #[test]
     fn any_node_claims_an_overdue_job() {
         let free_since = 5_000;
-        let good = ItemMedia {
+        let media = ItemMedia {
             id: Id::parse("photo").unwrap(),
             kind: MediaKind::Image,
             name: "a.png".into(),
@@ -431,7 +431,7 @@ mod tests {
             (false, Some(2), OVERDUE_MS + 1, &[3]),
         ] {
             let leader = leader.map(NodeId);
-            let claims = |node: &u64| should_claim(&good, NodeId(*node), shared, leader, free_since + idle_ms);
+            let claims = |node: &u64| should_claim(&media, NodeId(*node), shared, leader, free_since + idle_ms);
             let response: Vec<u64> = [1, 2, 3].into_iter().filter(claims).collect();
             assert_eq!(response, who, "shared: {shared}, {leader:?} leads, after {idle_ms} ms");
         }

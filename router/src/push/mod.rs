@@ -67,7 +67,7 @@ pub(crate) struct PushService {
 
 /// A notification for one browser.
 struct Notification {
-    person: Id,
+    account: Id,
     session: Id,
     to: PushSubscription,
     text: Arc<[u8]>,
@@ -93,24 +93,24 @@ pub(crate) async fn run(state: Weak<PushService>, interval: Duration) {
     loop {
         time::sleep(interval).await;
         let Some(state) = state.upgrade() else { return };
-        let people = state.accounts.port.push_subscribers();
-        poll(&state, &people, &mut tracked, &queue).await;
+        let accounts = state.accounts.port.push_subscribers();
+        poll(&state, &accounts, &mut tracked, &queue).await;
     }
 }
 
 /// Polls the subscribers' auctions that are due.
 async fn poll(
     state: &Arc<PushService>,
-    people: &[Arc<Account>],
+    accounts: &[Arc<Account>],
     tracked: &mut HashMap<AuctionId, TrackedAuction>,
     queue: &mpsc::Sender<Notification>,
 ) {
     let mut subscribers: BTreeMap<&AuctionId, Vec<(&Account, AuctionRef)>> = BTreeMap::new();
-    for person in people {
-        let mut lots: Vec<_> = person.auctions.iter().collect();
-        lots.sort_by_key(|(_, lot)| std::cmp::Reverse(lot.since_ms));
-        for (auction, lot) in lots.into_iter().take(MAX_AUCTIONS_PER_USER) {
-            subscribers.entry(auction).or_default().push((person, *lot));
+    for account in accounts {
+        let mut entries: Vec<_> = account.auctions.iter().collect();
+        entries.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.since_ms));
+        for (auction, entry) in entries.into_iter().take(MAX_AUCTIONS_PER_USER) {
+            subscribers.entry(auction).or_default().push((account, *entry));
         }
     }
     tracked.retain(|auction, _| subscribers.contains_key(auction));
@@ -123,28 +123,28 @@ async fn poll(
         let (state, auction) = (state.clone(), auction.clone());
         let before = tracked.get(&auction).map(|tracked| tracked.polled.clone());
         polls.push(async move {
-            let (view, led) = read(&state, &auction, before.as_ref()).await?;
-            Some((view, led, before))
+            let (view, leaders) = read(&state, &auction, before.as_ref()).await?;
+            Some((view, leaders, before))
         });
     }
     let results: Vec<_> = stream::iter(polls)
         .buffer_unordered(MAX_CONCURRENT_READS)
         .collect()
         .await;
-    for (view, led, before) in results.into_iter().flatten() {
+    for (view, leaders, before) in results.into_iter().flatten() {
         let polled = PollState::of(&view, now);
         let is_first = before.is_none();
         let before = before.unwrap_or_else(|| polled.at_first());
-        for (person, lot) in subscribers.get(&view.id).into_iter().flatten() {
-            let is_old = is_first && lot.since_ms + RECENT_MS < now;
-            let led = if is_old { &[] } else { led.as_slice() };
+        for (account, entry) in subscribers.get(&view.id).into_iter().flatten() {
+            let is_old = is_first && entry.since_ms + RECENT_MS < now;
+            let leaders = if is_old { &[] } else { leaders.as_slice() };
             if let Some(kind) = triggers::notification_for(
                 (&before, &polled),
-                led,
-                (&person.id, lot.relations),
+                leaders,
+                (&account.id, entry.relations),
                 &view.definition.seller,
             ) {
-                enqueue(queue, person, &view, kind);
+                enqueue(queue, account, &view, kind);
             }
         }
         let next = match view.phase {
@@ -163,17 +163,17 @@ async fn read(state: &PushService, auction: &AuctionId, before: Option<&PollStat
     let from = since.max(view.seq.saturating_sub(MAX_EVENTS as u64));
     let events = state.routes.events(auction, from, MAX_EVENTS, view.seq).await.ok()?;
     let meanwhile = events.iter().filter_map(|event| event.leader.clone());
-    let mut led: Vec<Id> = before
+    let mut leaders: Vec<Id> = before
         .and_then(|polled| polled.leader.clone())
         .into_iter()
         .chain(meanwhile)
         .collect();
-    led.dedup();
-    Some((view, led))
+    leaders.dedup();
+    Some((view, leaders))
 }
 
-fn enqueue(queue: &mpsc::Sender<Notification>, person: &Account, view: &AuctionView, kind: NotificationKind) {
-    for notification in notifications(person, view, kind, view.price) {
+fn enqueue(queue: &mpsc::Sender<Notification>, account: &Account, view: &AuctionView, kind: NotificationKind) {
+    for notification in notifications(account, view, kind, view.price) {
         if queue.try_send(notification).is_err() {
             metrics::push("full");
         }
@@ -181,7 +181,7 @@ fn enqueue(queue: &mpsc::Sender<Notification>, person: &Account, view: &AuctionV
 }
 
 /// Builds one notification per subscribed session.
-fn notifications(person: &Account, view: &AuctionView, kind: NotificationKind, price: Money) -> Vec<Notification> {
+fn notifications(account: &Account, view: &AuctionView, kind: NotificationKind, price: Money) -> Vec<Notification> {
     let definition = &view.definition;
     let text = serde_json::json!({
         "kind": kind.name(),
@@ -191,10 +191,10 @@ fn notifications(person: &Account, view: &AuctionView, kind: NotificationKind, p
         "currency": definition.terms.currency.as_str(),
     });
     let text: Arc<[u8]> = text.to_string().into_bytes().into();
-    let subscribed = person.sessions.iter();
+    let subscribed = account.sessions.iter();
     let subscribed = subscribed.filter_map(|(session, at)| Some((session.clone(), at.push.clone()?)));
     let notifications = subscribed.map(|(session, to)| Notification {
-        person: person.id.clone(),
+        account: account.id.clone(),
         session,
         to,
         text: text.clone(),
@@ -227,9 +227,9 @@ async fn offer_notifications(
     order: &Order,
 ) -> Option<Vec<Notification>> {
     let state = state.upgrade()?;
-    let person = state.accounts.command(&order.buyer, AccountOp::Read).await.ok()?;
+    let account = state.accounts.command(&order.buyer, AccountOp::Read).await.ok()?;
     let view = state.routes.read(auction, Freshness::AtLeast(0)).await.ok()?;
-    Some(notifications(&person, &view, NotificationKind::Offered, order.amount))
+    Some(notifications(&account, &view, NotificationKind::Offered, order.amount))
 }
 
 /// Sends a notification, with retries. Removes a subscription that the service reports as gone.
@@ -247,7 +247,7 @@ async fn deliver(state: &Weak<PushService>, notification: Notification) {
                 // This fails if the session has ended, which removed the subscription anyway.
                 let _ = state
                     .accounts
-                    .command(&notification.person, AccountOp::SetPush { session, to: None })
+                    .command(&notification.account, AccountOp::SetPush { session, to: None })
                     .await;
                 return;
             }

@@ -75,18 +75,18 @@ pub(super) fn wait(view: &AuctionView, now: u64) -> u64 {
 /// that poll.
 pub(super) fn notification_for(
     (before, now): (&PollState, &PollState),
-    led: &[Id],
-    (who, ties): (&Id, Relations),
+    leaders: &[Id],
+    (who, relations): (&Id, Relations),
     seller: &Id,
 ) -> Option<NotificationKind> {
-    if before.is_closed() || ties == Relations::default() {
+    if before.is_closed() || relations == Relations::default() {
         return None;
     }
     let leads = now.leader.as_ref() == Some(who);
     if now.phase == Phase::Closed(Outcome::Sold) && leads {
         return Some(NotificationKind::Won);
     }
-    if !leads && now.leader.is_some() && led.contains(who) {
+    if !leads && now.leader.is_some() && leaders.contains(who) {
         return Some(NotificationKind::Outbid);
     }
     if now.is_closed() || who == seller {
@@ -114,11 +114,11 @@ mod tests {
 
     /// Checks the notification for ann, who watches and bids, in an auction that bob sells.
     #[track_caller]
-    fn check(before: &PollState, now: &PollState, led: &[&str], expected: Option<NotificationKind>) {
+    fn check(before: &PollState, now: &PollState, leaders: &[&str], expected: Option<NotificationKind>) {
         let id = |text: &str| Id::parse(text).unwrap();
-        let led: Vec<Id> = led.iter().map(|who| id(who)).collect();
-        let kind = notification_for((before, now), &led, (&id("ann"), Relations(3)), &id("bob"));
-        assert_eq!(kind, expected, "{before:?} {now:?} {led:?}");
+        let leaders: Vec<Id> = leaders.iter().map(|who| id(who)).collect();
+        let kind = notification_for((before, now), &leaders, (&id("ann"), Relations(3)), &id("bob"));
+        assert_eq!(kind, expected, "{before:?} {now:?} {leaders:?}");
         assert_eq!(
             notification_for((before, now), &[], (&id("bob"), Relations::SELLS), &id("bob")),
             None

@@ -211,8 +211,8 @@ pub(crate) async fn file(
         SALE => {
             let clip = loaded.clip().filter(|(of, _)| of.stream == stream);
             // An unsold auction has a clip but no receipt.
-            let label = SaleBody::of(&auction, &loaded).and_then(|sale| sale.metadata_box());
-            let parts = clip.and_then(|(_, clip)| recording.single_file(&clip.segments, label));
+            let metadata = SaleBody::of(&auction, &loaded).and_then(|sale| sale.metadata_box());
+            let parts = clip.and_then(|(_, clip)| recording.single_file(&clip.segments, metadata));
             (parts, "no-cache")
         }
         name if own => (
@@ -226,7 +226,7 @@ pub(crate) async fn file(
     };
     let parts = parts.ok_or_else(|| Problem::edge(EdgeCode::NoRecording))?;
     let etag = match parts.as_slice() {
-        [recording] => recording.sha256.clone(),
+        [part] => part.sha256.clone(),
         parts => digest(parts.iter().flat_map(|part| part.sha256.bytes())),
     };
     if etag_matches(&headers, &etag) {

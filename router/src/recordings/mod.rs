@@ -264,15 +264,15 @@ impl Recording {
 
     /// The parts of one MP4 file: initialization segment, optional metadata, then media segments. `None` if the tracks
     /// change.
-    pub(crate) fn single_file(&self, segments: &[&Segment], label: Option<Part>) -> Option<Vec<Part>> {
+    pub(crate) fn single_file(&self, segments: &[&Segment], metadata: Option<Part>) -> Option<Vec<Part>> {
         let stored: Vec<&&Segment> = segments.iter().filter(|segment| !segment.missing).collect();
         let init = stored.first()?.init;
-        let recording = stored.iter().all(|segment| segment.init == init);
-        let init = self.inits.get(init).filter(|_| recording)?.part();
+        let same_tracks = stored.iter().all(|segment| segment.init == init);
+        let init = self.inits.get(init).filter(|_| same_tracks)?.part();
         Some(
             [init]
                 .into_iter()
-                .chain(label)
+                .chain(metadata)
                 .chain(stored.into_iter().map(|segment| segment.part()))
                 .collect(),
         )

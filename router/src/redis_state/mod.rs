@@ -128,7 +128,7 @@ impl RedisState {
         let last_error = self.0.as_ref()?.last_error.lock();
         let why = last_error.as_deref()?;
         let effect = "rate limits are per node, and a new leader's chat starts empty";
-        Some(format!("redis gives no answer ({why}): {effect}"))
+        Some(format!("redis is unavailable ({why}): {effect}"))
     }
 
     pub(crate) fn is_configured(&self) -> bool {
@@ -196,10 +196,10 @@ impl RedisState {
     }
 
     /// Publishes revocations as pairs of user and latest revoked expiry.
-    pub(crate) async fn publish_revocations(&self, people: &[(Id, u64)]) {
+    pub(crate) async fn publish_revocations(&self, revocations: &[(Id, u64)]) {
         let Some(inner) = &self.0 else { return };
         let now_ms = wall_ms();
-        for batch in people.chunks(REVOCATION_BATCH) {
+        for batch in revocations.chunks(REVOCATION_BATCH) {
             let mut pipe = redis::pipe();
             let past = now_ms.saturating_sub(REVOCATION_TTL_MS);
             pipe.cmd("ZREMRANGEBYSCORE")
@@ -208,8 +208,8 @@ impl RedisState {
                 .arg(past)
                 .ignore();
             pipe.cmd("ZADD").arg(REVOCATIONS_KEY).ignore();
-            for (person, until_ms) in batch {
-                pipe.arg(now_ms).arg(format!("{until_ms} {person}"));
+            for (user_id, until_ms) in batch {
+                pipe.arg(now_ms).arg(format!("{until_ms} {user_id}"));
             }
             let done: Option<()> = inner.pipe("denied", &pipe).await;
             if done.is_none() {
@@ -228,11 +228,11 @@ impl RedisState {
             .arg("WITHSCORES");
         let found: Vec<(String, f64)> = self.0.as_ref()?.cmd("denied", &request).await?;
         let published_ms = found.last().map_or(since_ms, |(_, published_ms)| *published_ms as u64);
-        let person = |(member, _): &(String, f64)| {
-            let (until_ms, person) = member.split_once(' ')?;
-            Some((Id::parse(person)?, until_ms.parse().ok()?))
+        let user_id = |(member, _): &(String, f64)| {
+            let (until_ms, user_id) = member.split_once(' ')?;
+            Some((Id::parse(user_id)?, until_ms.parse().ok()?))
         };
-        Some((found.iter().filter_map(person).collect(), published_ms))
+        Some((found.iter().filter_map(user_id).collect(), published_ms))
     }
 
     /// Publishes this node's viewer count and new viewers, and returns the totals over `nodes`.
@@ -241,7 +241,7 @@ impl RedisState {
         auction: &AuctionId,
         (me, here): (NodeId, usize),
         nodes: &[NodeId],
-        came: &[u64],
+        unique_viewers: &[u64],
     ) -> Option<ViewerCounts> {
         // The hash tag keeps an auction's keys in one cluster slot.
         let key = |what: &str| format!("rushroom:{{{auction}}}:{what}");
@@ -254,16 +254,16 @@ impl RedisState {
             .arg("PX")
             .arg(PRESENCE_TTL_MS)
             .ignore();
-        if !came.is_empty() {
-            request.cmd("PFADD").arg(&all).arg(came).ignore();
+        if !unique_viewers.is_empty() {
+            request.cmd("PFADD").arg(&all).arg(unique_viewers).ignore();
             request.cmd("EXPIRE").arg(&all).arg(UNIQUE_VIEWERS_TTL_S).ignore();
         }
         let numbers: Vec<String> = nodes.iter().map(|node| key(&format!("watching:{}", node.0))).collect();
         request.cmd("MGET").arg(numbers).cmd("PFCOUNT").arg(&all);
-        let (each, came): (Vec<Option<u64>>, u64) = self.0.as_ref()?.pipe("viewers", &request).await?;
+        let (each, unique_viewers): (Vec<Option<u64>>, u64) = self.0.as_ref()?.pipe("viewers", &request).await?;
         Some(ViewerCounts {
             viewers: each.into_iter().flatten().sum(),
-            unique_viewers: came,
+            unique_viewers,
         })
     }
 }

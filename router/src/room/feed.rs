@@ -305,10 +305,10 @@ async fn follow_chat(room: Arc<Room>) {
     loop {
         if let Some(node) = registry.routes.leader(room.shard) {
             let after = room.buffers.lock().chat.last;
-            if let Ok(mut lines) = registry.chats.follow(node, &room.id, after).await {
+            if let Ok(mut messages) = registry.chats.follow(node, &room.id, after).await {
                 loop {
-                    match time::timeout(STALL_TIMEOUT, lines.next()).await {
-                        Ok(Some(line)) => publish_chat(&room, &line),
+                    match time::timeout(STALL_TIMEOUT, messages.next()).await {
+                        Ok(Some(message)) => publish_chat(&room, &message),
                         Ok(None) => break,
                         // The stream is idle and the leader has changed.
                         Err(_) if registry.routes.leader(room.shard) != Some(node) => break,
@@ -321,9 +321,9 @@ async fn follow_chat(room: Arc<Room>) {
     }
 }
 
-fn publish_chat(room: &Room, line: &ChatMessage) {
-    let position = (line.chat_epoch, line.cseq);
-    if let Some(ChatEvent::Reactions([heart, clap, fire, wow])) = line.event {
+fn publish_chat(room: &Room, message: &ChatMessage) {
+    let position = (message.chat_epoch, message.cseq);
+    if let Some(ChatEvent::Reactions([heart, clap, fire, wow])) = message.event {
         let a = room.id.as_str();
         let frame = room.encode(&ServerFrame::Felt {
             a,
@@ -336,7 +336,7 @@ fn publish_chat(room: &Room, line: &ChatMessage) {
         room.fanout.wake();
         return;
     }
-    if let Some(ChatEvent::Settings(house)) = &line.event {
+    if let Some(ChatEvent::Settings(house)) = &message.event {
         let frame = room.encode(&ServerFrame::House {
             a: room.id.as_str(),
             house: ChatSettingsBody::from(&**house),
@@ -350,11 +350,11 @@ fn publish_chat(room: &Room, line: &ChatMessage) {
         .lock()
         .chat
         .last
-        .is_some_and(|(epoch, cseq)| epoch == line.chat_epoch && line.cseq <= cseq);
+        .is_some_and(|(epoch, cseq)| epoch == message.chat_epoch && message.cseq <= cseq);
     if known {
         return;
     }
-    if let Some(ChatEvent::Deleted((chat_epoch, cseq))) = line.event {
+    if let Some(ChatEvent::Deleted((chat_epoch, cseq))) = message.event {
         let frame = room.encode(&ServerFrame::Gone {
             a: room.id.as_str(),
             chat_epoch,
@@ -364,7 +364,7 @@ fn publish_chat(room: &Room, line: &ChatMessage) {
     } else {
         let frame = room.encode(&ServerFrame::Chat {
             a: room.id.as_str(),
-            chat: ChatBody::from(line),
+            chat: ChatBody::from(message),
         });
         room.buffers.lock().chat.push(position, frame);
     }

@@ -42,7 +42,7 @@ where
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Publisher, Problem> {
         let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
         let state = Arc::<VideoState>::from_ref(state);
-        let token = bearer(&parts.headers)?.ok_or_else(|| Problem::unauthenticated("a token is needed"))?;
+        let token = bearer(&parts.headers)?.ok_or_else(|| Problem::unauthenticated("a bearer token is required"))?;
         let (user, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
         if let Some(scope) = scope {
             if scope != auction {

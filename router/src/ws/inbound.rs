@@ -301,7 +301,7 @@ impl Session {
             );
             return Flow::Continue;
         }
-        let line = ChatMessage {
+        let message = ChatMessage {
             chat_epoch: 0,
             cseq: 0,
             from: user.id.clone(),
@@ -316,7 +316,7 @@ impl Session {
         let chat_sender = self
             .chat_sender
             .get_or_insert_with(|| spawn_chat_task(state.clone(), replies.clone()));
-        if chat_sender.try_send((a.clone(), line)).is_err() {
+        if chat_sender.try_send((a.clone(), message)).is_err() {
             self.refuse(Some(&a), Some(&id), Problem::rate(1_000));
         }
         Flow::Continue
@@ -355,11 +355,11 @@ async fn submit_bid(state: &Arc<SocketState>, id: Id, command: Command, in_fligh
 
 /// Spawns the task that posts a session's chat messages one at a time, to keep their order. It ends with the session.
 fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(AuctionId, ChatMessage)> {
-    let (lines, mut waiting) = mpsc::channel::<(AuctionId, ChatMessage)>(state.options.socket_chats_max.max(1));
+    let (messages, mut waiting) = mpsc::channel::<(AuctionId, ChatMessage)>(state.options.socket_chats_max.max(1));
     tokio::spawn(async move {
-        while let Some((a, line)) = waiting.recv().await {
-            let id = line.id.clone();
-            if let Err(problem) = state.chat.post(&a, line).await {
+        while let Some((a, message)) = waiting.recv().await {
+            let id = message.id.clone();
+            if let Err(problem) = state.chat.post(&a, message).await {
                 replies.push(encode(&ServerFrame::Problem {
                     problem,
                     a: Some(a.as_str()),
@@ -368,7 +368,7 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
             }
         }
     });
-    lines
+    messages
 }
 
 /// Authorizes the viewer, subscribes to the room and returns the initial frames.

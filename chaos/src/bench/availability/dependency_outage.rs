@@ -95,7 +95,7 @@ async fn service_warnings(api: &Api, http: &reqwest::Client) -> Result<String> {
         found.extend(
             warnings
                 .map(Value::to_string)
-                .filter(|warning| warning.contains("gives no answer")),
+                .filter(|warning| warning.contains("is unavailable")),
         );
     }
     Ok(found)

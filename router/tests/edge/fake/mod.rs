@@ -39,7 +39,7 @@ struct Inner {
     orders: Orders,
     now: ShardTime,
     leader: u64,
-    /// Overrides the leader that `Shards::leader` reports.
+    /// Overrides the leader that `ShardClocks::leader` reports.
     reported_leader: Option<u64>,
     down: BTreeSet<u64>,
     epoch: u64,
