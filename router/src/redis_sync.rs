@@ -131,7 +131,10 @@ async fn sync_viewers(state: &Arc<RedisSync>) {
         let nodes = &nodes;
         async move {
             let (here, viewers_seen) = (room.viewers(), room.take_new_viewers());
-            let all = state.redis.sync_viewers(&room.id, (me, here), nodes, &viewers_seen).await;
+            let all = state
+                .redis
+                .sync_viewers(&room.id, (me, here), nodes, &viewers_seen)
+                .await;
             match all {
                 Some(ViewerCounts {
                     viewers,

@@ -219,13 +219,7 @@ impl ExportWriter {
                     let Some(id) = Id::parse(&row.auction) else { continue };
                     let since_ms = row.at_ms;
                     if !account.auctions.contains_key(&id) {
-                        self.row(&RelatedAuctionBody::of(
-                            &id,
-                            AuctionRef {
-                                relations,
-                                since_ms,
-                            },
-                        ));
+                        self.row(&RelatedAuctionBody::of(&id, AuctionRef { relations, since_ms }));
                     }
                     if relations == Relations::BIDS {
                         bid_on.insert(id);

@@ -48,11 +48,7 @@ pub(crate) struct JobBody {
 
 impl From<MediaJob> for JobBody {
     fn from(job: MediaJob) -> JobBody {
-        let MediaJob {
-            auction,
-            seller,
-            media,
-        } = job;
+        let MediaJob { auction, seller, media } = job;
         JobBody {
             id: String::from(&media.id),
             auction: String::from(&auction),

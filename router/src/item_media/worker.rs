@@ -254,10 +254,7 @@ async fn finish(
                 true,
             )
         }
-        Err(ProcessError {
-            code: why,
-            permanent,
-        }) => {
+        Err(ProcessError { code: why, permanent }) => {
             metrics::media_job(if permanent { "refused" } else { "failed" });
             (
                 MediaAction::Fail {
@@ -369,10 +366,7 @@ pub(crate) async fn run(state: Weak<ItemMediaState>) {
         if !jobs.is_empty() && store.ping().await.is_err() {
             jobs.clear();
         }
-        for MediaJob {
-            auction, media, ..
-        } in jobs
-        {
+        for MediaJob { auction, media, .. } in jobs {
             let leader = state.routes.clocks.leader(state.routes.shard_of(&auction));
             let ours = should_claim(&media, me, store.is_shared(), leader, wall_ms());
             if ours && media.status == JobStatus::Deleted {
