@@ -59,7 +59,7 @@ mod tests {
             ("her own token", own, Ok("ann"), Ok(None)),
             ("a key", key, Err(TokenError::StreamKey), Ok(Some("tea"))),
             (
-                "a key to nowhere",
+                "a stream key without an auction",
                 nowhere,
                 Err(TokenError::StreamKey),
                 Err(TokenError::Malformed),

@@ -487,7 +487,7 @@ mod tests {
         assert_eq!(
             (frames.len(), outcome.more),
             (READ_BATCH, true),
-            "within the lag: events, a turn's worth at a time"
+            "within the lag limit, events arrive in batches"
         );
     }
 

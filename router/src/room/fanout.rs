@@ -220,6 +220,6 @@ mod tests {
             seen.push(woken.load(Ordering::Relaxed));
         }
         seen.dedup();
-        assert!(seen.len() >= 5, "a neighbour had a turn only at {seen:?} of 80 viewers");
+        assert!(seen.len() >= 5, "another task ran only after {seen:?} of 80 viewers");
     }
 }

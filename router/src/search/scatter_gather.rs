@@ -237,7 +237,7 @@ mod tests {
         assert_eq!(
             begun.rows.len(),
             1,
-            "what comes next there may be newer than the others' rows"
+            "that batch's next rows may be newer than the other batches' rows"
         );
     }
 }

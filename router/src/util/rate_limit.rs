@@ -178,7 +178,7 @@ mod tests {
             burst: 3,
             refill_s: 3,
         };
-        assert_eq!(b.take(&"bob", 0), Ok(full), "another's bucket is another's");
+        assert_eq!(b.take(&"bob", 0), Ok(full), "each key has its own bucket");
     }
 
     /// Checks the tokens that a greedy client gets in one minute from several edges, which optionally sync ten times a

@@ -200,11 +200,11 @@ async fn an_invalid_backup_upload_is_rejected() {
     assert_eq!(
         send_json(put(&kit, "", &long)).await.0,
         413,
-        "it says that it is too long"
+        "the declared length is too large"
     );
     let piece = format!("28\r\n{}\r\n", &long[..40]);
-    assert_eq!(chunked(&kit, &piece.repeat(2)).await, "413", "it doesn't say");
-    assert_eq!(chunked(&kit, &piece).await, "504", "it breaks off");
+    assert_eq!(chunked(&kit, &piece.repeat(2)).await, "413", "no declared length");
+    assert_eq!(chunked(&kit, &piece).await, "504", "the upload is interrupted");
     let olga = token(&kit, "olga", Rights::OPERATOR);
     let text = call(&kit, Method::POST, "shards/3/restore")
         .bearer_auth(&olga)

@@ -171,7 +171,7 @@ async fn a_socket_that_stops_in_the_middle_of_a_frame_is_closed() {
         stream.write_all(&bid()[..sent]).await.unwrap();
         let mut received = Vec::new();
         let end = timeout(timing::limit(TIMEOUT), stream.read_to_end(&mut received)).await;
-        assert!(end.is_ok(), "held for ever after {sent} bytes");
+        assert!(end.is_ok(), "the connection stayed open after {sent} bytes");
         // The last frame: a close, 4408.
         let received = String::from_utf8_lossy(&received);
         assert!(received.ends_with("\x06\x11\x38slow"), "{sent} bytes: {received}");
@@ -191,5 +191,5 @@ async fn a_socket_that_never_reads_is_closed() {
     let bids = bid().repeat(100);
     // Unread replies fill the socket until the server's write times out and it disconnects.
     let asks = async { while stream.write_all(&bids).await.is_ok() {} };
-    assert!(timeout(timing::limit(TIMEOUT), asks).await.is_ok(), "held for ever");
+    assert!(timeout(timing::limit(TIMEOUT), asks).await.is_ok(), "the connection stayed open");
 }

@@ -393,7 +393,7 @@ async fn malformed_frames() {
     for _ in 0..9 {
         ws.raw("noise".into()).await;
     }
-    assert_eq!(ws.until(&["closed"]).await["closed"], 4400, "patience has an end");
+    assert_eq!(ws.until(&["closed"]).await["closed"], 4400, "the request times out");
 }
 
 #[tokio::test]

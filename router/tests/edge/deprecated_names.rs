@@ -30,7 +30,7 @@ async fn setup() -> (TestEdge, TestUser, TestUser) {
     };
     let kit = TestEdge::with_ports(options, |ports| {
         let mut map = ClusterMap::clone(&ports.map.map().borrow());
-        map.steering.cluster_version = 4;
+        map.rebalance.cluster_version = 4;
         let map = Arc::new(UpgradedMap(watch::Sender::new(Arc::new(map))));
         Ports { map, ..ports }
     })

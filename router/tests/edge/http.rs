@@ -666,7 +666,7 @@ async fn a_slow_request_times_out() {
         stream.write_all(sent.as_bytes()).await.unwrap();
         let mut rest = Vec::new();
         let end = tokio::time::timeout(timing::limit(Duration::from_secs(20)), stream.read_to_end(&mut rest)).await;
-        assert!(end.is_ok(), "held for ever: {sent}");
+        assert!(end.is_ok(), "the connection stayed open: {sent}");
         let rest = String::from_utf8_lossy(&rest);
         let known = answers.iter().any(|answer| {
             if answer.is_empty() {

@@ -39,16 +39,16 @@ async fn a_low_bid_is_rejected_by_the_local_replica() {
     assert_eq!(
         (&verdict["ok"], &verdict["dup"]),
         (&json!(true), &json!(true)),
-        "sent again: {verdict}"
+        "a retry: {verdict}"
     );
     let (status, problem) = kit.bid("tea", &bob, "over-http", 1_500).await;
     assert_eq!((status.as_u16(), &problem["code"]), (409, &json!("low")), "{problem}");
-    assert_eq!(kit.fake.command_count(), before, "no leader was asked");
+    assert_eq!(kit.fake.command_count(), before, "no leader received the bid");
     assert_eq!(second.bid("tea", "m", 3_000).await["verdict"]["ok"], true);
     assert_eq!(
         kit.fake.command_count(),
         before + 1,
-        "a bid that may win is the leader's"
+        "a bid that may win goes to the leader"
     );
 }
 
@@ -83,7 +83,7 @@ async fn a_registered_users_bid_costs_one_shard_request() {
     assert_eq!(
         after,
         (before.0 + 60, before.1),
-        "commands, and questions about accounts"
+        "auction commands and account commands"
     );
 }
 
@@ -105,7 +105,7 @@ async fn excess_bids_are_shed_with_a_retry_delay() {
         let frame = ws.until(&["verdict"]).await;
         assert_eq!(
             frame["problem"]["code"], "busy",
-            "eight fly and four wait; nobody else: {frame}"
+            "eight are in flight and four are queued; the rest are shed: {frame}"
         );
         let wait = frame["problem"]["retry_after_ms"].as_u64().unwrap();
         assert!((40..=2_000).contains(&wait), "{frame}");

@@ -72,7 +72,7 @@ async fn a_newcomer_gets_a_snapshot_the_clock_then_every_event() {
     let clock = ws.until(&["clock"]).await;
     assert!(
         clock["ends_at"].as_u64() < snap["auction"]["ends_at"].as_u64(),
-        "the cut was told"
+        "the new deadline was sent"
     );
     kit.fake.advance(70_000);
     let close = ws.until(&["event"]).await;
@@ -445,7 +445,7 @@ async fn chat_has_one_order_and_a_new_leader_starts_an_epoch() {
         assert_eq!(
             own,
             (0..5).map(|n| json!(format!("line {n}"))).collect::<Vec<_>>(),
-            "a sender's lines keep order"
+            "a sender's messages stay in order"
         );
     }
     one.send(json!({"t": "chat", "a": "tea", "id": "l0", "text": "line 0"}))
@@ -455,7 +455,7 @@ async fn chat_has_one_order_and_a_new_leader_starts_an_epoch() {
     assert_eq!(
         one.until(&["chat"]).await["chat"]["text"],
         "line 9",
-        "the same line again is no new line"
+        "a retried message is not a new message"
     );
     kit.fake.new_chat_epoch();
     one.send(json!({"t": "chat", "a": "tea", "id": "m", "text": "after"}))

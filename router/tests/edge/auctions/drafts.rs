@@ -51,7 +51,7 @@ async fn a_staff_deletion_is_audited_despite_a_lost_response() {
     };
     let entries = timeout(timing::limit(TIMEOUT), entries)
         .await
-        .expect("it is written down");
+        .expect("the audit entry is archived");
     let entry: Value = serde_json::from_str(&entries[0].body).unwrap();
     assert_eq!(
         (entries.len(), &entry["who"], &entry["what"]),

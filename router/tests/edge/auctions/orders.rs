@@ -7,7 +7,7 @@ use reqwest::Method;
 use router::{
     Options,
     payments::{AuthorizeRequest, PaymentError, Payments},
-    ports::Shards,
+    ports::Orders as _,
 };
 use serde_json::{Value, json};
 use std::{
@@ -183,7 +183,7 @@ async fn settlement_retries_in_the_background() {
         provider.is_down.store(true, Relaxed);
         assert_eq!(step(&kit, &seller, json!({ "step": asked })).await.0, 503);
         let is_warned = || kit.edge.warnings().concat().contains("payment provider: 1");
-        until("operators are told", is_warned).await;
+        until("the edge reports a warning", is_warned).await;
         provider.is_down.store(false, Relaxed);
         until("it is cleared", || {
             kit.fake.uncleared_orders().is_empty() && !is_warned()
@@ -231,7 +231,7 @@ async fn late(ends_first: bool) {
     kit.fake.advance(60_000);
     let end = || step(&kit, &seller, json!({"step": "end"}));
     let refused = (409, json!("wrong_phase"));
-    assert_eq!(end().await, refused, "nobody said until when");
+    assert_eq!(end().await, refused, "no deadline is set");
     let due = json!({"step": "due", "hours": 1});
     assert_eq!(step(&kit, &seller, due).await, (200, json!("open")));
     assert_eq!(end().await, refused, "there is time");
@@ -245,7 +245,7 @@ async fn late(ends_first: bool) {
             ended
         };
         assert_eq!(tokio::join!(pays, ends), (refused, (200, json!("free"))));
-        assert_eq!(end().await, (200, json!("free")), "its answer may have been lost");
+        assert_eq!(end().await, (200, json!("free")), "the response may have been lost");
         assert_eq!(*provider.released.lock(), ["lot.1"]);
     } else {
         provider.go.notify_one();

@@ -42,7 +42,7 @@ async fn auction_routes_are_unavailable_without_a_map() {
             "{path}"
         );
     }
-    assert_eq!(kit.fake.targets().len(), before, "nobody was asked");
+    assert_eq!(kit.fake.targets().len(), before, "no shard received the command");
     // Routes that need no shard still work.
     kit.guest("bidder").await;
     kit.fake.mapless(false);
@@ -96,7 +96,7 @@ async fn retries_end_only_at_the_deadline() {
     assert_eq!(
         (status.as_u16(), &body["code"]),
         (504, &json!("timeout")),
-        "it may have been judged"
+        "the command may have been applied"
     );
     let mut ws = kit.authed_socket(&bidder).await;
     let frame = ws.bid("tea", "b1", 1_000).await;
@@ -144,7 +144,7 @@ async fn first_sent_values(
     let response = kit.fake.sent()[before..].to_vec();
     assert!(
         response.len() >= 3,
-        "asked once, and again after each that was no answer: {response:?}"
+        "one request, and one retry per reply that is not a verdict: {response:?}"
     );
     response
 }
@@ -161,7 +161,7 @@ async fn first_sent_is_the_same_in_every_retry() {
         let table = [
             ("as the client says", Some(500), false, Some(500)),
             ("who says nothing sends it now", None, false, None),
-            ("nobody sends tomorrow", Some(u64::MAX), false, None),
+            ("a future time is capped", Some(u64::MAX), false, None),
             ("as the client says, whatever the time", Some(700), true, Some(700)),
         ];
         for (n, (name, sent, held, expected)) in table.into_iter().enumerate() {
@@ -174,7 +174,7 @@ async fn first_sent_is_the_same_in_every_retry() {
         kit.fake.stall_clock(true);
         let id = format!("nobody-{http}");
         let attempts = first_sent_values(&kit, &bidder, http, &id, None).await;
-        assert!(attempts.iter().all(Option::is_none), "nobody knows: {attempts:?}");
+        assert!(attempts.iter().all(Option::is_none), "the time is unknown: {attempts:?}");
         kit.fake.stall_clock(false);
     }
 }

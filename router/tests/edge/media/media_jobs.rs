@@ -210,7 +210,7 @@ async fn a_failed_job_keeps_its_upload() {
     };
     let hours = Duration::from_secs(3 * 3_600);
     timeout(hours, gone).await.unwrap();
-    assert!(at("given-up").exists(), "it can be tried anew");
+    assert!(at("given-up").exists(), "the job can be retried");
 }
 
 /// Much longer than the minute that all attempts together take.
@@ -283,7 +283,7 @@ async fn a_job_completes_after_a_store_outage() {
     let begun = Instant::now();
     kit.fake.media.add_claimed("tea", "photo", 1);
     let ready = timeout(2 * OUTAGE, kit.fake.media.until("tea", JobStatus::Ready)).await;
-    ready.expect("nobody has to ask for it");
+    ready.expect("the job resumes without a manual retry");
     assert!(begun.elapsed() > OUTAGE);
     let goods = kit.fake.media.of(&Id::parse("tea").unwrap()).unwrap();
     // The fake's attempt and the successful one.

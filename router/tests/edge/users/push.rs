@@ -152,7 +152,7 @@ async fn a_subscriber_is_notified_about_their_auctions() {
         .accounts
         .wait_for_command(&AccountOp::SetPush { session, to: None })
         .await;
-    assert!(browser.received.try_recv().is_err(), "nothing was told twice");
+    assert!(browser.received.try_recv().is_err(), "no notification was sent twice");
 }
 
 #[tokio::test]
