@@ -111,6 +111,9 @@ mod tests {
             before.derive("state"),
             old.verify("a", &signed).unwrap().derive("state")
         );
-        assert!(old.verify("a", &rotated.sign("a", "x")).is_none(), "the newest key signs");
+        assert!(
+            old.verify("a", &rotated.sign("a", "x")).is_none(),
+            "the newest key signs"
+        );
     }
 }

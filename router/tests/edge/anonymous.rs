@@ -191,5 +191,8 @@ async fn a_socket_that_never_reads_is_closed() {
     let bids = bid().repeat(100);
     // Unread replies fill the socket until the server's write times out and it disconnects.
     let asks = async { while stream.write_all(&bids).await.is_ok() {} };
-    assert!(timeout(timing::limit(TIMEOUT), asks).await.is_ok(), "the connection stayed open");
+    assert!(
+        timeout(timing::limit(TIMEOUT), asks).await.is_ok(),
+        "the connection stayed open"
+    );
 }

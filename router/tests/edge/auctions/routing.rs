@@ -174,7 +174,10 @@ async fn first_sent_is_the_same_in_every_retry() {
         kit.fake.stall_clock(true);
         let id = format!("nobody-{http}");
         let attempts = first_sent_values(&kit, &bidder, http, &id, None).await;
-        assert!(attempts.iter().all(Option::is_none), "the time is unknown: {attempts:?}");
+        assert!(
+            attempts.iter().all(Option::is_none),
+            "the time is unknown: {attempts:?}"
+        );
         kit.fake.stall_clock(false);
     }
 }
