@@ -19,7 +19,9 @@ impl ProtoCodec for ModerationCommand {
                 who: (&who).into(),
                 for_ms,
             }),
-            ModerationAction::SetModerator { user: who, enabled: is } => Pb::Host(command::Host { who: (&who).into(), is }),
+            ModerationAction::SetModerator { user: who, enabled: is } => {
+                Pb::Host(command::Host { who: (&who).into(), is })
+            }
             ModerationAction::Pin { text } => Pb::Pin(text),
             ModerationAction::BanWord { word, enabled: is } => Pb::Word(command::Word { word, is }),
         };

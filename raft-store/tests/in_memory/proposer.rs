@@ -194,7 +194,10 @@ async fn clock_stall_is_counted_once_across_epochs() {
     }
     let stalled = proposer.stalled_total_ms();
     let outage = OUTAGE.as_millis() as u64;
-    assert!((outage..outage + 2_000).contains(&stalled), "{stalled} ms of one outage");
+    assert!(
+        (outage..outage + 2_000).contains(&stalled),
+        "{stalled} ms of one outage"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -435,7 +435,9 @@ async fn transfer_to_a_partitioned_node_picks_another_target() {
         let host = &cluster.running[&old].host;
         let before = term(&cluster, led);
         // The transfer either fails or has already gone to the third node.
-        let _ = host.transfer_leadership(led, NodeId(old), Some(NodeId(successor))).await;
+        let _ = host
+            .transfer_leadership(led, NodeId(old), Some(NodeId(successor)))
+            .await;
         if led == ShardId::META {
             host.apply_change(change_request(MapChange::PauseRebalance))
                 .await

@@ -433,7 +433,9 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     finish(&cluster, 40, 20).await;
     paged_out(&cluster, &[1, 2, 3], 60).await;
     cluster
-        .wait_until("a snapshot refers to cold records", |c| snapshot_index(c, offline) > 260)
+        .wait_until("a snapshot refers to cold records", |c| {
+            snapshot_index(c, offline) > 260
+        })
         .await;
     let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
     assert_eq!(bid(&cluster, SHARD, &live, 1).await.outcome, Ok(()));

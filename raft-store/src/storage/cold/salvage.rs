@@ -104,7 +104,9 @@ impl ReplicaFiles {
             Ok(ColdFiles { records, index })
         });
         ReplicaFiles(
-            files.map_err(|error| corruption_error(format!("{}: {error}", cold_dir.dir.join(Path::new(stem)).display()))),
+            files.map_err(|error| {
+                corruption_error(format!("{}: {error}", cold_dir.dir.join(Path::new(stem)).display()))
+            }),
         )
     }
 

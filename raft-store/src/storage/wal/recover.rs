@@ -301,8 +301,7 @@ impl Replay<'_, '_> {
             ));
         }
         let previous = self.previous_format.replace(header.format);
-        if header.format.version > 1 && previous.is_some_and(|previous| previous.salt != header.previous_salt)
-        {
+        if header.format.version > 1 && previous.is_some_and(|previous| previous.salt != header.previous_salt) {
             return Err(corruption_error(
                 path,
                 24,
