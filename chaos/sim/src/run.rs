@@ -14,11 +14,11 @@ use crate::{
     faults::nemesis::Nemesis,
     workload::{
         clients::{MIN_INC, RUSH_RULE, START_PRICE, SimClient, Workload, WorkloadStage},
+        edge::Edge,
         operator,
     },
     world::{
         cluster::Cluster,
-        edge::Edge,
         messages::MessageStore,
         node::{NodeSpec, Observations, Retention},
     },

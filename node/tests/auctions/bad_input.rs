@@ -362,7 +362,7 @@ async fn a_websocket_is_closed_when_its_token_expires() {
                 decided += 1;
             }
             WsResponse::Code(code) if code == "auth" => {
-                assert!(wall_ms() >= expires_ms, "refused before the token expired")
+                assert!(wall_ms() >= expires_ms, "refused before the token expired");
             }
             WsResponse::Closed(4401) => break,
             other => panic!("bid {n}: {other:?}"),

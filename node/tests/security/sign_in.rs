@@ -309,6 +309,12 @@ async fn signing_out_everywhere_revokes_tokens_on_every_node() {
     }
 }
 
+/// Signs `who` in and returns the session.
+async fn new_session(node: &str, who: &str) -> Value {
+    let refresh_token = refresh_token_of(&Browser::new().sign_in(node, who).await);
+    refresh(node, &refresh_token).await.1
+}
+
 /// An operator bans a user. Other nodes still accept the user's token, but every auction rejects the user at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_ban_applies_to_every_auction_immediately() {
@@ -316,15 +322,7 @@ async fn a_ban_applies_to_every_auction_immediately() {
     let oidc = Oidc::start(home.path());
     let mut cluster = Cluster::start(&oidc.config()).await;
     let node = cluster.nodes[0].http.clone();
-    let mut tokens = Vec::new();
-    for who in ["alice", "bob"] {
-        tokens.push(
-            refresh(&node, &refresh_token_of(&Browser::new().sign_in(&node, who).await))
-                .await
-                .1,
-        );
-    }
-    let (alice, bob) = (&tokens[0], &tokens[1]);
+    let (alice, bob) = (new_session(&node, "alice").await, new_session(&node, "bob").await);
     cluster.kill(&[0]);
     let operators = format!("[auth]\noperators = {}", alice["user"]["id"]);
     cluster.edit_config(0, "[auth]", &operators);
@@ -332,13 +330,10 @@ async fn a_ban_applies_to_every_auction_immediately() {
     let alice = refresh(&node, alice["key"].as_str().unwrap()).await.1;
     let api = cluster.api(0);
     let bob_bids = cluster.api(1).pinned(1).with_token(bob["token"].as_str().unwrap());
-    let (seller, _) = create_users(&api, 0).await;
+    let selling = api.with_token(&create_users(&api, 0).await.0.token);
     for lot in ["lot-a", "lot-b"] {
-        api.with_token(&seller.token)
-            .create(&auction(lot, 600_000))
-            .await
-            .unwrap();
-        api.with_token(&seller.token).start(lot).await.unwrap();
+        selling.create(&auction(lot, 600_000)).await.unwrap();
+        selling.start(lot).await.unwrap();
     }
     assert!(bob_bids.bid("lot-a", 1_000, "k1").await.unwrap().ok);
     let set_ban = async |blocked: &str| {
@@ -369,10 +364,8 @@ async fn a_ban_applies_to_every_auction_immediately() {
     };
     assert_eq!(chat("before").await, "before");
     set_ban("shill bids").await;
-    assert!(
-        whip_offer(&encoder).await.contains("\"blocked\""),
-        "the ban must cover stream keys"
-    );
+    let response = whip_offer(&encoder).await;
+    assert!(response.contains("\"blocked\""), "the ban must cover stream keys");
     assert_eq!(
         me(&node, &bob["token"]).await.0,
         401,

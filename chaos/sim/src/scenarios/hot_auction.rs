@@ -159,7 +159,7 @@ impl HotAuction {
         let leader = self.leader().unwrap_or_default();
         self.stats.next_amount.store(START_PRICE, Ordering::Relaxed);
         for n in 0..NEIGHBOURS {
-            let (lot, duration_ms) = (lot(&format!("lot-{n}")), self.rng.between(2_500, HOT_MS + 1_500));
+            let (lot, duration_ms) = (parse_id(&format!("lot-{n}")), self.rng.between(2_500, HOT_MS + 1_500));
             let (stats, rng) = (self.stats.clone(), self.rng.fork(n));
             self.cluster.spawn(leader, move |host| async move {
                 create_and_start(&host, &stats, &lot, duration_ms).await;
@@ -175,7 +175,7 @@ impl HotAuction {
         self.stats.under_load.store(true, Ordering::Relaxed);
         let stats = self.stats.clone();
         self.cluster.spawn(leader, move |host| async move {
-            let hot = lot("hot");
+            let hot = parse_id("hot");
             create_and_start(&host, &stats, &hot, HOT_MS).await;
             tokio::spawn(measure_close(host.clone(), stats.clone(), hot.clone()));
             for n in 0..HOT_BIDDERS {
@@ -280,7 +280,7 @@ impl HotAuction {
     }
 }
 
-fn lot(name: &str) -> AuctionId {
+fn parse_id(name: &str) -> AuctionId {
     Id::parse(name).unwrap_or_else(|| unreachable!("{name:?} is an id"))
 }
 
@@ -289,10 +289,10 @@ async fn submit(host: &Host, lot: &AuctionId, who: &str, id: &str, action: Actio
     let command = Command {
         auction: lot.clone(),
         actor: Actor {
-            id: crate::scenarios::hot_auction::lot(who),
+            id: parse_id(who),
             rights: Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER),
         },
-        id: Some(crate::scenarios::hot_auction::lot(id)),
+        id: Some(parse_id(id)),
         first_sent: None,
         action,
     };
@@ -300,7 +300,7 @@ async fn submit(host: &Host, lot: &AuctionId, who: &str, id: &str, action: Actio
 }
 
 async fn create_and_start(host: &Host, stats: &Measurements, lot: &AuctionId, duration_ms: u64) {
-    let mut definition = clients::definition(&crate::scenarios::hot_auction::lot("seller"), duration_ms);
+    let mut definition = clients::definition(&parse_id("seller"), duration_ms);
     // Disable the rush rule for the hot auction, so that bids do not shorten it.
     definition.terms.time.rush = definition.terms.time.rush.filter(|_| lot.as_str() != "hot");
     let create = Action::Create(Box::new(definition));

@@ -5,10 +5,10 @@
 //! verdict. A command that is still unanswered after all faults have ended violates S1 (see `invariants`).
 
 use super::late_retries::ClientKnowledge;
+use super::edge::Edge;
 use crate::{
     check::{convert, recorder::Recorder},
     world::{
-        edge::Edge,
         messages::{Request, Response},
     },
 };

@@ -7,7 +7,6 @@
 
 use super::clients::SimClient;
 use crate::world::{
-    edge::Edge,
     messages::{Request, Response},
     node,
 };
@@ -17,31 +16,6 @@ use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 
 /// Request timeout. Longer than a host's own retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
-
-/// Handles a change to the cluster map on a node. Returns whether it was committed.
-pub(crate) async fn change_map(host: &Host, change: MapChange) -> bool {
-    let request = raft_store::ChangeRequest {
-        change,
-        requester: "operator".into(),
-        force: None,
-        version: None,
-        dry_run: false,
-        max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
-    };
-    host.apply_change(request).await.is_ok()
-}
-
-/// Transfers a shard's leadership to `to`, from the leader that this host knows.
-pub(crate) async fn transfer_leader(host: &Host, shard: ShardId, to: u64) -> bool {
-    let leader = host
-        .leaders()
-        .into_iter()
-        .find_map(|(led, _, leader)| leader.filter(|_| led == shard));
-    match leader {
-        Some(leader) => host.transfer_leadership(shard, leader, Some(NodeId(to))).await.is_ok(),
-        None => false,
-    }
-}
 
 /// Whether the cluster has converged: nothing is moving or paused, and every node is active and matches the newest map.
 pub(crate) fn has_converged(hosts: &[Host]) -> bool {
@@ -132,9 +106,8 @@ impl SimClient {
 
     async fn send_admin(&mut self, request: Request) -> bool {
         let node = self.workload.any_node(&mut self.rng);
-        let edge: &Edge = &self.edge;
         matches!(
-            edge.call(node, request, REQUEST_TIMEOUT).await,
+            self.edge.call(node, request, REQUEST_TIMEOUT).await,
             Some(Response::Done(true))
         )
     }

@@ -1,7 +1,6 @@
-//! The simulated world: machines, clocks, the network, nodes and edges.
+//! The simulated world: machines, clocks, the network and nodes.
 
 pub(crate) mod cluster;
-pub(crate) mod edge;
 pub(crate) mod libc_shim;
 pub(crate) mod messages;
 pub(crate) mod nic;

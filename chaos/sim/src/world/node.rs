@@ -16,7 +16,7 @@ use auction::{AuctionId, Command, Reason, RejectionLimits, Reply};
 use client::SeededRng;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
-use placement::{Node, NodeId, ReplicaId, ShardId, reconciler};
+use placement::{MapChange, Node, NodeId, ReplicaId, ShardId, reconciler};
 use raft_store::{
     Host, IoEnv, Options, RaftOptions, ReadConsistency, ReadError, proposer::fair_queue,
     rebalance::reconciler::PollIntervals, storage::wal,
@@ -231,10 +231,10 @@ async fn serve_edges(
                     return;
                 }
                 Request::ChangeMap(change) => {
-                    Response::Done(crate::workload::operator::change_map(&host, *change).await)
+                    Response::Done(change_map(&host, *change).await)
                 }
                 Request::TransferLeader(shard, to) => {
-                    Response::Done(crate::workload::operator::transfer_leader(&host, shard, to).await)
+                    Response::Done(transfer_leader(&host, shard, to).await)
                 }
                 Request::Unfollow(feed) => {
                     if let Some(cancel) = feeds.lock().remove(&feed) {
@@ -246,6 +246,31 @@ async fn serve_edges(
             spec.nic
                 .send(spec.messages.put(Message::Response(call, response)), from);
         });
+    }
+}
+
+/// Handles a change to the cluster map on a node. Returns whether it was committed.
+async fn change_map(host: &Host, change: MapChange) -> bool {
+    let request = raft_store::ChangeRequest {
+        change,
+        requester: "operator".into(),
+        force: None,
+        version: None,
+        dry_run: false,
+        max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
+    };
+    host.apply_change(request).await.is_ok()
+}
+
+/// Transfers a shard's leadership to `to`, from the leader that this host knows.
+async fn transfer_leader(host: &Host, shard: ShardId, to: u64) -> bool {
+    let leader = host
+        .leaders()
+        .into_iter()
+        .find_map(|(led, _, leader)| leader.filter(|_| led == shard));
+    match leader {
+        Some(leader) => host.transfer_leadership(shard, leader, Some(NodeId(to))).await.is_ok(),
+        None => false,
     }
 }
 
