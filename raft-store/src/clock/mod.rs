@@ -11,11 +11,11 @@
 //!
 //! | invariant | code | test |
 //! |---|---|---|
-//! | An entry from an older leader epoch, or out of sequence, is void, as is everything pipelined behind it | `auction/src/shard.rs` | `out_of_sequence_entries_are_void`, `a_void_entry_leaves_no_trace` |
-//! | An auction's due timers fire before its command, in deadline order, and timers win a tie | `auction/src/shard.rs` | `every_batching_gives_the_same_history`, `generated_logs_match_the_model` |
-//! | A timer's event has its deadline as its time, and a command's its arrival; batching affects neither | `auction/src/auction.rs` | `every_batching_gives_the_same_history` |
-//! | An auction's watermark is the lower of the entry's time and its own backlog's, so a hot auction delays only its own close | `auction/src/shard.rs` | `backlog_delays_only_its_own_auctions_close` |
-//! | An out-of-range timestamp is clamped and counted, and the count stays 0 | `auction/src/shard.rs` | `out_of_range_times_are_clamped_and_counted`, `no_timestamp_falls_below_an_earlier_watermark` |
+//! | An entry from an older leader epoch, or out of sequence, is void, as is everything pipelined behind it | `auction/src/shard/mod.rs` | `out_of_sequence_entries_are_void`, `a_void_entry_leaves_no_trace` |
+//! | An auction's due timers fire before its command, in deadline order, and timers win a tie | `auction/src/shard/mod.rs` | `every_batching_gives_the_same_history`, `generated_logs_match_the_model` |
+//! | A timer's event has its deadline as its time, and a command's its arrival; batching affects neither | `auction/src/state/auction.rs` | `every_batching_gives_the_same_history` |
+//! | An auction's watermark is the lower of the entry's time and its own backlog's, so a hot auction delays only its own close | `auction/src/shard/mod.rs` | `backlog_delays_only_its_own_auctions_close` |
+//! | An out-of-range timestamp is clamped and counted, and the count stays 0 | `auction/src/shard/mod.rs` | `out_of_range_times_are_clamped_and_counted`, `no_timestamp_falls_below_an_earlier_watermark` |
 //! | Admission, timestamping and queueing are atomic, and the clock is read before the queues are scanned | `proposer/leader_state.rs` | `no_timestamp_falls_below_an_earlier_watermark`, `non_atomic_enqueue_or_early_queue_scan_violates_a_watermark` |
 //! | A command is checked against the idempotency table, then pending commands, early refusal and queue capacity | `proposer/leader_state.rs` | `deduplication_precedes_refusal_and_admission_control`, `retried_command_is_idempotent` |
 //! | An epoch's clock stays at `base` for the grace period, and backlogged auctions lose no time | `proposer/leader_state.rs` | `clock_starts_when_the_grace_period_ends`, `invariants_hold_over_every_schedule` |
@@ -36,7 +36,7 @@
 //! | Neither network delay nor another node's faulty clock makes a correct clock look faulty | `clock/skew.rs` | `network_delay_causes_no_false_positive`, `one_faulty_clock_does_not_implicate_healthy_nodes` |
 //! | `Busy`, `NotExecuted` and `Unknown` are not verdicts | `proposer/leader_state.rs` | `every_leader_mutant_is_caught` |
 //! | A leadership transfer pauses admission, which resumes if the transfer fails | `proposer/mod.rs` | `leadership_transfer_pauses_admission_and_resumes_on_failure` |
-//! | The code and the reference model produce the same history | `auction/src/shard.rs` | `simulated_model_clusters_match`, `generated_logs_match_the_model`, `each_model_mutant_is_detected` |
+//! | The code and the reference model produce the same history | `auction/src/shard/mod.rs` | `simulated_model_clusters_match`, `generated_logs_match_the_model`, `each_model_mutant_is_detected` |
 
 pub(crate) mod cluster_time;
 mod leader_clock;
