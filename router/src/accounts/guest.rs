@@ -1,5 +1,5 @@
 //! Guest tokens. A guest has no account, only a token that the cluster signed. For registered users see
-//! [`crate::auth::login`].
+//! [`super::login`].
 
 use super::AccountsState;
 use crate::{

@@ -3,26 +3,9 @@
 //! The account stores the auction ids (see [`crate::account_store`]), and the auctions' shards supply their state.
 //! Guests have no such lists.
 
-use crate::{
-    account_store::AccountStore,
-    auctions::queries::auction_body,
-    auth::{AuthUser, visibility::read_visible},
-    dto::AuctionBody,
-    http::{
-        AuctionPath, Json,
-        pagination::{decode_cursor, encode_cursor},
-        problem::Problem,
-        query,
-    },
-    orders::{self, service::OrderService},
-    ports::Freshness,
-    routing::{RouteError, ShardRouter},
-};
 use auction::{Id, Outcome, Phase};
-use axum::{
-    extract::{Query, State, rejection::QueryRejection},
-    http::StatusCode,
-};
+use axum::{extract::{Query, State, rejection::QueryRejection}, http::StatusCode};
+use crate::{account_store::AccountStore, auctions::queries::auction_body, auth::{AuthUser, User, visibility::read_visible}, dto::AuctionBody, http::{AuctionPath, Json, pagination::{decode_cursor, encode_cursor}, problem::Problem, query}, orders::{self, service::OrderService}, ports::Freshness, routing::{RouteError, ShardRouter}};
 use futures_util::{StreamExt, stream};
 use marketplace::account::{AccountOp, AuctionRef, Relations};
 use serde::{Deserialize, Serialize};
@@ -112,30 +95,8 @@ pub(crate) async fn list(
         .clamp(1, PAGE_MAX);
     // Only reading an auction shows whether it was bought, so keep reading until the page is full.
     let scan_limit = if bought { entries.len() } else { limit };
-    let reads = entries[from..].iter().take(scan_limit).map(|(id, entry)| {
-        let (state, user, id, relations) = (state.clone(), user.clone(), (*id).clone(), entry.relations);
-        async move {
-            let view = match state.routes.read(&id, Freshness::AtLeast(0)).await {
-                Ok(view) => view,
-                // A deleted draft that is about to leave the index.
-                Err(RouteError::NotFound) => return Err(None),
-                Err(_) => return Err(Some(String::from(&id))),
-            };
-            let sold = view.phase == Phase::Closed(Outcome::Sold);
-            let order = if sold {
-                state.orders.read(&id, &user.actor()).await.ok()
-            } else {
-                None
-            };
-            Ok(MyAuctionRow {
-                auction: auction_body(&state.routes, &view),
-                watching: relations.any(Relations::WATCHES),
-                bid: relations.any(Relations::BIDS),
-                sells: relations.any(Relations::SELLS),
-                order: order.map(|order| orders::handlers::order_body(&id, &order, &user)),
-            })
-        }
-    });
+    let scanned = entries[from..].iter().take(scan_limit);
+    let reads = scanned.map(|(id, entry)| read_row(&state, &user, id, entry.relations));
     let reads: Vec<_> = reads.collect();
     let mut rows = stream::iter(reads).buffered(MAX_CONCURRENT_READS);
     let (mut items, mut missing, mut upto) = (Vec::new(), Vec::new(), from);
@@ -152,6 +113,29 @@ pub(crate) async fn list(
     let last = entries[..upto].last().filter(|_| upto < entries.len());
     let next = last.map(|(id, entry)| encode_cursor(entry.since_ms, id.as_str()));
     Ok(axum::Json(MyAuctionPage { items, next, missing }))
+}
+
+/// Reads one row of the list. The error holds the auction's id if the auction is only temporarily unreadable.
+async fn read_row(state: &MyAuctionsState, user: &User, id: &Id, relations: Relations) -> Result<MyAuctionRow, Option<String>> {
+            let view = match state.routes.read(id, Freshness::AtLeast(0)).await {
+                Ok(view) => view,
+                // A deleted draft that is about to leave the index.
+                Err(RouteError::NotFound) => return Err(None),
+                Err(_) => return Err(Some(String::from(id))),
+            };
+            let sold = view.phase == Phase::Closed(Outcome::Sold);
+            let order = if sold {
+                state.orders.read(id, &user.actor()).await.ok()
+            } else {
+                None
+            };
+            Ok(MyAuctionRow {
+                auction: auction_body(&state.routes, &view),
+                watching: relations.any(Relations::WATCHES),
+                bid: relations.any(Relations::BIDS),
+                sells: relations.any(Relations::SELLS),
+                order: order.map(|order| orders::handlers::order_body(id, &order, user)),
+            })
 }
 
 /// Whether to watch an auction.

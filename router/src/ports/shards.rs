@@ -45,8 +45,8 @@ pub trait Auctions: Send + Sync + 'static {
     /// command was already applied, or it is a bid that is definitively too low or too late. Must not block.
     fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict>;
 
-    /// The leader's latest admission credit: the number of commands it can process within `proposer.queue_ms`. All edges
-    /// together keep at most this many in flight. `None` if the leader has reported nothing.
+    /// The leader's latest admission credit: the number of commands it can process within `proposer.queue_ms`. All
+    /// edges together keep at most this many in flight. `None` if the leader has reported nothing.
     fn admission_credit(&self, shard: ShardId) -> Option<u32>;
 
     /// Reads an auction from `node`'s replica of `shard`.

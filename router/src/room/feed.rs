@@ -420,6 +420,19 @@ async fn check_lag(room: Arc<Room>) {
     }
 }
 
+fn publish_counts(room: &Room, (viewers, unique_viewers, reserve_met): (u64, u64, Option<bool>)) {
+            let unique_viewers = Some(unique_viewers).filter(|count| *count > 0);
+            let frame = room.encode(&ServerFrame::Counts {
+                a: room.id.as_str(),
+                viewers,
+                unique_viewers,
+                came: unique_viewers,
+                reserve_met,
+            });
+            room.buffers.lock().counts.set(frame);
+room.fanout.wake();
+}
+
 /// Publishes clock and viewer count frames, and closes the room when it is idle.
 async fn tick(room: Arc<Room>) {
     let options = &room.registry.options;
@@ -463,17 +476,8 @@ async fn tick(room: Arc<Room>) {
         );
         if now != reported && counted.is_none_or(|at| at.elapsed() >= Duration::from_millis(options.counts_interval_ms))
         {
-            let unique_viewers = Some(now.1).filter(|count| *count > 0);
-            let frame = room.encode(&ServerFrame::Counts {
-                a: room.id.as_str(),
-                viewers,
-                unique_viewers,
-                came: unique_viewers,
-                reserve_met: now.2,
-            });
-            room.buffers.lock().counts.set(frame);
+            publish_counts(&room, now);
             (reported, counted) = (now, Some(Instant::now()));
-            room.fanout.wake();
         }
         if room.guards.load(Ordering::Relaxed) > 0 {
             idle_since = None;

@@ -62,7 +62,7 @@ async fn an_old_unfinished_claim_does_not_block_a_handle() {
     assert_eq!(
         owner(&kit, "teapot").await,
         Value::Null,
-        "the account does not expose the subscription"
+        "the account does not point back"
     );
     assert_eq!(take(&kit, &eve, json!("teapot")).await, (200, json!("teapot")));
     assert_eq!(take(&kit, &ann, json!("teapot")).await, (409, json!("handle_taken")));
