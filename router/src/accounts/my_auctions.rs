@@ -3,9 +3,26 @@
 //! The account stores the auction ids (see [`crate::account_store`]), and the auctions' shards supply their state.
 //! Guests have no such lists.
 
+use crate::{
+    account_store::AccountStore,
+    auctions::queries::auction_body,
+    auth::{AuthUser, User, visibility::read_visible},
+    dto::AuctionBody,
+    http::{
+        AuctionPath, Json,
+        pagination::{decode_cursor, encode_cursor},
+        problem::Problem,
+        query,
+    },
+    orders::{self, service::OrderService},
+    ports::Freshness,
+    routing::{RouteError, ShardRouter},
+};
 use auction::{Id, Outcome, Phase};
-use axum::{extract::{Query, State, rejection::QueryRejection}, http::StatusCode};
-use crate::{account_store::AccountStore, auctions::queries::auction_body, auth::{AuthUser, User, visibility::read_visible}, dto::AuctionBody, http::{AuctionPath, Json, pagination::{decode_cursor, encode_cursor}, problem::Problem, query}, orders::{self, service::OrderService}, ports::Freshness, routing::{RouteError, ShardRouter}};
+use axum::{
+    extract::{Query, State, rejection::QueryRejection},
+    http::StatusCode,
+};
 use futures_util::{StreamExt, stream};
 use marketplace::account::{AccountOp, AuctionRef, Relations};
 use serde::{Deserialize, Serialize};
@@ -116,26 +133,31 @@ pub(crate) async fn list(
 }
 
 /// Reads one row of the list. The error holds the auction's id if the auction is only temporarily unreadable.
-async fn read_row(state: &MyAuctionsState, user: &User, id: &Id, relations: Relations) -> Result<MyAuctionRow, Option<String>> {
-            let view = match state.routes.read(id, Freshness::AtLeast(0)).await {
-                Ok(view) => view,
-                // A deleted draft that is about to leave the index.
-                Err(RouteError::NotFound) => return Err(None),
-                Err(_) => return Err(Some(String::from(id))),
-            };
-            let sold = view.phase == Phase::Closed(Outcome::Sold);
-            let order = if sold {
-                state.orders.read(id, &user.actor()).await.ok()
-            } else {
-                None
-            };
-            Ok(MyAuctionRow {
-                auction: auction_body(&state.routes, &view),
-                watching: relations.any(Relations::WATCHES),
-                bid: relations.any(Relations::BIDS),
-                sells: relations.any(Relations::SELLS),
-                order: order.map(|order| orders::handlers::order_body(id, &order, user)),
-            })
+async fn read_row(
+    state: &MyAuctionsState,
+    user: &User,
+    id: &Id,
+    relations: Relations,
+) -> Result<MyAuctionRow, Option<String>> {
+    let view = match state.routes.read(id, Freshness::AtLeast(0)).await {
+        Ok(view) => view,
+        // A deleted draft that is about to leave the index.
+        Err(RouteError::NotFound) => return Err(None),
+        Err(_) => return Err(Some(String::from(id))),
+    };
+    let sold = view.phase == Phase::Closed(Outcome::Sold);
+    let order = if sold {
+        state.orders.read(id, &user.actor()).await.ok()
+    } else {
+        None
+    };
+    Ok(MyAuctionRow {
+        auction: auction_body(&state.routes, &view),
+        watching: relations.any(Relations::WATCHES),
+        bid: relations.any(Relations::BIDS),
+        sells: relations.any(Relations::SELLS),
+        order: order.map(|order| orders::handlers::order_body(id, &order, user)),
+    })
 }
 
 /// Whether to watch an auction.

@@ -421,16 +421,16 @@ async fn check_lag(room: Arc<Room>) {
 }
 
 fn publish_counts(room: &Room, (viewers, unique_viewers, reserve_met): (u64, u64, Option<bool>)) {
-            let unique_viewers = Some(unique_viewers).filter(|count| *count > 0);
-            let frame = room.encode(&ServerFrame::Counts {
-                a: room.id.as_str(),
-                viewers,
-                unique_viewers,
-                came: unique_viewers,
-                reserve_met,
-            });
-            room.buffers.lock().counts.set(frame);
-room.fanout.wake();
+    let unique_viewers = Some(unique_viewers).filter(|count| *count > 0);
+    let frame = room.encode(&ServerFrame::Counts {
+        a: room.id.as_str(),
+        viewers,
+        unique_viewers,
+        came: unique_viewers,
+        reserve_met,
+    });
+    room.buffers.lock().counts.set(frame);
+    room.fanout.wake();
 }
 
 /// Publishes clock and viewer count frames, and closes the room when it is idle.

@@ -393,7 +393,11 @@ async fn malformed_frames() {
     for _ in 0..9 {
         ws.raw("noise".into()).await;
     }
-    assert_eq!(ws.until(&["closed"]).await["closed"], 4400, "too many malformed frames close the socket");
+    assert_eq!(
+        ws.until(&["closed"]).await["closed"],
+        4400,
+        "too many malformed frames close the socket"
+    );
 }
 
 #[tokio::test]
