@@ -9,8 +9,8 @@
 //!   Send{leader} --Verdict--> Done
 //!      | NotLeader{hint}: follow it at once, and slow down if hints disagree
 //!      | Unknown: the current leader if it changed, otherwise the next replica
-//!      | Busy, NotJudged, WrongEpoch: the same node, after a delay
-//!      | NoRoom: the current leader, a few times, then DiskFull
+//!      | Busy, NotExecuted, WrongEpoch: the same node, after a delay
+//!      | DiskFull: the current leader, a few times, then give up
 //!      '--deadline--> Timeout if it may have been applied, otherwise Unavailable
 //! ```
 

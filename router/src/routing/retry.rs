@@ -40,7 +40,7 @@ const FIRST_DELAY_MS: u64 = 5;
 const ROUND_DELAY_MS: u64 = 50;
 
 /// `DiskFull` replies before giving up. By then the node has transferred leadership if it can.
-const NO_ROOM_MAX: u32 = 4;
+const DISK_FULL_MAX: u32 = 4;
 
 /// Cap on the delay that a busy node can request.
 const BUSY_MS_MAX: u64 = 250;
@@ -55,9 +55,9 @@ pub(crate) struct RetryState {
     /// Consecutive unhelpful replies, used to detect a full round over the replicas.
     failures: usize,
     /// `DiskFull` replies.
-    no_room: u32,
+    disk_full: u32,
     /// Consecutive `NotExecuted` replies.
-    not_judged: u32,
+    not_executed: u32,
     /// Some attempt may have been applied.
     unknown: bool,
     deadline_ms: u64,
@@ -70,8 +70,8 @@ impl RetryState {
             target: first,
             hops: 0,
             failures: 0,
-            no_room: 0,
-            not_judged: 0,
+            disk_full: 0,
+            not_executed: 0,
             unknown: false,
             deadline_ms,
         }
@@ -85,8 +85,8 @@ impl RetryState {
     /// Decides the next step after `reply`. `leader` is the leader as this node currently knows it.
     pub(crate) fn next(&mut self, reply: Reply, leader: Option<NodeId>, elapsed_ms: u64) -> Step {
         let other_leader = leader.filter(|l| *l != self.target);
-        let not_judged = self.not_judged;
-        self.not_judged = 0;
+        let not_executed = self.not_executed;
+        self.not_executed = 0;
         let (node, after_ms) = match reply {
             Reply::Verdict(verdict) => return Step::Done(Box::new(verdict)),
             Reply::NotLeader { hint, .. } => {
@@ -114,17 +114,17 @@ impl RetryState {
                 (self.target, u64::from(retry_after_ms).clamp(1, BUSY_MS_MAX))
             }
             Reply::DiskFull { retry_after_ms } => {
-                self.no_room += 1;
+                self.disk_full += 1;
                 // A command that may have been applied is retried until the deadline.
-                if self.no_room >= NO_ROOM_MAX && !self.unknown {
+                if self.disk_full >= DISK_FULL_MAX && !self.unknown {
                     return Step::GiveUp(RouteError::DiskFull);
                 }
                 let delay = u64::from(retry_after_ms).clamp(1, BUSY_MS_MAX);
                 other_leader.map_or((self.target, delay), |node| (node, RETRY_DELAY_MS))
             }
             Reply::NotExecuted => {
-                self.not_judged = not_judged + 1;
-                let delay = (FIRST_DELAY_MS << not_judged.min(8)).min(RETRY_DELAY_MS);
+                self.not_executed = not_executed + 1;
+                let delay = (FIRST_DELAY_MS << not_executed.min(8)).min(RETRY_DELAY_MS);
                 (other_leader.unwrap_or(self.target), delay)
             }
             Reply::WrongEpoch { .. } => (self.target, RETRY_DELAY_MS),
