@@ -4,13 +4,11 @@
 //! After a timeout a client retries with the same command id under a new process id, as in Jepsen, until it gets a
 //! verdict. A command that is still unanswered after all faults have ended violates S1 (see `invariants`).
 
-use super::late_retries::ClientKnowledge;
 use super::edge::Edge;
+use super::late_retries::ClientKnowledge;
 use crate::{
     check::{convert, recorder::Recorder},
-    world::{
-        messages::{Request, Response},
-    },
+    world::messages::{Request, Response},
 };
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Currency, Definition, FeedItem, FeedPosition, Id, Phase, Reason,

@@ -5,12 +5,12 @@
 //!
 //! Caching, fan-out and rate limits are not modelled. `router` tests them.
 
+use super::clients::Workload;
 use crate::world::{
     messages::{Message, MessageStore, Request, Response},
     nic::RPC_PORT,
     node,
 };
-use super::clients::Workload;
 use auction::{AuctionId, Command, FeedItem, FeedPosition, Reply, Verdict};
 use client::SeededRng;
 use placement::ShardId;

@@ -230,12 +230,8 @@ async fn serve_edges(
                     spec.nic.send(spec.messages.put(Message::FeedEnded(feed)), from);
                     return;
                 }
-                Request::ChangeMap(change) => {
-                    Response::Done(change_map(&host, *change).await)
-                }
-                Request::TransferLeader(shard, to) => {
-                    Response::Done(transfer_leader(&host, shard, to).await)
-                }
+                Request::ChangeMap(change) => Response::Done(change_map(&host, *change).await),
+                Request::TransferLeader(shard, to) => Response::Done(transfer_leader(&host, shard, to).await),
                 Request::Unfollow(feed) => {
                     if let Some(cancel) = feeds.lock().remove(&feed) {
                         cancel.cancel();
