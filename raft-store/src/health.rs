@@ -101,11 +101,11 @@ impl NodeHealth {
             };
             if changed {
                 metrics::degraded(problem, present);
-                let why = problem.description();
+                let description = problem.description();
                 if present {
                     tracing::warn!(
                         reason = problem.code(),
-                        why,
+                        description,
                         "this node is unhealthy and avoids leadership"
                     );
                 } else {
@@ -186,7 +186,7 @@ impl DiskProbe {
         ];
         found
             .into_iter()
-            .filter_map(|(present, why)| present.then_some(why))
+            .filter_map(|(present, problem)| present.then_some(problem))
             .collect()
     }
 }
@@ -208,7 +208,7 @@ mod tests {
         let began = Instant::now();
         let mut probe = DiskProbe::new(options);
         // (time, pressure, batch age, ailing, expected problems)
-        for (at, pressure, stalled, has_errors, why) in [
+        for (at, pressure, stalled, has_errors, problems) in [
             (0, DiskPressure::Normal, 0, false, vec![]),
             (50, DiskPressure::Normal, 999, false, vec![]),
             (
@@ -236,7 +236,7 @@ mod tests {
             ),
         ] {
             let found = probe.check(began + ms(at), pressure, ms(stalled), has_errors);
-            assert_eq!(found, why.into_iter().collect(), "at {at}");
+            assert_eq!(found, problems.into_iter().collect(), "at {at}");
         }
     }
 
@@ -249,17 +249,17 @@ mod tests {
         let down = Action::StreamDown {
             stream: Id::parse("s").unwrap(),
         };
-        for (why, new, bids) in [
+        for (problems, new, bids) in [
             (vec![], true, true),
             (vec![HealthProblem::DiskStalled], true, true),
             (vec![HealthProblem::DiskLow], false, true),
             (vec![HealthProblem::DiskLow, HealthProblem::DiskFull], false, false),
         ] {
-            let level = AdmissionLevel::for_problems(&why.iter().copied().collect());
+            let level = AdmissionLevel::for_problems(&problems.iter().copied().collect());
             assert_eq!(level, AdmissionLevel::from_number(level as u8));
-            assert_eq!(level.admits(&schedule), new, "{why:?}");
-            assert_eq!((level.admits(&bid), level.admits(&start)), (bids, bids), "{why:?}");
-            assert!(level.admits(&cancel) && level.admits(&down), "{why:?}");
+            assert_eq!(level.admits(&schedule), new, "{problems:?}");
+            assert_eq!((level.admits(&bid), level.admits(&start)), (bids, bids), "{problems:?}");
+            assert!(level.admits(&cancel) && level.admits(&down), "{problems:?}");
         }
     }
 }

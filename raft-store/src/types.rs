@@ -71,7 +71,7 @@ pub enum MetaCommand {
         /// The new map; its epoch is `expected + 1`.
         map: Box<ClusterMap>,
     },
-    /// Compare-and-set on the map's rebalance state (`steering`) version. Used for every update after bootstrap.
+    /// Compare-and-set on the map's `rebalance.version`. Used for every update after bootstrap.
     UpdateMap {
         /// The version that the sender saw.
         expected: u64,

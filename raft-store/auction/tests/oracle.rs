@@ -206,7 +206,7 @@ fn event(event: &Event) -> String {
         EventKind::Pause { left_ms, until } => format!("pause {left_ms} {}", until.unwrap().0),
         EventKind::Resume { .. } => format!("resume {end}"),
         EventKind::Extend { .. } => format!("extend {end}"),
-        EventKind::ClockStall { duration_ms: dms } => format!("held {dms}"),
+        EventKind::ClockStall { duration_ms } => format!("held {duration_ms}"),
         EventKind::Close { outcome } => {
             let winner = if *outcome == Outcome::Sold {
                 bidder(&event.leader)

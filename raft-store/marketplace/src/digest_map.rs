@@ -23,7 +23,7 @@ impl FieldHasher {
     }
 }
 
-/// A value that can be stored in a `DigestMap` map.
+/// A value that can be stored in a `DigestMap`.
 pub(crate) trait Digestible {
     /// Hashes `id` and every field that replicas must agree on.
     fn entry_digest(&self, id: &Id) -> [u8; 32];

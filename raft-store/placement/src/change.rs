@@ -321,8 +321,8 @@ impl fmt::Display for ChangeRejection {
             ),
             ChangeRejection::NotRecovering(shard) => write!(f, "shard {} is not being recovered", shard.0),
             ChangeRejection::Recovering(shard) => write!(f, "shard {} is offline while it is being recovered", shard.0),
-            ChangeRejection::WouldLoseQuorum(shard, why) | ChangeRejection::TransferFailed(shard, why) => {
-                write!(f, "shard {}: {why}", shard.0)
+            ChangeRejection::WouldLoseQuorum(shard, reason) | ChangeRejection::TransferFailed(shard, reason) => {
+                write!(f, "shard {}: {reason}", shard.0)
             }
             ChangeRejection::ClosesSoon { shard, in_ms } => {
                 write!(f, "a live auction of shard {} closes in {in_ms} ms", shard.0)

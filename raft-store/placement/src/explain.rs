@@ -53,7 +53,7 @@ pub struct PlacementExplanation {
 /// Shard 0 has its own placement rule: current voters stay, and others are added in a separate rendezvous order until
 /// there are enough.
 fn explain_meta(map: &ClusterMap) -> PlacementExplanation {
-    let (order, wanted) = (meta_order(map), meta_target(map));
+    let (order, target_nodes) = (meta_order(map), meta_target(map));
     let candidate = |node: &Node| {
         let has_replica = map.replica_on(ShardId::META, node.id).is_some();
         Candidate {
@@ -66,7 +66,7 @@ fn explain_meta(map: &ClusterMap) -> PlacementExplanation {
             replica_count: u64::from(has_replica),
             load_bound: 1,
             has_replica,
-            in_target: wanted.contains(&node.id),
+            in_target: target_nodes.contains(&node.id),
         }
     };
     let mut candidates: Vec<Candidate> = map.nodes.values().map(candidate).collect();
@@ -91,7 +91,7 @@ pub fn explain(map: &ClusterMap, shard: ShardId, rules: PlacementRules, now_ms: 
         return explain_meta(map);
     }
     let (targets, notes) = target_placement(map, rules, now_ms);
-    let wanted = targets.get(&shard).cloned().unwrap_or_default();
+    let target_nodes = targets.get(&shard).cloned().unwrap_or_default();
     let order = rank_shard(shard, map.nodes.keys().map(|node| (*node, map.effective_weight(*node))));
     let bounds = load_bounds(map, rules);
     let candidate = |node: NodeId| {
@@ -107,7 +107,7 @@ pub fn explain(map: &ClusterMap, shard: ShardId, rules: PlacementRules, now_ms: 
             replica_count: map.shards_on(node).filter(|replica| replica.0 != ShardId::META).count() as u64,
             load_bound: bounds.get(&node).copied().unwrap_or(0),
             has_replica: map.replica_on(shard, node).is_some(),
-            in_target: wanted.contains(&node),
+            in_target: target_nodes.contains(&node),
         }
     };
     let mut candidates: Vec<Candidate> = map.nodes.keys().map(|node| candidate(*node)).collect();

@@ -160,7 +160,7 @@ mod tests {
                 "",
             ),
             (
-                "nobody leads",
+                "no leader",
                 |observed, _| observed.groups.clear(),
                 "not_whole",
                 "not_whole",

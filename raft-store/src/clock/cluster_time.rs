@@ -140,10 +140,10 @@ impl ClusterTime {
                 mono: sample.mono_us,
                 wall: sample.wall_us,
             };
-            let echo = sample.held_us.map(|held| SampleEcho {
+            let echo = sample.held_us.map(|held_us| SampleEcho {
                 incarnation: sample.echo_life,
                 mono: sample.echo_us,
-                held_us: held,
+                held_us,
             });
             self.detector
                 .lock()

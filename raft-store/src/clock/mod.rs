@@ -1,6 +1,6 @@
 //! Shard time and cluster wall time.
 //!
-//! Consensus drives time: a shard's clock is a number in the replicated state (`top`, its latest applied timestamp),
+//! Consensus drives time: a shard's clock is a number in the replicated state (`top`, the value of `Shard::time`),
 //! and only committed entries advance it. `leader_clock` estimates it between entries, `proposer` timestamps commands
 //! with it, and `Shard::apply` in `auction` applies those timestamps. The `node` crate interpolates it on edges.
 //!

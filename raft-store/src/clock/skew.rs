@@ -298,14 +298,14 @@ impl SkewDetector {
         let mut apart: Vec<u64> = sources.iter().map(|(wall, e)| wall.abs_diff(base) + e).collect();
         apart.sort_unstable();
         let error = apart.get(middle).copied().unwrap_or(0);
-        let off = own - base;
+        let local_offset = own - base;
         MedianWallTime {
             base,
             error,
-            local_offset: off,
+            local_offset,
             sources: sources.len(),
             is_outlier: sources.len() > 2
-                && off.unsigned_abs() > error.saturating_add(self.options.max_wall_offset_ms * 1_000),
+                && local_offset.unsigned_abs() > error.saturating_add(self.options.max_wall_offset_ms * 1_000),
         }
     }
 }

@@ -32,23 +32,23 @@ impl ProtoCodec for AccountCommand {
                 name,
                 session,
                 device,
-                idle_timeout_ms: lasts_ms,
+                idle_timeout_ms,
             } => Pb::SignIn(command::SignIn {
                 issuer,
                 subject,
                 name,
                 session: (&session).into(),
                 device,
-                lasts_ms,
+                lasts_ms: idle_timeout_ms,
             }),
             AccountOp::Refresh {
                 session,
-                generation: turn,
-                idle_timeout_ms: lasts_ms,
+                generation,
+                idle_timeout_ms,
             } => Pb::Turn(command::Turn {
                 session: (&session).into(),
-                turn,
-                lasts_ms,
+                turn: generation,
+                lasts_ms: idle_timeout_ms,
             }),
             AccountOp::SignOut { session } => Pb::SignOut(command::SignOut {
                 session: session.as_ref().map(Into::into),
@@ -126,13 +126,13 @@ impl ProtoCodec for PushSubscription {
             endpoint,
             key,
             auth,
-            vapid_key: ours,
+            vapid_key,
         } = self.clone();
         pb::PushSubscription {
             endpoint,
             key,
             auth,
-            ours,
+            ours: vapid_key,
         }
     }
 
@@ -141,13 +141,13 @@ impl ProtoCodec for PushSubscription {
             endpoint,
             key,
             auth,
-            ours,
+            ours: vapid_key,
         } = proto;
         Ok(PushSubscription {
             endpoint,
             key,
             auth,
-            vapid_key: ours,
+            vapid_key,
         })
     }
 }
@@ -173,12 +173,12 @@ impl ProtoCodec for LinkOp {
                 by,
                 session,
                 device,
-                idle_timeout_ms: lasts_ms,
+                idle_timeout_ms,
             } => Pb::Enter(command::Enter {
                 by: (&by).into(),
                 session: (&session).into(),
                 device,
-                lasts_ms,
+                lasts_ms: idle_timeout_ms,
             }),
             LinkOp::SetAlias { to, from } => Pb::Lead(command::Lead {
                 to: to.as_ref().map(Into::into),

@@ -73,11 +73,11 @@ fn action_to_proto(action: &Action) -> Pb {
         Action::StreamDown { stream } => Pb::StreamDown(pb::StreamDown { stream: stream.into() }),
         Action::RequestApproval => Pb::AskIn(pb::Empty {}),
         Action::SetApproval {
-            bidder: who,
-            status: standing,
+            bidder,
+            status,
         } => Pb::Stand(pb::SetApproval {
-            who: who.into(),
-            standing: standing.as_ref().map(approval_to_proto),
+            who: bidder.into(),
+            standing: status.as_ref().map(approval_to_proto),
         }),
         Action::Delete { version } => Pb::Delete(pb::Delete { version: *version }),
     }
@@ -140,9 +140,9 @@ fn salt_from_proto(bytes: &Bytes) -> Result<[u8; 32], DecodeError> {
     }
 }
 
-fn approval_to_proto(standing: &ApprovalStatus) -> pb::ApprovalStatus {
+fn approval_to_proto(status: &ApprovalStatus) -> pb::ApprovalStatus {
     use pb::approval_status::Is;
-    let is = match *standing {
+    let is = match *status {
         ApprovalStatus::Requested => Is::Asked(pb::Empty {}),
         ApprovalStatus::Approved { up_to } => Is::Admitted(up_to),
         ApprovalStatus::Banned { staff } => Is::Barred(staff),
@@ -150,9 +150,9 @@ fn approval_to_proto(standing: &ApprovalStatus) -> pb::ApprovalStatus {
     pb::ApprovalStatus { is: Some(is) }
 }
 
-fn approval_from_proto(standing: pb::ApprovalStatus) -> Result<ApprovalStatus, DecodeError> {
+fn approval_from_proto(status: pb::ApprovalStatus) -> Result<ApprovalStatus, DecodeError> {
     use pb::approval_status::Is;
-    Ok(match required(standing.is, "standing")? {
+    Ok(match required(status.is, "standing")? {
         Is::Asked(_) => ApprovalStatus::Requested,
         Is::Admitted(up_to) => ApprovalStatus::Approved { up_to },
         Is::Barred(staff) => ApprovalStatus::Banned { staff },
@@ -170,8 +170,8 @@ impl ProtoCodec for (Id, ApprovalStatus) {
     }
 
     fn from_proto(proto: pb::Bidder) -> Result<(Id, ApprovalStatus), DecodeError> {
-        let standing = required(proto.standing, "bidder.standing")?;
-        Ok((parse_id(&proto.who, "bidder.who")?, approval_from_proto(standing)?))
+        let status = required(proto.standing, "bidder.standing")?;
+        Ok((parse_id(&proto.who, "bidder.who")?, approval_from_proto(status)?))
     }
 }
 

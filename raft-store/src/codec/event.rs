@@ -52,23 +52,23 @@ fn kind_to_proto(kind: &EventKind) -> Pb {
             amount,
             cut_ms,
             extended_ms,
-            commitment: seal,
+            commitment,
         } => Pb::Bid(pb::BidPayload {
             amount: *amount,
             cut_ms: *cut_ms,
             extended_ms: *extended_ms,
-            seal: seal.as_deref().map(hash_bytes),
+            seal: commitment.as_deref().map(hash_bytes),
         }),
-        EventKind::Raise { commitment: seal } => Pb::Raise(pb::Raise {
-            seal: seal.as_deref().map(hash_bytes),
+        EventKind::Raise { commitment } => Pb::Raise(pb::Raise {
+            seal: commitment.as_deref().map(hash_bytes),
         }),
         EventKind::Pause { left_ms, until } => Pb::Pause(pb::Paused {
             left_ms: *left_ms,
             until: until.map(|stamp| stamp.0),
         }),
-        EventKind::Resume { duration_ms: dms } => Pb::Resume(pb::Duration { dms: *dms }),
-        EventKind::Extend { duration_ms: dms } => Pb::Extend(pb::Duration { dms: *dms }),
-        EventKind::ClockStall { duration_ms: dms } => Pb::Held(pb::Duration { dms: *dms }),
+        EventKind::Resume { duration_ms } => Pb::Resume(pb::Duration { dms: *duration_ms }),
+        EventKind::Extend { duration_ms } => Pb::Extend(pb::Duration { dms: *duration_ms }),
+        EventKind::ClockStall { duration_ms } => Pb::Held(pb::Duration { dms: *duration_ms }),
         EventKind::Close { outcome } => Pb::Close(pb::Close {
             outcome: outcome_to_proto(*outcome) as i32,
         }),
@@ -112,8 +112,8 @@ fn kind_from_proto(kind: Pb) -> Result<EventKind, DecodeError> {
     })
 }
 
-fn commitment_from_proto(seal: Option<Bytes>) -> Result<Option<Box<[u8; 32]>>, DecodeError> {
-    Ok(seal.as_deref().map(parse_hash).transpose()?.map(Box::new))
+fn commitment_from_proto(commitment: Option<Bytes>) -> Result<Option<Box<[u8; 32]>>, DecodeError> {
+    Ok(commitment.as_deref().map(parse_hash).transpose()?.map(Box::new))
 }
 
 fn outcome_to_proto(outcome: Outcome) -> pb::Outcome {

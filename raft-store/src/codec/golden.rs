@@ -65,12 +65,12 @@ struct Scenario {
 
 impl Scenario {
     fn entry(&mut self, at: u64, rows: &[(u64, &str, &str, &str, Action)]) -> &mut ShardEntry {
-        let commands = rows.iter().map(|(arrived, auction, who, key, action)| TimedCommand {
+        let commands = rows.iter().map(|(arrived, auction, user, key, action)| TimedCommand {
             arrived: ShardTime(*arrived),
             command: Command {
                 auction: id(auction),
                 actor: Actor {
-                    id: id(who),
+                    id: id(user),
                     rights: Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER),
                 },
                 id: (!key.is_empty()).then(|| id(key)),
@@ -97,8 +97,8 @@ impl Scenario {
         }
     }
 
-    fn new_epoch(&mut self, term: u64, turn: u32) {
-        (self.new_epoch, self.n) = (LeaderEpoch { term, sub_epoch: turn }, 0);
+    fn new_epoch(&mut self, term: u64, sub_epoch: u32) {
+        (self.new_epoch, self.n) = (LeaderEpoch { term, sub_epoch }, 0);
     }
 }
 
@@ -335,9 +335,9 @@ fn rules_3_scenario() -> Vec<Payload> {
     let mut wanted = definition(Some(3_000));
     (wanted.terms.buy_now, wanted.terms.approval) = (Some(9_000), true);
     let most = |maximum| MaxBid { maximum, salt: [5; 32] };
-    let stand = |who: &str, standing| SetApproval {
-        bidder: id(who),
-        status: standing,
+    let stand = |user: &str, status| SetApproval {
+        bidder: id(user),
+        status,
     };
     let up_to = |up_to| Some(ApprovalStatus::Approved { up_to });
     let barred = Some(ApprovalStatus::Banned { staff: false });

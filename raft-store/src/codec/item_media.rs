@@ -16,25 +16,25 @@ impl ProtoCodec for MediaCommand {
 
     fn to_proto(&self) -> pb::MediaCommand {
         use pb::media_command::{Add, Arrange, Fail, Step as Pb, Work};
-        let work = |id: Id, node, for_ms, done_ppm| Work {
+        let work = |id: Id, node, lease_ms, progress_ppm| Work {
             id: (&id).into(),
             node,
-            for_ms,
-            done_ppm,
+            for_ms: lease_ms,
+            done_ppm: progress_ppm,
         };
-        let step = match self.action.clone() {
+        let action = match self.action.clone() {
             MediaAction::Add {
                 id,
                 kind,
                 name,
                 node,
-                lease_ms: for_ms,
+                lease_ms,
             } => Pb::Add(Add {
                 id: (&id).into(),
                 kind: kind as u32,
                 name,
                 node,
-                for_ms,
+                for_ms: lease_ms,
             }),
             MediaAction::Delete { id } => Pb::Drop((&id).into()),
             MediaAction::Retry { id } => Pb::Again((&id).into()),
@@ -44,31 +44,31 @@ impl ProtoCodec for MediaCommand {
             MediaAction::Claim {
                 id,
                 node,
-                lease_ms: for_ms,
-            } => Pb::Take(work(id, node, for_ms, 0)),
+                lease_ms,
+            } => Pb::Take(work(id, node, lease_ms, 0)),
             MediaAction::RenewLease {
                 id,
                 node,
-                lease_ms: for_ms,
-                progress_ppm: done_ppm,
-            } => Pb::Go(work(id, node, for_ms, done_ppm)),
+                lease_ms,
+                progress_ppm,
+            } => Pb::Go(work(id, node, lease_ms, progress_ppm)),
             MediaAction::Postpone { id, node } => Pb::PutOff(work(id, node, 0, 0)),
-            MediaAction::Complete { id, node, detail: said } => Pb::Ready(Fail {
+            MediaAction::Complete { id, node, detail } => Pb::Ready(Fail {
                 id: (&id).into(),
                 node,
-                said,
+                said: detail,
                 for_good: false,
             }),
             MediaAction::Fail {
                 id,
                 node,
-                error: why,
-                permanent: for_good,
+                error,
+                permanent,
             } => Pb::Fail(Fail {
                 id: (&id).into(),
                 node,
-                said: why,
-                for_good,
+                said: error,
+                for_good: permanent,
             }),
         };
         pb::MediaCommand {
@@ -76,14 +76,14 @@ impl ProtoCodec for MediaCommand {
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
             now_ms: self.now_ms,
-            step: Some(step),
+            step: Some(action),
         }
     }
 
     fn from_proto(proto: pb::MediaCommand) -> Result<MediaCommand, DecodeError> {
         use pb::media_command::Step as Pb;
         let of = |text: &str| parse_id(text, "good");
-        let step = match required(proto.step, "step")? {
+        let action = match required(proto.step, "step")? {
             Pb::Add(add) => MediaAction::Add {
                 id: of(&add.id)?,
                 kind: kind(add.kind)?,
@@ -127,7 +127,7 @@ impl ProtoCodec for MediaCommand {
             auction: parse_id(&proto.auction, "auction")?,
             actor: decode_actor(&proto.actor, proto.rights)?,
             now_ms: proto.now_ms,
-            action: step,
+            action,
         })
     }
 }
@@ -196,19 +196,19 @@ mod tests {
     #[test]
     fn commands_and_resulting_state_round_trip() {
         let id = |text: &str| Id::parse(text).unwrap();
-        let (of, node, for_ms) = (|| id("a"), 3, 100);
+        let (of, node, lease_ms) = (|| id("a"), 3, 100);
         let steps = [
             MediaAction::Add {
                 id: of(),
                 kind: MediaKind::Video,
                 name: "film.mp4".into(),
                 node,
-                lease_ms: for_ms,
+                lease_ms,
             },
             MediaAction::RenewLease {
                 id: of(),
                 node,
-                lease_ms: for_ms,
+                lease_ms,
                 progress_ppm: 9,
             },
             MediaAction::Fail {
@@ -220,13 +220,13 @@ mod tests {
             MediaAction::Claim {
                 id: of(),
                 node,
-                lease_ms: for_ms,
+                lease_ms,
             },
             MediaAction::Postpone { id: of(), node },
             MediaAction::Claim {
                 id: of(),
                 node,
-                lease_ms: for_ms,
+                lease_ms,
             },
             MediaAction::Retry { id: of() },
             MediaAction::Complete {
@@ -240,7 +240,7 @@ mod tests {
             MediaAction::Delete { id: of() },
         ];
         let (mut galleries, seller) = (Galleries::default(), id("sel"));
-        for (n, step) in steps.into_iter().enumerate() {
+        for (n, action) in steps.into_iter().enumerate() {
             let rights = Rights::SYSTEM.and(Rights::OPERATOR);
             let command = MediaCommand {
                 auction: id("lot"),
@@ -249,7 +249,7 @@ mod tests {
                     rights,
                 },
                 now_ms: n as u64 * 1_000_000,
-                action: step,
+                action,
             };
             assert_eq!(MediaCommand::from_bytes(command.to_bytes()).unwrap(), command);
             galleries.apply(&command, |_| Some(&seller)).unwrap();

@@ -10,34 +10,34 @@ impl ProtoCodec for ModerationCommand {
 
     fn to_proto(&self) -> pb::ModerationCommand {
         use pb::moderation_command::{self as command, Order as Pb};
-        let order = match self.action.clone() {
-            ModerationAction::SlowMode { interval_s: s } => Pb::SlowS(s),
+        let action = match self.action.clone() {
+            ModerationAction::SlowMode { interval_s } => Pb::SlowS(interval_s),
             ModerationAction::Mute {
-                user: who,
-                duration_ms: for_ms,
+                user,
+                duration_ms,
             } => Pb::Quiet(command::Quiet {
-                who: (&who).into(),
-                for_ms,
+                who: (&user).into(),
+                for_ms: duration_ms,
             }),
-            ModerationAction::SetModerator { user: who, enabled: is } => {
-                Pb::Host(command::Host { who: (&who).into(), is })
+            ModerationAction::SetModerator { user, enabled } => {
+                Pb::Host(command::Host { who: (&user).into(), is: enabled })
             }
             ModerationAction::Pin { text } => Pb::Pin(text),
-            ModerationAction::BanWord { word, enabled: is } => Pb::Word(command::Word { word, is }),
+            ModerationAction::BanWord { word, enabled } => Pb::Word(command::Word { word, is: enabled }),
         };
         pb::ModerationCommand {
             auction: (&self.auction).into(),
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
             now_ms: self.now_ms,
-            order: Some(order),
+            order: Some(action),
         }
     }
 
     fn from_proto(proto: pb::ModerationCommand) -> Result<ModerationCommand, DecodeError> {
         use pb::moderation_command::Order as Pb;
-        let order = match required(proto.order, "order")? {
-            Pb::SlowS(s) => ModerationAction::SlowMode { interval_s: s },
+        let action = match required(proto.order, "order")? {
+            Pb::SlowS(interval_s) => ModerationAction::SlowMode { interval_s },
             Pb::Quiet(command) => ModerationAction::Mute {
                 user: parse_id(&command.who, "who")?,
                 duration_ms: command.for_ms,
@@ -56,7 +56,7 @@ impl ProtoCodec for ModerationCommand {
             auction: parse_id(&proto.auction, "auction")?,
             actor: decode_actor(&proto.actor, proto.rights)?,
             now_ms: proto.now_ms,
-            action: order,
+            action,
         })
     }
 }
@@ -66,8 +66,8 @@ impl ProtoCodec for (AuctionId, ChatModeration) {
 
     fn to_proto(&self) -> pb::ChatModeration {
         let (auction, house) = self;
-        let quiet = |(who, until): (&Id, &u64)| pb::chat_moderation::Quiet {
-            who: who.into(),
+        let quiet = |(user, until): (&Id, &u64)| pb::chat_moderation::Quiet {
+            who: user.into(),
             until_ms: *until,
         };
         pb::ChatModeration {
@@ -90,7 +90,7 @@ impl ProtoCodec for (AuctionId, ChatModeration) {
             moderators: proto
                 .hosts
                 .iter()
-                .map(|who| parse_id(who, "host"))
+                .map(|user| parse_id(user, "host"))
                 .collect::<Result<_, _>>()?,
             pinned: proto.pinned,
             banned_words: proto.words.into_iter().collect(),
@@ -110,7 +110,7 @@ mod tests {
     fn commands_and_resulting_state_round_trip() {
         let id = |text: &str| Id::parse(text).unwrap();
         let (mut houses, seller) = (ChatModerations::default(), id("sel"));
-        for order in [
+        for action in [
             ModerationAction::SlowMode { interval_s: 7 },
             ModerationAction::Mute {
                 user: id("bob"),
@@ -135,7 +135,7 @@ mod tests {
                 auction,
                 actor,
                 now_ms,
-                action: order,
+                action,
             };
             assert_eq!(ModerationCommand::from_bytes(command.to_bytes()).unwrap(), command);
             houses.apply(&command, |_| Some(&seller)).unwrap();

@@ -10,7 +10,7 @@ impl ProtoCodec for OrderCommand {
 
     fn to_proto(&self) -> pb::OrderCommand {
         use pb::order_command::{Pay, Step as Pb};
-        let step = match self.action.clone() {
+        let action = match self.action.clone() {
             OrderAction::Pay { offer, hold } => Pb::Pay(Pay { offer, hold }),
             OrderAction::Decline => Pb::Decline(pb::Empty {}),
             OrderAction::SetDeadline { for_ms } => Pb::DueMs(for_ms),
@@ -25,13 +25,13 @@ impl ProtoCodec for OrderCommand {
             actor: (&self.actor.id).into(),
             rights: u32::from(self.actor.rights.0),
             now_ms: self.now_ms,
-            step: Some(step),
+            step: Some(action),
         }
     }
 
     fn from_proto(proto: pb::OrderCommand) -> Result<OrderCommand, DecodeError> {
         use pb::order_command::Step as Pb;
-        let step = match required(proto.step, "step")? {
+        let action = match required(proto.step, "step")? {
             Pb::Pay(pay) => OrderAction::Pay {
                 offer: pay.offer,
                 hold: pay.hold,
@@ -48,7 +48,7 @@ impl ProtoCodec for OrderCommand {
             auction: parse_id(&proto.auction, "auction")?,
             actor: decode_actor(&proto.actor, proto.rights)?,
             now_ms: proto.now_ms,
-            action: step,
+            action,
         })
     }
 }
@@ -58,8 +58,8 @@ impl ProtoCodec for (AuctionId, Order) {
 
     fn to_proto(&self) -> pb::Order {
         let (auction, order) = self;
-        let next = |(who, amount): &(Id, Money)| pb::order::Next {
-            who: who.into(),
+        let next = |(user, amount): &(Id, Money)| pb::order::Next {
+            who: user.into(),
             amount: *amount,
         };
         pb::Order {
@@ -127,12 +127,12 @@ mod tests {
             OrderAction::Clear { offer: 2 },
         ];
         let mut orders = Orders::default();
-        for (step, who) in steps
+        for (action, user) in steps
             .into_iter()
             .zip(["sel", "ann", "sel", "sel", "bob", "sel", "sel", "sel"])
         {
             let actor = Actor {
-                id: id(who),
+                id: id(user),
                 rights: Rights::MEMBER,
             };
             let (auction, now_ms) = (id("lot"), 5);
@@ -140,7 +140,7 @@ mod tests {
                 auction,
                 actor,
                 now_ms,
-                action: step,
+                action,
             };
             assert_eq!(OrderCommand::from_bytes(command.to_bytes()).unwrap(), command);
             if let Ok(order) = orders.apply(&command, |_| Some(sale.clone())) {

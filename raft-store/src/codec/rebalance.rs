@@ -21,8 +21,8 @@ fn replica_from_proto(proto: pb::Replica) -> (NodeId, ReplicaId) {
     (NodeId(proto.node), ReplicaId(proto.replica))
 }
 
-fn node_state_to_proto(standing: NodeState) -> pb::Standing {
-    match standing {
+fn node_state_to_proto(state: NodeState) -> pb::Standing {
+    match state {
         NodeState::Active => pb::Standing::Active,
         NodeState::Draining => pb::Standing::Draining,
         NodeState::Lost => pb::Standing::Lost,
@@ -63,7 +63,7 @@ fn step_from_proto(number: i32) -> Result<MoveStep, DecodeError> {
     })
 }
 
-fn move_to_proto(shard: ShardId, one: &ReplicaMove, ended_ms: u64) -> pb::Move {
+fn move_to_proto(shard: ShardId, one: &ReplicaMove, finished_ms: u64) -> pb::Move {
     pb::Move {
         shard: shard.0,
         id: one.id,
@@ -74,7 +74,7 @@ fn move_to_proto(shard: ShardId, one: &ReplicaMove, ended_ms: u64) -> pb::Move {
         forced: one.forced.clone(),
         reason: one.reason.clone(),
         began_ms: one.started_ms,
-        ended_ms,
+        ended_ms: finished_ms,
     }
 }
 
@@ -96,28 +96,28 @@ impl ProtoCodec for Override {
     type Proto = pb::Override;
 
     fn to_proto(&self) -> pb::Override {
-        let wish = match self.constraint {
+        let constraint = match self.constraint {
             Constraint::Pin(node) => PbWish::Pin(node.0),
             Constraint::Exclude(node) => PbWish::Exclude(node.0),
             Constraint::PreferLeader(node) => PbWish::PreferLeader(node.0),
         };
         pb::Override {
             shard: self.shard.0,
-            wish: Some(wish),
+            wish: Some(constraint),
             owner: self.owner.clone(),
             until_ms: self.until_ms,
         }
     }
 
     fn from_proto(proto: pb::Override) -> Result<Override, DecodeError> {
-        let wish = match required(proto.wish, "override.wish")? {
+        let constraint = match required(proto.wish, "override.wish")? {
             PbWish::Pin(node) => Constraint::Pin(NodeId(node)),
             PbWish::Exclude(node) => Constraint::Exclude(NodeId(node)),
             PbWish::PreferLeader(node) => Constraint::PreferLeader(NodeId(node)),
         };
         Ok(Override {
             shard: ShardId(proto.shard),
-            constraint: wish,
+            constraint,
             owner: proto.owner,
             until_ms: proto.until_ms,
         })
@@ -185,9 +185,9 @@ impl ProtoCodec for RebalanceState {
     type Proto = pb::RebalanceState;
 
     fn to_proto(&self) -> pb::RebalanceState {
-        let standings = self.node_states.iter().map(|(node, standing)| pb::NodeStateEntry {
+        let standings = self.node_states.iter().map(|(node, state)| pb::NodeStateEntry {
             node: node.0,
-            standing: node_state_to_proto(*standing).into(),
+            standing: node_state_to_proto(*state).into(),
         });
         let goal = self.target.iter().map(|(shard, nodes)| pb::TargetPlacement {
             shard: shard.0,
@@ -237,12 +237,12 @@ impl ProtoCodec for RebalanceState {
             (ShardId(goal.shard), nodes)
         });
         let ended = proto.ended.into_iter().map(|one| {
-            let ended_ms = one.ended_ms;
-            let (shard, what) = move_from_proto(one)?;
+            let finished_ms = one.ended_ms;
+            let (shard, state) = move_from_proto(one)?;
             Ok(FinishedMove {
                 shard,
-                state: what,
-                finished_ms: ended_ms,
+                state,
+                finished_ms,
             })
         });
         check_version("the cluster", proto.cluster_version, MAX_CLUSTER_VERSION)?;

@@ -119,8 +119,8 @@ impl Group {
             GroupOp::Promote(replica) => (ChangeMembers::AddVoterIds([replica.0].into()), true),
             GroupOp::Remove {
                 replica,
-                keep_as_learner: keep,
-            } if current.1.contains(&replica.0) => (ChangeMembers::RemoveVoters([replica.0].into()), keep),
+                keep_as_learner,
+            } if current.1.contains(&replica.0) => (ChangeMembers::RemoveVoters([replica.0].into()), keep_as_learner),
             GroupOp::Remove { replica, .. } => (ChangeMembers::RemoveNodes([replica.0].into()), true),
             // An empty change completes a joint configuration, leaving only its new voter set.
             GroupOp::LeaveJoint => (ChangeMembers::AddVoterIds(BTreeSet::new()), true),

@@ -156,8 +156,8 @@ pub(crate) enum GroupOpenError {
 }
 
 impl From<String> for GroupOpenError {
-    fn from(why: String) -> GroupOpenError {
-        GroupOpenError::Fatal(why)
+    fn from(reason: String) -> GroupOpenError {
+        GroupOpenError::Fatal(reason)
     }
 }
 
@@ -236,10 +236,10 @@ impl Group {
     }
 
     /// Reports a fatal error to the host. The first reason wins.
-    pub(crate) fn fail(&self, why: &str) {
+    pub(crate) fn fail(&self, reason: &str) {
         self.failed.send_if_modified(|current| {
             let first = current.is_none();
-            current.get_or_insert(format!("shard {}: {why}", self.shard.0));
+            current.get_or_insert(format!("shard {}: {reason}", self.shard.0));
             first
         });
     }
@@ -373,7 +373,7 @@ fn classify_start_error(
     error: &impl std::fmt::Display,
 ) -> GroupOpenError {
     match replica.corruption.get() {
-        Some(why) => GroupOpenError::Corrupt(why.clone(), Some(log.to_recovered(id).mark_corrupt(why))),
+        Some(reason) => GroupOpenError::Corrupt(reason.clone(), Some(log.to_recovered(id).mark_corrupt(reason))),
         None => GroupOpenError::Fatal(error.to_string()),
     }
 }
@@ -427,10 +427,10 @@ async fn open_storage(
     let (snapshot, cold) = match opened.await {
         Ok(opened) => opened,
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            let why = error.to_string();
+            let reason = error.to_string();
             return Err(GroupOpenError::Corrupt(
-                why.clone(),
-                recovered.map(|recovered| recovered.mark_corrupt(&why)),
+                reason.clone(),
+                recovered.map(|recovered| recovered.mark_corrupt(&reason)),
             ));
         }
         Err(error) => return Err(error.to_string().into()),
@@ -481,13 +481,13 @@ async fn check_snapshot(
     let snapshot = snapshot.await?;
     if !foreign && recovered.and_then(RecoveredLog::purged) > snapshot {
         let problem = if snapshot.is_some() { "outdated" } else { "missing" };
-        let why = format!(
+        let reason = format!(
             "[log_without_snapshot] shard {}: the snapshot in {} is {problem}, and replica {id}'s log no longer has the \
              entries that it covered",
             shard.0,
             context.snapshots.dir.display()
         );
-        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     }
     Ok(snapshot)
 }
@@ -568,12 +568,12 @@ async fn publish_leadership(
         // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
         corruptions.send_modify(|count| *count += 1);
     } else if !group.stopping.is_cancelled() {
-        let why = match &group.raft.metrics().borrow_watched().running_state {
+        let reason = match &group.raft.metrics().borrow_watched().running_state {
             Ok(()) => "stopped".to_owned(),
             Err(fatal) => fatal.to_string(),
         };
-        tracing::error!(shard = group.shard.0, %why, "a replica stopped unexpectedly");
-        group.fail(&why);
+        tracing::error!(shard = group.shard.0, %reason, "a replica stopped unexpectedly");
+        group.fail(&reason);
     }
 }
 

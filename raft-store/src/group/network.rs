@@ -269,15 +269,15 @@ impl ReplicaClient {
                 let data = record.slice(from as usize..record.len().min(from as usize + len));
                 self.peers.snapshot_limiter.acquire(data.len()).await;
                 metrics::snapshot_sent(data.len());
-                let piece = pb::ColdChunk {
+                let data_chunk = pb::ColdChunk {
                     number,
                     size,
                     at: from,
                     crc32c: crc32c::crc32c(&data),
                     data,
                 };
-                from += piece.data.len() as u64;
-                send_chunk(Part::Cold(piece)).await?;
+                from += data_chunk.data.len() as u64;
+                send_chunk(Part::Cold(data_chunk)).await?;
             }
         }
         while at < size {
@@ -286,13 +286,13 @@ impl ReplicaClient {
             let data = read.map_err(read_error)?;
             self.peers.snapshot_limiter.acquire(data.len()).await;
             metrics::snapshot_sent(data.len());
-            let piece = pb::StateChunk {
+            let data_chunk = pb::StateChunk {
                 at,
                 crc32c: crc32c::crc32c(&data),
                 data,
             };
-            at += piece.data.len() as u64;
-            send_chunk(Part::Piece(piece)).await?;
+            at += data_chunk.data.len() as u64;
+            send_chunk(Part::Piece(data_chunk)).await?;
         }
         Ok(())
     }

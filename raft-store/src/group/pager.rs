@@ -124,8 +124,8 @@ async fn page_out(group: &Arc<Group>, eligible: u64) -> io::Result<u64> {
     let (durable, batch) = run_blocking(move || {
         let free = dir.disk.free_space(&dir.dir).unwrap_or(u64::MAX);
         if free < low_water.saturating_mul(2) {
-            let what = "not enough free disk space";
-            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+            let message = "not enough free disk space";
+            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
         }
         for finalized in &batch {
             store.append(finalized)?;

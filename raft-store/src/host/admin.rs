@@ -112,13 +112,13 @@ impl Host {
             if map.epoch == 0 {
                 return Err(ChangeError::Unavailable("this node has no map yet".into()));
             }
-            if let Some(of) = request.version
-                && of != map.rebalance.version
+            if let Some(base) = request.version
+                && base != map.rebalance.version
             {
-                let now = map.rebalance.version;
+                let current = map.rebalance.version;
                 return Err(ChangeError::Refused(ChangeRejection::StalePlan {
-                    base: of,
-                    current: now,
+                    base,
+                    current,
                 }));
             }
             let rules = self.inner.options.moves.rules;
@@ -140,7 +140,7 @@ impl Host {
                     let _ = tokio::time::timeout(deadline.saturating_duration_since(Instant::now()), stored).await;
                     return Ok(planned);
                 }
-                Err(StoreMapError::Unknown(why)) => return Err(ChangeError::Unknown(why)),
+                Err(StoreMapError::Unknown(reason)) => return Err(ChangeError::Unknown(reason)),
                 Err(StoreMapError::NotLeader(other)) => hint = other,
                 Err(StoreMapError::Stale) => {}
             }
@@ -261,14 +261,14 @@ impl Host {
 /// Writes to the audit log. The map keeps only the latest entries, so the nodes' logs are the full record.
 fn log_audit_entry(audit_entry: &AuditEntry) {
     let AuditEntry {
-        actor: who,
-        description: what,
-        force_reason: why,
+        actor,
+        description,
+        force_reason: reason,
         version,
         ..
     } = audit_entry;
-    let forced = why.as_deref().unwrap_or_default();
-    tracing::info!(target: "rushroom::audit", who, what, forced, version, "cluster change applied");
+    let forced = reason.as_deref().unwrap_or_default();
+    tracing::info!(target: "rushroom::audit", who = actor, what = description, forced, version, "cluster change applied");
 }
 
 fn audit_entry(request: &ChangeRequest, at_ms: u64, version: u64) -> AuditEntry {

@@ -1,7 +1,7 @@
 //! Shard health gauges for alerting, computed at scrape time.
 //!
 //! ```text
-//!   Prometheus --GET /metrics--> node: Host::measure(): leaderships, lag, closed replicas, the map --> gauges
+//!   Prometheus --GET /metrics--> node: update_gauges(): leaderships, lag, closed replicas, the map --> gauges
 //! ```
 //!
 //! Computing on demand keeps the gauges current and costs nothing on a node that is not scraped. It does not wake
@@ -39,10 +39,10 @@ impl Host {
         for shard in map.placement.keys() {
             metrics::leads(*shard, led.contains(shard));
         }
-        for stage in JobStatus::UNFINISHED {
-            let ours = locals.iter().filter(|local| led.contains(&local.group.shard));
-            let counts = ours.map(|local| local.group.replica.state.read().item_media.count_by_status(stage));
-            metrics::pending_media_jobs(stage, counts.sum());
+        for status in JobStatus::UNFINISHED {
+            let led_replicas = locals.iter().filter(|local| led.contains(&local.group.shard));
+            let counts = led_replicas.map(|local| local.group.replica.state.read().item_media.count_by_status(status));
+            metrics::pending_media_jobs(status, counts.sum());
         }
         // Start from 0, so that a node without lag does not keep its previous value.
         let mut lag: BTreeMap<NodeId, u64> = map.nodes.keys().map(|node| (*node, 0)).collect();

@@ -110,10 +110,10 @@ async fn shed_leaderships(
     let transfers = led.iter().map(|local| async move {
         let done = local.transfer_leadership(None, is_eligible).await;
         metrics::degraded_transfer(done.is_ok());
-        if let Err(why) = done {
+        if let Err(reason) = done {
             tracing::debug!(
                 shard = local.group.shard.0,
-                why,
+                reason,
                 "failed to transfer leadership away from this unhealthy node"
             );
         }

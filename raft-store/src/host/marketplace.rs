@@ -81,11 +81,11 @@ impl Host {
         }
     }
 
-    /// Local read of whether `who` is banned from an auction.
+    /// Local read of whether `bidder` is banned from an auction.
     #[must_use]
-    pub fn is_banned(&self, shard: ShardId, auction: &AuctionId, who: &Id) -> bool {
+    pub fn is_banned(&self, shard: ShardId, auction: &AuctionId, bidder: &Id) -> bool {
         let local = self.inner.replica(shard);
-        local.is_some_and(|local| local.group.replica.state.read().shard.is_banned(auction, who))
+        local.is_some_and(|local| local.group.replica.state.read().shard.is_banned(auction, bidder))
     }
 
     /// Executes a chat moderation action.

@@ -252,7 +252,7 @@ impl Host {
         }
     }
 
-    /// A command's verdict, if the local replica can determine it without the leader. See `Shard::local_verdict`.
+    /// A command's verdict, if the local replica can determine it without the leader. See `Shard::final_verdict`.
     #[must_use]
     pub fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
         let local = self.inner.replica(shard)?;
@@ -451,13 +451,13 @@ impl Host {
     pub async fn failed(&self) -> String {
         let mut groups = self.inner.context.failed.subscribe();
         let mut wal = self.inner.context.wal.failed();
-        let why = |failed: Result<watch::Ref<'_, Option<String>>, _>| match failed {
-            Ok(why) => why.clone().unwrap_or_default(),
+        let reason = |failed: Result<watch::Ref<'_, Option<String>>, _>| match failed {
+            Ok(reason) => reason.clone().unwrap_or_default(),
             Err(_) => "the host has been closed".to_owned(),
         };
         tokio::select! {
-            failed = wal.wait_for(Option::is_some) => why(failed),
-            failed = groups.wait_for(Option::is_some) => why(failed),
+            failed = wal.wait_for(Option::is_some) => reason(failed),
+            failed = groups.wait_for(Option::is_some) => reason(failed),
         }
     }
 

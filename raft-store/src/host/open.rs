@@ -371,17 +371,17 @@ pub(super) async fn open_meta(
     members: BTreeMap<u64, ReplicaNode>,
 ) -> Result<(), OpenError> {
     let options = &inner.options;
-    if let Some(why) = inner.wal_corruption(ShardId::META, ReplicaId(me)) {
+    if let Some(reason) = inner.wal_corruption(ShardId::META, ReplicaId(me)) {
         return Err(OpenError::Corrupt(format!(
-            "the WAL has lost records of the meta shard: {why}"
+            "the WAL has lost records of the meta shard: {reason}"
         )));
     }
     let is_initial_member = !members.is_empty();
     let meta = open_replica(inner, ShardId::META, me, members)
         .await
-        .map_err(|why| match why {
-            GroupOpenError::Fatal(why) => OpenError::Raft(why),
-            GroupOpenError::Corrupt(why, _) => OpenError::Corrupt(why),
+        .map_err(|error| match error {
+            GroupOpenError::Fatal(reason) => OpenError::Raft(reason),
+            GroupOpenError::Corrupt(reason, _) => OpenError::Corrupt(reason),
         })?;
     let client = MoveClient {
         me: options.node,
@@ -431,11 +431,11 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
             let (disk, dir) = (inner.context.snapshots.disk.clone(), inner.options.dir.clone());
             let mark = || run_blocking(move || cluster_version::mark_data_dir(&disk, &dir, version));
             if is_upgrade && let Err(error) = mark().await {
-                let why = format!("recording the cluster version in the data directory: {error}");
+                let reason = format!("recording the cluster version in the data directory: {error}");
                 inner
                     .context
                     .failed
-                    .send_if_modified(|current| current.replace(why).is_none());
+                    .send_if_modified(|current| current.replace(reason).is_none());
                 return;
             }
             inner.context.cluster_version.adopt(version);
@@ -447,12 +447,12 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
             if inner.map.borrow().epoch > 0 {
                 inner.map.send_replace(map.clone());
             }
-            if let Err(why) = reconcile_replicas(&inner, &map).await {
-                tracing::error!(%why, "failed to open a replica that is assigned to this node");
+            if let Err(reason) = reconcile_replicas(&inner, &map).await {
+                tracing::error!(%reason, "failed to open a replica that is assigned to this node");
                 inner
                     .context
                     .failed
-                    .send_if_modified(|current| current.replace(why).is_none());
+                    .send_if_modified(|current| current.replace(reason).is_none());
             }
             inner.reconciled_version.store(map.rebalance.version, Ordering::Release);
             inner.map.send_replace(map);

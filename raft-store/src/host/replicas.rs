@@ -64,16 +64,16 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             continue;
         }
         let corruption = inner.wal_corruption(shard, replica);
-        if let Some(why) = corruption {
+        if let Some(reason) = corruption {
             // Other local replicas are unaffected. This one is rebuilt when the map assigns it a new id.
-            tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica's WAL records are corrupt; it stays closed until it is rebuilt from its peers");
+            tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's WAL records are corrupt; it stays closed until it is rebuilt from its peers");
             continue;
         }
         match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
             Ok(_) => {}
-            Err(GroupOpenError::Fatal(why)) => return Err(why),
-            Err(GroupOpenError::Corrupt(why, closed_log)) => {
-                tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica's stored data is missing or corrupt; it stays closed until it is rebuilt from its peers");
+            Err(GroupOpenError::Fatal(reason)) => return Err(reason),
+            Err(GroupOpenError::Corrupt(reason, closed_log)) => {
+                tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is missing or corrupt; it stays closed until it is rebuilt from its peers");
                 inner
                     .closed_logs
                     .lock()
@@ -122,12 +122,12 @@ pub(super) async fn close_replica(inner: &Arc<HostInner>, local: &LocalReplica) 
 pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
     for local in inner.replicas() {
         let group = &local.group;
-        let Some(why) = group.replica.corruption.get() else {
+        let Some(reason) = group.replica.corruption.get() else {
             continue;
         };
-        tracing::error!(shard = group.shard.0, replica = group.id, %why, "a replica's stored data is corrupt; it is closed until it is rebuilt from its peers");
+        tracing::error!(shard = group.shard.0, replica = group.id, %reason, "a replica's stored data is corrupt; it is closed until it is rebuilt from its peers");
         stop_replica(inner, &local).await;
-        let closed_log = group.log.to_recovered(group.id).mark_corrupt(why);
+        let closed_log = group.log.to_recovered(group.id).mark_corrupt(reason);
         inner.closed_logs.lock().insert(group.shard.0, closed_log);
     }
 }

@@ -191,7 +191,7 @@ impl RecoveryError {
 }
 
 impl Host {
-    /// Restores or recovers a shard on this node. `why` is the operator's reason, required unless the shard is empty.
+    /// Restores or recovers a shard on this node. The operator must give a `reason` unless the shard is empty.
     ///
     /// # Errors
     /// See `RecoveryError`. The shard may stay fenced after an error; repeating the call resumes the recovery.
@@ -199,12 +199,12 @@ impl Host {
         &self,
         shard: ShardId,
         source: RestoreSource,
-        who: &str,
-        why: Option<&str>,
+        actor: &str,
+        reason: Option<&str>,
     ) -> Result<RecoveryOutcome, RecoveryError> {
         // Validate before closing anything: a bad backup must not cost the shard its replicas.
-        let plan = self.plan_recovery(shard, &source, why).await?;
-        self.execute_recovery(shard, plan, who, why).await
+        let plan = self.plan_recovery(shard, &source, reason).await?;
+        self.execute_recovery(shard, plan, actor, reason).await
     }
 
     /// Like `recover_shard`, but executes a plan from `plan_recovery` without reading or verifying the source again.
@@ -215,8 +215,8 @@ impl Host {
         &self,
         shard: ShardId,
         plan: RecoveryPlan,
-        who: &str,
-        why: Option<&str>,
+        actor: &str,
+        reason: Option<&str>,
     ) -> Result<RecoveryOutcome, RecoveryError> {
         let inner = &self.inner;
         let Ok(_exclusive) = inner.recovery_lock.try_lock() else {
@@ -225,7 +225,7 @@ impl Host {
             ));
         };
         if shard == ShardId::META {
-            return self.recover_meta(who, why.unwrap_or_default()).await;
+            return self.recover_meta(actor, reason.unwrap_or_default()).await;
         }
         let map = self.map().borrow().clone();
         let RecoveryPlan {
@@ -233,14 +233,14 @@ impl Host {
         } = plan;
         if !map.is_fenced(shard) {
             // Other replicas may have come back since the plan was made.
-            self.check_recovery_needed(&map, shard, backup.is_none(), why.is_some())
+            self.check_recovery_needed(&map, shard, backup.is_none(), reason.is_some())
                 .await?;
         }
         let origin = backup
             .as_ref()
             .map_or(RecoverySource::Survivor, |_| RecoverySource::Backup);
         let fence = self
-            .fence_shard(shard, origin, who, why.unwrap_or("it is empty"))
+            .fence_shard(shard, origin, actor, reason.unwrap_or("it is empty"))
             .await?;
         let before = inner.closed_logs.lock().remove(&shard.0);
         let written = match backup {
@@ -257,18 +257,18 @@ impl Host {
         }
         written?;
         let without = (!lost.is_empty()).then(|| truncate(&format!("without {lost}")));
-        self.commit_change(MapChange::FinishRecovery(shard), who, without.as_deref())
+        self.commit_change(MapChange::FinishRecovery(shard), actor, without.as_deref())
             .await?;
         let outcome = self.wait_until_leading(shard, fence.replica).await?;
-        self.report_lost_auctions(shard, &outcome, who).await;
+        self.report_lost_auctions(shard, &outcome, actor).await;
         Ok(outcome)
     }
 
     /// Writes each lost auction to the audit log. The old replica's cold files are released if nothing was lost.
     /// Otherwise they are set aside, because they are the last copy.
-    async fn report_lost_auctions(&self, shard: ShardId, outcome: &RecoveryOutcome, who: &str) {
+    async fn report_lost_auctions(&self, shard: ShardId, outcome: &RecoveryOutcome, actor: &str) {
         for (auction, what) in &outcome.lost.auctions {
-            tracing::warn!(target: "rushroom::audit", who, shard = shard.0, %auction, what, "the shard was recovered without this unreadable auction");
+            tracing::warn!(target: "rushroom::audit", who = actor, shard = shard.0, %auction, what, "the shard was recovered without this unreadable auction");
         }
         let Some(local) = self.inner.replica(shard) else { return };
         let (cold, is_complete) = (local.group.replica.cold.clone(), outcome.lost.is_empty());
@@ -292,14 +292,14 @@ impl Host {
         &self,
         shard: ShardId,
         source: &RestoreSource,
-        why: Option<&str>,
+        reason: Option<&str>,
     ) -> Result<RecoveryPlan, RecoveryError> {
         let backup = match source {
             RestoreSource::Backup(body) => Some(verify_backup(body.clone()).await?),
             RestoreSource::Survivor | RestoreSource::PartialSurvivor => None,
         };
         if shard == ShardId::META {
-            return match (backup, why) {
+            return match (backup, reason) {
                 (None, Some(_)) => self.check_meta_recovery().await.map(|()| RecoveryPlan {
                     backup: None,
                     lost: LostAuctions::default(),
@@ -326,7 +326,7 @@ impl Host {
             }
         }
         if !map.is_fenced(shard) {
-            self.check_recovery_needed(&map, shard, backup.is_none(), why.is_some())
+            self.check_recovery_needed(&map, shard, backup.is_none(), reason.is_some())
                 .await?;
         }
         let lost = match source {
@@ -426,10 +426,10 @@ impl Host {
         join_all(reports).await.into_iter().flatten().collect()
     }
 
-    async fn commit_change(&self, change: MapChange, who: &str, force: Option<&str>) -> Result<u64, RecoveryError> {
+    async fn commit_change(&self, change: MapChange, actor: &str, force: Option<&str>) -> Result<u64, RecoveryError> {
         let request = ChangeRequest {
             change,
-            requester: who.to_owned(),
+            requester: actor.to_owned(),
             force: force.map(str::to_owned),
             version: None,
             dry_run: false,
@@ -447,15 +447,15 @@ impl Host {
         &self,
         shard: ShardId,
         from: RecoverySource,
-        who: &str,
-        why: &str,
+        actor: &str,
+        reason: &str,
     ) -> Result<RecoveryFence, RecoveryError> {
         let node = self.node();
         let version = self
-            .commit_change(MapChange::BeginRecovery { shard, node, from }, who, Some(why))
+            .commit_change(MapChange::BeginRecovery { shard, node, from }, actor, Some(reason))
             .await?;
         let until = Instant::now() + STEP_TIMEOUT;
-        let late = |who: String| RecoveryError::Unavailable(format!("{who} has not closed shard {} yet", shard.0));
+        let late = |node: String| RecoveryError::Unavailable(format!("{node} has not closed shard {} yet", shard.0));
         loop {
             let map = self.map().borrow().clone();
             let reports = self.poll_reachable(map.nodes.keys().copied()).await;
@@ -521,7 +521,7 @@ impl Host {
     }
 
     /// Unsafe recovery of shard 0 from the local replica.
-    async fn recover_meta(&self, who: &str, why: &str) -> Result<RecoveryOutcome, RecoveryError> {
+    async fn recover_meta(&self, actor: &str, reason: &str) -> Result<RecoveryOutcome, RecoveryError> {
         let inner = &self.inner;
         self.check_meta_recovery().await?;
         let local = inner
@@ -536,7 +536,7 @@ impl Host {
             .get(&ShardId::META.0)
             .cloned()
             .unwrap_or_default();
-        let done = write_meta_replica(inner, before.clone(), who, why).await;
+        let done = write_meta_replica(inner, before.clone(), actor, reason).await;
         let replica = match &done {
             Ok((_, replica)) => *replica,
             Err(_) => ReplicaId(local.group.id),
@@ -604,8 +604,8 @@ async fn write_replica_from_survivor(
 async fn write_meta_replica(
     inner: &Arc<HostInner>,
     before: RecoveredLog,
-    who: &str,
-    why: &str,
+    actor: &str,
+    reason: &str,
 ) -> Result<(RecoveredLog, ReplicaId), RecoveryError> {
     let me = inner.options.node;
     let (mut state, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
@@ -624,12 +624,12 @@ async fn write_meta_replica(
     map.rebalance.moves.remove(&ShardId::META);
     let audit_entry = AuditEntry {
         at_ms: wall_ms(),
-        actor: truncate(who),
+        actor: truncate(actor),
         description: format!(
             "shard 0: recovered from the replica on node {}, up to entry {}",
             me.0, state.applied
         ),
-        force_reason: Some(truncate(why)),
+        force_reason: Some(truncate(reason)),
         version: map.rebalance.version,
     };
     map.rebalance.append_audit(audit_entry);

@@ -80,10 +80,10 @@ fn lot(shard: ShardId, n: usize) -> AuctionId {
         .unwrap()
 }
 
-fn command(auction: &AuctionId, who: &str, key: &str, action: Action) -> Command {
+fn command(auction: &AuctionId, user: &str, key: &str, action: Action) -> Command {
     let rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
     let actor = Actor {
-        id: Id::parse(who).unwrap(),
+        id: Id::parse(user).unwrap(),
         rights,
     };
     Command {
@@ -244,9 +244,9 @@ async fn read_past_the_end_of_a_cold_auction_fails_after_one_disk_read() {
     let bids = async {
         for n in 0..5 {
             let bid = Action::Bid { amount: 200 + n };
-            let who = if n % 2 == 0 { "ann" } else { "bob" };
+            let user = if n % 2 == 0 { "ann" } else { "bob" };
             assert_eq!(
-                submit(&host, ONE, command(&live, who, &format!("b{n}"), bid)).await,
+                submit(&host, ONE, command(&live, user, &format!("b{n}"), bid)).await,
                 Ok(())
             );
         }
@@ -392,9 +392,9 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     assert!(status(&host, ONE).is_none());
     let kept = cold_files(dir.path());
 
-    let why = Some("the others burnt");
+    let reason = Some("the others burnt");
     let refused = host
-        .recover_shard(ONE, RestoreSource::Survivor, "test", why)
+        .recover_shard(ONE, RestoreSource::Survivor, "test", reason)
         .await
         .unwrap_err();
     let RecoveryError::Unreadable(named) = &refused else {
@@ -407,7 +407,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     );
     assert!(refused.to_string().contains(lots[1].as_str()), "{refused}");
     let plan = host
-        .plan_recovery(ONE, &RestoreSource::PartialSurvivor, why)
+        .plan_recovery(ONE, &RestoreSource::PartialSurvivor, reason)
         .await
         .unwrap();
     assert_eq!((&plan.lost, plan.backup), (named, None));
@@ -415,7 +415,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     assert_eq!(cold_files(dir.path()), kept, "or touched");
 
     let outcome = host
-        .recover_shard(ONE, RestoreSource::PartialSurvivor, "test", why)
+        .recover_shard(ONE, RestoreSource::PartialSurvivor, "test", reason)
         .await
         .unwrap();
     assert_eq!((outcome.auctions, &outcome.lost), (2, named));
@@ -425,7 +425,7 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
             && audit
                 .force_reason
                 .as_ref()
-                .is_some_and(|why| why.contains(lots[1].as_str()))
+                .is_some_and(|reason| reason.contains(lots[1].as_str()))
     });
     assert!(audit, "the audit names it: {:?}", map.rebalance.audit_log);
     assert_second_auction_lost(&host, &lots).await;
@@ -491,15 +491,15 @@ async fn order_settles_although_its_auction_record_is_corrupt() {
     let mut short = definition();
     short.terms.duration_ms = 10_000;
     short.terms.buy_now = Some(900);
-    for (who, key, action) in [
+    for (user, key, action) in [
         ("seller", "create", Action::Create(Box::new(short))),
         ("seller", "start", Action::Start { schedule_version: None }),
         ("ann", "buy", Action::Bid { amount: 900 }),
     ] {
-        assert_eq!(submit(&host, ONE, command(&lot, who, key, action)).await, Ok(()));
+        assert_eq!(submit(&host, ONE, command(&lot, user, key, action)).await, Ok(()));
     }
-    let execute = async |who: &str, step| {
-        let (auction, actor) = (lot.clone(), command(&lot, who, "x", Action::Resume).actor);
+    let execute = async |user: &str, step| {
+        let (auction, actor) = (lot.clone(), command(&lot, user, "x", Action::Resume).actor);
         let order_command = order::OrderCommand {
             auction,
             actor,

@@ -125,7 +125,7 @@ impl ElectionTimer {
         self.round = None;
     }
 
-    /// Records that a quiesce request was sent to `of` followers.
+    /// Records that a quiesce request was sent to this many `followers`.
     pub(crate) fn quiesce_requested(&mut self, now: u64, followers: u32) {
         self.round = Some(QuiesceRound {
             at: now,

@@ -195,9 +195,9 @@ impl NodeLiveness {
     fn broadcast(&self, mut out: Outbox) {
         for node in self.peers.nodes() {
             if node != self.me {
-                let (asks, marks) = out.remove(&node).unwrap_or_default();
+                let (quiesce_requests, marks) = out.remove(&node).unwrap_or_default();
                 let heartbeat = pb::NodeHeartbeat {
-                    asks,
+                    asks: quiesce_requests,
                     marks,
                     ..self.heartbeat()
                 };
@@ -341,9 +341,9 @@ impl NodeLiveness {
     }
 
     /// Wakes a local replica whose leader is alive. If it is the leader, it sends a Raft heartbeat.
-    fn wake_group(&self, group: &Arc<Group>, why: &'static str) {
+    fn wake_group(&self, group: &Arc<Group>, reason: &'static str) {
         if group.quiescence.wake_with_live_leader() {
-            metrics::wakeup(why);
+            metrics::wakeup(reason);
         }
         if group.current_leadership().leading {
             group.quiescence.reject_votes_for(self.options.lease_ms);

@@ -8,7 +8,7 @@
 //!   auction a (hot)   [||||||||||||||||  <- bids        order:  queues with a due timer first, earliest first,
 //!   auction b         [|                 <- pause               then round robin, one command per queue
 //!   auction c (due)   [||                <- bid                       |
-//!                                                              Entry { commands, behind: (auction, oldest queued) }
+//!                                                              ShardEntry { commands, backlog: (auction, oldest queued) }
 //! ```
 //!
 //! **Capacity is shared (a dynamic threshold).** The shard's budget is what it can commit in `queue_ms`. A queue may

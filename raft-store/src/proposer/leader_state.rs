@@ -7,7 +7,7 @@
 //!
 //! ```text
 //!   sockets --submit--> admit, timestamp, queue ---.
-//!                                                  |  next_entry --> Entry --> Log::propose
+//!                                                  |  next_entry --> Batch --> ReplicatedLog::propose
 //!   runtime --poll every few ms ------------------>|
 //!                                                  |  complete   <-- applied | void | not logged | unknown
 //!   waiters <--(W, Reply)--------------------------'  end_epoch  <-- leadership lost, or a proposal failed
@@ -26,7 +26,7 @@
 //!
 //! During the grace period the clock stays at `base`. A command's timestamp is then the larger of its auction's
 //! watermark and its queue's latest timestamp. That is usually `base`, but it is lower for an auction that had a
-//! backlog when the old leader failed. Entries list such auctions in `behind` until the grace period ends. Otherwise
+//! backlog when the old leader failed. Entries list such auctions in `backlog` until the grace period ends. Otherwise
 //! the close would overtake bids that the old leader received in time and that edges are now retrying.
 
 use super::{
@@ -146,7 +146,7 @@ pub struct LeaderState<W> {
 
 impl<W> LeaderState<W> {
     /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `top_age_ms` is the time
-    /// since this replica received the entry that set the shard's `top`.
+    /// since this replica received the entry that set the shard's `time`.
     #[must_use]
     pub fn start(options: LeaderOptions, id: auction::LeaderEpoch, mono: u64, shard: &Shard, top_age_ms: u64) -> Self {
         let has_timers = shard.has_timers();
@@ -529,24 +529,24 @@ impl<W> LeaderState<W> {
 
     /// Auctions whose watermark must stay below `at`: those with a backlog, or with an inherited one during grace.
     fn held_watermarks(&self, at: ShardTime, shard: &Shard) -> Vec<(AuctionId, ShardTime)> {
-        let mut behind: Vec<(AuctionId, ShardTime)> =
+        let mut backlog: Vec<(AuctionId, ShardTime)> =
             self.queue.backlogs().map(|(id, oldest)| (id.clone(), oldest)).collect();
         #[cfg(test)]
         if self.mutant == Some(sim::LeaderMutant::QueuesScannedFirst) {
-            behind.retain(|(_, oldest)| *oldest <= self.seen);
+            backlog.retain(|(_, oldest)| *oldest <= self.seen);
         }
         #[cfg(test)]
         if self.mutant == Some(sim::LeaderMutant::BaseForAll) {
-            behind.sort();
-            return behind;
+            backlog.sort();
+            return backlog;
         }
         if self.in_grace_period {
-            behind.extend(shard.lagging_below(at));
+            backlog.extend(shard.lagging_below(at));
         }
         // Sorting puts each auction's lower timestamp first, and that one is kept.
-        behind.sort();
-        behind.dedup_by(|later, first| later.0 == first.0);
-        behind
+        backlog.sort();
+        backlog.dedup_by(|later, first| later.0 == first.0);
+        backlog
     }
 
     /// Records the outcome of entry `n`, and appends its waiters and their replies to `out`. Outcomes must arrive in

@@ -17,7 +17,7 @@
 //! The lock order is state, then leader, and neither is held across an await. `apply` takes only the state lock and
 //! never replies to senders; its output returns as the result of the proposal.
 //!
-//! On election the task commits an epoch marker, calls `LeaderState::take`, and polls until the leader epoch ends. If
+//! On election the task commits an epoch marker, calls `LeaderState::start`, and polls until the leader epoch ends. If
 //! another replica leads, senders get a leader hint. If a proposal failed, the next epoch starts after a short backoff.
 //!
 //! During a leader change, commands wait briefly at admission instead of being rejected. Otherwise hundreds of senders
@@ -334,11 +334,11 @@ impl ProposerShared {
     #[cfg(feature = "sim")]
     fn speculative_reply(&self, command: &Command) -> Reply {
         let mut shard = self.log.state().read().shard.clone();
-        let (leader, n, at) = (shard.epoch(), shard.next_entry_seq(), shard.time());
+        let (leader, seq, at) = (shard.epoch(), shard.next_entry_seq(), shard.time());
         let (arrived, command) = (at, command.clone());
         let entry = auction::ShardEntry {
             epoch: leader,
-            seq: n,
+            seq,
             at,
             commands: vec![auction::TimedCommand { arrived, command }],
             ..auction::ShardEntry::default()

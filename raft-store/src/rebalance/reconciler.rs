@@ -1,7 +1,7 @@
 //! The placement reconciler, which runs on the leader of shard 0: observes, decides, stores the map, then acts.
 //!
 //! ```text
-//!   poll every node --> placement::reconciler::decide --> store the map (compare-and-set, this term) --> run steps
+//!   poll every node --> reconcile_once (in placement) --> store the map (compare-and-set, this term) --> run steps
 //!        ^------------------------------- sleep, briefly while moves are in progress -----------------------'
 //! ```
 //!
@@ -156,12 +156,12 @@ async fn reconcile(
             let started = Instant::now();
             let done = client.execute(node, shard, work, expected_membership).await;
             metrics::move_step(work.as_str(), done.is_ok(), started.elapsed());
-            if let Err(why) = done {
+            if let Err(reason) = done {
                 tracing::debug!(
                     shard = shard.0,
                     node = node.0,
                     work = work.as_str(),
-                    why,
+                    reason,
                     "move step failed; it will be retried"
                 );
             }

@@ -344,10 +344,10 @@ fn work_to(shard: ShardId, work: GroupOp, expected_membership: Option<LogId>) ->
         GroupOp::Promote(replica) => PbWork::Promote(replica.0),
         GroupOp::Remove {
             replica,
-            keep_as_learner: keep,
+            keep_as_learner,
         } => PbWork::Remove(pb::Remove {
             replica: replica.0,
-            keep,
+            keep: keep_as_learner,
         }),
         GroupOp::TransferLeadership(node) => PbWork::HandOver(pb::TransferLeader {
             node: node.map(|node| node.0),

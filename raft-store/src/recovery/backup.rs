@@ -56,8 +56,8 @@ pub fn verify_backup(body: Bytes) -> io::Result<VerifiedBackup> {
 pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, ReplicatedState)> {
     let state = snapshot::decode(body, auction::RejectionLimits::default())?;
     if state.shard.cold().count > 0 {
-        let what = "the backup omits the shard's cold auctions";
-        return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+        let message = "the backup omits the shard's cold auctions";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
     let mut verified = VerifiedBackup {
         index: state.applied,
@@ -74,7 +74,7 @@ pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, Replicat
 }
 
 fn verify_auction(state: &ReplicatedState, view: &auction::AuctionView) -> io::Result<u64> {
-    let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("auction {}: {what}", view.id));
+    let bad = |message: String| io::Error::new(io::ErrorKind::InvalidData, format!("auction {}: {message}", view.id));
     let events = state.shard.events(&view.id, 0, usize::MAX);
     let lines = events
         .unwrap_or_default()

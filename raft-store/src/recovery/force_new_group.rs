@@ -1,13 +1,13 @@
 //! Restore and unsafe recovery on disk: recreates a shard as a new single-voter group, like etcd's `force-new-cluster`.
 //!
 //! ```text
-//!   a backup, or a surviving replica's data --> State, with a new feed epoch and a recorded history gap
+//!   a backup, or a surviving replica's data --> ReplicatedState, with a new feed epoch and a recorded history gap
 //!     --> shard-0007.plant-31 (staged, durable)           no effect yet
 //!     --> WAL: replica 31, vote, purge to the snapshot    one write, the commit point: this node is now replica 31
 //!     --> shard-0007.snap                                 by renaming; retried whenever replica 31 opens
 //! ```
 //!
-//! A recovery fence (`placement::Seal`) keeps the shard closed meanwhile, so the replica sends nothing until all of
+//! A `placement::RecoveryFence` keeps the shard closed meanwhile, so the replica sends nothing until all of
 //! this is durable. After a crash between any two steps, running `write_single_voter_replica` again completes the rest.
 //!
 //! Unsafe recovery applies the survivor's *entire* log, committed or not. An acknowledged bid is on a majority of
@@ -95,9 +95,9 @@ pub(crate) async fn unreadable_auctions(
 }
 
 fn record_lost(lost: &mut LostAuctions, gaps: &[UnreadableAuction]) {
-    for UnreadableAuction { auction, reason: what } in gaps {
+    for UnreadableAuction { auction, reason } in gaps {
         match auction {
-            Some(auction) => drop(lost.auctions.insert(auction.clone(), what.clone())),
+            Some(auction) => drop(lost.auctions.insert(auction.clone(), reason.clone())),
             None => lost.unnamed += 1,
         }
     }

@@ -282,11 +282,11 @@ async fn append(
     while let Ok(Some(message)) = requests.message().await {
         for request in message.requests {
             let (call, group) = (request.call, request.group);
-            if let Err(why) = dispatch_append(&groups, peer, &mut sessions, request, &responses).await
+            if let Err(reason) = dispatch_append(&groups, peer, &mut sessions, request, &responses).await
                 && responses
                     .send(pb::Response {
                         call,
-                        body: Some(response::Body::Refused(why)),
+                        body: Some(response::Body::Refused(reason)),
                     })
                     .await
                     .is_err()

@@ -32,8 +32,8 @@ use tonic::{Status, Streaming};
 /// Maximum size of an incoming snapshot.
 const SNAPSHOT_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
-fn invalid(what: impl Into<String>) -> Status {
-    Status::invalid_argument(what)
+fn invalid(message: impl Into<String>) -> Status {
+    Status::invalid_argument(message)
 }
 
 fn chunk_error(error: ChunkError) -> Status {
@@ -81,8 +81,8 @@ async fn open(
         // If the free space is unknown, proceed: a full disk fails the write.
         let free = snapshot_dir.disk.free_space(&snapshot_dir.dir).unwrap_or(u64::MAX);
         if missing > 0 && free < missing.saturating_add(low_water_bytes) {
-            let what = format!("receiving {missing} more snapshot bytes would leave too little free disk space");
-            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+            let message = format!("receiving {missing} more snapshot bytes would leave too little free disk space");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
         }
         Ok(incoming)
     });
@@ -112,29 +112,29 @@ struct PartialRecord {
 }
 
 /// Receives one chunk of a cold record, and stores the record once it is complete.
-async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, piece: pb::ColdChunk) -> Result<(), Status> {
-    if piece.at == 0 {
+async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, data_chunk: pb::ColdChunk) -> Result<(), Status> {
+    if data_chunk.at == 0 {
         *partial = PartialRecord {
-            number: piece.number,
+            number: data_chunk.number,
             bytes: Vec::new(),
         };
     }
     let received = partial.bytes.len() as u64;
-    let fits = piece.data.len() <= MAX_CHUNK_LEN && received + piece.data.len() as u64 <= piece.size;
-    if piece.number != partial.number || piece.at != received || !fits || piece.size > SNAPSHOT_MAX {
+    let fits = data_chunk.data.len() <= MAX_CHUNK_LEN && received + data_chunk.data.len() as u64 <= data_chunk.size;
+    if data_chunk.number != partial.number || data_chunk.at != received || !fits || data_chunk.size > SNAPSHOT_MAX {
         return Err(Status::out_of_range("a cold record chunk is out of sequence"));
     }
-    if crc32c::crc32c(&piece.data) != piece.crc32c {
+    if crc32c::crc32c(&data_chunk.data) != data_chunk.crc32c {
         return Err(Status::data_loss("a cold record chunk fails its checksum"));
     }
-    partial.bytes.extend_from_slice(&piece.data);
-    if (partial.bytes.len() as u64) < piece.size {
+    partial.bytes.extend_from_slice(&data_chunk.data);
+    if (partial.bytes.len() as u64) < data_chunk.size {
         return Ok(());
     }
     let (store, record, number) = (
         group.replica.cold.clone(),
         std::mem::take(&mut partial.bytes),
-        piece.number,
+        data_chunk.number,
     );
     let written = run_blocking(move || store.append_received(number, &record)).await;
     written.map_err(|error| match error.kind() {
@@ -161,20 +161,20 @@ pub(super) async fn install(
             return Err(Status::aborted("a newer snapshot transfer has superseded this one"));
         }
         group.quiescence.wake();
-        let piece = match chunk.part {
-            Some(Part::Piece(piece)) => piece,
-            Some(Part::Cold(piece)) => {
-                crate::metrics::snapshot_received(piece.data.len());
-                receive_cold_chunk(&group, &mut partial, piece).await?;
+        let data_chunk = match chunk.part {
+            Some(Part::Piece(data_chunk)) => data_chunk,
+            Some(Part::Cold(data_chunk)) => {
+                crate::metrics::snapshot_received(data_chunk.data.len());
+                receive_cold_chunk(&group, &mut partial, data_chunk).await?;
                 continue;
             }
             Some(Part::Head(_)) | None => return Err(invalid("expected a snapshot chunk")),
         };
-        crate::metrics::snapshot_received(piece.data.len());
+        crate::metrics::snapshot_received(data_chunk.data.len());
         #[cfg(feature = "sim")]
         crate::testing::count_snapshot_chunk();
         let written =
-            run_blocking(move || Ok((incoming.append_chunk(piece.at, piece.crc32c, &piece.data), incoming))).await;
+            run_blocking(move || Ok((incoming.append_chunk(data_chunk.at, data_chunk.crc32c, &data_chunk.data), incoming))).await;
         let (written, back) = written.map_err(|error| disk_error(&error))?;
         written.map_err(chunk_error)?;
         incoming = back;

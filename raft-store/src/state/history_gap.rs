@@ -53,8 +53,8 @@ impl LostAuctions {
 impl fmt::Display for LostAuctions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} auctions", self.count())?;
-        for (n, (auction, what)) in self.auctions.iter().take(MAX_LISTED).enumerate() {
-            write!(f, "{} {auction} ({what})", if n == 0 { ":" } else { "," })?;
+        for (n, (auction, reason)) in self.auctions.iter().take(MAX_LISTED).enumerate() {
+            write!(f, "{} {auction} ({reason})", if n == 0 { ":" } else { "," })?;
         }
         match self.count() - self.auctions.len().min(MAX_LISTED) as u64 {
             0 => Ok(()),
@@ -95,9 +95,9 @@ impl ProtoCodec for LostAuctions {
     type Proto = pb::LostAuctions;
 
     fn to_proto(&self) -> pb::LostAuctions {
-        let auctions = self.auctions.iter().map(|(auction, what)| pb::LostAuction {
+        let auctions = self.auctions.iter().map(|(auction, reason)| pb::LostAuction {
             auction: auction.into(),
-            what: what.clone(),
+            what: reason.clone(),
         });
         pb::LostAuctions {
             auctions: auctions.collect(),

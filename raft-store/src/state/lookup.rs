@@ -97,8 +97,8 @@ impl AppliedReplica {
     /// Returns the order of a sold auction. `None` if the auction is unsold or unknown.
     pub(crate) async fn order(&self, auction: &AuctionId) -> Result<Option<Arc<Order>>, ReadError> {
         let in_memory = |state: &ReplicatedState| {
-            let begun = state.orders.get(auction).cloned();
-            let known = begun.or_else(|| state.shard.sale(auction).map(|sale| Arc::new(Order::from_sale(sale))));
+            let stored = state.orders.get(auction).cloned();
+            let known = stored.or_else(|| state.shard.sale(auction).map(|sale| Arc::new(Order::from_sale(sale))));
             known
                 .map(Some)
                 .or_else(|| state.shard.is_in_memory(auction).then_some(None))
@@ -210,12 +210,12 @@ impl AppliedReplica {
         }
     }
 
-    fn cold_numbers<'a>(&self, shard: &Shard, wanted: impl Iterator<Item = &'a AuctionId>) -> Vec<u64> {
+    fn cold_numbers<'a>(&self, shard: &Shard, auctions: impl Iterator<Item = &'a AuctionId>) -> Vec<u64> {
         let count = shard.cold().count;
         if count == 0 {
             return Vec::new();
         }
-        let not_in_memory = wanted.filter(|auction| !shard.is_in_memory(auction));
+        let not_in_memory = auctions.filter(|auction| !shard.is_in_memory(auction));
         let mut numbers: Vec<u64> = not_in_memory
             .filter_map(|auction| self.cold.find(auction, count))
             .collect();

@@ -143,7 +143,7 @@ fn capture_shard(shard: &Shard) -> ShardSnapshot {
 
 /// Decodes and validates a snapshot body.
 pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<ReplicatedState> {
-    let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
+    let invalid = |message: String| io::Error::new(io::ErrorKind::InvalidData, message);
     let proto = log_pb::State::decode(body).map_err(|error| invalid(error.to_string()))?;
     let parts = proto.shard.ok_or_else(|| invalid("the snapshot has no shard".into()))?;
     let parts = ShardSnapshot::from_proto(parts).map_err(|error| invalid(error.to_string()))?;

@@ -284,9 +284,9 @@ async fn run_heartbeat_stream(
             let closed = loop {
                 tokio::select! {
                     ended = &mut sent => {
-                        let why = ended.err();
-                        tracing::debug!(node = node.0, ?why, "the heartbeat stream to a peer ended");
-                        if why.is_some_and(|why| is_connection_refused(&why))
+                        let reason = ended.err();
+                        tracing::debug!(node = node.0, ?reason, "the heartbeat stream to a peer ended");
+                        if reason.is_some_and(|reason| is_connection_refused(&reason))
                             && let Some(peers) = peers.upgrade()
                         {
                             peers.refused.lock().insert(node);
@@ -364,7 +364,7 @@ impl PendingCalls {
         // A late response has no receiver, and is dropped.
         if let Some(answer) = self.calls.remove(&response.call) {
             let _ = answer.send(match response.body {
-                Some(response::Body::Refused(why)) => Err(CallError::Refused(why)),
+                Some(response::Body::Refused(reason)) => Err(CallError::Refused(reason)),
                 Some(body) => Ok(body),
                 None => Err(CallError::Refused("the response has no body".into())),
             });

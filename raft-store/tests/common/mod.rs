@@ -404,11 +404,11 @@ pub fn definition(duration_ms: u64) -> Definition {
     }
 }
 
-pub fn command(auction: &AuctionId, who: &str, command: &str, action: Action) -> Command {
+pub fn command(auction: &AuctionId, user: &str, command: &str, action: Action) -> Command {
     let rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
     Command {
         auction: auction.clone(),
-        actor: Actor { id: id(who), rights },
+        actor: Actor { id: id(user), rights },
         id: Some(id(command)),
         first_sent: None,
         action,
@@ -434,10 +434,10 @@ pub async fn open_auction(cluster: &TestCluster, auction: &str, duration_ms: u64
 }
 
 pub async fn bid(cluster: &TestCluster, shard: ShardId, auction: &AuctionId, n: u64) -> Verdict {
-    let who = if n.is_multiple_of(2) { "ann" } else { "bob" };
+    let user = if n.is_multiple_of(2) { "ann" } else { "bob" };
     let bid = command(
         auction,
-        who,
+        user,
         &format!("bid-{n}"),
         Action::Bid {
             amount: 1_000 + 100 * n,

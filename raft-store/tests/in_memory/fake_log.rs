@@ -224,9 +224,9 @@ pub(crate) fn seller(auction: &AuctionId, command: &str, action: Action) -> Comm
     }
 }
 
-pub(crate) fn bid(auction: &AuctionId, who: &str, command: &str, amount: Money) -> Command {
+pub(crate) fn bid(auction: &AuctionId, user: &str, command: &str, amount: Money) -> Command {
     let actor = Actor {
-        id: id(who),
+        id: id(user),
         rights: Rights::MEMBER.and(Rights::BIDDER),
     };
     Command {

@@ -61,8 +61,8 @@ impl Replica {
     fn bids(&mut self, count: u64) {
         for _ in 0..count {
             self.price += 1;
-            let who = if self.price.is_multiple_of(2) { "ann" } else { "bob" };
-            self.apply(vec![bid(&id("lamp"), who, &format!("b{}", self.price), self.price)]);
+            let user = if self.price.is_multiple_of(2) { "ann" } else { "bob" };
+            self.apply(vec![bid(&id("lamp"), user, &format!("b{}", self.price), self.price)]);
         }
     }
 

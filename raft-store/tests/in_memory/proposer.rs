@@ -58,7 +58,7 @@ fn phase(log: &FakeLog) -> Phase {
 async fn bid_gets_a_verdict_and_auction_closes_on_its_timer() {
     let (log, proposer) = live().await;
     let lamp = id("lamp");
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     assert_eq!(
         submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 150))
             .await
@@ -72,7 +72,7 @@ async fn bid_gets_a_verdict_and_auction_closes_on_its_timer() {
             _ => {}
         }
     };
-    let took = begun.elapsed().as_millis();
+    let took = started.elapsed().as_millis();
     assert!(
         (9_990..10_050).contains(&took),
         "closed after {took} ms of a 10 s auction"
@@ -90,8 +90,8 @@ async fn commands_arriving_during_a_proposal_share_the_next_entry() {
     let lamp = id("lamp");
     let before = log.proposals.load(Ordering::Relaxed);
     let bids = (0..20_u64).map(|n| {
-        let (who, key) = (if n % 2 == 0 { "ann" } else { "bob" }, format!("b{n}"));
-        let command = bid(&lamp, who, &key, 150 + n);
+        let (user, key) = (if n % 2 == 0 { "ann" } else { "bob" }, format!("b{n}"));
+        let command = bid(&lamp, user, &key, 150 + n);
         let proposer = &proposer;
         async move {
             tokio::time::sleep(Duration::from_millis(n.min(1))).await;
@@ -132,13 +132,13 @@ async fn live_auction_ticks_ten_times_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn leader_reports_frequent_clock_stalls() {
-    for (latency, strained) in [(LATENCY, false), (Duration::from_millis(700), true)] {
+    for (latency, stalls_too_often) in [(LATENCY, false), (Duration::from_millis(700), true)] {
         let (log, proposer) = live_over(latency).await;
         tokio::time::sleep(Duration::from_secs(11)).await;
-        assert_eq!(proposer.stalls_too_often(), strained, "commits take {latency:?}");
+        assert_eq!(proposer.stalls_too_often(), stalls_too_often, "commits take {latency:?}");
         assert_eq!(
             matches!(phase(&log), Phase::Live),
-            strained,
+            stalls_too_often,
             "the clock stalls without a quorum"
         );
     }
@@ -165,8 +165,8 @@ async fn rejected_proposal_starts_a_new_leader_epoch() {
         let verdict = submit_until_verdict(&proposer, bid(&lamp, "ann", "b1", 150)).await;
         assert_eq!((verdict.outcome, verdict.duplicate), (Ok(()), fault == Fault::Forget));
         assert_eq!(log.state().read().shard.view(&lamp).unwrap().bids, 1);
-        let office = proposer.reading().unwrap().epoch;
-        assert_eq!((office.term, office.sub_epoch), (1, 1));
+        let epoch = proposer.reading().unwrap().epoch;
+        assert_eq!((epoch.term, epoch.sub_epoch), (1, 1));
         // The clock stalled from the failure until the end of the grace period.
         assert!(proposer.stalled_total_ms() >= 150);
     }
@@ -318,33 +318,33 @@ async fn bid_across_leader_change(now: Leadership, then: Option<Leadership>) -> 
     let log = FakeLog::new(LATENCY);
     log.set_leadership(now);
     let proposer = log.proposer();
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let changes = async {
         tokio::time::sleep(Duration::from_millis(20)).await;
         then.into_iter().for_each(|then| log.set_leadership(then));
     };
     let (reply, ()) = tokio::join!(proposer.submit(bid(&id("lamp"), "ann", "b", 1)), changes);
-    (reply, begun.elapsed().as_millis())
+    (reply, started.elapsed().as_millis())
 }
 
 #[tokio::test(start_paused = true)]
 async fn bid_waits_for_admission_during_a_leader_change() {
-    let nobody = Leadership {
+    let no_leader = Leadership {
         leader: None,
         ..follows(3)
     };
     let elsewhere = Reply::NotLeader { hint: Some(2), term: 4 };
     assert_eq!(
-        bid_across_leader_change(nobody, Some(follows(4))).await,
+        bid_across_leader_change(no_leader, Some(follows(4))).await,
         (elsewhere, 20),
         "redirected once the leader is known"
     );
-    let (reply, after) = bid_across_leader_change(nobody, Some(leads(4))).await;
+    let (reply, after) = bid_across_leader_change(no_leader, Some(leads(4))).await;
     assert!(matches!(reply, Reply::Verdict(_)), "executed locally: {reply:?}");
     assert!((23..40).contains(&after), "once the leader epoch has begun: {after} ms");
     let lost = Reply::NotLeader { hint: None, term: 3 };
     assert_eq!(
-        bid_across_leader_change(nobody, None).await,
+        bid_across_leader_change(no_leader, None).await,
         (lost, 100),
         "the wait is bounded"
     );

@@ -25,7 +25,7 @@ async fn wait_for_rebalance(cluster: &TestCluster) {
             let quiet = map.rebalance.target.is_empty() && map.rebalance.moves.is_empty();
             let seated = c.running.iter().all(|(node, r)| {
                 let has: BTreeSet<ShardId> = r.host.status().iter().map(|g| g.shard).collect();
-                let gets: BTreeSet<ShardId> = map.assigned_replicas(NodeId(*node)).map(|seat| seat.0).collect();
+                let gets: BTreeSet<ShardId> = map.assigned_replicas(NodeId(*node)).map(|replica| replica.0).collect();
                 let watches = map.rebalance.meta_learners.contains_key(&NodeId(*node)) || gets.contains(&ShardId::META);
                 !watches || has == gets && *r.host.map().borrow() == map
             });
@@ -62,10 +62,10 @@ impl Bidders {
             tokio::spawn(async move {
                 let (mut n, mut worst) = (0, Duration::ZERO);
                 while !stop.load(Ordering::Relaxed) {
-                    let who = if n % 2 == 0 { "ann" } else { "bob" };
+                    let user = if n % 2 == 0 { "ann" } else { "bob" };
                     let amount = 1_000 + 100 * n;
-                    let bid = command(&auction, who, &format!("b-{n}"), auction::Action::Bid { amount });
-                    let begun = Instant::now();
+                    let bid = command(&auction, user, &format!("b-{n}"), auction::Action::Bid { amount });
+                    let started = Instant::now();
                     let verdict = 'asking: loop {
                         for host in &hosts {
                             let epoch = host.map().borrow().epoch;
@@ -77,13 +77,13 @@ impl Bidders {
                             }
                         }
                         assert!(
-                            begun.elapsed() < crate::common::TIMEOUT,
+                            started.elapsed() < crate::common::TIMEOUT,
                             "no verdict on bid {n} of {shard:?}"
                         );
                         tokio::time::sleep(Duration::from_millis(5)).await;
                     };
                     assert_eq!(verdict.outcome, Ok(()), "bid {n} of {shard:?}: {verdict:?}");
-                    worst = worst.max(begun.elapsed());
+                    worst = worst.max(started.elapsed());
                     n += 1;
                 }
                 (auction, shard, n, worst)
@@ -159,11 +159,11 @@ async fn node_joins_drains_and_leaves_under_load() {
         .await;
     let ended = cluster.map().rebalance.finished.clone();
     let ids: BTreeSet<_> = ended.iter().filter_map(|one| one.state.to).collect();
-    let came = ended
+    let added = ended
         .iter()
         .filter(|one| one.shard != ShardId::META && one.state.to.is_some())
         .count();
-    assert!(ids.len() >= came, "a replica id was reused: {ended:#?}");
+    assert!(ids.len() >= added, "a replica id was reused: {ended:#?}");
 }
 
 /// A running initial member, which votes in the meta shard, is decommissioned under load. It must keep receiving the
@@ -179,8 +179,8 @@ async fn initial_member_is_decommissioned_under_load() {
     cluster
         .wait_until("the node has no replicas and has left every map", |c| {
             let map = c.map();
-            let steering = &map.rebalance;
-            steering.moves.is_empty() && steering.target.is_empty() && map.assigned_replicas(NodeId(3)).next().is_none()
+            let rebalance = &map.rebalance;
+            rebalance.moves.is_empty() && rebalance.target.is_empty() && map.assigned_replicas(NodeId(3)).next().is_none()
         })
         .await;
     bidders.end(&cluster).await;
@@ -365,9 +365,9 @@ async fn map_changes_are_version_checked_and_audited() {
             plan.base + 1
         )
     );
-    let said = cluster.map().rebalance.audit_log.clone();
+    let audit_log = cluster.map().rebalance.audit_log.clone();
     assert_eq!(
-        said.iter()
+        audit_log.iter()
             .map(|s| (s.actor.as_str(), s.description.as_str()))
             .collect::<Vec<_>>(),
         [("olga", "pause")]

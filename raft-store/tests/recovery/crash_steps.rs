@@ -98,13 +98,13 @@ async fn recover_up_to(cluster: &TestCluster, shard: ShardId, source: RestoreSou
     let mut written = false;
     let reached = || {
         let map = host.map().borrow().clone();
-        let seal = map.rebalance.fenced.get(&shard).cloned();
-        match (step, seal) {
-            (RecoveryStep::Fenced, seal) => seal.is_some(),
+        let fence = map.rebalance.fenced.get(&shard).cloned();
+        match (step, fence) {
+            (RecoveryStep::Fenced, fence) => fence.is_some(),
             (RecoveryStep::Completed, None) => map.replicas_of(shard).len() == 1 && map.replicas_of(shard) != before,
             (RecoveryStep::Completed, _) | (_, None) => false,
-            (_, Some(seal)) => {
-                let is_there = files(cluster, shard, seal.replica.0).1.exists();
+            (_, Some(fence)) => {
+                let is_there = files(cluster, shard, fence.replica.0).1.exists();
                 let was_there = std::mem::replace(&mut written, is_there);
                 if step == RecoveryStep::SnapshotStaged {
                     is_there
@@ -149,8 +149,8 @@ async fn each_step(survivor: bool) {
         for node in 1..=3 {
             cluster.crash(node).await;
         }
-        if let (RecoveryStep::ReplicaCreated, Some(seal)) = (step, &fenced) {
-            let (snap, staged) = files(&cluster, shard, seal.replica.0);
+        if let (RecoveryStep::ReplicaCreated, Some(fence)) = (step, &fenced) {
+            let (snap, staged) = files(&cluster, shard, fence.replica.0);
             std::fs::rename(snap, staged).unwrap();
         }
         cluster.start_all().await;
@@ -159,14 +159,14 @@ async fn each_step(survivor: bool) {
             step != RecoveryStep::Completed,
             "{step:?}"
         );
-        if let Some(seal) = fenced {
+        if let Some(fence) = fenced {
             let open = |r: &crate::common::RunningNode| r.host.status().iter().any(|group| group.shard == shard);
             assert!(!cluster.running.values().any(open), "{step:?}: a fenced shard is open");
             let host = cluster.running[&NODE].host.clone();
             let recovered = host.recover_shard(shard, source, "test", Some("again")).await;
             let recovered = recovered.unwrap_or_else(|error| panic!("{step:?}: {error}"));
             assert_eq!(
-                recovered.replica, seal.replica,
+                recovered.replica, fence.replica,
                 "{step:?}: the recovery resumes under the same replica id"
             );
         }

@@ -63,7 +63,7 @@ impl TimeSource for FaultyClock {
 const FAULTY_NODE: u64 = 2;
 const SHARDS: u32 = 6;
 
-/// Starts three nodes. Node `FAULTY_NODE` uses `crystal` as its time source.
+/// Starts three nodes. Node `FAULTY_NODE` uses `faulty_clock` as its time source.
 async fn cluster(faulty_clock: &Arc<FaultyClock>) -> TestCluster {
     let raft = RaftOptions {
         leader_return_after: Duration::from_millis(200),

@@ -54,7 +54,7 @@ async fn node_may_send_only_for_its_own_replicas() {
         let outgoing = tokio_stream::StreamExt::chain(tokio_stream::once(requests), tokio_stream::pending());
         let mut responses = client.control(outgoing).await.unwrap().into_inner();
         let answer = responses.message().await.unwrap().unwrap().responses.remove(0);
-        let refused = matches!(&answer.body, Some(response::Body::Refused(why)) if why.contains("[not_yours]"));
+        let refused = matches!(&answer.body, Some(response::Body::Refused(reason)) if reason.contains("[not_yours]"));
         assert_eq!(refused, !believed, "node {identity} for node {of}'s: {answer:?}");
     }
     let mut client = client_as(&cluster, 3).await;

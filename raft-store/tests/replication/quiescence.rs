@@ -40,8 +40,8 @@ async fn cluster_with(shards: u32, options: RaftOptions) -> TestCluster {
 
 /// Waits until every replica on the running nodes is quiesced.
 async fn wait_until_quiesced(cluster: &TestCluster) {
-    let resting = |c: &TestCluster| c.statuses().iter().all(|(_, groups)| groups.iter().all(|g| g.quiesced));
-    cluster.wait_until("all shards are quiesced", resting).await;
+    let all_quiesced = |c: &TestCluster| c.statuses().iter().all(|(_, groups)| groups.iter().all(|g| g.quiesced));
+    cluster.wait_until("all shards are quiesced", all_quiesced).await;
 }
 
 fn is_quiesced(cluster: &TestCluster, shard: ShardId) -> bool {
@@ -260,7 +260,7 @@ async fn restarted_follower_does_not_disrupt_the_leader() {
 /// round, without pre-vote, shows that the term does increase and measures how long the second round must wait.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_follower_does_not_disrupt_the_leader() {
-    let mut stood_after = Duration::ZERO;
+    let mut campaigned_after = Duration::ZERO;
     for pre_vote in [false, true] {
         let raft = RaftOptions {
             pre_vote,
@@ -279,11 +279,11 @@ async fn partitioned_follower_does_not_disrupt_the_leader() {
             cluster
                 .wait_until("its term keeps rising", |c| term(c, shard) > before)
                 .await;
-            stood_after = began.elapsed();
+            campaigned_after = began.elapsed();
             continue;
         }
         cluster
-            .wait_until("it has had time to campaign", |_| began.elapsed() > 3 * stood_after)
+            .wait_until("it has had time to campaign", |_| began.elapsed() > 3 * campaigned_after)
             .await;
         cluster.partition.isolated_node.store(0, Ordering::Relaxed);
         cluster
@@ -343,10 +343,10 @@ async fn diverged_replica_stops() {
     );
     // Replicas compare digests before they quiesce, so one of them detects the difference.
     let failed = cluster.running.values().map(|running| Box::pin(running.host.failed()));
-    let (why, ..) = tokio::time::timeout(crate::common::TIMEOUT, futures_util::future::select_all(failed))
+    let (reason, ..) = tokio::time::timeout(crate::common::TIMEOUT, futures_util::future::select_all(failed))
         .await
         .expect("the divergence went undetected");
-    assert!(why.contains("diverged") && why.contains("shard 1"), "{why}");
+    assert!(reason.contains("diverged") && reason.contains("shard 1"), "{reason}");
 }
 
 /// Leadership returns to the preferred node once that node is back and the shard is idle.

@@ -466,9 +466,9 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
         })
         .await;
 
-    let why = Some("its disk is lost");
+    let reason = Some("its disk is lost");
     let refused = host(&cluster, open)
-        .recover_shard(SHARD, RestoreSource::Survivor, "test", why)
+        .recover_shard(SHARD, RestoreSource::Survivor, "test", reason)
         .await;
     let Err(RecoveryError::ShorterLog { node, theirs, ours }) = refused else {
         panic!("an acknowledged bid was dropped: {refused:?}")
@@ -477,7 +477,7 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     assert!(theirs > ours && ours > 0, "{theirs} {ours}");
     assert!(!cluster.map().is_fenced(SHARD), "the shard was not fenced");
     let recovered = host(&cluster, offline)
-        .recover_shard(SHARD, RestoreSource::Survivor, "test", why)
+        .recover_shard(SHARD, RestoreSource::Survivor, "test", reason)
         .await;
     let recovered = recovered.unwrap();
     assert!(

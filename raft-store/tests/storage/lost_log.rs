@@ -12,7 +12,7 @@ async fn a_node_that_lost_its_log_does_not_start() {
     std::fs::remove_dir_all(cluster.data_dir(1).join("wal")).unwrap();
     let opened = Host::open(cluster.options(1)).await.map(drop);
     assert!(
-        matches!(&opened, Err(OpenError::Corrupt(why)) if why.contains("is gone")),
+        matches!(&opened, Err(OpenError::Corrupt(reason)) if reason.contains("is gone")),
         "{opened:?}"
     );
 }

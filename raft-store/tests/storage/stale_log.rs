@@ -68,7 +68,7 @@ async fn a_log_that_conflicts_with_the_snapshot_is_discarded_at_startup() {
         cluster.start(1).await;
         let host = cluster.running[&1].host.clone();
         tokio::select! {
-            why = host.failed() => panic!("the node failed: {why}"),
+            reason = host.failed() => panic!("the node failed: {reason}"),
             verdict = bid(&cluster, SHARD, &committed, n) => assert_eq!(verdict.outcome, Ok(())),
         }
         drop(host);

@@ -147,9 +147,9 @@ fn id_field(event: &Event) -> IdField<'_> {
         }
         EventKind::Open(opening) => return IdField::Digest(opening.terms_digest),
         EventKind::Pause { until, .. } => details.until = until.map(|until| until.0),
-        EventKind::Resume { duration_ms: dms }
-        | EventKind::Extend { duration_ms: dms }
-        | EventKind::ClockStall { duration_ms: dms } => details.dms = Some(*dms),
+        EventKind::Resume { duration_ms }
+        | EventKind::Extend { duration_ms }
+        | EventKind::ClockStall { duration_ms } => details.dms = Some(*duration_ms),
         EventKind::Stream { node, stream } => (details.node, details.stream) = (*node, Some(stream.as_str())),
         EventKind::Close { .. } => {}
     }

@@ -55,7 +55,7 @@ impl CanonicalText {
         }
     }
 
-    /// Writes numbers separated by `between`.
+    /// Writes numbers separated by `separator`.
     pub(crate) fn numbers(&mut self, separator: &str, numbers: impl IntoIterator<Item = u64>) {
         for (index, number) in numbers.into_iter().enumerate() {
             self.text(if index == 0 { "" } else { separator });

@@ -28,11 +28,11 @@ pub fn body_hash(action: &Action) -> BodyHash {
         Action::StreamDown { stream } => hasher.bytes(stream.as_str().as_bytes()),
         Action::RequestApproval => hasher,
         Action::SetApproval {
-            bidder: who,
-            status: standing,
+            bidder,
+            status,
         } => {
-            let hasher = hasher.bytes(who.as_str().as_bytes());
-            match standing {
+            let hasher = hasher.bytes(bidder.as_str().as_bytes());
+            match status {
                 None => hasher.number(0),
                 Some(ApprovalStatus::Requested) => hasher.number(1),
                 Some(ApprovalStatus::Approved { up_to }) => hasher.number(2).number(*up_to),

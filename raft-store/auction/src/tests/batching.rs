@@ -116,11 +116,11 @@ pub(super) fn scenario(seed: u64) -> Scenario {
 
 /// A random command. There are few actors and ids, so many are duplicates, some with a different body.
 fn random_command(rng: &mut Rng, auction: &str) -> Command {
-    let who = rng.pick(&["ann", "bob", "cyd"]);
+    let user = rng.pick(&["ann", "bob", "cyd"]);
     let key = format!("k{}", rng.below(12));
     let amount = 100 + rng.below(60);
     let stream = id(if rng.one_in(2) { "s1" } else { "s2" });
-    let (who, action) = match rng.below(24) {
+    let (user, action) = match rng.below(24) {
         0 => ("seller", Action::Pause { for_ms: None }),
         1 | 2 => (
             "seller",
@@ -138,27 +138,27 @@ fn random_command(rng: &mut Rng, auction: &str) -> Command {
         6 if rng.one_in(6) => ("op", Action::Cancel { reason: String::new() }),
         6 | 7 => ("system", Action::StreamUp { node: 1, stream }),
         8 => ("system", Action::StreamDown { stream }),
-        9 if rng.one_in(3) => (who, Action::RequestApproval),
+        9 if rng.one_in(3) => (user, Action::RequestApproval),
         10 if rng.one_in(2) => {
-            let (who, up_to) = (id(who), 100 + rng.below(60));
+            let (user, up_to) = (id(user), 100 + rng.below(60));
             let status = rng.pick(&[
                 None,
                 Some(ApprovalStatus::Approved { up_to }),
                 Some(ApprovalStatus::Approved { up_to }),
                 Some(ApprovalStatus::Banned { staff: false }),
             ]);
-            ("seller", Action::SetApproval { bidder: who, status })
+            ("seller", Action::SetApproval { bidder: user, status })
         }
         9..=13 => (
-            who,
+            user,
             Action::MaxBid {
                 maximum: amount,
                 salt: [7; 32],
             },
         ),
-        _ => (who, Action::Bid { amount }),
+        _ => (user, Action::Bid { amount }),
     };
-    command(auction, who, (!rng.one_in(8)).then_some(key.as_str()), action)
+    command(auction, user, (!rng.one_in(8)).then_some(key.as_str()), action)
 }
 
 /// Batches the scenario into one of its many possible logs.

@@ -1,10 +1,10 @@
-//! Table tests of the auction rules. Rows are `at | who | what | outcome | price | leader | end`. A number is a bid.
+//! Table tests of the auction rules. Rows are `at | user | action | outcome | price | leader | end`. A number is a bid.
 
 use super::*;
 
-fn action(what: &str) -> Action {
-    let words: Vec<&str> = what.split_whitespace().collect();
-    let number = |i: usize| words[i].replace('_', "").parse::<u64>().expect(what);
+fn action(action_text: &str) -> Action {
+    let words: Vec<&str> = action_text.split_whitespace().collect();
+    let number = |i: usize| words[i].replace('_', "").parse::<u64>().expect(action_text);
     match words[0] {
         "start" => Action::Start { schedule_version: None },
         "max" => Action::MaxBid {
@@ -53,13 +53,13 @@ pub(super) fn check_with_rules(rules: u32, terms: Terms, table: &str) -> TestSha
     let mut fixture = TestShard::live_with_rules(rules, terms);
     for row in table.trim().lines() {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let [at, who, what, outcome, price, leader, end] = cells[..] else {
+        let [at, user, action_text, outcome, price, leader, end] = cells[..] else {
             panic!("seven cells: {row}")
         };
         let at: u64 = at.replace('_', "").parse().expect(row);
-        if what == "beat" {
+        if action_text == "beat" {
             fixture.tick(at);
-        } else if let Some(lost) = what.strip_prefix("hold ") {
+        } else if let Some(lost) = action_text.strip_prefix("hold ") {
             let stall = ClockStall {
                 at: ShardTime(at),
                 lost_ms: lost.parse().expect(row),
@@ -70,7 +70,7 @@ pub(super) fn check_with_rules(rules: u32, terms: Terms, table: &str) -> TestSha
                 ..ShardEntry::default()
             });
         } else {
-            let verdict = fixture.execute(at, command("a", who, None, action(what)));
+            let verdict = fixture.execute(at, command("a", user, None, action(action_text)));
             let code = verdict.outcome.map_or_else(Reason::code, |()| "ok");
             assert_eq!(code, outcome, "{row}");
         }

@@ -232,7 +232,7 @@ fn runners_up_are_ranked_by_their_highest_bid() {
     let next: Vec<_> = sale
         .runners_up
         .iter()
-        .map(|(who, amount)| (who.as_str(), *amount))
+        .map(|(user, amount)| (user.as_str(), *amount))
         .collect();
     assert_eq!((sale.buyer.as_str(), next), ("cyd", vec![("bob", 601), ("ann", 500)]));
 }

@@ -8,7 +8,7 @@ use crate::verify::{
     ExportHeader, ExportedEvent, FailedCheck, ReserveDisclosure, chain_line, details_digest, open_digest, verify,
 };
 
-/// The auction of `proof`, exported after its sale.
+/// `SampleAuction`, exported after its sale.
 fn export() -> (ExportHeader, Vec<ExportedEvent>) {
     let bowl = SampleAuction::sold();
     let lines = bowl

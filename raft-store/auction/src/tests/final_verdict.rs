@@ -9,7 +9,7 @@ const LIMITS: RejectionLimits = RejectionLimits {
 
 /// A bid from a few users and ids, so that ids repeat and rejections accumulate.
 fn any_bid(rng: &mut Rng, price: Money) -> Command {
-    let who = rng.pick(&["ann", "bob", "cho"]);
+    let user = rng.pick(&["ann", "bob", "cho"]);
     let key = format!("k{}", rng.below(40));
     let amount = (price + rng.below(8)).saturating_sub(3).max(1);
     let action = if rng.one_in(4) {
@@ -20,7 +20,7 @@ fn any_bid(rng: &mut Rng, price: Money) -> Command {
     } else {
         Action::Bid { amount }
     };
-    command("a", who, Some(&key), action)
+    command("a", user, Some(&key), action)
 }
 
 /// Runs a random scenario, querying lagging replicas before each command is applied. Returns the number of final

@@ -29,8 +29,8 @@ fn cancel(auction: &str) -> Command {
     command(auction, "op", Some("end"), Action::Cancel { reason: "over".into() })
 }
 
-fn bid(auction: &str, who: &str, key: &str, amount: u64) -> Command {
-    command(auction, who, Some(key), Action::Bid { amount })
+fn bid(auction: &str, user: &str, key: &str, amount: u64) -> Command {
+    command(auction, user, Some(key), Action::Bid { amount })
 }
 
 fn streams() -> (Action, Action) {
@@ -245,12 +245,12 @@ impl PagingReplica {
     fn apply(&mut self, entry: &ShardEntry, skips_page_in: bool) -> ApplyResult {
         let mut paged_in = Vec::new();
         for stamped in &entry.commands {
-            let wanted = &stamped.command.auction;
-            let Some(snapshot) = self.store.values().find(|snapshot| snapshot.id == *wanted) else {
+            let auction_id = &stamped.command.auction;
+            let Some(snapshot) = self.store.values().find(|snapshot| snapshot.id == *auction_id) else {
                 continue;
             };
             let number = snapshot.finalized.unwrap();
-            if number < self.shard.cold().count && !self.shard.is_in_memory(wanted) && !skips_page_in {
+            if number < self.shard.cold().count && !self.shard.is_in_memory(auction_id) && !skips_page_in {
                 self.shard
                     .page_in(Arc::new(FinalizedAuction::from_snapshot(snapshot.clone()).unwrap()));
                 paged_in.push(number);

@@ -172,8 +172,8 @@ fn conflicting_verdicts(seed: u64, mutant: Option<Mutant>) -> (usize, usize) {
             _ => {}
         }
         if sent.is_empty() || rng.one_in(3) {
-            let (who, amount) = (rng.pick(&["ann", "bob"]), fixture.view().price + 1 + rng.below(40));
-            let mut command = command("a", who, Some(&format!("k{n}")), Action::Bid { amount });
+            let (user, amount) = (rng.pick(&["ann", "bob"]), fixture.view().price + 1 + rng.below(40));
+            let mut command = command("a", user, Some(&format!("k{n}")), Action::Bid { amount });
             command.first_sent = Some(ShardTime(at + rng.below(999)));
             sent.push(RetriedCommand {
                 command,

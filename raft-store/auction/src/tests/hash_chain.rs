@@ -62,10 +62,10 @@ impl SampleAuction {
         sample
     }
 
-    fn execute(&mut self, at: u64, who: &str, key: &str, action: Action) {
+    fn execute(&mut self, at: u64, user: &str, key: &str, action: Action) {
         let key = (!key.is_empty()).then_some(key);
         assert_eq!(
-            self.fixture.execute(at, command("bowl", who, key, action)).outcome,
+            self.fixture.execute(at, command("bowl", user, key, action)).outcome,
             Ok(())
         );
         self.record_header();

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn bid(who: &str, key: &str, amount: u64) -> Command {
-    command("a", who, Some(key), Action::Bid { amount })
+fn bid(user: &str, key: &str, amount: u64) -> Command {
+    command("a", user, Some(key), Action::Bid { amount })
 }
 
 fn small() -> RejectionLimits {
@@ -82,8 +82,8 @@ fn reused_id_with_another_body_is_rejected() {
     let mut fixture = live(RejectionLimits::default());
     fixture.execute(1, bid("ann", "k", 100));
     fixture.execute(1, bid("bob", "k", 100)); // rejected, not a duplicate: keys are per actor
-    for who in ["ann", "bob"] {
-        let other = bid(who, "k", 777);
+    for user in ["ann", "bob"] {
+        let other = bid(user, "k", 777);
         let verdict = fixture.execute(2, other.clone());
         assert_eq!(
             (verdict.outcome, verdict.seq, verdict.duplicate),
@@ -91,7 +91,7 @@ fn reused_id_with_another_body_is_rejected() {
         );
         let known = fixture
             .shard
-            .lookup_command(&id("a"), &id(who), &id("k"), body_hash(&other.action));
+            .lookup_command(&id("a"), &id(user), &id("k"), body_hash(&other.action));
         assert_eq!(known, Some(DedupResult::BodyMismatch(verdict)));
     }
     // A proxy bid of the same amount is a different body too.

@@ -135,8 +135,8 @@ fn every_cell_of_the_phase_table() {
                 );
             }
             let (before, digest) = (fixture.view(), fixture.shard.snapshot().auctions);
-            let (who, action) = valid_command(kind, &fixture);
-            let verdict = fixture.execute(0, command("a", who, None, action));
+            let (user, action) = valid_command(kind, &fixture);
+            let verdict = fixture.execute(0, command("a", user, None, action));
             let after = fixture.view();
             let cell = match verdict.outcome {
                 Ok(()) => after.phase.as_str().into(),
@@ -198,17 +198,17 @@ fn commands_are_authorized_by_role() {
         (Phase::Paused, CommandKind::Freeze,   ["wrong_phase", "wrong_phase", "wrong_phase", "wrong_phase", "ok", "wrong_phase"]),
     ];
     for (phase, kind, row) in table {
-        for (who, want) in ["seller", "seller2", "ann", "guest-1", "op", "system"]
+        for (user, want) in ["seller", "seller2", "ann", "guest-1", "op", "system"]
             .into_iter()
             .zip(row)
         {
             let mut fixture = in_phase_with_rules(rules_of(kind), phase);
             let (_, action) = valid_command(kind, &fixture);
-            let verdict = fixture.execute(0, command("a", who, None, action));
+            let verdict = fixture.execute(0, command("a", user, None, action));
             assert_eq!(
                 verdict.outcome.map_or_else(Reason::code, |()| "ok"),
                 want,
-                "{kind:?} by {who}"
+                "{kind:?} by {user}"
             );
         }
     }
@@ -216,7 +216,7 @@ fn commands_are_authorized_by_role() {
 
 #[test]
 fn create_is_authorized_by_role() {
-    for (who, want) in [
+    for (user, want) in [
         ("seller", "ok"),
         ("seller2", "auth"),
         ("ann", "auth"),
@@ -224,9 +224,9 @@ fn create_is_authorized_by_role() {
         ("op", "ok"),
         ("system", "ok"),
     ] {
-        let create = command("a", who, None, Action::Create(Box::new(definition(rush_terms()))));
+        let create = command("a", user, None, Action::Create(Box::new(definition(rush_terms()))));
         let verdict = TestShard::new().execute(0, create);
-        assert_eq!(verdict.outcome.map_or_else(Reason::code, |()| "ok"), want, "{who}");
+        assert_eq!(verdict.outcome.map_or_else(Reason::code, |()| "ok"), want, "{user}");
     }
 }
 
@@ -234,8 +234,8 @@ fn create_is_authorized_by_role() {
 fn commands_on_unknown_auctions_are_not_found() {
     let mut fixture = TestShard::new();
     for kind in CommandKind::ALL.into_iter().skip(2) {
-        let (who, action) = valid_command(kind, &in_phase(Phase::Draft));
-        let verdict = fixture.execute(7, command("nowhere", who, Some("k"), action));
+        let (user, action) = valid_command(kind, &in_phase(Phase::Draft));
+        let verdict = fixture.execute(7, command("nowhere", user, Some("k"), action));
         assert_eq!(
             (verdict.outcome, verdict.seq, verdict.shard_time),
             (Err(Reason::NotFound), 0, ShardTime(7)),
@@ -314,7 +314,7 @@ fn a_cancel_before_the_start_is_the_only_event() {
 fn deleted_draft_leaves_a_tombstone() {
     let mut fixture = in_phase_with_rules(RULES_V3, Phase::Draft);
     // at | actor | command id | version seen | outcome
-    for (at, who, key, version, want) in [
+    for (at, user, key, version, want) in [
         (1, "ann", "k", None, "auth"),
         (1, "seller", "old", Some(2), "stale"),
         (1, "seller", "k", Some(1), "ok"),
@@ -324,9 +324,9 @@ fn deleted_draft_leaves_a_tombstone() {
         (700_000, "seller", "k", Some(1), "ok"),
         (700_000, "op", "m", None, "not_found"),
     ] {
-        let verdict = fixture.execute(at, command("a", who, Some(key), Action::Delete { version }));
+        let verdict = fixture.execute(at, command("a", user, Some(key), Action::Delete { version }));
         let got = verdict.outcome.map_or_else(Reason::code, |()| "ok");
-        assert_eq!(got, want, "{who}, {key} at {at}");
+        assert_eq!(got, want, "{user}, {key} at {at}");
     }
     assert_eq!(fixture.shard.finalized_count(), 1);
     let create = Action::Create(Box::new(definition(rush_terms())));

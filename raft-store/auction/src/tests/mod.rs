@@ -89,10 +89,10 @@ pub(crate) fn definition(terms: Terms) -> Definition {
     }
 }
 
-pub(crate) fn command(auction: &str, who: &str, key: Option<&str>, action: Action) -> Command {
+pub(crate) fn command(auction: &str, user: &str, key: Option<&str>, action: Action) -> Command {
     Command {
         auction: id(auction),
-        actor: actor(who),
+        actor: actor(user),
         id: key.map(id),
         first_sent: None,
         action,

@@ -59,7 +59,7 @@ impl NaiveAuction {
         self.emit(now, "resume");
     }
 
-    fn execute(&mut self, terms: &Terms, now: u128, who: &str, action: &Action) -> &'static str {
+    fn execute(&mut self, terms: &Terms, now: u128, user: &str, action: &Action) -> &'static str {
         if self.closed {
             return "closed";
         }
@@ -68,8 +68,8 @@ impl NaiveAuction {
             return "paused";
         }
         match action {
-            Action::Bid { amount } => return self.bid(terms, now, who, u128::from(*amount), false),
-            Action::MaxBid { maximum, .. } => return self.bid(terms, now, who, u128::from(*maximum), true),
+            Action::Bid { amount } => return self.bid(terms, now, user, u128::from(*amount), false),
+            Action::MaxBid { maximum, .. } => return self.bid(terms, now, user, u128::from(*maximum), true),
             Action::Pause { for_ms } if self.paused.is_none() => {
                 self.paused = Some((now, for_ms.map(|ms| now + u128::from(ms))));
                 self.emit(now, "pause");
@@ -88,7 +88,7 @@ impl NaiveAuction {
         "ok"
     }
 
-    fn bid(&mut self, terms: &Terms, now_is: u128, who: &str, requested: u128, proxy: bool) -> &'static str {
+    fn bid(&mut self, terms: &Terms, now_is: u128, user: &str, requested: u128, proxy: bool) -> &'static str {
         if requested > u128::from(money::MONEY_MAX) {
             return "too_big";
         }
@@ -96,11 +96,11 @@ impl NaiveAuction {
             && requested >= u128::from(now)
         {
             (self.price, self.maximum, self.ends_at) = (now.into(), now.into(), now_is);
-            self.leader = Some(who.to_string());
+            self.leader = Some(user.to_string());
             self.emit(now_is, "bid");
             return "ok";
         }
-        if self.leader.as_deref() == Some(who) {
+        if self.leader.as_deref() == Some(user) {
             if !proxy || requested <= self.maximum {
                 return "leading";
             }
@@ -128,7 +128,7 @@ impl NaiveAuction {
                 least.max(NaiveAuction::step(terms, self.maximum))
             };
             self.price = if proxy && over < requested { over } else { requested };
-            (self.leader, self.maximum) = (Some(who.to_string()), requested);
+            (self.leader, self.maximum) = (Some(user.to_string()), requested);
         }
         self.raise_to_reserve(terms);
         self.move_deadline(terms, now_is, before);
@@ -200,7 +200,7 @@ fn action(rng: &mut Rng, price: u64) -> (&'static str, Action) {
         money::MONEY_MAX + 1,
         u64::MAX,
     ]);
-    let who = rng.pick(&["ann", "bob", "cyd"]);
+    let user = rng.pick(&["ann", "bob", "cyd"]);
     match rng.below(30) {
         0 => ("seller", Action::Pause { for_ms: None }),
         1 => (
@@ -218,13 +218,13 @@ fn action(rng: &mut Rng, price: u64) -> (&'static str, Action) {
         ),
         6 if rng.one_in(8) => ("seller", Action::Cancel { reason: String::new() }),
         6..=15 => (
-            who,
+            user,
             Action::MaxBid {
                 maximum: amount,
                 salt: [7; 32],
             },
         ),
-        _ => (who, Action::Bid { amount }),
+        _ => (user, Action::Bid { amount }),
     }
 }
 
@@ -254,12 +254,12 @@ fn shard_matches_the_naive_model() {
             {
                 now = now.max(due.0 - rng.below(2));
             }
-            let (who, action) = action(rng, fixture.view().price);
+            let (user, action) = action(rng, fixture.view().price);
             naive.run(&terms, now.into());
-            let want = naive.execute(&terms, now.into(), who, &action);
-            let verdict = fixture.execute(now, command("a", who, None, action.clone()));
+            let want = naive.execute(&terms, now.into(), user, &action);
+            let verdict = fixture.execute(now, command("a", user, None, action.clone()));
             let got = verdict.outcome.map_or_else(Reason::code, |()| "ok");
-            assert_eq!(got, want, "{who} {action:?} at {now}; {}", replay_hint(seed, "naive"));
+            assert_eq!(got, want, "{user} {action:?} at {now}; {}", replay_hint(seed, "naive"));
         }
         fixture.tick(now + 500_000_000);
         naive.run(&terms, (now + 500_000_000).into());

@@ -20,10 +20,10 @@ fn backlog(list: &[(&str, u64)]) -> Vec<(AuctionId, ShardTime)> {
         .collect()
 }
 
-fn bid(auction: &str, arrived: u64, who: &str, amount: u64) -> TimedCommand {
+fn bid(auction: &str, arrived: u64, user: &str, amount: u64) -> TimedCommand {
     TimedCommand {
         arrived: ShardTime(arrived),
-        command: command(auction, who, None, Action::Bid { amount }),
+        command: command(auction, user, None, Action::Bid { amount }),
     }
 }
 

@@ -150,7 +150,7 @@ pub(crate) fn chain_line(line: &ExportedEvent) -> Result<chain::ChainLine<'_>, M
             (
                 actor,
                 match &line.seal {
-                    Some(seal) => AmountField::Proxy(amount, line.price, leader, seal),
+                    Some(commitment) => AmountField::Proxy(amount, line.price, leader, commitment),
                     None if plain => AmountField::Money(amount),
                     None => AmountField::Outbid(amount, line.price, leader),
                 },
@@ -159,7 +159,7 @@ pub(crate) fn chain_line(line: &ExportedEvent) -> Result<chain::ChainLine<'_>, M
         "raise" => (
             actor,
             match &line.seal {
-                Some(seal) => AmountField::Proxy(line.price, line.price, leader, seal),
+                Some(commitment) => AmountField::Proxy(line.price, line.price, leader, commitment),
                 None => AmountField::Money(line.price),
             },
         ),
@@ -201,7 +201,7 @@ impl From<&Event> for ExportedEvent {
             ..ExportedEvent::default()
         };
         match &event.kind {
-            EventKind::Raise { commitment: seal } => line.seal = seal.as_deref().copied(),
+            EventKind::Raise { commitment } => line.seal = commitment.as_deref().copied(),
             EventKind::Open(open_digest) => {
                 line.seller = Some((&open_digest.seller).into());
                 line.seal = open_digest.reserve_commitment;
@@ -210,9 +210,9 @@ impl From<&Event> for ExportedEvent {
                 amount,
                 cut_ms,
                 extended_ms,
-                commitment: seal,
+                commitment,
             } => {
-                line.seal = seal.as_deref().copied();
+                line.seal = commitment.as_deref().copied();
                 line.amount = Some(*amount);
                 line.cut_ms = Some(*cut_ms);
                 line.extended_ms = Some(*extended_ms);
@@ -221,9 +221,9 @@ impl From<&Event> for ExportedEvent {
                 line.left_ms = Some(*left_ms);
                 line.until = until.map(|until| until.0);
             }
-            EventKind::Resume { duration_ms: dms }
-            | EventKind::Extend { duration_ms: dms }
-            | EventKind::ClockStall { duration_ms: dms } => line.dms = Some(*dms),
+            EventKind::Resume { duration_ms }
+            | EventKind::Extend { duration_ms }
+            | EventKind::ClockStall { duration_ms } => line.dms = Some(*duration_ms),
             EventKind::Close { outcome } => line.outcome = Some(outcome.as_str().into()),
             EventKind::Stream { node, stream } => {
                 line.node = *node;

@@ -84,9 +84,9 @@ fn check_reserve(header: &ExportHeader, end: &Replay<'_>) -> CheckResult {
         !end.terms_committed || is_claimed == end.reserve_commitment.is_some(),
         "reserve_met",
         || {
-            let seal = if end.reserve_commitment.is_some() { "a" } else { "no" };
+            let article = if end.reserve_commitment.is_some() { "a" } else { "no" };
             format!(
-                "the header claims {:?}, but there is {seal} reserve",
+                "the header claims {:?}, but there is {article} reserve",
                 header.claimed.reserve_met
             )
         },

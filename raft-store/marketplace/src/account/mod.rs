@@ -370,12 +370,12 @@ impl Digestible for Account {
         }
         for session in self.sessions.values() {
             let Session {
-                refreshed_ms: turned_ms,
-                created_ms: since_ms,
-                expires_ms: ends_ms,
+                refreshed_ms,
+                created_ms,
+                expires_ms,
                 ..
             } = session;
-            for number in [u64::from(session.generation), *turned_ms, *since_ms, *ends_ms] {
+            for number in [u64::from(session.generation), *refreshed_ms, *created_ms, *expires_ms] {
                 word(number);
             }
         }

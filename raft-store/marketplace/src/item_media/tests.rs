@@ -42,22 +42,22 @@ fn steps_until_failed() -> Vec<TestStep> {
 /// Applies the steps in order to an auction whose seller is `sel`.
 fn run_steps(steps: &[TestStep]) -> Galleries {
     let (mut galleries, seller) = (Galleries::default(), id("sel"));
-    for (n, (now_ms, who, action, expect)) in steps.iter().enumerate() {
-        let rights = match *who {
+    for (n, (now_ms, user, action, expect)) in steps.iter().enumerate() {
+        let rights = match *user {
             "node" => Rights::SYSTEM,
             "mod" => Rights::MODERATOR,
             "op" => Rights::OPERATOR,
             _ => Rights::MEMBER,
         };
-        let ask = MediaCommand {
+        let command = MediaCommand {
             auction: id("lot"),
-            actor: Actor { id: id(who), rights },
+            actor: Actor { id: id(user), rights },
             now_ms: *now_ms,
             action: action.clone(),
         };
-        let result = galleries.apply(&ask, |auction| (auction.as_str() == "lot").then_some(&seller));
+        let result = galleries.apply(&command, |auction| (auction.as_str() == "lot").then_some(&seller));
         let result = result.map(|items| items.first().map_or((Rejected, 0), |media| (media.status, media.node)));
-        assert_eq!(result, *expect, "step {n}: {action:?} by {who}");
+        assert_eq!(result, *expect, "step {n}: {action:?} by {user}");
     }
     galleries
 }
@@ -125,8 +125,8 @@ fn failed_job_is_retried_with_backoff_until_attempts_run_out() {
         (media.status, media.until_ms, media.detail.as_str()),
         (Failed, 9_000, LEASE_EXPIRED)
     );
-    let wanted = [9_000, 8_999 + RETRY_WINDOW_MS, 9_000 + RETRY_WINDOW_MS].map(|now_ms| media.needs_upload(now_ms));
-    assert_eq!(wanted, [true, true, false], "an operator has thirty days");
+    let needs_upload = [9_000, 8_999 + RETRY_WINDOW_MS, 9_000 + RETRY_WINDOW_MS].map(|now_ms| media.needs_upload(now_ms));
+    assert_eq!(needs_upload, [true, true, false], "an operator has thirty days");
     run_steps(&[
         (0, "sel", add("a"), Ok((Working, 1))),
         (0, "node", fail(1, true), Ok((Rejected, 1))),
@@ -174,8 +174,8 @@ fn deleted_media_stays_until_its_files_are_removed() {
 #[test]
 fn closed_auction_rejects_uploads_and_is_evicted_at_the_limit() {
     let (seller, mut galleries) = (id("sel"), Galleries::default());
-    let mut ask = |auction: &str, action: MediaAction, is_closed: bool| {
-        let ask = MediaCommand {
+    let mut submit = |auction: &str, action: MediaAction, is_closed: bool| {
+        let command = MediaCommand {
             auction: id(auction),
             actor: Actor {
                 id: seller.clone(),
@@ -185,27 +185,27 @@ fn closed_auction_rejects_uploads_and_is_evicted_at_the_limit() {
             action,
         };
         let is_open = |other: &AuctionId| !is_closed && (other.as_str() == auction || other.as_str() == "on");
-        let result = galleries.apply(&ask, |other| is_open(other).then_some(&seller));
+        let result = galleries.apply(&command, |other| is_open(other).then_some(&seller));
         (result.map(|items| count_undeleted(&items)), galleries.iter().count())
     };
-    assert_eq!(ask("lot", add("a"), true).0, Err(Reason::NotFound));
-    assert_eq!(ask("lot", add("a"), false).0, Ok(1));
-    assert_eq!(ask("lot", add("b"), true).0, Err(Reason::Closed));
-    assert_eq!(ask("lot", add("a"), true).0, Ok(1), "a repeated add is idempotent");
-    assert_eq!(ask("lot", MediaAction::Delete { id: id("a") }, true).0, Ok(0));
-    assert_eq!(ask("on", add("a"), false).0, Ok(1));
-    assert_eq!(ask("shown", add("a"), false).0, Ok(1));
+    assert_eq!(submit("lot", add("a"), true).0, Err(Reason::NotFound));
+    assert_eq!(submit("lot", add("a"), false).0, Ok(1));
+    assert_eq!(submit("lot", add("b"), true).0, Err(Reason::Closed));
+    assert_eq!(submit("lot", add("a"), true).0, Ok(1), "a repeated add is idempotent");
+    assert_eq!(submit("lot", MediaAction::Delete { id: id("a") }, true).0, Ok(0));
+    assert_eq!(submit("on", add("a"), false).0, Ok(1));
+    assert_eq!(submit("shown", add("a"), false).0, Ok(1));
     let ready = MediaAction::Complete {
         id: id("a"),
         node: 1,
         detail: "{}".into(),
     };
-    assert_eq!(ask("shown", ready, true).0, Ok(1));
+    assert_eq!(submit("shown", ready, true).0, Ok(1));
     for n in 3..GALLERIES_MAX {
-        assert_eq!(ask(&alloc::format!("lot-{n}"), add("a"), false).1, n + 1);
+        assert_eq!(submit(&alloc::format!("lot-{n}"), add("a"), false).1, n + 1);
     }
     // Closed auctions keep their galleries while jobs are pending or files await deletion.
-    assert_eq!(ask("more", add("a"), false), (Ok(1), GALLERIES_MAX));
+    assert_eq!(submit("more", add("a"), false), (Ok(1), GALLERIES_MAX));
     assert!(galleries.get(&id("shown")).is_none());
     assert!(galleries.get(&id("lot")).is_some());
 }
@@ -249,7 +249,7 @@ fn operator_retry_resets_attempts() {
     let mut steps = steps_until_failed();
     // No worker can claim a failed job.
     steps.push((99_000, "node", claim(3), Err(Reason::Stale)));
-    steps.extend(["sel", "mod", "node"].map(|who| (99_000, who, retry("a"), Err(Reason::Auth))));
+    steps.extend(["sel", "mod", "node"].map(|user| (99_000, user, retry("a"), Err(Reason::Auth))));
     steps.push((99_000, "op", retry("b"), Err(Reason::NotFound)));
     steps.push((99_000, "op", retry("a"), Ok((Waiting, 2))));
     let media = run_steps(&steps).get(&id("lot")).unwrap().items[0].clone();

@@ -205,8 +205,8 @@ mod tests {
     fn plan_drops_an_expired_override_and_moves_the_shard_back() {
         let initial = initial_map();
         let away = initial.preferred_leader(SHARD).unwrap();
-        let wanted = MapChange::Override(override_until(Constraint::Exclude(away), 1_000));
-        let mut map = plan(&initial, &wanted, PlacementRules::default(), 0, None).unwrap().map;
+        let exclude = MapChange::Override(override_until(Constraint::Exclude(away), 1_000));
+        let mut map = plan(&initial, &exclude, PlacementRules::default(), 0, None).unwrap().map;
         // Simulate the completed move, which clears the target.
         let target = map.rebalance.target.remove(&SHARD).unwrap();
         let spare = *target
@@ -241,8 +241,8 @@ mod tests {
     fn already_expired_override_gives_a_warning() {
         let constraint = Constraint::Exclude(initial_map().preferred_leader(SHARD).unwrap());
         let check = |now_ms: u64, warnings: &[String], moves: bool| {
-            let wanted = MapChange::Override(override_until(constraint, 1_000));
-            let next = plan(&initial_map(), &wanted, PlacementRules::default(), now_ms, None).unwrap();
+            let change = MapChange::Override(override_until(constraint, 1_000));
+            let next = plan(&initial_map(), &change, PlacementRules::default(), now_ms, None).unwrap();
             assert_eq!(next.warnings, warnings, "at {now_ms}");
             assert_eq!(!next.moves.is_empty(), moves, "at {now_ms}");
         };
@@ -253,8 +253,8 @@ mod tests {
     #[test]
     fn override_lifetime_is_capped_at_one_year() {
         let check = |until_ms: u64, now_ms: u64, kept_ms: u64| {
-            let wanted = MapChange::Override(override_until(Constraint::Exclude(NodeId(1)), until_ms));
-            let next = plan(&initial_map(), &wanted, PlacementRules::default(), now_ms, None).unwrap();
+            let change = MapChange::Override(override_until(Constraint::Exclude(NodeId(1)), until_ms));
+            let next = plan(&initial_map(), &change, PlacementRules::default(), now_ms, None).unwrap();
             let kept: Vec<u64> = next.map.rebalance.overrides.iter().map(|o| o.until_ms).collect();
             assert_eq!(kept, [kept_ms], "until {until_ms}, asked at {now_ms}");
         };

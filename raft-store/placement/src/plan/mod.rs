@@ -130,9 +130,9 @@ fn apply_change(
         MapChange::Rejoin { node, replaces } => rejoin(next, node, *replaces).map_err(unforceable)?,
         MapChange::Address(node) => update_address(next, node).map_err(unforceable)?,
         MapChange::Resume(node) => {
-            let now = existing_node_state(next, *node).map_err(unforceable)?;
+            let current = existing_node_state(next, *node).map_err(unforceable)?;
             next.rebalance.node_states.remove(node);
-            match now {
+            match current {
                 NodeState::Active => Scope::Nothing,
                 _ => Scope::All,
             }
@@ -173,9 +173,9 @@ fn apply_change(
             Scope::Nothing
         }
         MapChange::Upgrade(to) => {
-            let now = next.cluster_version();
-            if *to <= now {
-                return Err(unforceable(ChangeRejection::NotNewer { current: now }));
+            let current = next.cluster_version();
+            if *to <= current {
+                return Err(unforceable(ChangeRejection::NotNewer { current }));
             }
             next.rebalance.cluster_version = *to;
             Scope::Nothing
@@ -204,11 +204,11 @@ fn check_weight(weight: u32) -> Result<(), ChangeRejection> {
 }
 
 /// Limits a string's length, because every change sends the whole map to every node.
-fn check_length(what: &'static str, text: &str) -> Result<(), ChangeRejection> {
+fn check_length(field: &'static str, text: &str) -> Result<(), ChangeRejection> {
     match text.chars().nth(TEXT_MAX) {
         None => Ok(()),
         Some(_) => Err(ChangeRejection::TooLong {
-            field: what,
+            field,
             max: TEXT_MAX,
         }),
     }
@@ -308,9 +308,9 @@ fn check_enough_nodes_remain(
         .filter(|node| next.effective_weight(**node) > 0)
         .count();
     let most = next.placement.values().map(|placement| placement.replicas.len()).max();
-    let wanted = rules.replicas.min(most.unwrap_or(0));
-    if left < wanted {
-        return Err((ChangeRejection::TooFewNodes { left, wanted }, scope));
+    let required = rules.replicas.min(most.unwrap_or(0));
+    if left < required {
+        return Err((ChangeRejection::TooFewNodes { left, wanted: required }, scope));
     }
     Ok(scope)
 }

@@ -83,13 +83,13 @@ impl ReconcilePass<'_> {
             self.wait(shard, CLOSES_SOON);
             return;
         }
-        let why = move_reason(&self.map, shard, from, to);
+        let reason = move_reason(&self.map, shard, from, to);
         // A meta learner is promoted under its existing replica id.
         let learner = to.and_then(|node| self.map.rebalance.meta_learners.get(&node).copied());
         let learner = learner.filter(|_| shard == ShardId::META);
         let to = to.map(|node| (node, learner.unwrap_or_else(|| self.map.allocate_replica_id())));
         let from: Option<(NodeId, ReplicaId)> = from.and_then(|node| Some((node, self.map.replica_on(shard, node)?)));
-        self.insert_move(shard, from, to, forced, why);
+        self.insert_move(shard, from, to, forced, reason);
     }
 
     pub(super) fn insert_move(
@@ -143,8 +143,8 @@ impl ReconcilePass<'_> {
             let ready = group.is_some_and(|group| !group.is_changing() && group.is_voter(corrupt.1));
             if ready && !self.is_at_move_limit(*shard, corrupt.0) && !self.map.rebalance.moves.contains_key(shard) {
                 let fresh = self.map.allocate_replica_id();
-                let why = "its replica is hurt".to_owned();
-                self.insert_move(*shard, Some(corrupt), Some((corrupt.0, fresh)), None, why);
+                let reason = "its replica is corrupt".to_owned();
+                self.insert_move(*shard, Some(corrupt), Some((corrupt.0, fresh)), None, reason);
             }
         }
     }
@@ -156,7 +156,7 @@ impl ReconcilePass<'_> {
             .observed
             .open_replicas
             .get(&node)
-            .and_then(|seats| seats.get(&shard));
+            .and_then(|replicas| replicas.get(&shard));
         has_applied && open != Some(&replica)
     }
 
@@ -166,7 +166,7 @@ impl ReconcilePass<'_> {
         let state = &self.map.rebalance;
         let mut moves = state.moves_of(node);
         if self.needs_repair(shard) {
-            let waiting = self.out.waits.iter().filter(|(_, why)| *why == CLOSES_SOON);
+            let waiting = self.out.waits.iter().filter(|(_, reason)| *reason == CLOSES_SOON);
             let waiting = waiting.filter_map(|(other, _)| state.moves.get(other));
             moves -= waiting.filter(|other| other.involves(node)).count();
         }

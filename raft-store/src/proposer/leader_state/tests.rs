@@ -36,7 +36,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new(mutant: Option<LeaderMutant>, window: usize) -> Fixture {
+    fn new(mutant: Option<LeaderMutant>, max_in_flight: usize) -> Fixture {
         let (mut shard, auctions) = initial_shard(3, 5, true);
         let id = auction::LeaderEpoch { term: 9, sub_epoch: 0 };
         shard.apply(&ShardEntry {
@@ -44,7 +44,7 @@ impl Fixture {
             ..ShardEntry::default()
         });
         let queue = fair_queue::QueueOptions {
-            max_in_flight: window,
+            max_in_flight,
             max_batch: 4,
             ..fair_queue::QueueOptions::default()
         };
@@ -63,8 +63,8 @@ impl Fixture {
     }
 
     /// A fixture past its grace period, with all auctions live.
-    fn open(mutant: Option<LeaderMutant>, window: usize) -> Fixture {
-        let mut fixture = Fixture::new(mutant, window);
+    fn open(mutant: Option<LeaderMutant>, max_in_flight: usize) -> Fixture {
+        let mut fixture = Fixture::new(mutant, max_in_flight);
         for ms in [0, 150, 5, 5] {
             fixture.mono += ms;
             fixture.poll().unwrap();
@@ -75,11 +75,11 @@ impl Fixture {
         fixture
     }
 
-    fn bid(&self, auction: usize, who: &str, id: &str, amount: u64) -> Command {
+    fn bid(&self, auction: usize, user: &str, id: &str, amount: u64) -> Command {
         Command {
             auction: self.auctions[auction].clone(),
             actor: Actor {
-                id: Id::parse(who).unwrap(),
+                id: Id::parse(user).unwrap(),
                 rights: Rights::MEMBER.and(Rights::BIDDER),
             },
             id: Some(Id::parse(id).unwrap()),

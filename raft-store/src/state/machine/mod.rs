@@ -84,7 +84,7 @@ impl AppliedReplica {
     }
 }
 
-/// openraft's state machine over a `AppliedReplica`.
+/// openraft's state machine over an `AppliedReplica`.
 pub(crate) struct StateMachine {
     replica: Arc<AppliedReplica>,
     log: LogStore,

@@ -69,8 +69,8 @@ pub(crate) struct ColdDir {
 }
 
 /// Builds a corruption error.
-pub(crate) fn corruption_error(what: impl std::fmt::Display) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("[cold_damaged] {what}"))
+pub(crate) fn corruption_error(message: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("[cold_damaged] {message}"))
 }
 
 /// An index entry: a record's location, digest and auction id.
@@ -200,11 +200,11 @@ fn remove_other_replicas<D: Disk>(disk: &D, dir: &Path, group: u32, except: u64)
     remove(disk, dir, is_other_replica(group, except)).map(drop)
 }
 
-/// Durably deletes the files of groups that are not `wanted`, and returns their number. A crash between removing a
+/// Durably deletes the files of groups that fail `should_keep`, and returns their number. A crash between removing a
 /// replica and clearing its files would otherwise leak them.
-pub(crate) fn remove_orphans<D: Disk>(disk: &D, dir: &Path, wanted: impl Fn(u32) -> bool) -> io::Result<usize> {
+pub(crate) fn remove_orphans<D: Disk>(disk: &D, dir: &Path, should_keep: impl Fn(u32) -> bool) -> io::Result<usize> {
     let group = |name: &str| name.strip_prefix("shard-")?.split_once('-')?.0.parse().ok();
-    remove(disk, dir, |name| group(name).is_some_and(|group| !wanted(group)))
+    remove(disk, dir, |name| group(name).is_some_and(|group| !should_keep(group)))
 }
 
 fn remove<D: Disk>(disk: &D, dir: &Path, should_remove: impl Fn(&str) -> bool) -> io::Result<usize> {
@@ -501,11 +501,11 @@ where
         }
         let durable = self.sync()?;
         if durable < cold.count {
-            let what = format!(
+            let message = format!(
                 "the cold store has {durable} auctions, but the snapshot refers to {}",
                 cold.count
             );
-            return Err(io::Error::other(what));
+            return Err(io::Error::other(message));
         }
         let (files, mut sum) = (self.readable_files()?, DigestSum::default());
         let walked = self.for_each_entry(&files, cold.count, |_, entry| {
@@ -588,9 +588,9 @@ where
         files.ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    fn corrupt_record(&self, number: u64, what: impl std::fmt::Display) -> io::Error {
+    fn corrupt_record(&self, number: u64, message: impl std::fmt::Display) -> io::Error {
         self.report_corruption(corruption_error(format!(
-            "{}: record {number}: {what}",
+            "{}: record {number}: {message}",
             self.records.display()
         )))
     }
@@ -694,7 +694,7 @@ where
         let bytes = bytes.map_err(|error| self.classify_read_error(number, error))?;
         let finalized = entry
             .decode_verified(number, &bytes)
-            .map_err(|what| self.corrupt_record(number, what))?;
+            .map_err(|message| self.corrupt_record(number, message))?;
         Ok((bytes, finalized))
     }
 }

@@ -48,8 +48,8 @@ pub(crate) fn salvage(
     for number in 0..cold.count {
         let read = own.read(number).or_else(|error| {
             // Accept an earlier replica's record only if its digest matches our index entry.
-            let wanted = own.entry(number).map_err(|_| error.to_string());
-            let known = wanted.and_then(|entry| {
+            let index_entry = own.entry(number).map_err(|_| error.to_string());
+            let known = index_entry.and_then(|entry| {
                 let same = |finalized: &FinalizedAuction| *finalized.digest() == entry.digest;
                 let mut candidates = predecessors.iter().filter_map(|files| files.read(number).ok());
                 candidates.find(same).ok_or_else(|| error.to_string())

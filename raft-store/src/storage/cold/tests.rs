@@ -46,12 +46,12 @@ fn definition() -> Definition {
     }
 }
 
-fn command(auction: &str, who: &str, key: &str, action: Action) -> Command {
-    let rights = match who {
+fn command(auction: &str, user: &str, key: &str, action: Action) -> Command {
+    let rights = match user {
         "seller" => Rights::MEMBER.and(Rights::SELLER),
         _ => Rights::MEMBER.and(Rights::BIDDER),
     };
-    let actor = Actor { id: id(who), rights };
+    let actor = Actor { id: id(user), rights };
     Command {
         auction: id(auction),
         actor,
@@ -78,9 +78,9 @@ fn shard(auctions: usize, bids: usize) -> Shard {
             command(&name, "seller", "start", Action::Start { schedule_version: None }),
         ];
         for bid in 0..bids {
-            let who = if bid % 2 == 0 { "ann" } else { "bob" };
+            let user = if bid % 2 == 0 { "ann" } else { "bob" };
             let amount = 100 + bid as u64;
-            commands.push(command(&name, who, &format!("b{bid}"), Action::Bid { amount }));
+            commands.push(command(&name, user, &format!("b{bid}"), Action::Bid { amount }));
         }
         let reason = "over".into();
         commands.push(command(&name, "seller", "end", Action::Cancel { reason }));

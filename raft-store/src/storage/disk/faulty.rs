@@ -88,11 +88,11 @@ fn apply(names: &mut BTreeMap<PathBuf, u64>, op: DirOp) {
     }
 }
 
-fn write(bytes: &mut Vec<u8>, at: usize, what: &[u8]) {
-    if bytes.len() < at + what.len() {
-        bytes.resize(at + what.len(), 0);
+fn write(bytes: &mut Vec<u8>, at: usize, data: &[u8]) {
+    if bytes.len() < at + data.len() {
+        bytes.resize(at + data.len(), 0);
     }
-    bytes[at..at + what.len()].copy_from_slice(what);
+    bytes[at..at + data.len()].copy_from_slice(data);
 }
 
 impl FaultyDisk {

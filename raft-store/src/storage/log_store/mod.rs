@@ -47,19 +47,19 @@ enum SkippedWrite {
 
 /// Whether that bug is enabled. Always false in production builds.
 #[inline]
-fn mutant_skips(what: SkippedWrite) -> bool {
+fn mutant_skips(write: SkippedWrite) -> bool {
     #[cfg(test)]
-    if tests::SKIPPED.get() == Some(what) {
+    if tests::SKIPPED.get() == Some(write) {
         return true;
     }
     #[cfg(feature = "sim")]
-    return crate::testing::is_enabled(match what {
+    return crate::testing::is_enabled(match write {
         SkippedWrite::Vote => crate::testing::Mutant::VoteNotPersisted,
         SkippedWrite::Truncate => crate::testing::Mutant::TruncateNotPersisted,
     });
     #[cfg(not(feature = "sim"))]
     {
-        let _ = what;
+        let _ = write;
         false
     }
 }

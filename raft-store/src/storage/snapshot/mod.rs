@@ -86,7 +86,7 @@ impl<F> fmt::Debug for VerifiedSnapshot<F> {
 impl<F: DiskFile> VerifiedSnapshot<F> {
     /// Opens a snapshot file and verifies its checksum, reading in chunks.
     pub(crate) fn open(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, VerifiedSnapshot<F>)> {
-        let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {what}", path.display()));
+        let invalid = |message: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {message}", path.display()));
         let file = disk.open(path)?;
         let size = file.len()?;
         let mut head = [0; HEADER_LEN];
@@ -452,10 +452,10 @@ mod tests {
     fn every_truncation_and_bit_flip_is_detected() {
         let expected = parts(3, 300).concat();
         let path = file().path;
-        let check = |bytes: Vec<u8>, what: &str| {
+        let check = |bytes: Vec<u8>, message: &str| {
             let disk = FaultyDisk::default();
             disk.overwrite(&path, bytes);
-            assert!(file().read_from(&disk).is_err(), "{what}");
+            assert!(file().read_from(&disk).is_err(), "{message}");
         };
         for at in 0..expected.len() {
             check(expected[..at].to_vec(), &format!("cut at {at}"));

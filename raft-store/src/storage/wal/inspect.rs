@@ -305,7 +305,7 @@ fn report(segment_dir: &Path) -> Result<WalReport, WalError> {
         ];
         let before = group_state
             .metadata(RecordKind::Corrupt)
-            .map(|why| String::from_utf8_lossy(&why.prefix).into_owned());
+            .map(|reason| String::from_utf8_lossy(&reason.prefix).into_owned());
         out.shards.push(ShardSummary {
             shard: *shard,
             records: group_state.last_seq,

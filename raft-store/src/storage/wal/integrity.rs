@@ -88,7 +88,7 @@ impl IntegrityCheck {
         self.unattributed_loss.get_or_insert_with(|| (path.to_owned(), at));
     }
 
-    /// Checks a group record's sequence number. Must be called before `GroupIndex::take`.
+    /// Checks a group record's sequence number. Must be called before `GroupIndex::apply`.
     pub(super) fn check_record(&mut self, group_index: &mut GroupIndex, found: ParsedRecord, record: &WalRecord) {
         let group = found.group;
         let ranges = self.entries_found.entry(group).or_default();

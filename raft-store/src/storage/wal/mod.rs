@@ -8,7 +8,7 @@
 //!
 //! ```text
 //!   group 0 --.                 .-------- writer thread --------.
-//!   group 1 ---+--> queue --> batch --> pwrite --> fdatasync --> done(Ok) for every write of the batch
+//!   group 1 ---+--> queue --> batch --> pwrite --> fdatasync --> callback of every write in the batch
 //!   group 7 --'                 |
 //!                               '--> segment full: write its footer, take the preallocated file, write a checkpoint
 //!                                       ^

@@ -158,6 +158,6 @@ pub(super) fn describe(kind: RecordKind, payload: &Bytes) -> String {
     description.unwrap_or_else(|bad| bad)
 }
 
-fn malformed(what: &str) -> String {
-    format!("malformed {what} record")
+fn malformed(kind: &str) -> String {
+    format!("malformed {kind} record")
 }

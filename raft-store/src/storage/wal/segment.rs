@@ -148,10 +148,10 @@ impl<D: Disk> SegmentAllocator<D> {
     /// Creates segment `seq` with at least `need` bytes of space after its header.
     pub(super) fn create(&self, seq: u64, previous_salt: u64, batch: u64, need: u64) -> io::Result<Segment<D::File>> {
         let pool = &self.pool;
-        let wanted = need + SEGMENT_HEADER_LEN as u64;
-        let capacity = wanted.max(pool.options.segment_bytes);
+        let required = need + SEGMENT_HEADER_LEN as u64;
+        let capacity = required.max(pool.options.segment_bytes);
         let prepared = match self.thread {
-            Some(_) if wanted <= pool.options.segment_bytes => pool.take()?,
+            Some(_) if required <= pool.options.segment_bytes => pool.take()?,
             _ => pool.preallocate("next-odd", capacity)?,
         };
         let (temporary, file) = prepared;

@@ -49,7 +49,7 @@ async fn check(groups: u32, sizes: &[usize]) {
     assert_eq!(seen, sizes, "{groups} groups");
     for (call, group) in calls.iter_mut().zip(1_u32..) {
         let answer = call.response().await;
-        let own = matches!(&answer, Err(CallError::Refused(why)) if *why == format!("group {group}"));
+        let own = matches!(&answer, Err(CallError::Refused(reason)) if *reason == format!("group {group}"));
         assert!(own, "group {group} of {groups}: {answer:?}");
     }
 }

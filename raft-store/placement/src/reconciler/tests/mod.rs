@@ -305,11 +305,11 @@ impl SimCluster {
             }
             GroupOp::Remove {
                 replica,
-                keep_as_learner: keep,
+                keep_as_learner,
             } => {
                 observed.learners.remove(&replica);
                 then.remove(&replica);
-                if keep {
+                if keep_as_learner {
                     observed.learners.insert(replica);
                     observed.lag.insert(replica, 0);
                 }
@@ -574,7 +574,7 @@ fn converge_and_check(mut cluster: SimCluster) -> [usize; 3] {
     [
         ended(&|_| true),
         ended(&|one| one.rolling_back),
-        ended(&|one| one.reason == "its replica is hurt"),
+        ended(&|one| one.reason == "its replica is corrupt"),
     ]
 }
 
@@ -588,9 +588,9 @@ fn moves_converge_safely_under_crashes() {
     for seed in replay.map_or(0..seeds, |seed| seed..seed + 1) {
         match std::panic::catch_unwind(|| run(seed)) {
             Ok(more) => ended = [ended[0] + more[0], ended[1] + more[1], ended[2] + more[2]],
-            Err(why) => {
+            Err(panic_payload) => {
                 eprintln!("replay: RUSHROOM_SEED={seed} cargo test -p placement reconciler");
-                std::panic::resume_unwind(why);
+                std::panic::resume_unwind(panic_payload);
             }
         }
     }

@@ -51,7 +51,7 @@ fn moving(step: MoveStep) -> (SimCluster, ShardId, crate::ReplicaMove) {
 #[test]
 fn recorded_step_follows_committed_membership() {
     use MoveStep::{CaughtUp, LeadershipTransferred, Learner, Planned, Promoted, Removed};
-    for (step, is_learner, votes, gone, pending, then) in [
+    for (step, is_learner, votes, is_removed, pending, then) in [
         (Planned, true, false, false, true, Planned),
         (Planned, true, false, false, false, Learner),
         (Learner, false, false, false, false, Planned),
@@ -75,12 +75,12 @@ fn recorded_step_follows_committed_membership() {
         group.pending = pending;
         group.learners.extend(is_learner.then_some(new));
         group.voters[0].extend(votes.then_some(new));
-        if gone {
+        if is_removed {
             group.voters[0].remove(&old);
         }
         let decided = reconcile_once(&map, &observed, &cluster.limits).map.unwrap_or(map);
         let recorded = decided.rebalance.moves[&shard].step;
-        assert_eq!(recorded, then, "{step:?} {is_learner} {votes} {gone} {pending}");
+        assert_eq!(recorded, then, "{step:?} {is_learner} {votes} {is_removed} {pending}");
     }
 }
 
@@ -204,11 +204,11 @@ fn draining_node_transfers_leadership_or_reports_why_not() {
         let decision = reconcile_once(&map, &observed, &cluster.limits);
         let transfers_of =
             |(of, _, work): &(ShardId, NodeId, GroupOp)| *of == shard && matches!(work, GroupOp::TransferLeadership(_));
-        let came = (
+        let actual = (
             decision.ops.iter().any(transfers_of),
             decision.waits.get(&shard).map(String::as_str),
         );
-        assert_eq!(came, (transfers, waits), "{closes_in_ms:?} {force:?}");
+        assert_eq!(actual, (transfers, waits), "{closes_in_ms:?} {force:?}");
     }
 }
 
@@ -232,7 +232,7 @@ fn draining_node_keeps_leadership_without_an_active_successor() {
         .iter()
         .filter(|work| matches!(work.2, GroupOp::TransferLeadership(_)));
     assert_eq!(transfers_of.count(), 0, "{:?}", decision.ops);
-    let waits = decision.waits.values().filter(|why| why.contains("an active node"));
+    let waits = decision.waits.values().filter(|reason| reason.contains("an active node"));
     assert_eq!(waits.count(), observed.groups.len(), "{:?}", decision.waits);
 }
 

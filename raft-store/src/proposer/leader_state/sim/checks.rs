@@ -175,8 +175,8 @@ impl Simulation {
             };
             let stalled = (t1 - t0).saturating_sub(last.shard_time.since(first.shard_time));
             let stall_ms = |kind: &EventKind| {
-                if let EventKind::ClockStall { duration_ms: dms } = kind {
-                    *dms
+                if let EventKind::ClockStall { duration_ms } = kind {
+                    *duration_ms
                 } else {
                     0
                 }

@@ -87,7 +87,7 @@ impl Simulation {
             _ => Action::Cancel { reason: "no".into() },
         };
         let bids = matches!(action, Action::Bid { .. } | Action::MaxBid { .. });
-        let who = if !bids {
+        let user = if !bids {
             "op".into()
         } else {
             format!("p{}", if hot { number } else { number % 7 })
@@ -97,7 +97,7 @@ impl Simulation {
         } else {
             Rights::OPERATOR
         };
-        let actor = Actor { id: id(&who), rights };
+        let actor = Actor { id: id(&user), rights };
         let command = Command {
             auction,
             actor,

@@ -95,9 +95,9 @@ const LATENCY: (u64, u64) = (2, 25);
 const LEARN: (u64, u64) = (2, 60);
 const END: u64 = 40_000;
 
-fn options(window: usize) -> LeaderOptions {
+fn options(max_in_flight: usize) -> LeaderOptions {
     let queue = fair_queue::QueueOptions {
-        max_in_flight: window,
+        max_in_flight,
         max_batch: 16,
         ..fair_queue::QueueOptions::default()
     };
@@ -346,7 +346,7 @@ impl Simulation {
             wake: None,
             completions: BTreeMap::new(),
         };
-        let window = if kind == Faults { rng.pick(&[3, 8, 32]) } else { 32 };
+        let max_in_flight = if kind == Faults { rng.pick(&[3, 8, 32]) } else { 32 };
         Self {
             seed,
             mutant,
@@ -357,7 +357,7 @@ impl Simulation {
             tasks: BinaryHeap::new(),
             auctions,
             nodes: (0..3).map(|_| node()).collect(),
-            options: options(window),
+            options: options(max_in_flight),
             log: Vec::new(),
             logged_at: Vec::new(),
             queue: VecDeque::new(),
