@@ -274,12 +274,6 @@ impl LeaderClock {
         mono < self.grace_until
     }
 
-    /// Monotonic time at which the grace period ends.
-    #[must_use]
-    pub fn grace_ends(&self) -> u64 {
-        self.grace_until
-    }
-
     /// The shard time at which this epoch began.
     #[must_use]
     pub fn base(&self) -> ShardTime {

@@ -182,19 +182,6 @@ impl Host {
         self.inner.map.subscribe()
     }
 
-    /// Watches free space on the WAL disk. Below `Normal`, callers should reject bids early.
-    #[must_use]
-    pub fn disk_pressure(&self) -> watch::Receiver<wal::DiskPressure> {
-        self.inner.context.wal.pressure()
-    }
-
-    /// How long the current WAL batch has been in progress, or zero if the WAL is idle. A leader with a stalled disk
-    /// should transfer its leadership.
-    #[must_use]
-    pub fn disk_stall_duration(&self) -> Duration {
-        self.inner.context.wal.stall_duration()
-    }
-
     /// Watches the health problems that disqualify this node from leading. The set is empty on a healthy node.
     #[must_use]
     pub fn health_problems(&self) -> watch::Receiver<BTreeSet<HealthProblem>> {
