@@ -61,7 +61,7 @@ pub(crate) fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOvervie
     })
 }
 
-/// Encodes a change. Returns `None` for one that is only made internally, such as by the rebalancer, a backup or a restore.
+/// Encodes a change. Returns `None` for one that is only made internally, such as by the reconciler, a backup or a restore.
 pub(crate) fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, String)> {
     let pb = match change {
         MapChange::Join(node) => Pb::Join(node.to_proto()),

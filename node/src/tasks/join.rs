@@ -8,7 +8,7 @@
 //! At startup every node, including an initial member, compares its addresses with the map. If they differ, it reports
 //! them to a peer, which it can reach even though the peer cannot reach it yet.
 //!
-//! Joining assigns no shards. The rebalancer does that once the node responds.
+//! Joining assigns no shards. The reconciler does that once the node responds.
 
 use crate::config::Config;
 use crate::tls::{self, Tls};

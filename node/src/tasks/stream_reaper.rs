@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn a_node_is_dead_after_being_down_for_the_whole_grace_period() {
         let (mut down_since, start) = (DownSince::default(), Instant::now());
-        let mut ticker = |after_ms: u64, is_alive: bool| {
+        let mut observe = |after_ms: u64, is_alive: bool| {
             let nodes = [(NodeId(1), true), (NodeId(2), is_alive)];
             down_since.observe(nodes.into_iter(), start + Duration::from_millis(after_ms))
         };

@@ -8,7 +8,7 @@
 //! Both commands print their plan first. An interrupted run leaves the shard fenced on all nodes (`[shard_sealed]` in
 //! `admin status`), and running the same command again resumes it.
 //!
-//! Neither command waits for the other replicas. The rebalancer rebuilds them, as it does after any replica loss.
+//! Neither command waits for the other replicas. The reconciler rebuilds them, as it does after any replica loss.
 
 use super::args::{AdminArgs, RecoverArgs, RestoreArgs};
 use super::client::{NodeClient, RequestError};
