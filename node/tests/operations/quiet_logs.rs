@@ -1,23 +1,10 @@
 //! A healthy cluster logs no warnings or errors, so that operators can alert on those levels.
 
 use crate::common::{Cluster, NO_ELECTIONS, auction, create_users};
-use std::process::Command;
+use local_cluster::Signal;
 
 /// Parallel tests share the disk, and an fsync that they delay would rightly be reported as a stall.
 const TOLERATE_SLOW_DISK: &str = "stall_ms = 10000";
-
-/// Sends SIGTERM to a node, and waits until it has exited cleanly.
-async fn stop_gracefully(cluster: &mut Cluster, index: usize) {
-    let log = cluster.nodes[index].read_log();
-    let pid = log
-        .split_whitespace()
-        .rev()
-        .find_map(|field| field.strip_prefix("pid="));
-    let pid = pid.expect("the node logs its pid at startup");
-    assert!(Command::new("kill").args(["-TERM", pid]).status().unwrap().success());
-    let (status, log) = cluster.wait_for_exit(index).await;
-    assert!(status.success(), "{status}\n{log}");
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_start_and_a_graceful_restart_log_no_warnings() {
@@ -31,7 +18,9 @@ async fn a_first_start_and_a_graceful_restart_log_no_warnings() {
     // The node that restarts must have leaderships to transfer.
     cluster.wait_for_preferred_leaders().await;
 
-    stop_gracefully(&mut cluster, 1).await;
+    cluster.nodes[1].signal(Signal::TERM).unwrap();
+    let (status, log) = cluster.wait_for_exit(1).await;
+    assert!(status.success(), "{status}\n{log}");
     cluster.start_all().await;
     cluster.wait_for_preferred_leaders().await;
 
