@@ -365,9 +365,9 @@ async fn map_changes_are_version_checked_and_audited() {
             plan.base + 1
         )
     );
-    let said = cluster.map().rebalance.audit_log.clone();
+    let audit_log = cluster.map().rebalance.audit_log.clone();
     assert_eq!(
-        said.iter()
+        audit_log.iter()
             .map(|s| (s.actor.as_str(), s.description.as_str()))
             .collect::<Vec<_>>(),
         [("olga", "pause")]

@@ -63,7 +63,7 @@ impl TimeSource for FaultyClock {
 const FAULTY_NODE: u64 = 2;
 const SHARDS: u32 = 6;
 
-/// Starts three nodes. Node `FAULTY_NODE` uses `crystal` as its time source.
+/// Starts three nodes. Node `FAULTY_NODE` uses `faulty_clock` as its time source.
 async fn cluster(faulty_clock: &Arc<FaultyClock>) -> TestCluster {
     let raft = RaftOptions {
         leader_return_after: Duration::from_millis(200),
@@ -132,6 +132,17 @@ async fn measured(cluster: &TestCluster, rate_ppm: u64, name: &str) {
     cluster.wait_until(&what, |c| close(c, 1) && close(c, 3)).await;
 }
 
+const RATE_OR_STEP: &[HealthProblem] = &[HealthProblem::ClockRate, HealthProblem::ClockStep];
+const STEP: &[HealthProblem] = &[HealthProblem::ClockStep];
+/// Each fault's name, rate in ppm and step in µs, and the problems that the node may report for it.
+const CLOCK_FAULTS: [(&str, u64, i64, &[HealthProblem]); 5] = [
+    ("ten per cent fast", 1_100_000, 0, RATE_OR_STEP),
+    ("two seconds ahead", NOMINAL_RATE_PPM, 2_000_000, STEP),
+    ("ten per cent slow", 900_000, 0, RATE_OR_STEP),
+    ("two seconds back", NOMINAL_RATE_PPM, -2_000_000, STEP),
+    ("standing still", 0, 0, RATE_OR_STEP),
+];
+
 /// For each fault of the monotonic clock, skew detection marks the node degraded, its leaderships move away and bids
 /// continue. It may lead again after one comparison window with a correct clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -140,38 +151,7 @@ async fn node_with_skewed_clock_leads_nothing_until_it_recovers() {
     let cluster = cluster(&faulty_clock).await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     let mut n = 0;
-    for (name, rate, step, found) in [
-        (
-            "ten per cent fast",
-            1_100_000,
-            0,
-            &[HealthProblem::ClockRate, HealthProblem::ClockStep][..],
-        ),
-        (
-            "two seconds ahead",
-            NOMINAL_RATE_PPM,
-            2_000_000,
-            &[HealthProblem::ClockStep],
-        ),
-        (
-            "ten per cent slow",
-            900_000,
-            0,
-            &[HealthProblem::ClockRate, HealthProblem::ClockStep],
-        ),
-        (
-            "two seconds back",
-            NOMINAL_RATE_PPM,
-            -2_000_000,
-            &[HealthProblem::ClockStep],
-        ),
-        (
-            "standing still",
-            0,
-            0,
-            &[HealthProblem::ClockRate, HealthProblem::ClockStep],
-        ),
-    ] {
+    for (name, rate, step, found) in CLOCK_FAULTS {
         transfer_leadership(&cluster, shard, FAULTY_NODE).await;
         faulty_clock.set(rate, step);
         cluster
@@ -184,18 +164,18 @@ async fn node_with_skewed_clock_leads_nothing_until_it_recovers() {
                 led_by(c, FAULTY_NODE).is_empty() && all_led(c)
             })
             .await;
-        for good in [1, 3] {
+        for healthy in [1, 3] {
             assert_eq!(
-                reasons(&cluster, good),
+                reasons(&cluster, healthy),
                 [],
-                "node {good}, while node {FAULTY_NODE} is {name}"
+                "node {healthy}, while node {FAULTY_NODE} is {name}"
             );
         }
-        let shuns =
+        let detects =
             |c: &TestCluster, node: u64| c.running[&node].host.clock_status().faulty_peers == [NodeId(FAULTY_NODE)];
         cluster
             .wait_until(&format!("its peers detect the fault ({name})"), |c| {
-                [1, 3].iter().all(|node| shuns(c, *node))
+                [1, 3].iter().all(|node| detects(c, *node))
             })
             .await;
         // A step has no defined rate: the apparent drift depends on when it happened.
@@ -206,8 +186,8 @@ async fn node_with_skewed_clock_leads_nothing_until_it_recovers() {
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
         // On a loaded machine the node may still win an election, because votes ignore node health
         // (docs/design/replication.md). It then transfers that leadership too.
-        let rid = format!("it keeps no leadership ({name})");
-        cluster.wait_until(&rid, |c| led_by(c, FAULTY_NODE).is_empty()).await;
+        let what = format!("it keeps no leadership ({name})");
+        cluster.wait_until(&what, |c| led_by(c, FAULTY_NODE).is_empty()).await;
         faulty_clock.set(NOMINAL_RATE_PPM, 0);
         cluster
             .wait_until(&format!("it is healthy again ({name})"), |c| {
