@@ -367,7 +367,8 @@ async fn map_changes_are_version_checked_and_audited() {
     );
     let audit_log = cluster.map().rebalance.audit_log.clone();
     assert_eq!(
-        audit_log.iter()
+        audit_log
+            .iter()
             .map(|s| (s.actor.as_str(), s.description.as_str()))
             .collect::<Vec<_>>(),
         [("olga", "pause")]
