@@ -84,7 +84,7 @@ impl AlertTest {
         let mut left: Vec<&str> = alerts.to_vec();
         while !left.is_empty() {
             for (name, summary) in self.prometheus.firing().await? {
-                if let Some(at) = left.iter().position(|wanted| *wanted == name) {
+                if let Some(at) = left.iter().position(|requested| *requested == name) {
                     left.swap_remove(at);
                     let fired_s = self.since.elapsed().as_secs_f64();
                     tracing::info!(alert = name, fired_s, summary, "alert fired");

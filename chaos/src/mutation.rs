@@ -40,7 +40,7 @@ pub(crate) fn run_all(seed: u64, out: &mut dyn std::fmt::Write) -> Result<bool, 
             "{:<16}{:<54}{:<9}{caught:<8} {mark}",
             format!("{:?}", row.mutant),
             row.what,
-            report.status().word()
+            report.status().as_str()
         )?;
         if !expected {
             all_expected = false;

@@ -16,7 +16,7 @@
 //! | module | role |
 //! |---|---|
 //! | `media` | the public handle, which starts and connects everything else |
-//! | `publisher` | WHIP peer connections |
+//! | `publisher` | WHIP sessions: ports, ICE restarts, sender reports |
 //! | `relay` | leases and trunks between nodes |
 //! | `worker` | threads that own viewers, and the demultiplexer that feeds them |
 //! | `subscriber` | per-viewer forwarding: downtracks, simulcast layers, RTCP |

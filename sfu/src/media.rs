@@ -532,7 +532,7 @@ impl Inner {
 
     fn watch(&self, auction: &str, origin: Option<u64>, offer: &str) -> Result<Answer, MediaError> {
         let offer = Offer::parse(offer, self.options.sdp_max)?;
-        let (hub, presence) = self.hub(auction, ViewerGuard::new)?;
+        let (hub, guard) = self.hub(auction, ViewerGuard::new)?;
         if origin.is_some() && hub.status.borrow().origin.is_none() {
             self.set_origin(&hub, origin);
         }
@@ -544,7 +544,7 @@ impl Inner {
             .as_ref()
             .and_then(|live| live.video())
             .map(|track| (track.codec, track.fmtp.clone()));
-        let ours = LocalParams {
+        let local = LocalParams {
             ufrag: &ufrag,
             password: &password,
             fingerprint: &self.identity.fingerprint,
@@ -553,17 +553,17 @@ impl Inner {
             required_codec,
         };
         let client = subscriber_answer::is_client(offer.setup);
-        let (sdp, negotiated) = subscriber_answer::answer(&offer, &ours, client)?;
+        let (sdp, negotiated) = subscriber_answer::answer(&offer, &local, client)?;
         let now = Instant::now();
         let (own, peer) = (ufrag.clone(), offer.ufrag.clone());
-        let theirs = IceCredentials {
+        let remote = IceCredentials {
             ufrag: offer.ufrag,
             password: offer.password,
         };
-        let agents = (IceCredentials { ufrag, password }, theirs);
+        let agents = (IceCredentials { ufrag, password }, remote);
         let transport = IceLiteTransport::new(self.identity.clone(), agents, client, offer.fingerprint, now)?;
         let number = self.mux.admit(&session, &own, &peer)?;
-        let viewer = Viewer::new(number, Box::new(transport), presence, negotiated, now);
+        let viewer = Viewer::new(number, Box::new(transport), guard, negotiated, now);
         self.mux.set_timeline(number, &viewer.timeline);
         // Do not block: a full handshake queue means that the node is at capacity.
         if !self
@@ -583,20 +583,20 @@ impl Inner {
         let Some(known) = self.mux.peer_ufrag(viewer) else {
             return Err(MediaError::NotFound);
         };
-        let Some((theirs, their_password)) = fragment.restart(&known)? else {
+        let Some((remote, remote_password)) = fragment.restart(&known)? else {
             return Ok(None);
         };
         let (ufrag, password) = (secret(12), secret(24));
-        if !self.mux.restart(viewer, theirs, &ufrag) {
+        if !self.mux.restart(viewer, remote, &ufrag) {
             return Err(MediaError::Busy("restarts"));
         }
         let answer = trickle_ice::restart_response(&ufrag, &password, &self.candidates);
         let input = Input::Restart {
             viewer,
-            ours: IceCredentials { ufrag, password },
-            theirs: IceCredentials {
-                ufrag: theirs.into(),
-                password: their_password.into(),
+            local: IceCredentials { ufrag, password },
+            remote: IceCredentials {
+                ufrag: remote.into(),
+                password: remote_password.into(),
             },
         };
         if !self.mux.send_to_viewer(viewer, input) {

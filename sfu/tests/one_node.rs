@@ -190,12 +190,12 @@ async fn departed_viewer_is_removed() {
     viewer.stop().await;
     // The worker handles the end of the session asynchronously.
     let media = nodes[0].media.clone();
-    let gone = async {
+    let removed = async {
         while media.stats().iter().any(|s| s.viewers > 0) {
             tokio::task::yield_now().await;
         }
     };
-    within("the viewer to be removed", gone).await;
+    within("the viewer to be removed", removed).await;
     publisher.stop().await;
     nodes[0].stop().await;
 }

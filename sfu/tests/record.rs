@@ -70,7 +70,7 @@ impl StoredFiles {
 }
 
 async fn recording(open: watch::Receiver<bool>) -> (Node, StoredFiles) {
-    let (files, came) = mpsc::unbounded_channel();
+    let (files, stored_files) = mpsc::unbounded_channel();
     let options = Options {
         node: 1,
         region: "east".into(),
@@ -88,7 +88,7 @@ async fn recording(open: watch::Receiver<bool>) -> (Node, StoredFiles) {
     };
     let node = Node::start_as(options, Arc::new(TonicControl::plain())).await;
     let store = StoredFiles {
-        files: came,
+        files: stored_files,
         held: HashMap::new(),
     };
     (node, store)

@@ -212,16 +212,16 @@ async fn trunk_carries_one_copy_of_each_watched_layer() {
     let from = frames(&viewers[0]) + 40;
     let [viewer, ..] = &viewers;
     viewer.until("the layers to settle", |seen| seen.frames >= from).await;
-    let came = || nodes[1].media.stats()[0].packets;
-    let (before, from) = (came(), frames(viewer));
+    let received = || nodes[1].media.stats()[0].packets;
+    let (before, from) = (received(), frames(viewer));
     viewer.until("five GOPs", |seen| seen.frames >= from + 100).await;
-    let (came, needed) = ((came() - before) as f64, packets(0, 100) + packets(1, 100));
-    let copies = came / needed as f64;
+    let (received, needed) = ((received() - before) as f64, packets(0, 100) + packets(1, 100));
+    let copies = received / needed as f64;
     // The two counts are taken at different points of the path, and under load more is in flight between them.
     let tolerance = if timing::enforced() { 0.05 } else { 0.2 };
     assert!(
         (copies - 1.0).abs() <= tolerance,
-        "{copies:.3} copies of the watched layers: {came} packets, {needed} needed"
+        "{copies:.3} copies of the watched layers: {received} packets, {needed} needed"
     );
     nodes[1]
         .media

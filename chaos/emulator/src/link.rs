@@ -184,9 +184,9 @@ impl Link {
         Delivery::Delivered { at, twice }
     }
 
-    fn lose(&mut self, why: LossCause) -> Delivery {
+    fn lose(&mut self, cause: LossCause) -> Delivery {
         self.counts.lost += 1;
-        Delivery::Lost(why)
+        Delivery::Lost(cause)
     }
 
     fn burst(&mut self, burst: Option<Burst>) -> bool {
@@ -414,7 +414,7 @@ mod tests {
             let both = deliveries(profile, seed, &datagrams).into_iter().zip(deliveries(slower, seed, &datagrams));
             for ((_, plain), (_, slow)) in both {
                 match (plain, slow) {
-                    (Delivery::Lost(why), Delivery::Lost(other)) => prop_assert_eq!(why, other),
+                    (Delivery::Lost(cause), Delivery::Lost(other)) => prop_assert_eq!(cause, other),
                     (Delivery::Delivered { at, .. }, Delivery::Delivered { at: later, twice }) => {
                         prop_assert_eq!((at + MS, true), (later, twice));
                     }

@@ -64,7 +64,7 @@ impl Status {
     }
 
     /// The word printed in reports.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Status::Pass => "pass",
             Status::Fail => "fail",
@@ -184,13 +184,13 @@ impl Report {
                     .collect();
                 let found: Vec<_> = o.findings.iter().take(5).map(|f| f.message.clone()).collect();
                 let value = serde_json::json!({
-                    "name": o.name, "status": o.status().word(), "judged": o.judged,
+                    "name": o.name, "status": o.status().as_str(), "judged": o.judged,
                     "findings": o.findings.len() as u64 + o.omitted, "first": found, "figures": figures,
                 });
                 (o.id.to_owned(), value)
             })
             .collect();
-        serde_json::json!({ "status": self.status().word(), "checks": checks })
+        serde_json::json!({ "status": self.status().as_str(), "checks": checks })
     }
 
     /// Prints a line per checker, followed by its findings and their history lines. The last line is the verdict.
@@ -201,7 +201,7 @@ impl Report {
                 "{:<4}{:<34}{:<8}{:>9} judged",
                 o.id,
                 o.name,
-                o.status().word(),
+                o.status().as_str(),
                 o.judged
             )?;
             for (name, value) in &o.figures {
@@ -209,7 +209,7 @@ impl Report {
             }
             writeln!(out)?;
             for finding in &o.findings {
-                writeln!(out, "    {}: {}", finding.status.word(), finding.message)?;
+                writeln!(out, "    {}: {}", finding.status.as_str(), finding.message)?;
                 for location in &finding.lines {
                     writeln!(out, "        {}", history.show(*location))?;
                 }
@@ -218,7 +218,7 @@ impl Report {
                 writeln!(out, "    … and {} more", o.omitted)?;
             }
         }
-        writeln!(out, "{}", self.status().word())
+        writeln!(out, "{}", self.status().as_str())
     }
 }
 

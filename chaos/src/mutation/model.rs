@@ -233,7 +233,7 @@ impl Model {
             Step::Stall(shard) => self.service.set_stopped(self.now, true, Some(shard)),
             Step::Resume(shard) => self.end_stall(shard),
             Step::Operate(a, verb) => self.operate(a, verb),
-            Step::Chat(who) => self.send_chat(who),
+            Step::Chat(chatter) => self.send_chat(chatter),
             Step::Publish(what, node) => self.record_publish(what, node),
             Step::Frame(n) => self.frame(n),
             Step::TimedMutant if self.mutant == Mutant::ClockJump => self.service.slip(0, -400 * MS),

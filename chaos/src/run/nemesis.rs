@@ -77,7 +77,7 @@ async fn inject(
 ) -> Result<()> {
     let record = |ev: &str| {
         let (d, eff) = (serde_json::json!({ "for_ms": fault.for_ms }), "installed".into());
-        let (t, f, tgt) = (clock::now(), fault.f.word().into(), targets.clone());
+        let (t, f, tgt) = (clock::now(), fault.f.as_str().into(), targets.clone());
         recorder.write(&Record::FaultEvent(FaultEvent {
             t,
             id,
@@ -88,7 +88,7 @@ async fn inject(
             eff,
         }));
     };
-    tracing::info!(fault = fault.f.word(), ?targets, "fault");
+    tracing::info!(fault = fault.f.as_str(), ?targets, "fault");
     record("start");
     let settle = Duration::from_millis(fault.for_ms);
     match fault.f {

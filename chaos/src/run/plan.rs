@@ -121,7 +121,7 @@ pub(crate) enum FaultKind {
 
 impl FaultKind {
     /// The fault's name in a history.
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             FaultKind::KillLeader => "kill-leader",
             FaultKind::PauseLeader => "pause-leader",

@@ -59,22 +59,22 @@ const EVENTS_PER_PARTITION: u64 = 5_000;
 /// A database session with its prepared statements.
 struct Connection {
     session: Session,
-    card: PreparedStatement,
+    summary: PreparedStatement,
     bodies: PreparedStatement,
-    put_card: PreparedStatement,
+    put_summary: PreparedStatement,
     put_entry: PreparedStatement,
     drop_entry: PreparedStatement,
     put_event: PreparedStatement,
-    put_note: PreparedStatement,
+    put_record: PreparedStatement,
     put_bucket: PreparedStatement,
     drop_bucket: PreparedStatement,
     buckets: PreparedStatement,
     entries: PreparedStatement,
     entries_since: PreparedStatement,
-    notes: PreparedStatement,
+    records: PreparedStatement,
     events: PreparedStatement,
-    offset: PreparedStatement,
-    reach: PreparedStatement,
+    checkpoint: PreparedStatement,
+    set_checkpoint: PreparedStatement,
     put_invalidation: PreparedStatement,
     all_invalidations: PreparedStatement,
     invalidations: Mutex<Invalidations>,
@@ -163,22 +163,22 @@ impl Connection {
             Ok::<_, ArchiveError>(statement)
         };
         Ok(Connection {
-            card: prepare("SELECT card FROM auctions WHERE id = ?").await?,
+            summary: prepare("SELECT card FROM auctions WHERE id = ?").await?,
             bodies: prepare("SELECT id, body FROM auctions WHERE id IN ?").await?,
-            put_card: prepare("INSERT INTO auctions (id, phase, seller, at_ms, card, body) VALUES (?, ?, ?, ?, ?, ?) USING TIMESTAMP ?").await?,
+            put_summary: prepare("INSERT INTO auctions (id, phase, seller, at_ms, card, body) VALUES (?, ?, ?, ?, ?, ?) USING TIMESTAMP ?").await?,
             put_entry: prepare("INSERT INTO lists (list, span, part, age, auction, told) VALUES (?, ?, ?, ?, ?, ?) USING TIMESTAMP ?").await?,
             drop_entry: prepare("DELETE FROM lists USING TIMESTAMP ? WHERE list = ? AND span = ? AND part = ? AND age = ? AND auction = ?").await?,
             put_event: prepare("INSERT INTO events (auction, part, seq, body) VALUES (?, ?, ?, ?) USING TIMESTAMP ?").await?,
-            put_note: prepare("INSERT INTO notes (list, span, age, id, rank, body) VALUES (?, ?, ?, ?, ?, ?) USING TIMESTAMP ?").await?,
+            put_record: prepare("INSERT INTO notes (list, span, age, id, rank, body) VALUES (?, ?, ?, ?, ?, ?) USING TIMESTAMP ?").await?,
             put_bucket: prepare("INSERT INTO spans (list, span) VALUES (?, ?)").await?,
             drop_bucket: prepare("DELETE FROM spans USING TIMESTAMP ? WHERE list = ? AND span = ?").await?,
             buckets: prepare("SELECT span FROM spans WHERE list = ?").await?,
             entries: prepare("SELECT age, auction, told FROM lists WHERE list = ? AND span = ? AND part = ? AND (age, auction) > (?, ?) LIMIT ?").await?,
             entries_since: prepare("SELECT age, auction, told FROM lists WHERE list = ? AND span = ? AND part = ? AND age <= ? LIMIT ?").await?,
-            notes: prepare("SELECT age, id, rank, body FROM notes WHERE list = ? AND span = ? AND (age, id) > (?, ?) LIMIT ?").await?,
+            records: prepare("SELECT age, id, rank, body FROM notes WHERE list = ? AND span = ? AND (age, id) > (?, ?) LIMIT ?").await?,
             events: prepare("SELECT seq, body FROM events WHERE auction = ? AND part = ? AND seq > ? AND seq <= ?").await?,
-            offset: prepare("SELECT epoch, settled, at_ms FROM offsets WHERE shard = ?").await?,
-            reach: prepare("INSERT INTO offsets (shard, epoch, settled, at_ms) VALUES (?, ?, ?, ?)").await?,
+            checkpoint: prepare("SELECT epoch, settled, at_ms FROM offsets WHERE shard = ?").await?,
+            set_checkpoint: prepare("INSERT INTO offsets (shard, epoch, settled, at_ms) VALUES (?, ?, ?, ?)").await?,
             put_invalidation: prepare("INSERT INTO news (part, writer, written, lists) VALUES (0, ?, ?, ?) USING TIMESTAMP ?").await?,
             all_invalidations: prepare("SELECT writer, written, lists FROM news WHERE part = 0").await?,
             invalidations: Mutex::new(Invalidations::new(rand::random())),
@@ -215,14 +215,14 @@ impl Connection {
         let puts = write.put.iter().map(|(list, at_ms)| async move {
             let bucket = bucket(list, *at_ms);
             self.mark(list, bucket).await?;
-            let told = write.search_fields.as_str();
+            let search_fields = write.search_fields.as_str();
             let row = (
                 list,
                 bucket,
                 partition(list, auction),
                 age(*at_ms),
                 auction,
-                told,
+                search_fields,
                 order,
             );
             self.execute(&self.put_entry, row).await
@@ -262,31 +262,31 @@ impl Connection {
         run_all(puts.collect()).await
     }
 
-    async fn put_notes(&self, notes: &[Record]) -> Result<(), ArchiveError> {
-        let place = |note: &Record| (note.list.clone(), bucket(&note.list, note.at_ms));
-        let mut notes: Vec<&Record> = notes.iter().collect();
-        notes.sort_by_key(|note| place(note));
-        let chunks = notes.chunk_by(|one, next| place(one) == place(next));
+    async fn put_records(&self, records: &[Record]) -> Result<(), ArchiveError> {
+        let place = |record: &Record| (record.list.clone(), bucket(&record.list, record.at_ms));
+        let mut records: Vec<&Record> = records.iter().collect();
+        records.sort_by_key(|record| place(record));
+        let chunks = records.chunk_by(|one, next| place(one) == place(next));
         let puts = chunks
             .flat_map(|partition| partition.chunks(BATCH_ROWS))
-            .map(|notes| async move {
-                let row = |note: &&Record| {
-                    let (list, bucket) = place(note);
-                    let order = note.order.cast_signed();
+            .map(|records| async move {
+                let row = |record: &&Record| {
+                    let (list, bucket) = place(record);
+                    let order = record.order.cast_signed();
                     (
                         list,
                         bucket,
-                        age(note.at_ms),
-                        note.id.clone(),
+                        age(record.at_ms),
+                        record.id.clone(),
                         order,
-                        note.body.clone(),
+                        record.body.clone(),
                         order,
                     )
                 };
-                if let Some(note) = notes.first() {
-                    self.mark(&note.list, bucket(&note.list, note.at_ms)).await?;
+                if let Some(record) = records.first() {
+                    self.mark(&record.list, bucket(&record.list, record.at_ms)).await?;
                 }
-                self.execute_batch(&self.put_note, notes.iter().map(row).collect())
+                self.execute_batch(&self.put_record, records.iter().map(row).collect())
                     .await
             });
         run_all(puts.collect()).await
@@ -307,7 +307,7 @@ impl Connection {
     async fn put_rows(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
         self.put_events(write).await?;
         self.put_entries(write).await?;
-        self.put_notes(&write.records).await
+        self.put_records(&write.records).await
     }
 
     async fn publish_invalidations(&self, writes: &[AuctionWrite]) -> Result<(), ArchiveError> {
@@ -341,19 +341,19 @@ impl Connection {
         invalidations.version(list)
     }
 
-    async fn put_card(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
-        let card = &write.summary;
-        let text = serde_json::to_string(card).map_err(failed)?;
+    async fn put_summary(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
+        let summary = &write.summary;
+        let text = serde_json::to_string(summary).map_err(failed)?;
         let row = (
-            &card.auction,
-            card.phase.list_name(),
-            &card.seller,
-            card.at_ms.cast_signed(),
+            &summary.auction,
+            summary.phase.list_name(),
+            &summary.seller,
+            summary.at_ms.cast_signed(),
             text,
             write.body.as_deref().unwrap_or_default(),
             write.version().cast_signed(),
         );
-        self.execute(&self.put_card, row).await
+        self.execute(&self.put_summary, row).await
     }
 
     /// Reads up to `limit` rows, newest first, from the list's buckets within `range`. Older buckets are read only
@@ -395,10 +395,10 @@ impl Connection {
         list: &str,
         read: impl Fn(i32) -> F,
     ) -> Result<Vec<ListEntry>, ArchiveError> {
-        let entry = |(age, auction, told): (i64, &str, &str)| ListEntry {
+        let entry = |(age, auction, search_fields): (i64, &str, &str)| ListEntry {
             at_ms: at_ms(age),
             auction: auction.into(),
-            search_fields: told.into(),
+            search_fields: search_fields.into(),
         };
         let found = try_join_all((0..partitions(list)).map(read)).await?;
         let mut all = Vec::new();
@@ -480,9 +480,9 @@ fn query_params(after: Option<&Cursor>, limit: usize) -> ((i64, &str), i32) {
 
 #[async_trait]
 impl Store for Cql {
-    async fn card(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
+    async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         let conn = self.conn().await?;
-        let rows = conn.query(&conn.card, (auction,)).await?;
+        let rows = conn.query(&conn.summary, (auction,)).await?;
         let text = rows.maybe_first_row::<(String,)>().map_err(failed)?;
         text.map(|(text,)| serde_json::from_str(&text).map_err(failed))
             .transpose()
@@ -493,7 +493,7 @@ impl Store for Cql {
         run_all(writes.iter().map(|write| conn.put_rows(write)).collect()).await?;
         conn.publish_invalidations(&writes).await?;
         // The summary is written last. Until it is stored, a retry rewrites all other rows.
-        run_all(writes.iter().map(|write| conn.put_card(write)).collect()).await
+        run_all(writes.iter().map(|write| conn.put_summary(write)).collect()).await
     }
 
     async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
@@ -595,35 +595,37 @@ impl Store for Cql {
         Ok(events)
     }
 
-    async fn note(&self, notes: Vec<Record>) -> Result<(), ArchiveError> {
-        self.conn().await?.put_notes(&notes).await
+    async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
+        self.conn().await?.put_records(&records).await
     }
 
-    async fn notes(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
+    async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         let conn = self.conn().await?;
         let (place, count) = query_params(after.as_ref(), limit);
         let read = |bucket: i32| {
             let conn = &conn;
             async move {
-                let rows = conn.query(&conn.notes, (list, bucket, place.0, place.1, count)).await?;
+                let rows = conn
+                    .query(&conn.records, (list, bucket, place.0, place.1, count))
+                    .await?;
                 let rows = rows.rows::<(i64, String, i64, String)>().map_err(failed)?;
-                let note = |(age, id, order, body): (i64, String, i64, String)| Record {
+                let record = |(age, id, order, body): (i64, String, i64, String)| Record {
                     list: list.to_owned(),
                     at_ms: at_ms(age),
                     id,
                     order: order.cast_unsigned(),
                     body,
                 };
-                rows.map(|row| row.map(note).map_err(failed)).collect()
+                rows.map(|row| row.map(record).map_err(failed)).collect()
             }
         };
         let range = ..=newest_bucket(list, after.as_ref());
         conn.read_newest(list, range, limit, read).await
     }
 
-    async fn offset(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
+    async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
         let conn = self.conn().await?;
-        let rows = conn.query(&conn.offset, (shard.cast_signed(),)).await?;
+        let rows = conn.query(&conn.checkpoint, (shard.cast_signed(),)).await?;
         let found = rows.maybe_first_row::<(i64, i64, i64)>().map_err(failed)?;
         let (epoch, settled, at_ms) = found.unwrap_or_default();
         Ok(Checkpoint {
@@ -633,15 +635,15 @@ impl Store for Cql {
         })
     }
 
-    async fn reach(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError> {
+    async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError> {
         let conn = self.conn().await?;
-        let Checkpoint { epoch, settled, at_ms } = offset;
+        let Checkpoint { epoch, settled, at_ms } = checkpoint;
         let row = (
             shard.cast_signed(),
             epoch.cast_signed(),
             settled.cast_signed(),
             at_ms.cast_signed(),
         );
-        conn.execute(&conn.reach, row).await
+        conn.execute(&conn.set_checkpoint, row).await
     }
 }

@@ -36,7 +36,7 @@ const FILE: &str = "archive.redb";
 type Key = (&'static str, u64, &'static str);
 
 /// Auction id to its summary as JSON.
-const CARDS: TableDefinition<'_, &str, &str> = TableDefinition::new("cards");
+const SUMMARIES: TableDefinition<'_, &str, &str> = TableDefinition::new("cards");
 /// List rows, holding the search fields as JSON.
 const LISTS: TableDefinition<'_, Key, &str> = TableDefinition::new("lists");
 /// Auction id to the JSON of a closed auction.
@@ -44,9 +44,9 @@ const BODIES: TableDefinition<'_, &str, &str> = TableDefinition::new("bodies");
 /// (auction id, sequence number) to event.
 const EVENTS: TableDefinition<'_, (&str, u64), &str> = TableDefinition::new("events");
 /// Records, as (version, JSON).
-const NOTES: TableDefinition<'_, Key, (u64, &str)> = TableDefinition::new("notes");
+const RECORDS: TableDefinition<'_, Key, (u64, &str)> = TableDefinition::new("notes");
 /// Shard id to its checkpoint.
-const OFFSETS: TableDefinition<'_, u32, (u64, u64, u64)> = TableDefinition::new("offsets");
+const CHECKPOINTS: TableDefinition<'_, u32, (u64, u64, u64)> = TableDefinition::new("offsets");
 
 struct Inner {
     dir: PathBuf,
@@ -120,14 +120,14 @@ fn open_tables(dir: &Path, cache_bytes: usize, allow_repair: bool) -> Result<Dat
     let db = builder.set_cache_size(cache_bytes).create(dir.join(FILE))?;
     // Readers need all tables to exist. Create them in one transaction and only once, so that opening works on a full
     // disk.
-    if db.begin_read()?.open_table(OFFSETS).is_err() {
+    if db.begin_read()?.open_table(CHECKPOINTS).is_err() {
         let txn = begin(&db, Durability::Immediate)?;
-        txn.open_table(CARDS)?;
+        txn.open_table(SUMMARIES)?;
         txn.open_table(LISTS)?;
         txn.open_table(BODIES)?;
         txn.open_table(EVENTS)?;
-        txn.open_table(NOTES)?;
-        txn.open_table(OFFSETS)?;
+        txn.open_table(RECORDS)?;
+        txn.open_table(CHECKPOINTS)?;
         txn.commit()?;
     }
     Ok(db)
@@ -219,29 +219,29 @@ impl Inner {
         let due = synced.elapsed() >= SYNC_INTERVAL;
         let durability = if due { Durability::Immediate } else { Durability::None };
         self.write(durability, |txn| {
-            let (mut cards, mut lists) = (txn.open_table(CARDS)?, txn.open_table(LISTS)?);
+            let (mut summaries, mut lists) = (txn.open_table(SUMMARIES)?, txn.open_table(LISTS)?);
             let (mut events, mut bodies) = (txn.open_table(EVENTS)?, txn.open_table(BODIES)?);
             for write in writes {
-                let card = &write.summary;
+                let summary = &write.summary;
                 for (seq, body) in &write.events {
-                    events.insert((card.auction.as_str(), *seq), body.as_str())?;
+                    events.insert((summary.auction.as_str(), *seq), body.as_str())?;
                 }
                 for (list, at_ms) in &write.delete {
-                    lists.remove((list.as_str(), !at_ms, card.auction.as_str()))?;
+                    lists.remove((list.as_str(), !at_ms, summary.auction.as_str()))?;
                 }
                 for (list, at_ms) in &write.put {
                     lists.insert(
-                        (list.as_str(), !at_ms, card.auction.as_str()),
+                        (list.as_str(), !at_ms, summary.auction.as_str()),
                         write.search_fields.as_str(),
                     )?;
                 }
                 if let Some(body) = &write.body {
-                    bodies.insert(card.auction.as_str(), body.as_str())?;
+                    bodies.insert(summary.auction.as_str(), body.as_str())?;
                 }
-                let text = serde_json::to_string(card).unwrap_or_default();
-                cards.insert(card.auction.as_str(), text.as_str())?;
+                let text = serde_json::to_string(summary).unwrap_or_default();
+                summaries.insert(summary.auction.as_str(), text.as_str())?;
             }
-            put_notes(txn, writes.iter().flat_map(|write| &write.records))
+            put_records(txn, writes.iter().flat_map(|write| &write.records))
         })?;
         if due {
             *synced = Instant::now();
@@ -262,11 +262,11 @@ impl Inner {
 
     fn list(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<ListEntry>, redb::Error> {
         let lists = self.db()?.begin_read()?.open_table(LISTS)?;
-        scan_list(&lists, list, after, limit, |at_ms, auction, told: &str| {
+        scan_list(&lists, list, after, limit, |at_ms, auction, search_fields: &str| {
             Ok(ListEntry {
                 at_ms,
                 auction: auction.into(),
-                search_fields: told.into(),
+                search_fields: search_fields.into(),
             })
         })
     }
@@ -277,9 +277,9 @@ impl Inner {
         auctions.iter().map(body).collect()
     }
 
-    fn notes(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<Record>, redb::Error> {
-        let notes = self.db()?.begin_read()?.open_table(NOTES)?;
-        scan_list(&notes, list, after, limit, |at_ms, id, (order, body): (u64, &str)| {
+    fn records(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<Record>, redb::Error> {
+        let records = self.db()?.begin_read()?.open_table(RECORDS)?;
+        scan_list(&records, list, after, limit, |at_ms, id, (order, body): (u64, &str)| {
             Ok(Record {
                 list: list.to_owned(),
                 at_ms,
@@ -297,22 +297,24 @@ impl Inner {
     }
 }
 
-fn put_notes<'a>(txn: &WriteTransaction, notes: impl Iterator<Item = &'a Record>) -> Result<(), redb::Error> {
-    let mut table = txn.open_table(NOTES)?;
-    for note in notes {
-        let place = (note.list.as_str(), !note.at_ms, note.id.as_str());
-        table.insert(place, (note.order, note.body.as_str()))?;
+fn put_records<'a>(txn: &WriteTransaction, records: impl Iterator<Item = &'a Record>) -> Result<(), redb::Error> {
+    let mut table = txn.open_table(RECORDS)?;
+    for record in records {
+        let place = (record.list.as_str(), !record.at_ms, record.id.as_str());
+        table.insert(place, (record.order, record.body.as_str()))?;
     }
     Ok(())
 }
 
 #[async_trait]
 impl Store for Embedded {
-    async fn card(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
+    async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         let auction = auction.to_owned();
         let read = move |inner: &Inner| {
-            let cards = inner.db()?.begin_read()?.open_table(CARDS)?;
-            Ok(cards.get(auction.as_str())?.map(|card| card.value().to_owned()))
+            let summaries = inner.db()?.begin_read()?.open_table(SUMMARIES)?;
+            Ok(summaries
+                .get(auction.as_str())?
+                .map(|summary| summary.value().to_owned()))
         };
         let text = self.run(read).await?;
         text.map(|text| serde_json::from_str(&text).map_err(failed)).transpose()
@@ -336,31 +338,31 @@ impl Store for Embedded {
         self.run(move |inner| inner.events(&auction, after, limit)).await
     }
 
-    async fn note(&self, notes: Vec<Record>) -> Result<(), ArchiveError> {
-        self.run(move |inner| inner.write_durably(|txn| put_notes(txn, notes.iter())))
+    async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
+        self.run(move |inner| inner.write_durably(|txn| put_records(txn, records.iter())))
             .await
     }
 
-    async fn notes(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
+    async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         let list = list.to_owned();
-        self.run(move |inner| inner.notes(&list, after.as_ref(), limit)).await
+        self.run(move |inner| inner.records(&list, after.as_ref(), limit)).await
     }
 
-    async fn offset(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
+    async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
         self.run(move |inner| {
-            let offsets = inner.db()?.begin_read()?.open_table(OFFSETS)?;
-            let found = offsets.get(shard)?.map(|row| row.value());
+            let checkpoints = inner.db()?.begin_read()?.open_table(CHECKPOINTS)?;
+            let found = checkpoints.get(shard)?.map(|row| row.value());
             let (epoch, settled, at_ms) = found.unwrap_or_default();
             Ok(Checkpoint { epoch, settled, at_ms })
         })
         .await
     }
 
-    async fn reach(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError> {
+    async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError> {
         self.run(move |inner| {
             inner.write_durably(|txn| {
-                let row = (offset.epoch, offset.settled, offset.at_ms);
-                txn.open_table(OFFSETS)?.insert(shard, row)?;
+                let row = (checkpoint.epoch, checkpoint.settled, checkpoint.at_ms);
+                txn.open_table(CHECKPOINTS)?.insert(shard, row)?;
                 Ok(())
             })
         })
@@ -417,7 +419,7 @@ mod tests {
         let (archive, _) = embedded(dir.path());
         for durability in [Durability::Immediate, Durability::None] {
             let written = archive.0.write(durability, |txn| {
-                txn.open_table(OFFSETS)?.insert(1_u32, (1_u64, 1_u64, 1_u64))?;
+                txn.open_table(CHECKPOINTS)?.insert(1_u32, (1_u64, 1_u64, 1_u64))?;
                 Ok(())
             });
             written.unwrap();

@@ -74,7 +74,7 @@ impl ListEntry {
 /// A record in a time-ordered list: a chat message, an audit entry or an order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/PERSON`, `orders`, `orders/PERSON` or `audit`.
+    /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/USER`, `orders`, `orders/USER` or `audit`.
     pub list: String,
     /// Time in Unix milliseconds.
     pub at_ms: u64,
@@ -103,16 +103,16 @@ pub struct Checkpoint {
 /// The operations of an archive backend. [`Archive`] documents them.
 #[async_trait]
 trait Store: Send + Sync + 'static {
-    async fn card(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError>;
+    async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError>;
     /// Not atomic: after an error, some of the writes may have been applied.
     async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError>;
     async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError>;
     async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError>;
     async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, ArchiveError>;
-    async fn note(&self, notes: Vec<Record>) -> Result<(), ArchiveError>;
-    async fn notes(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError>;
-    async fn offset(&self, shard: u32) -> Result<Checkpoint, ArchiveError>;
-    async fn reach(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError>;
+    async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError>;
+    async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError>;
+    async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError>;
+    async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError>;
 }
 
 /// A handle to an archive. Cheap to clone.
@@ -230,7 +230,7 @@ impl Archive {
     /// # Errors
     /// Fails if the archive is unavailable.
     pub async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
-        self.track_read(self.store.card(auction).await)
+        self.track_read(self.store.summary(auction).await)
     }
 
     /// Applies writes produced by [`project()`].
@@ -285,12 +285,12 @@ impl Archive {
         self.track_read(self.store.events(auction, after, limit).await)
     }
 
-    /// Stores records. A caller that must not wait uses a [`Outbox`] instead.
+    /// Stores records. A caller that must not wait uses an [`Outbox`] instead.
     ///
     /// # Errors
     /// On failure, the caller must repeat all of them.
-    pub async fn put_records(&self, notes: Vec<Record>) -> Result<(), ArchiveError> {
-        self.track(self.store.note(notes).await)
+    pub async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
+        self.track(self.store.put_records(records).await)
     }
 
     /// Reads up to `limit` records of a list after a cursor, newest first.
@@ -298,7 +298,7 @@ impl Archive {
     /// # Errors
     /// Fails if the archive is unavailable.
     pub async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
-        self.track_read(self.store.notes(list, after, limit).await)
+        self.track_read(self.store.records(list, after, limit).await)
     }
 
     /// Reads a shard's checkpoint.
@@ -306,15 +306,15 @@ impl Archive {
     /// # Errors
     /// Fails if the archive is unavailable.
     pub async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
-        self.track(self.store.offset(shard).await)
+        self.track(self.store.checkpoint(shard).await)
     }
 
     /// Advances a shard's checkpoint, which also makes all earlier writes durable.
     ///
     /// # Errors
     /// Fails if the archive is unavailable.
-    pub async fn set_checkpoint(&self, shard: u32, offset: Checkpoint) -> Result<(), ArchiveError> {
-        self.track(self.store.reach(shard, offset).await)
+    pub async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError> {
+        self.track(self.store.set_checkpoint(shard, checkpoint).await)
     }
 }
 

@@ -44,7 +44,7 @@ pub struct Outbox(Option<Queue>);
 
 #[derive(Clone)]
 struct Queue {
-    notes: mpsc::Sender<Record>,
+    records: mpsc::Sender<Record>,
     spool: Arc<Spool>,
     backlog: u64,
 }
@@ -57,22 +57,31 @@ impl Outbox {
     /// Fails if the directory cannot be created or read.
     pub fn start(archive: Archive, dir: &Path, backlog: usize) -> io::Result<Outbox> {
         let backlog = backlog.max(1);
-        let (notes, queue) = mpsc::channel(backlog);
+        let (records, queue) = mpsc::channel(backlog);
         let spool = Arc::new(Spool::open(dir)?);
         let writing = spool.clone();
         let write = move || writing.write(queue);
         std::thread::Builder::new().name("notes".into()).spawn(write)?;
         tokio::spawn(upload_loop(archive, spool.clone()));
         let backlog = backlog as u64;
-        Ok(Outbox(Some(Queue { notes, spool, backlog })))
+        Ok(Outbox(Some(Queue {
+            records,
+            spool,
+            backlog,
+        })))
     }
 
     /// Enqueues a record without blocking. Drops it if the backlog is full.
-    pub fn push(&self, note: Record) {
-        let Some(Queue { notes, spool, backlog }) = &self.0 else {
+    pub fn push(&self, record: Record) {
+        let Some(Queue {
+            records,
+            spool,
+            backlog,
+        }) = &self.0
+        else {
             return;
         };
-        if spool.pending.fetch_add(1, Ordering::Relaxed) >= *backlog || notes.try_send(note).is_err() {
+        if spool.pending.fetch_add(1, Ordering::Relaxed) >= *backlog || records.try_send(record).is_err() {
             spool.record_dropped(1);
         }
     }
@@ -95,7 +104,7 @@ struct Spool {
 /// The file being appended to.
 struct CurrentFile {
     file: Option<File>,
-    notes: u64,
+    records: u64,
     next: u64,
 }
 
@@ -119,7 +128,7 @@ impl Spool {
             dir,
             open: Mutex::new(CurrentFile {
                 file: None,
-                notes: 0,
+                records: 0,
                 next,
             }),
             unwritten: Mutex::default(),
@@ -132,26 +141,26 @@ impl Spool {
 
     /// Appends incoming records until all senders are dropped.
     fn write(&self, mut queue: mpsc::Receiver<Record>) {
-        let mut notes = Vec::new();
-        while queue.blocking_recv_many(&mut notes, BATCH_RECORDS as usize) > 0 {
-            if let Err(error) = self.append(&notes) {
+        let mut records = Vec::new();
+        while queue.blocking_recv_many(&mut records, BATCH_RECORDS as usize) > 0 {
+            if let Err(error) = self.append(&records) {
                 let mut unwritten = self.unwritten.lock();
                 if unwritten.is_empty() {
                     tracing::warn!(%error, "cannot spool chat and audit records to disk; keeping them in memory");
                 }
-                unwritten.append(&mut notes);
+                unwritten.append(&mut records);
             }
-            notes.clear();
+            records.clear();
             self.wakeup.notify_one();
         }
         self.ended.store(true, Ordering::Release);
         self.wakeup.notify_one();
     }
 
-    fn append(&self, notes: &[Record]) -> io::Result<()> {
+    fn append(&self, records: &[Record]) -> io::Result<()> {
         let mut lines = Vec::new();
-        for note in notes {
-            serde_json::to_writer(&mut lines, note)?;
+        for record in records {
+            serde_json::to_writer(&mut lines, record)?;
             lines.push(b'\n');
         }
         let mut open = self.open.lock();
@@ -160,7 +169,7 @@ impl Spool {
             None => {
                 let file = File::create_new(self.dir.join(format!("{:010}", open.next)))?;
                 open.next += 1;
-                open.notes = 0;
+                open.records = 0;
                 open.file.insert(file)
             }
         };
@@ -170,16 +179,16 @@ impl Spool {
             Err(error) => file.set_len(before).and(Err(error)),
             written => written,
         };
-        open.notes += notes.len() as u64;
-        if written.is_err() || open.notes >= BATCH_RECORDS {
+        open.records += records.len() as u64;
+        if written.is_err() || open.records >= BATCH_RECORDS {
             open.file = None;
         }
         written
     }
 
-    fn record_dropped(&self, notes: u64) {
-        self.release(notes);
-        self.dropped.fetch_add(notes, Ordering::Relaxed);
+    fn record_dropped(&self, records: u64) {
+        self.release(records);
+        self.dropped.fetch_add(records, Ordering::Relaxed);
     }
 
     fn log_dropped(&self) {
@@ -192,8 +201,8 @@ impl Spool {
         }
     }
 
-    fn release(&self, notes: u64) {
-        let subtract = |pending: u64| Some(pending.saturating_sub(notes));
+    fn release(&self, records: u64) {
+        let subtract = |pending: u64| Some(pending.saturating_sub(records));
         let _ = self
             .pending
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
@@ -226,9 +235,9 @@ async fn upload_loop(archive: Archive, spool: Arc<Spool>) {
         spool.wakeup.notified().await;
         sleep(FLUSH_INTERVAL).await;
         let unwritten = std::mem::take(&mut *spool.unwritten.lock());
-        for notes in unwritten.chunks(BATCH_RECORDS as usize) {
-            upload(&archive, &spool, notes).await;
-            spool.release(notes.len() as u64);
+        for records in unwritten.chunks(BATCH_RECORDS as usize) {
+            upload(&archive, &spool, records).await;
+            spool.release(records.len() as u64);
         }
         let read = upload_closed_files(&archive, &spool, &mut stuck).await;
         if let Err(error) = &read {
@@ -260,8 +269,8 @@ async fn upload_file(archive: &Archive, spool: &Spool, path: &Path) -> io::Resul
     let text = tokio::fs::read(path).await?;
     let lines = || text.split_inclusive(|byte| *byte == b'\n');
     // A power failure may have truncated the last line.
-    let notes: Vec<Record> = lines().filter_map(|line| serde_json::from_slice(line).ok()).collect();
-    upload(archive, spool, &notes).await;
+    let records: Vec<Record> = lines().filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    upload(archive, spool, &records).await;
     let removed = tokio::fs::remove_file(path).await;
     let complete_lines = lines().filter(|line| line.ends_with(b"\n")).count() as u64;
     spool.release(complete_lines);
@@ -269,9 +278,9 @@ async fn upload_file(archive: &Archive, spool: &Spool, path: &Path) -> io::Resul
 }
 
 /// Retries until the archive accepts the records. Writes are idempotent.
-async fn upload(archive: &Archive, spool: &Spool, notes: &[Record]) {
+async fn upload(archive: &Archive, spool: &Spool, records: &[Record]) {
     let mut tries = 0_u32;
-    while !notes.is_empty() && archive.put_records(notes.to_vec()).await.is_err() {
+    while !records.is_empty() && archive.put_records(records.to_vec()).await.is_err() {
         tries += 1;
         if tries.is_multiple_of(WARN_EVERY_RETRIES) {
             spool.log_dropped();
@@ -285,7 +294,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn note(n: u64) -> Record {
+    fn record(n: u64) -> Record {
         Record {
             list: "chat/jar".into(),
             at_ms: n,
@@ -299,7 +308,7 @@ mod tests {
         loop {
             let stored = archive.records("chat/jar", None, 9).await.unwrap();
             if stored.len() >= count {
-                return stored.iter().map(|note| note.at_ms).collect();
+                return stored.iter().map(|record| record.at_ms).collect();
             }
             sleep(FLUSH_INTERVAL).await;
         }
@@ -311,14 +320,14 @@ mod tests {
         let archive = Archive::embedded(&dir.path().join("archive")).unwrap();
         // An unreadable spool entry does not block the others.
         fs::create_dir_all(dir.path().join("notes/0000000001")).unwrap();
-        let journal = Outbox::start(archive.clone(), &dir.path().join("notes"), 3).unwrap();
+        let outbox = Outbox::start(archive.clone(), &dir.path().join("notes"), 3).unwrap();
         // The runtime has one thread, so nothing is uploaded during this loop.
         for n in 1..=5 {
-            journal.push(note(n));
+            outbox.push(record(n));
         }
-        assert_eq!(journal.0.as_ref().unwrap().spool.dropped.load(Ordering::Relaxed), 2);
+        assert_eq!(outbox.0.as_ref().unwrap().spool.dropped.load(Ordering::Relaxed), 2);
         assert_eq!(wait_for_records(&archive, 3).await, [3, 2, 1]);
-        Outbox::default().push(note(1));
+        Outbox::default().push(record(1));
     }
 
     #[tokio::test(start_paused = true)]
@@ -326,9 +335,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let spool_dir = dir.path().join("notes");
         let archive = Archive::embedded(&dir.path().join("archive")).unwrap();
-        let journal = Outbox::start(archive.clone(), &spool_dir, 9).unwrap();
+        let outbox = Outbox::start(archive.clone(), &spool_dir, 9).unwrap();
         fs::remove_dir(&spool_dir).unwrap();
-        journal.push(note(1));
+        outbox.push(record(1));
         assert_eq!(wait_for_records(&archive, 1).await, [1]);
     }
 
@@ -343,9 +352,9 @@ mod tests {
         };
         // This runtime is dropped before it uploads anything.
         let dying = runtime();
-        let journal = dying.block_on(async { Outbox::start(archive.clone(), &spool_dir, 9).unwrap() });
-        journal.push(note(1));
-        journal.push(note(2));
+        let outbox = dying.block_on(async { Outbox::start(archive.clone(), &spool_dir, 9).unwrap() });
+        outbox.push(record(1));
+        outbox.push(record(2));
         let written = || {
             let read = |(_, path): &(u64, PathBuf)| fs::read_to_string(path).unwrap();
             files(&spool_dir).unwrap().iter().map(read).collect::<String>()
@@ -359,10 +368,10 @@ mod tests {
         let mut last = File::options().append(true).open(last).unwrap();
         last.write_all(br#"{"list":"chat/j"#).unwrap();
         runtime().block_on(async {
-            let journal = Outbox::start(archive.clone(), &spool_dir, 9).unwrap();
-            journal.push(note(3));
+            let outbox = Outbox::start(archive.clone(), &spool_dir, 9).unwrap();
+            outbox.push(record(3));
             assert_eq!(wait_for_records(&archive, 3).await, [3, 2, 1]);
-            let spool = journal.0.as_ref().unwrap().spool.clone();
+            let spool = outbox.0.as_ref().unwrap().spool.clone();
             while spool.pending.load(Ordering::Relaxed) > 0 {
                 sleep(FLUSH_INTERVAL).await;
             }

@@ -157,13 +157,16 @@ pub fn price_lists(currency: &str, prices: RangeInclusive<u64>) -> impl Iterator
 }
 
 /// The time, seller, word and phase lists that this summary belongs in, as (list, time).
-fn list_rows(card: &AuctionSummary) -> BTreeSet<(String, u64)> {
-    let words = terms::index_terms(&card.title)
+fn list_rows(summary: &AuctionSummary) -> BTreeSet<(String, u64)> {
+    let words = terms::index_terms(&summary.title)
         .into_iter()
         .map(|word| format!("word/{word}"));
-    let own = ["all".to_owned(), format!("seller/{}", card.seller)];
-    let by_start = own.into_iter().chain(words).map(|list| (list, card.at_ms));
-    let phase = (card.phase.list_name().to_owned(), card.over_ms.unwrap_or(card.at_ms));
+    let own = ["all".to_owned(), format!("seller/{}", summary.seller)];
+    let by_start = own.into_iter().chain(words).map(|list| (list, summary.at_ms));
+    let phase = (
+        summary.phase.list_name().to_owned(),
+        summary.over_ms.unwrap_or(summary.at_ms),
+    );
     by_start.chain([phase]).collect()
 }
 
@@ -177,17 +180,19 @@ struct Times {
 
 impl Times {
     fn derive(stored: Option<&AuctionSummary>, current: &AuctionState, now_ms: u64) -> Times {
-        let began = current.started_at.map(|(at_ms, ct)| at_ms.saturating_sub(ct));
-        let epoch_ms = stored.and_then(|card| card.epoch_ms).or(began);
+        let began = current
+            .started_at
+            .map(|(at_ms, shard_time_ms)| at_ms.saturating_sub(shard_time_ms));
+        let epoch_ms = stored.and_then(|summary| summary.epoch_ms).or(began);
         let epoch_ms = match epoch_ms {
             Some(epoch_ms) => Some(epoch_ms + current.stalled_ms),
             None => (current.seq > 0).then(|| now_ms.saturating_sub(current.shard_time_ms)),
         };
         let ended_ms = || epoch_ms.map_or(now_ms, |epoch| epoch + current.shard_time_ms);
-        let stored_over_ms = stored.and_then(|card| card.over_ms);
+        let stored_over_ms = stored.and_then(|summary| summary.over_ms);
         let over_ms = (current.phase == Phase::Closed).then(|| stored_over_ms.unwrap_or_else(ended_ms));
-        let told_ms = current.started_at.map(|(at_ms, _)| at_ms);
-        let listed_ms = told_ms.or(stored.map(|card| card.at_ms)).or(over_ms);
+        let started_ms = current.started_at.map(|(at_ms, _)| at_ms);
+        let listed_ms = started_ms.or(stored.map(|summary| summary.at_ms)).or(over_ms);
         let at_ms = if current.phase == Phase::Scheduled {
             current.start_ms
         } else {
@@ -205,21 +210,22 @@ impl Times {
 /// Unix time.
 #[must_use]
 pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u64) -> Option<AuctionWrite> {
-    let is_unchanged = stored
-        .is_some_and(|card| (card.version, card.seq, card.phase) == (current.version, current.seq, current.phase));
-    let dealt = stored.and_then(|card| card.dealt.as_ref());
+    let is_unchanged = stored.is_some_and(|summary| {
+        (summary.version, summary.seq, summary.phase) == (current.version, current.seq, current.phase)
+    });
+    let dealt = stored.and_then(|summary| summary.dealt.as_ref());
     // A shard eventually forgets an order's changes and then reports an older state, which must not overwrite ours.
-    let is_newer = |deal: &OrderRow| dealt.is_none_or(|(changed_ms, _)| *changed_ms < deal.changed_ms);
+    let is_newer = |order_row: &OrderRow| dealt.is_none_or(|(changed_ms, _)| *changed_ms < order_row.changed_ms);
     let Times {
         at_ms,
         over_ms,
         epoch_ms,
     } = Times::derive(stored, &current, now_ms);
-    let deal = current.order.filter(is_newer);
-    if is_unchanged && deal.is_none() {
+    let order_row = current.order.filter(is_newer);
+    if is_unchanged && order_row.is_none() {
         return None;
     }
-    let mut card = AuctionSummary {
+    let mut summary = AuctionSummary {
         auction: current.auction,
         version: current.version,
         seq: current.seq,
@@ -231,26 +237,26 @@ pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u
         epoch_ms,
         dealt: dealt.cloned(),
     };
-    let notes = deal.map_or_else(Vec::new, |deal| order_records(&mut card, deal));
+    let records = order_row.map_or_else(Vec::new, |order_row| order_records(&mut summary, order_row));
     // The final price never changes, so price rows are never deleted.
     let by_price = over_ms.filter(|_| !is_unchanged).and_then(|over_ms| {
         let list = price_lists(&current.currency, current.price..=current.price).next()?;
         Some((list, over_ms))
     });
-    let told = SearchFields {
-        title: terms::lowercase(&card.title).into(),
-        seller: card.seller.as_str().into(),
+    let search_fields = SearchFields {
+        title: terms::lowercase(&summary.title).into(),
+        seller: summary.seller.as_str().into(),
         currency: current.currency.into(),
         price: over_ms.map(|_| current.price),
     };
-    let told = serde_json::to_string(&told).unwrap_or_default();
-    let (now, mut before) = (list_rows(&card), stored.map(list_rows).unwrap_or_default());
+    let search_fields = serde_json::to_string(&search_fields).unwrap_or_default();
+    let (now, mut before) = (list_rows(&summary), stored.map(list_rows).unwrap_or_default());
     if over_ms.is_some() && !is_unchanged {
         // An interrupted write may have added this row without storing the summary.
         before.insert((Phase::Live.list_name().to_owned(), at_ms));
     }
     let rows_are_current =
-        is_unchanged || over_ms.is_none() && stored.is_some_and(|stored| stored.version == card.version);
+        is_unchanged || over_ms.is_none() && stored.is_some_and(|stored| stored.version == summary.version);
     let put = now
         .iter()
         .filter(|place| !(rows_are_current && before.contains(*place)));
@@ -259,28 +265,28 @@ pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u
     Some(AuctionWrite {
         put: put.cloned().chain(bidders).chain(by_price).collect(),
         delete: before.difference(&now).cloned().collect(),
-        search_fields: told,
+        search_fields,
         body: over_ms.map(|_| current.body),
         events: current.events,
-        records: notes,
-        summary: card,
+        records,
+        summary,
     })
 }
 
 /// The order's records for the lists of its seller, every buyer it was offered to, and operators. Updates the summary.
-fn order_records(card: &mut AuctionSummary, deal: OrderRow) -> Vec<Record> {
-    let (changed_ms, to) = card.dealt.get_or_insert_default();
-    *changed_ms = deal.changed_ms;
-    to.insert(deal.buyer);
-    let user_lists = to.iter().chain([&card.seller]).map(|user| format!("orders/{user}"));
-    let note = |list| Record {
+fn order_records(summary: &mut AuctionSummary, order_row: OrderRow) -> Vec<Record> {
+    let (changed_ms, to) = summary.dealt.get_or_insert_default();
+    *changed_ms = order_row.changed_ms;
+    to.insert(order_row.buyer);
+    let user_lists = to.iter().chain([&summary.seller]).map(|user| format!("orders/{user}"));
+    let record = |list| Record {
         list,
-        at_ms: card.over_ms.unwrap_or(card.at_ms),
-        id: card.auction.clone(),
-        order: deal.changed_ms + 1,
-        body: deal.body.clone(),
+        at_ms: summary.over_ms.unwrap_or(summary.at_ms),
+        id: summary.auction.clone(),
+        order: order_row.changed_ms + 1,
+        body: order_row.body.clone(),
     };
-    user_lists.chain(["orders".to_owned()]).map(note).collect()
+    user_lists.chain(["orders".to_owned()]).map(record).collect()
 }
 
 #[cfg(test)]
@@ -288,7 +294,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn state(phase: Phase, seq: u64, ct: u64) -> AuctionState {
+    fn state(phase: Phase, seq: u64, shard_time_ms: u64) -> AuctionState {
         AuctionState {
             auction: "a1".into(),
             version: 1,
@@ -299,7 +305,7 @@ mod tests {
             currency: "KRW".into(),
             price: 10 * seq,
             start_ms: (phase == Phase::Scheduled).then_some(5_000),
-            shard_time_ms: ct,
+            shard_time_ms,
             started_at: None,
             stalled_ms: 0,
             body: format!("{{\"seq\":{seq}}}"),
@@ -324,14 +330,14 @@ mod tests {
 
         // A punctual start only moves it between phase lists. The first event determines its time, whenever it is
         // archived.
-        let begun = |told_ms| AuctionState {
-            started_at: Some((told_ms, 700)),
+        let started = |started_ms| AuctionState {
+            started_at: Some((started_ms, 700)),
             ..state(Phase::Live, 1, 700)
         };
-        let live = project(Some(&first.summary), begun(5_000), 77_777).unwrap();
+        let live = project(Some(&first.summary), started(5_000), 77_777).unwrap();
         assert_eq!(sorted_rows(&live.put), [("live", 5_000)]);
         assert_eq!(sorted_rows(&live.delete), [("scheduled", 5_000)]);
-        let late = project(Some(&first.summary), begun(99_000), 111_111).unwrap();
+        let late = project(Some(&first.summary), started(99_000), 111_111).unwrap();
         assert_eq!(
             sorted_rows(&late.put),
             [("all", 99_000), ("live", 99_000), ("seller/sue", 99_000)]
@@ -410,12 +416,12 @@ mod tests {
         assert_eq!(project(Some(&first.summary), sold("ann", 0), 9_000), None);
         let next = project(Some(&first.summary), sold("bob", 50), 9_000).unwrap();
         assert_eq!((&next.put, &next.delete), (&vec![], &vec![]), "the lists are unchanged");
-        let lists: Vec<&str> = next.records.iter().map(|note| note.list.as_str()).collect();
+        let lists: Vec<&str> = next.records.iter().map(|record| record.list.as_str()).collect();
         assert_eq!(lists, ["orders/ann", "orders/bob", "orders/sue", "orders"]);
         assert!(
             next.records
                 .iter()
-                .all(|note| note.body == "to bob" && note.at_ms == 9_000)
+                .all(|record| record.body == "to bob" && record.at_ms == 9_000)
         );
         assert!(first.version() < next.version() && first.records[0].order < next.records[0].order);
     }

@@ -96,13 +96,13 @@ async fn check(archive: &Archive) {
     check_many_events(archive).await;
     check_records(archive).await;
     assert_eq!(archive.checkpoint(3).await.unwrap(), Checkpoint::default());
-    let offset = Checkpoint {
+    let checkpoint = Checkpoint {
         epoch: 5,
         settled: 9,
         at_ms: 1 << 41,
     };
-    archive.set_checkpoint(3, offset).await.unwrap();
-    assert_eq!(archive.checkpoint(3).await.unwrap(), offset);
+    archive.set_checkpoint(3, checkpoint).await.unwrap();
+    assert_eq!(archive.checkpoint(3).await.unwrap(), checkpoint);
     if archive.is_shared() {
         // Stale writes from a deposed leader change nothing.
         archive.put(first).await.unwrap();
@@ -129,8 +129,8 @@ async fn check_many_events(archive: &Archive) {
 /// Checks the newest auction's search fields and body, twice to cover the cache.
 async fn check_bodies(archive: &Archive) {
     let top = &archive.list("all", None, 1).await.unwrap()[0];
-    let told: SearchFields<'_> = serde_json::from_str(&top.search_fields).unwrap();
-    assert_eq!((told.title.as_ref(), told.price), ("tea a119", Some(400)));
+    let fields: SearchFields<'_> = serde_json::from_str(&top.search_fields).unwrap();
+    assert_eq!((fields.title.as_ref(), fields.price), ("tea a119", Some(400)));
     for _ in 0..2 {
         let bodies = archive.bodies(vec!["a119".into(), "a007".into(), "zzz".into()]).await;
         assert_eq!(

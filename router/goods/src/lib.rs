@@ -40,16 +40,16 @@ pub struct ProcessError {
 }
 
 impl ProcessError {
-    fn permanent(why: &str) -> ProcessError {
+    fn permanent(reason: &str) -> ProcessError {
         ProcessError {
-            code: why.into(),
+            code: reason.into(),
             permanent: true,
         }
     }
 
     /// A failure of this node rather than of the file. It may succeed later or on another node. Logs the cause.
-    fn transient(why: impl std::fmt::Display) -> ProcessError {
-        tracing::warn!(%why, "media processing failed with a transient error");
+    fn transient(reason: impl std::fmt::Display) -> ProcessError {
+        tracing::warn!(%reason, "media processing failed with a transient error");
         ProcessError {
             code: "trouble".into(),
             permanent: false,

@@ -286,7 +286,7 @@ mod tests {
                 .map(|info| info.short_side)
                 .map_err(|failed| failed.code)
         };
-        let rejected = |why: &str| Err(why.to_owned());
+        let rejected = |reason: &str| Err(reason.to_owned());
         assert_eq!(parse("2.5", 640, "video"), Ok(480));
         assert_eq!(parse("601", 640, "video"), rejected("too_long"));
         assert_eq!(parse("inf", 640, "video"), rejected("damaged"));

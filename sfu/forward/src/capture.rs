@@ -253,7 +253,7 @@ pub struct ClockOffset {
 impl ClockOffset {
     /// Records an exchange sent at `sent_at` and answered at `now` on our clock, in which the peer's clock read
     /// `theirs`.
-    pub fn on_response(&mut self, sent_at: i64, theirs: i64, now: i64) {
+    pub fn on_response(&mut self, sent_at: i64, peer_us: i64, now: i64) {
         let rtt = now.saturating_sub(sent_at);
         if rtt < 0 {
             return;
@@ -264,7 +264,7 @@ impl ClockOffset {
         });
         if better {
             let middle = sent_at.saturating_add(rtt / 2);
-            self.best = Some((theirs.saturating_sub(middle), rtt, now));
+            self.best = Some((peer_us.saturating_sub(middle), rtt, now));
         }
     }
 

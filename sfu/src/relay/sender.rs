@@ -2,7 +2,7 @@
 //! requests.
 //!
 //! ```text
-//!   Frame::Want --> paced catch-up through each track's ring --> caught up: the child receives live packets
+//!   Subscribe ----> paced catch-up through each track's ring --> caught up: the child receives live packets
 //!                     '-- a track that the child has: from its next sequence number   (it is changing parents)
 //!                     '-- a new track: from the latest keyframe                       (its first viewers start at once)
 //! ```
@@ -69,14 +69,14 @@ impl RelaySocket {
     }
 
     /// Handles a child's `Frame::Subscribe`. `next` holds the next sequence number of each track that the child already has.
-    pub(crate) fn on_want(&self, node: u64, stream: u64, request_id: u32, next: &[(u8, u32)]) {
+    pub(crate) fn on_subscribe(&self, node: u64, stream: u64, request_id: u32, next: &[(u8, u32)]) {
         let Some((hub, live)) = self.leased_stream(node, stream) else {
             return;
         };
         if !hub.demand.lock().request(node, request_id) {
             return;
         }
-        let (tracks, wanted) = (live.tracks.load(), hub.child_tracks_of(node));
+        let (tracks, subscribed) = (live.tracks.load(), hub.child_tracks_of(node));
         let cursor = |track: &Arc<Track>| {
             let known = next.iter().find(|(number, _)| *number == track.number);
             let next = known.and_then(|(_, next)| resume(track, *next));
@@ -95,7 +95,7 @@ impl RelaySocket {
             live: Arc::downgrade(&live),
             cursors: tracks
                 .iter()
-                .filter(|track| wanted.contains(track.number))
+                .filter(|track| subscribed.contains(track.number))
                 .map(cursor)
                 .collect(),
         };

@@ -86,7 +86,7 @@ impl RelaySink for RelaySocket {
 }
 
 impl RelaySocket {
-    pub(crate) fn new(socket: Socket, clock: MediaClock, silence_ms: Duration) -> RelaySocket {
+    pub(crate) fn new(socket: Socket, clock: MediaClock, silence: Duration) -> RelaySocket {
         RelaySocket {
             socket,
             clock,
@@ -94,7 +94,7 @@ impl RelaySocket {
             sender: RelaySender::default(),
             receiver: Mutex::new(RelayReceiver::new(rand::random())),
             clocks: ParentClocks::default(),
-            silence_ms: silence_ms.as_millis() as u64,
+            silence_ms: silence.as_millis() as u64,
             active_until_ms: AtomicU64::new(0),
             fec_until_ms: AtomicU64::new(0),
             woken: tokio::sync::Notify::new(),
@@ -102,13 +102,13 @@ impl RelaySocket {
     }
 
     pub(crate) fn frame<'a>(&self, live: &LiveStream, track: u8, sequence: u64, stored: &'a StoredPacket) -> Frame<'a> {
-        let stamp = self.clock.ms() as u32;
+        let sent_ms = self.clock.ms() as u32;
         Frame::Media {
             epoch: live.epoch,
             stream: live.number,
             track,
             sequence: sequence as u32,
-            sent_ms: stamp,
+            sent_ms,
             rtp: &stored.raw,
         }
     }
@@ -133,18 +133,18 @@ impl RelaySocket {
     /// requested FEC.
     fn send_fec(&self, nodes: &[u64], live: &LiveStream, number: u8, (sequence, stored): (u64, &StoredPacket)) {
         let Some(track) = live.track(number) else { return };
-        let mut parity = track.fec.lock();
-        let Some(parity) = parity.add(sequence, &stored.raw, track.codec.is_video()) else {
+        let mut encoder = track.fec.lock();
+        let Some(group) = encoder.add(sequence, &stored.raw, track.codec.is_video()) else {
             return;
         };
-        let numbers = parity.numbers();
+        let numbers = group.numbers();
         let frame = Frame::Parity {
             stream: live.number,
             track: number,
             first: numbers.start as u32,
             count: (numbers.end - numbers.start) as u8,
-            length: parity.length(),
-            sum: parity.sum(),
+            length: group.length(),
+            sum: group.sum(),
         };
         let (mut associations, now) = (self.associations.lock(), self.clock.ms());
         for node in nodes {
@@ -194,12 +194,12 @@ impl RelaySocket {
         let due = live
             .track(number)
             .and_then(|track| track.capture.due_update(self.clock.ms()));
-        let Some((line, legs)) = due else { return };
+        let Some((mapping, hop_delays_us)) = due else { return };
         let frame = Frame::Capture {
             stream: live.number,
             track: number,
-            mapping: line,
-            hop_delays_us: legs,
+            mapping,
+            hop_delays_us,
         };
         for node in nodes {
             self.send(*node, Role::Parent, &frame);
@@ -208,10 +208,10 @@ impl RelaySocket {
 
     /// Applies a capture time mapping from the current parent. One from a former parent would mix the delays of two
     /// paths.
-    fn on_capture_timing(&self, node: u64, (stream, track): (u64, u8), line: RtpTimeMapping, legs: &[u32]) {
+    fn on_capture_timing(&self, node: u64, (stream, track): (u64, u8), mapping: RtpTimeMapping, hop_delays_us: &[u32]) {
         let track = self.receiver.lock().track_from(node, stream, track);
-        if let (Some(line), Some(track)) = (self.clocks.to_local(node, line), track) {
-            track.capture.set(line, legs);
+        if let (Some(mapping), Some(track)) = (self.clocks.to_local(node, mapping), track) {
+            track.capture.set(mapping, hop_delays_us);
         }
     }
 
@@ -313,37 +313,25 @@ impl RelaySocket {
             return;
         };
         match (frame, role) {
-            (Frame::Ping { sent_ms: stamp }, Role::Parent) => {
-                self.send_on(association, &Frame::Pong { sent_ms: stamp });
+            (Frame::Ping { sent_ms }, Role::Parent) => {
+                self.send_on(association, &Frame::Pong { sent_ms });
             }
-            (Frame::TimeRequest { sent_us: asked }, Role::Parent) => {
-                let read = self.clock.us_at(now);
-                self.send_on(
-                    association,
-                    &Frame::TimeResponse {
-                        sent_us: asked,
-                        peer_us: read,
-                    },
-                );
+            (Frame::TimeRequest { sent_us }, Role::Parent) => {
+                let peer_us = self.clock.us_at(now);
+                self.send_on(association, &Frame::TimeResponse { sent_us, peer_us });
             }
             (Frame::EnableFec, Role::Parent) => {
                 let now = self.clock.ms();
                 association.enable_fec(now);
                 self.fec_until_ms.fetch_max(now + FEC_LEASE_MS, Ordering::Relaxed);
             }
-            (Frame::Pong { sent_ms: stamp }, Role::Child) => {
-                let took = u64::from((self.clock.ms() as u32).wrapping_sub(stamp));
+            (Frame::Pong { sent_ms }, Role::Child) => {
+                let took = u64::from((self.clock.ms() as u32).wrapping_sub(sent_ms));
                 association.add_rtt_sample(took);
                 metrics::trunk_round_trip(Duration::from_millis(took));
             }
-            (
-                Frame::TimeResponse {
-                    sent_us: asked,
-                    peer_us: read,
-                },
-                Role::Child,
-            ) => {
-                self.clocks.add_sample(node, (asked, read, self.clock.us_at(now)));
+            (Frame::TimeResponse { sent_us, peer_us }, Role::Child) => {
+                self.clocks.add_sample(node, (sent_us, peer_us, self.clock.us_at(now)));
             }
             (frame, Role::Parent) => {
                 drop(associations);
@@ -363,9 +351,9 @@ impl RelaySocket {
         match frame {
             Frame::Subscribe {
                 stream,
-                request_id: ask,
+                request_id,
                 next,
-            } => self.on_want(node, *stream, *ask, next),
+            } => self.on_subscribe(node, *stream, *request_id, next),
             Frame::Nack {
                 stream,
                 track,
@@ -412,9 +400,9 @@ impl RelaySocket {
             Frame::Capture {
                 stream,
                 track,
-                mapping: line,
-                hop_delays_us: legs,
-            } => self.on_capture_timing(node, (stream, track), line, &legs),
+                mapping,
+                hop_delays_us,
+            } => self.on_capture_timing(node, (stream, track), mapping, &hop_delays_us),
             Frame::Keepalive => {}
             _ => metrics::dropped("trunk_misplaced"),
         }
@@ -437,8 +425,8 @@ impl RelaySocket {
                 }
                 if association.role == Role::Child && now >= *last_ping + PING_MS {
                     self.send_on(association, &Frame::Ping { sent_ms: now as u32 });
-                    let asked = self.clock.us();
-                    self.send_on(association, &Frame::TimeRequest { sent_us: asked });
+                    let sent_us = self.clock.us();
+                    self.send_on(association, &Frame::TimeRequest { sent_us });
                     if association.needs_fec() {
                         self.send_on(association, &Frame::EnableFec);
                     }

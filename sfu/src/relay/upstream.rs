@@ -488,11 +488,11 @@ mod tests {
             is_up,
         };
         let peers = |is_up| [peer(1, "east", is_up), peer(3, "west", is_up), peer(2, "west", false)];
-        let ask = |me, origin, is_up| candidates("lamp", me, "west", origin, &peers(is_up));
+        let parents_of = |me, origin, is_up| candidates("lamp", me, "west", origin, &peers(is_up));
         // Node 3 ranks before node 2 for this auction.
-        assert_eq!(ask(2, 1, true), [3, 1]);
-        assert_eq!(ask(2, 1, false), [1], "the origin is a candidate even when down");
-        assert!(ask(2, 9, true).is_empty());
+        assert_eq!(parents_of(2, 1, true), [3, 1]);
+        assert_eq!(parents_of(2, 1, false), [1], "the origin is a candidate even when down");
+        assert!(parents_of(2, 9, true).is_empty());
         // This node is not in its own peer list yet.
         assert_eq!(candidates("lamp", 2, "west", 1, &peers(true)[..1]), [1]);
     }

@@ -140,7 +140,7 @@ fn write_section(
     out: &mut String,
     section: &Section,
     media: Option<&NegotiatedMedia>,
-    ours: &LocalParams<'_>,
+    local: &LocalParams<'_>,
     setup: &str,
 ) {
     let Section {
@@ -157,7 +157,7 @@ fn write_section(
         );
         return;
     };
-    let address = ours.candidates.default_address();
+    let address = local.candidates.default_address();
     let family = if address.is_ipv4() { "IP4" } else { "IP6" };
     let types = media
         .formats
@@ -171,8 +171,12 @@ fn write_section(
         "c=IN {family} {}\r\na=mid:{mid}\r\na=sendonly\r\na=rtcp-mux\r\n",
         address.ip()
     );
-    let _ = write!(out, "a=ice-ufrag:{}\r\na=ice-pwd:{}\r\n", ours.ufrag, ours.password);
-    let _ = write!(out, "a=fingerprint:sha-256 {}\r\na=setup:{setup}\r\n", ours.fingerprint);
+    let _ = write!(out, "a=ice-ufrag:{}\r\na=ice-pwd:{}\r\n", local.ufrag, local.password);
+    let _ = write!(
+        out,
+        "a=fingerprint:sha-256 {}\r\na=setup:{setup}\r\n",
+        local.fingerprint
+    );
     if let Some(id) = media.twcc_id {
         let _ = write!(out, "a=extmap:{id} {TWCC_URI}\r\n");
     }
@@ -191,14 +195,14 @@ fn write_section(
             "a=ssrc:{ssrc} cname:rushroom\r\na=ssrc:{ssrc} msid:rushroom {name}\r\n"
         );
     }
-    let _ = write!(out, "{}a=end-of-candidates\r\n", ours.candidates.lines());
+    let _ = write!(out, "{}a=end-of-candidates\r\n", local.candidates.lines());
 }
 
 /// Returns the SDP answer and the negotiated media. At most one audio and one video section are accepted; the others
 /// are rejected with port 0.
 pub(crate) fn answer(
     offer: &Offer,
-    ours: &LocalParams<'_>,
+    local: &LocalParams<'_>,
     client: bool,
 ) -> Result<(String, Vec<NegotiatedMedia>), MediaError> {
     let mut accepted: Vec<Option<NegotiatedMedia>> = Vec::new();
@@ -209,7 +213,7 @@ pub(crate) fn answer(
             .flatten()
             .any(|media: &NegotiatedMedia| media.video == video);
         let usable = section.receives && !section.formats.is_empty() && section.kind != Kind::Other && !taken;
-        let ssrcs = ours.ssrcs;
+        let ssrcs = local.ssrcs;
         let mut formats = section.formats.clone();
         if !video {
             // Audio has no RTX, because a retransmission would arrive too late.
@@ -229,7 +233,7 @@ pub(crate) fn answer(
             "the offer has no receiving audio or video section with a supported codec",
         ));
     }
-    if let Some((codec, fmtp)) = &ours.required_codec
+    if let Some((codec, fmtp)) = &local.required_codec
         && accepted.iter().flatten().any(|media| media.video)
         && !accepted
             .iter()
@@ -255,7 +259,7 @@ pub(crate) fn answer(
         mids.join(" ")
     );
     for (section, media) in offer.sections.iter().zip(&accepted) {
-        write_section(&mut out, section, media.as_ref(), ours, setup);
+        write_section(&mut out, section, media.as_ref(), local, setup);
     }
     Ok((out, accepted.into_iter().flatten().collect()))
 }
@@ -277,7 +281,7 @@ mod tests {
         tcp: vec!["127.0.0.1:4001".parse().unwrap()],
     });
 
-    fn ours(required_codec: Option<(Codec, String)>) -> LocalParams<'static> {
+    fn local(required_codec: Option<(Codec, String)>) -> LocalParams<'static> {
         LocalParams {
             ufrag: "ours",
             password: "9876543210987654321098",
@@ -291,7 +295,7 @@ mod tests {
     #[test]
     fn both_media_are_answered_in_the_offers_order() {
         let offer = Offer::parse(&offer(), 65_536).unwrap();
-        let (sdp, accepted) = answer(&offer, &ours(None), true).unwrap();
+        let (sdp, accepted) = answer(&offer, &local(None), true).unwrap();
         let media: Vec<&str> = sdp.lines().filter(|l| l.starts_with("m=")).collect();
         assert_eq!(
             media,
@@ -317,7 +321,7 @@ mod tests {
     #[test]
     fn payload_types_come_from_the_viewers_offer() {
         let offer = Offer::parse(&offer(), 65_536).unwrap();
-        let (_, accepted) = answer(&offer, &ours(None), true).unwrap();
+        let (_, accepted) = answer(&offer, &local(None), true).unwrap();
         let table = [
             (Codec::Vp8, "", Some((96, Some(97)))),
             (
@@ -340,7 +344,7 @@ mod tests {
         for (text, required_codec) in [(sends, None), (vp8_only, Some((Codec::H264, String::new())))] {
             let offer = Offer::parse(&text, 65_536).unwrap();
             assert!(matches!(
-                answer(&offer, &ours(required_codec), true),
+                answer(&offer, &local(required_codec), true),
                 Err(MediaError::NoCodec(_))
             ));
         }
@@ -349,7 +353,7 @@ mod tests {
     #[test]
     fn data_channel_section_is_rejected_with_port_zero() {
         let text = offer() + "m=application 9 UDP/DTLS/SCTP webrtc-datachannel\r\na=mid:2\r\n";
-        let (sdp, accepted) = answer(&Offer::parse(&text, 65_536).unwrap(), &ours(None), false).unwrap();
+        let (sdp, accepted) = answer(&Offer::parse(&text, 65_536).unwrap(), &local(None), false).unwrap();
         assert_eq!(accepted.len(), 2);
         assert!(sdp.contains("m=application 0 UDP/DTLS/SCTP webrtc-datachannel\r\n") && sdp.contains("BUNDLE 0 1\r\n"));
     }

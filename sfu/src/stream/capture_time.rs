@@ -186,12 +186,12 @@ pub(crate) struct ParentClocks {
 
 impl ParentClocks {
     /// Adds a sample: the request left at `sent`, the parent's clock read `theirs`, and the response arrived at `now`.
-    pub(crate) fn add_sample(&self, node: u64, (sent, theirs, now): (i64, i64, i64)) {
+    pub(crate) fn add_sample(&self, node: u64, (sent, peer_us, now): (i64, i64, i64)) {
         self.offsets
             .lock()
             .entry(node)
             .or_default()
-            .on_response(sent, theirs, now);
+            .on_response(sent, peer_us, now);
     }
 
     /// Converts a parent's mapping to the local clock. `None` until the offset is known.

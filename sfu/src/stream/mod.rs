@@ -135,14 +135,14 @@ impl Track {
 
     /// The track's current bitrate, height and activity, for layer selection.
     pub(crate) fn layer_status(&self, now: u64) -> Layer {
-        let (rate, heard) = self.read(|state| (state.meter.rate(), state.meter.last_packet_at()));
+        let (rate, last_packet_at) = self.read(|state| (state.meter.rate(), state.meter.last_packet_at()));
         let parent_rate = self.parent_rate.load(Ordering::Relaxed);
         Layer {
             track: self.number,
             rate: if parent_rate > 0 { parent_rate } else { rate },
             height: self.height.load(Ordering::Relaxed),
             // A layer that the parent has counts as active, even if this node is not subscribed to it.
-            last_packet_at: if parent_rate > 0 { now } else { heard },
+            last_packet_at: if parent_rate > 0 { now } else { last_packet_at },
         }
     }
 
@@ -359,7 +359,7 @@ pub(crate) struct HubStatus {
     pub(crate) local: bool,
     /// Whether a viewer or child relay wants the stream.
     pub(crate) wanted: bool,
-    /// The tracks that are wanted.
+    /// The tracks that this node and its children need.
     pub(crate) tracks: TrackSet,
 }
 

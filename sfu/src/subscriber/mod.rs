@@ -354,11 +354,11 @@ impl Viewer {
 
     /// Updates the round-trip time from a reception report block (RFC 3550, section 6.4.1).
     pub(crate) fn on_reception_report(&mut self, ssrc: u32, lsr: u32, dlsr: u32) {
-        let ours = self
+        let is_known_ssrc = self
             .downtracks
             .iter()
             .any(|downtrack| downtrack.negotiated.ssrc == ssrc);
-        if let (true, Some(now)) = (ours, ntp_now())
+        if let (true, Some(now)) = (is_known_ssrc, ntp_now())
             && let Some(trip) = round_trip((now >> 16) as u32, lsr, dlsr)
         {
             self.rtt_ms = trip;

@@ -156,7 +156,7 @@ fn payloads() -> Vec<Vec<u8>> {
 }
 
 fn frames() -> Vec<Vec<u8>> {
-    let line = forward::capture::RtpTimeMapping {
+    let mapping = forward::capture::RtpTimeMapping {
         rtp: 1,
         at: -2,
         rate: 90_000,
@@ -181,7 +181,7 @@ fn frames() -> Vec<Vec<u8>> {
         Frame::Capture {
             stream,
             track,
-            mapping: line,
+            mapping,
             hop_delays_us: vec![3, 4],
         },
         Frame::TimeResponse {

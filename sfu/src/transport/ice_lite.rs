@@ -135,10 +135,10 @@ fn srtcp_replay_detector() -> ContextOption {
 
 impl Keys {
     fn new(config: &SrtpConfig, provider: &Arc<dyn RTCCryptoProvider>) -> Result<Keys, Error> {
-        let (crypto, ours, profile) = (provider.crypto(), &config.keys, config.profile);
+        let (crypto, keys, profile) = (provider.crypto(), &config.keys, config.profile);
         let send = Context::new(
-            &ours.local_master_key,
-            &ours.local_master_salt,
+            &keys.local_master_key,
+            &keys.local_master_salt,
             profile,
             None,
             None,
@@ -146,14 +146,14 @@ impl Keys {
         )?;
         let window = (Some(srtp_replay_protection(64)), Some(srtcp_replay_detector()));
         let receive = Context::new(
-            &ours.remote_master_key,
-            &ours.remote_master_salt,
+            &keys.remote_master_key,
+            &keys.remote_master_salt,
             profile,
             window.0,
             window.1,
             crypto,
         )?;
-        let gcm = SrtpGcm::new(crypto, &ours.local_master_key, &ours.local_master_salt);
+        let gcm = SrtpGcm::new(crypto, &keys.local_master_key, &keys.local_master_salt);
         Ok(Keys { gcm, send, receive })
     }
 }
@@ -169,8 +169,8 @@ pub(crate) fn secret(length: usize) -> String {
 /// One viewer's ICE, DTLS and SRTP state.
 pub(crate) struct IceLiteTransport {
     identity: Arc<DtlsIdentity>,
-    ours: IceCredentials,
-    theirs: IceCredentials,
+    local_ice: IceCredentials,
+    remote_ice: IceCredentials,
     /// The local password from before an ICE restart. It stays valid until the peer nominates a pair with the new one.
     previous_password: Option<String>,
     client: bool,
@@ -188,7 +188,7 @@ impl IceLiteTransport {
     /// `fingerprint` is the certificate digest from the viewer's offer, and `client` is this side's DTLS role.
     pub(crate) fn new(
         identity: Arc<DtlsIdentity>,
-        (ours, theirs): (IceCredentials, IceCredentials),
+        (local_ice, remote_ice): (IceCredentials, IceCredentials),
         client: bool,
         fingerprint: [u8; 32],
         now: Instant,
@@ -197,8 +197,8 @@ impl IceLiteTransport {
         let server = (!client).then(|| handshake.clone());
         Ok(IceLiteTransport {
             identity,
-            ours,
-            theirs,
+            local_ice,
+            remote_ice,
             previous_password: None,
             client,
             handshake: client.then_some(handshake),
@@ -231,13 +231,13 @@ impl IceLiteTransport {
 
     fn on_stun(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut SendBatch) -> bool {
         let Some(request) = stun::request(bytes) else {
-            let response = stun::verify_response(bytes, &self.theirs.password);
+            let response = stun::verify_response(bytes, &self.remote_ice.password);
             return response.is_some_and(|transaction| self.validator.on_response(from, transaction));
         };
-        let new = request.is_authentic(bytes, &self.ours.password);
+        let new = request.is_authentic(bytes, &self.local_ice.password);
         // During an ICE restart, the old pair stays in use and still receives consent checks.
         let before = self.previous_password.as_ref().filter(|_| !new);
-        let Some(password) = before.or(new.then_some(&self.ours.password)) else {
+        let Some(password) = before.or(new.then_some(&self.local_ice.password)) else {
             return false;
         };
         if !new && !request.is_authentic(bytes, password) {
@@ -250,7 +250,10 @@ impl IceLiteTransport {
         }
         let challenge = self.validator.on_check(from, new && request.nominated, rand::random());
         if let Some(transaction) = challenge {
-            out.push(from, &stun::binding_request(transaction, &self.ours, &self.theirs));
+            out.push(
+                from,
+                &stun::binding_request(transaction, &self.local_ice, &self.remote_ice),
+            );
         }
         if let Some(handshake) = self.handshake.take() {
             if self.dtls.connect(now, DTLS_PEER, handshake, None).is_err() {
@@ -399,9 +402,9 @@ impl ViewerTransport for IceLiteTransport {
         }
     }
 
-    fn restart(&mut self, ours: IceCredentials, theirs: IceCredentials) {
-        self.previous_password = Some(std::mem::replace(&mut self.ours, ours).password);
-        self.theirs = theirs;
+    fn restart(&mut self, local_ice: IceCredentials, remote_ice: IceCredentials) {
+        self.previous_password = Some(std::mem::replace(&mut self.local_ice, local_ice).password);
+        self.remote_ice = remote_ice;
     }
 
     fn close(&mut self, now: Instant, out: &mut SendBatch) {

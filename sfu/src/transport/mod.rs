@@ -70,7 +70,7 @@ pub(crate) trait ViewerTransport: Send {
     /// Encrypts and queues a compound RTCP packet.
     fn send_rtcp(&mut self, packet: &[u8], out: &mut SendBatch);
     /// Switches to the credentials of an ICE restart.
-    fn restart(&mut self, ours: IceCredentials, theirs: IceCredentials);
+    fn restart(&mut self, local: IceCredentials, remote: IceCredentials);
     /// Sends a DTLS `close_notify` and closes the transport.
     fn close(&mut self, now: Instant, out: &mut SendBatch);
 }

@@ -45,16 +45,16 @@ pub(crate) fn is_response(bytes: &[u8]) -> bool {
 
 /// Encodes a binding request to the agent `theirs`. `PRIORITY` is mandatory but unused, as the remote agent is
 /// controlling.
-pub(crate) fn binding_request(transaction: [u8; 12], ours: &IceCredentials, theirs: &IceCredentials) -> Vec<u8> {
+pub(crate) fn binding_request(transaction: [u8; 12], local: &IceCredentials, remote: &IceCredentials) -> Vec<u8> {
     let mut out = head(BINDING_REQUEST, transaction);
     attribute(
         &mut out,
         USERNAME,
-        format!("{}:{}", theirs.ufrag, ours.ufrag).as_bytes(),
+        format!("{}:{}", remote.ufrag, local.ufrag).as_bytes(),
     );
     attribute(&mut out, PRIORITY, &1u32.to_be_bytes());
     attribute(&mut out, ICE_CONTROLLED, &[0; 8]);
-    sign(&mut out, &theirs.password);
+    sign(&mut out, &remote.password);
     out
 }
 

@@ -56,8 +56,8 @@ pub(crate) enum Input {
     /// ICE restart with new credentials.
     Restart {
         viewer: u64,
-        ours: IceCredentials,
-        theirs: IceCredentials,
+        local: IceCredentials,
+        remote: IceCredentials,
     },
     /// A new simulcast layer preference.
     SetLayer { viewer: u64, preference: LayerPreference },
@@ -173,9 +173,9 @@ impl Worker {
             Input::Wake(hub, Wakeup::FrameStarted) => self.serve_in(FRAME_WAIT, &hub),
             Input::Wake(hub, Wakeup::Immediate) => self.serve(&hub),
             Input::Adopt(viewer) => self.adopt(viewer),
-            Input::Restart { viewer, ours, theirs } => {
+            Input::Restart { viewer, local, remote } => {
                 if let Some(viewer) = self.viewers.get_mut(&viewer) {
-                    viewer.transport.restart(ours, theirs);
+                    viewer.transport.restart(local, remote);
                 }
             }
             Input::SetLayer {
@@ -352,7 +352,7 @@ impl Worker {
             self.mux.set_overloaded(self.index, layers > 0);
             metrics::shed_layers(self.index, layers);
         }
-        let mut gone = Vec::new();
+        let mut expired = Vec::new();
         for (number, viewer) in &mut self.viewers {
             if viewer.transport.deadline().is_some_and(|due| due <= now) {
                 viewer.transport.timeout(now, &mut self.send_batch);
@@ -360,14 +360,14 @@ impl Worker {
             let late = self.is_handshaker && now >= viewer.created_at + self.options.handshake_timeout;
             let silent = !self.is_handshaker && now >= viewer.transport.last_received() + self.options.viewer_timeout;
             if viewer.transport.state() == TransportState::Closed || late || silent {
-                gone.push(*number);
+                expired.push(*number);
             } else if !self.is_handshaker {
                 viewer.set_shed_layers(self.overload.shed_level());
                 viewer.select_layer(self.clock);
                 viewer.send_reports(now, self.clock, &mut self.send_batch);
             }
         }
-        for number in gone {
+        for number in expired {
             self.close_viewer(number, "timed out or closed");
         }
     }

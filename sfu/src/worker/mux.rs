@@ -186,8 +186,8 @@ impl ViewerMux {
         let oldest = (known.is_none() && slot.paths.len() >= PATHS_MAX).then_some(0);
         let moved = known.or(oldest).map(|place| slot.paths.remove(place));
         slot.paths.push(path);
-        if let Some(gone) = moved.filter(|moved| *moved != path) {
-            table.release_path(gone, viewer, &self.tcp);
+        if let Some(old_path) = moved.filter(|moved| *moved != path) {
+            table.release_path(old_path, viewer, &self.tcp);
         }
         // Insert on every check, because another viewer may have claimed the address in between.
         table.paths.insert(path, viewer);

@@ -128,7 +128,7 @@ impl ViewerSocket {
     }
 
     /// Receives datagrams until one satisfies `wanted`.
-    pub fn receive(&mut self, what: &str, wanted: impl Fn(&[u8]) -> bool) -> Vec<u8> {
+    pub fn receive(&mut self, what: &str, is_match: impl Fn(&[u8]) -> bool) -> Vec<u8> {
         loop {
             let mut bytes = vec![0; 2_048];
             let length = match self {
@@ -142,7 +142,7 @@ impl ViewerSocket {
                 }
             };
             bytes.truncate(length);
-            if wanted(&bytes) {
+            if is_match(&bytes) {
                 return bytes;
             }
         }

@@ -160,10 +160,10 @@ impl RawViewer {
         let goodbye = self.protect_rtcp(&[0x81, 203, 0, 1, 0, 0, 0, 1]);
         self.end.send(&goodbye);
         self.end.send(&self.agent.check().1);
-        let said = self
+        let alert = self
             .end
             .receive("an end", |bytes| matches!(bytes.first(), Some(1 | 21)));
-        assert_eq!(said[0], 21, "the node closes the session on BYE");
+        assert_eq!(alert[0], 21, "the node closes the session on BYE");
     }
 }
 

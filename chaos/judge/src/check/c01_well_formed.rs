@@ -13,8 +13,8 @@ use std::collections::HashMap;
 
 pub(super) fn check(history: &History, index: &HistoryIndex<'_>) -> CheckResult {
     let mut out = CheckResult::new("C1", "well formed");
-    for (location, why) in &history.parse_errors {
-        out.fail(format!("not a record: {why}"), vec![*location]);
+    for (location, reason) in &history.parse_errors {
+        out.fail(format!("not a record: {reason}"), vec![*location]);
     }
     match index.metas.as_slice() {
         [(meta, _)] if meta.format == 1 && meta.clock_policy == "stop" => {}
@@ -48,9 +48,9 @@ pub(super) fn check(history: &History, index: &HistoryIndex<'_>) -> CheckResult 
     for op in &index.ops {
         out.judged += 1;
         if let Some((ret, location)) = op.ret
-            && let Some(why) = completion_error(op, ret)
+            && let Some(reason) = completion_error(op, ret)
         {
-            out.fail(why, vec![op.inv_at, location]);
+            out.fail(reason, vec![op.inv_at, location]);
         }
     }
     out

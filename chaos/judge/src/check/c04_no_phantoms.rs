@@ -13,7 +13,7 @@ use crate::{
 use std::collections::HashSet;
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
-    let mut out = CheckResult::new("C4", "nothing unasked is applied");
+    let mut out = CheckResult::new("C4", "no phantom writes");
     let verbs: HashSet<(&str, &str)> = index
         .ops
         .iter()

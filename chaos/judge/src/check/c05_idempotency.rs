@@ -117,8 +117,8 @@ fn check_id(verdicts: &[Attempt<'_, '_>], meta: &Meta, out: &mut CheckResult) {
                 None => recorded = Some(attempt),
             }
         }
-        if let Some(why) = expiry_error(attempt, meta) {
-            out.fail(format!("{} {why}", name(attempt)), lines(&[attempt]));
+        if let Some(reason) = expiry_error(attempt, meta) {
+            out.fail(format!("{} {reason}", name(attempt)), lines(&[attempt]));
         }
     }
 }

@@ -34,7 +34,7 @@ enum Phase {
 }
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
-    let mut out = CheckResult::new("C6", "the rules, replayed");
+    let mut out = CheckResult::new("C6", "auction rules hold on replay");
     let meta = index.meta();
     for (a, auction) in &index.auctions {
         let mut replay = Replay {
@@ -51,9 +51,9 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
                 break;
             }
             out.judged += 1;
-            if let Err(why) = replay.validate(log) {
+            if let Err(reason) = replay.validate(log) {
                 out.fail(
-                    format!("{a}: {} {}: {why}", log.ty, log.seq),
+                    format!("{a}: {} {}: {reason}", log.ty, log.seq),
                     before.into_iter().chain([*location]).collect(),
                 );
             }

@@ -159,10 +159,11 @@ fn check_response(
             op.lines(),
         );
     };
-    if let Err(why) = check_content(ret, auction, log).and_then(|()| check_rejection(index, op.inv, ret, auction, seq))
+    if let Err(reason) =
+        check_content(ret, auction, log).and_then(|()| check_rejection(index, op.inv, ret, auction, seq))
     {
         let lines = op.lines().into_iter().chain([*at]).collect();
-        return out.fail(format!("{a}: {why}"), lines);
+        return out.fail(format!("{a}: {reason}"), lines);
     }
     let may_be_stale = matches!(code, "low" | "closed" | "expired")
         || op.inv.arg.as_deref().is_some_and(|arg| arg.starts_with("at_least"));

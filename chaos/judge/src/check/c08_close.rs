@@ -31,7 +31,7 @@ const MAX_LATENESS_MS: f64 = 250.0;
 const MAX_CLOCK_RATE: f64 = 1.005;
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
-    let mut out = CheckResult::new("C8", "one close, right and in time");
+    let mut out = CheckResult::new("C8", "one correct, timely close");
     let mut open = 0;
     for (a, auction) in &index.auctions {
         out.judged += 1;

@@ -214,8 +214,8 @@ mod tests {
             window: 256,
             ..Meta::default()
         };
-        let came = [sub(1, "open", 0), snap(1, 700), sub(2, "open", 700), snap(2, seq)];
-        let records: Vec<Record> = [Record::Meta(meta)].into_iter().chain(came).collect();
+        let received = [sub(1, "open", 0), snap(1, 700), sub(2, "open", 700), snap(2, seq)];
+        let records: Vec<Record> = [Record::Meta(meta)].into_iter().chain(received).collect();
         let status = super::check(&HistoryIndex::of(&History::of(&records))).status();
         assert_eq!(status, expected, "from 700 to {seq}");
     }

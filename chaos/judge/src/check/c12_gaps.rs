@@ -14,7 +14,7 @@ use crate::{
 use std::collections::HashMap;
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
-    let mut out = CheckResult::new("C12", "nobody waits too long");
+    let mut out = CheckResult::new("C12", "availability");
     let meta = index.meta();
     let (longest, at) = longest_gap(index, &mut out);
     out.figure("leaderless_ms_max", super::ms(longest));

@@ -8,7 +8,7 @@ use crate::index::{HistoryIndex, Op};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
-    let mut out = CheckResult::new("C13", "enough was tried");
+    let mut out = CheckResult::new("C13", "coverage");
     let smoke = index.meta().profile == "smoke";
     let ops = index.ops.len();
     let is_accepted = |op: &&Op<'_>| op.inv.f == "bid" && op.ok().is_some();

@@ -49,7 +49,7 @@ impl<'h> RecentBids<'h> {
 }
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
-    let mut out = CheckResult::new("C14", "a storm is its own auction's");
+    let mut out = CheckResult::new("C14", "noisy neighbour isolation");
     let limit = index.meta().neighbour_max_ms;
     let mut bids: Vec<_> = index.ops.iter().filter(|op| op.inv.f == "bid").collect();
     bids.sort_by_key(|op| op.inv.t);

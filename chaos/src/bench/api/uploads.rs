@@ -39,11 +39,15 @@ pub(crate) async fn upload(
     length: usize,
 ) -> Result<String> {
     let node = &api.nodes()[0];
-    let begun = http
+    let request = http
         .post(format!("{node}/api/v1/auctions/{auction}/goods"))
         .bearer_auth(token);
-    let begun = begun.header("upload-length", length).send().await?.error_for_status()?;
-    let at = begun.headers().get("location").context("no location")?.to_str()?;
+    let response = request
+        .header("upload-length", length)
+        .send()
+        .await?
+        .error_for_status()?;
+    let at = response.headers().get("location").context("no location")?.to_str()?;
     let at = if at.starts_with('/') {
         format!("{node}{at}")
     } else {

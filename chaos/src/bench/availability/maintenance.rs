@@ -412,12 +412,12 @@ async fn wait_for_leaders(
     api: &Api,
     index: usize,
     shards: u32,
-    wanted: impl Fn(&BTreeMap<u64, usize>) -> bool,
+    is_done: impl Fn(&BTreeMap<u64, usize>) -> bool,
 ) -> Result<Instant> {
     let until = Instant::now() + STEP_TIMEOUT;
     loop {
         let now = leader_counts(api, index).await?;
-        if now.values().sum::<usize>() == shards as usize + 1 && wanted(&now) {
+        if now.values().sum::<usize>() == shards as usize + 1 && is_done(&now) {
             return Ok(Instant::now());
         }
         ensure!(

@@ -107,9 +107,9 @@ pub(crate) async fn baselines(options: &BaselinesOptions) -> Result<Value> {
     let tools = Tools::find(&options.peers)?;
     let payload = options.payload.unwrap_or_else(bid_bytes);
     ensure!(payload > 0, "payload must be at least 1");
-    let wanted = |name: &str| options.only.is_empty() || options.only.iter().any(|only| only == name);
+    let is_selected = |name: &str| options.only.is_empty() || options.only.iter().any(|only| only == name);
     ensure!(
-        RUNS.iter().any(|(name, _)| wanted(name)),
+        RUNS.iter().any(|(name, _)| is_selected(name)),
         "--only names no known system: {:?}",
         options.only
     );
@@ -117,7 +117,10 @@ pub(crate) async fn baselines(options: &BaselinesOptions) -> Result<Value> {
     let client_counts = client_counts();
     for round in 1..=options.rounds {
         for clients in &client_counts {
-            for (name, _) in RUNS.iter().filter(|(name, at)| wanted(name) && at.contains(clients)) {
+            for (name, _) in RUNS
+                .iter()
+                .filter(|(name, at)| is_selected(name) && at.contains(clients))
+            {
                 let run = run_once(name, *clients, payload, options, &tools).await;
                 let run = run.with_context(|| format!("{name} with {clients} clients"))?;
                 tracing::info!(round, clients, ?run, "{name}");

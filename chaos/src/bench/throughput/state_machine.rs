@@ -40,9 +40,9 @@ pub(crate) fn state_machine(commands: usize, seed: u64) -> Result<serde_json::Va
     let began = Instant::now();
     for entry in &entries {
         if let ApplyResult::Applied(done) = shard.apply(entry) {
-            let good = done.verdicts.iter().filter(|verdict| verdict.outcome.is_ok()).count() as u64;
-            accepted += good;
-            refused += done.verdicts.len() as u64 - good;
+            let ok_count = done.verdicts.iter().filter(|verdict| verdict.outcome.is_ok()).count() as u64;
+            accepted += ok_count;
+            refused += done.verdicts.len() as u64 - ok_count;
             events += done.events.len() as u64;
         }
     }
@@ -67,7 +67,7 @@ struct EntryBuilder {
 impl EntryBuilder {
     fn entry(&mut self, commands: Vec<Command>) -> ShardEntry {
         self.at += 1;
-        let (n, at) = (self.n, ShardTime(self.at));
+        let (seq, at) = (self.n, ShardTime(self.at));
         self.n += 1;
         let commands = commands
             .into_iter()
@@ -75,7 +75,7 @@ impl EntryBuilder {
             .collect();
         ShardEntry {
             epoch: LeaderEpoch { term: 1, sub_epoch: 0 },
-            seq: n,
+            seq,
             at,
             commands,
             ..ShardEntry::default()
@@ -95,10 +95,10 @@ fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut EntryBuilder)
         let a = rng.below(AUCTIONS) as usize;
         let (price, leader, newest) = state[a];
         let other = (leader.wrapping_add(1 + rng.below(BIDDERS - 1) as usize)) % bidders.len();
-        let bid = |who: usize, n: u64, amount: u64| -> Result<Command> {
+        let bid = |bidder_index: usize, n: u64, amount: u64| -> Result<Command> {
             command(
                 &auctions[a],
-                bidders[who].as_str(),
+                bidders[bidder_index].as_str(),
                 &format!("i{n}"),
                 Action::Bid { amount },
             )

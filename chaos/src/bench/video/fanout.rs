@@ -75,8 +75,8 @@ pub(crate) async fn fanout(options: &FanoutOptions) -> Result<Value> {
     let Some(dir) = &options.beside else {
         return run_once("ours", options).await;
     };
-    let wanted = |name: &&str| options.only.is_empty() || options.only.iter().any(|only| only == name);
-    let baselines: Vec<&str> = BASELINES.into_iter().filter(wanted).collect();
+    let is_selected = |name: &&str| options.only.is_empty() || options.only.iter().any(|only| only == name);
+    let baselines: Vec<&str> = BASELINES.into_iter().filter(is_selected).collect();
     ensure!(
         !baselines.is_empty(),
         "--only names no known baseline: {:?}",

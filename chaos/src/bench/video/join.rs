@@ -184,12 +184,12 @@ fn figures(options: &JoinOptions, joined_viewers: &[JoinedViewer]) -> Result<ser
     let newest = newest
         .max_by_key(|picture| picture.wrapping_sub(base) & 0x7fff)
         .context("no viewer received a frame")?;
-    let lost = |wanted: &dyn Fn(usize) -> bool| {
+    let lost = |node_filter: &dyn Fn(usize) -> bool| {
         let mut sum = LossTotals::default();
         for (one, end) in joined_viewers
             .iter()
             .zip(&ends)
-            .filter(|(one, _)| wanted(one.node_index))
+            .filter(|(one, _)| node_filter(one.node_index))
         {
             let before = one.before.picture.unwrap_or(newest);
             let received = end.frames - one.before.frames;
@@ -211,7 +211,7 @@ fn figures(options: &JoinOptions, joined_viewers: &[JoinedViewer]) -> Result<ser
         "origin_frames_lost": origin.frames, "origin_packets_lost": origin.packets,
         "relay_frames_lost": relay.frames, "relay_packets_lost": relay.packets,
     });
-    for (name, wanted) in [
+    for (name, node_filter) in [
         ("", None),
         ("origin_", Some(0)),
         ("neighbour_", Some(1)),
@@ -220,13 +220,13 @@ fn figures(options: &JoinOptions, joined_viewers: &[JoinedViewer]) -> Result<ser
         let mut times = Histogram::<u64>::new(3)?;
         for one in joined_viewers
             .iter()
-            .filter(|one| wanted.is_none_or(|node_index| node_index == one.node_index))
+            .filter(|one| node_filter.is_none_or(|node_index| node_index == one.node_index))
         {
             times.record(one.joined.as_micros() as u64)?;
         }
-        for (quantile, word) in [(0.5, "p50"), (0.99, "p99")] {
+        for (quantile, label) in [(0.5, "p50"), (0.99, "p99")] {
             let ms = times.value_at_quantile(quantile) as f64 / 1e3;
-            figures[format!("join_{name}ms_{word}")] = ((ms * 10.0).round() / 10.0).into();
+            figures[format!("join_{name}ms_{label}")] = ((ms * 10.0).round() / 10.0).into();
         }
     }
     Ok(figures)

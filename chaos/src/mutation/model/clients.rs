@@ -560,11 +560,11 @@ impl Model {
     }
 
     /// Sends a chat message to auction 0, where two viewers receive it.
-    pub(super) fn send_chat(&mut self, who: u64) {
+    pub(super) fn send_chat(&mut self, chatter: u64) {
         self.ops += 1;
         self.chat_messages += 1;
-        let (p, op, a, n) = (50 + who, self.ops, service::name(0), self.chat_messages);
-        let (from, idem) = (Some(format!("lee-{who}")), Some(format!("line-{n}")));
+        let (p, op, a, n) = (50 + chatter, self.ops, service::name(0), self.chat_messages);
+        let (from, idem) = (Some(format!("lee-{chatter}")), Some(format!("line-{n}")));
         let chat = |t| Invocation {
             t,
             p,

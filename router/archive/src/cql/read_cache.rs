@@ -269,8 +269,8 @@ mod tests {
             none.extended(&by_time, &all[8..], 12).is_none(),
             "a gap before the first"
         );
-        let begun = none.extended(&none.start(), &all[2..5], 3);
-        assert_eq!(begun.unwrap().rows_after(None, 9), &all[2..5]);
+        let first_rows = none.extended(&none.start(), &all[2..5], 3);
+        assert_eq!(first_rows.unwrap().rows_after(None, 9), &all[2..5]);
     }
 
     #[test]

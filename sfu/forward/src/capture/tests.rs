@@ -179,7 +179,7 @@ fn clock_offset_uses_the_lowest_rtt_and_follows_drift() {
     let mut offset = ClockOffset::default();
     assert_eq!(offset.ahead(), None);
     // Request time, peer's reading, response time, expected offset.
-    for (sent_at, theirs, now, expect) in [
+    for (sent_at, peer_us, now, expect) in [
         (0, 1_000_000 + 10_000, 40_000, 990_000),
         (50_000, 1_000_000 + 51_000, 52_000, 1_000_000),
         (60_000, 1_000_000 + 90_000, 100_000, 1_000_000),
@@ -187,7 +187,7 @@ fn clock_offset_uses_the_lowest_rtt_and_follows_drift() {
         (1_800_000_000, 1_801_001_000 + 9_000, 1_800_002_000, 1_009_000),
         (5, 0, 4, 1_009_000),
     ] {
-        offset.on_response(sent_at, theirs, now);
+        offset.on_response(sent_at, peer_us, now);
         assert_eq!(offset.ahead(), Some(expect), "{sent_at}");
     }
 }
@@ -206,11 +206,11 @@ proptest! {
         for (second, (video, audio)) in delays.iter().enumerate() {
             let at = ms(second as i64 * 1_000);
             // The publisher's NTP and RTP clocks share one crystal, which drifts against ours.
-            let theirs = at + at * ppm / SECOND;
+            let peer_us = at + at * ppm / SECOND;
             for (ssrc, delay) in [(VIDEO, video), (AUDIO, audio)] {
-                publisher.report(ssrc, ntp(theirs), rtp(ssrc, theirs), at + ms(*delay));
+                publisher.report(ssrc, ntp(peer_us), rtp(ssrc, peer_us), at + ms(*delay));
             }
-            let errors = [VIDEO, AUDIO].map(|ssrc| publisher.mapping(ssrc).unwrap().at(rtp(ssrc, theirs)) - at);
+            let errors = [VIDEO, AUDIO].map(|ssrc| publisher.mapping(ssrc).unwrap().at(rtp(ssrc, peer_us)) - at);
             prop_assert!((errors[0] - errors[1]).abs() <= 50, "out of sync: {errors:?}");
             // The error is the best report's delay plus the drift since that report.
             prop_assert!(errors[0].abs() <= ms(20), "{errors:?} after {second} s");

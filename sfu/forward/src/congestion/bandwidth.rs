@@ -188,10 +188,10 @@ mod tests {
     }
 
     #[track_caller]
-    fn check(bits: i64, buffer_us: i64, offered: i64, strained: bool) {
+    fn check(bits: i64, buffer_us: i64, offered: i64, expect_overuse: bool) {
         let estimates = simulate(&mut BandwidthEstimator::default(), 0, bits, buffer_us, offered, 4);
         assert!(estimates.len() >= 8, "{estimates:?}");
-        assert_eq!(estimates.iter().any(|s| s.overuse), strained, "{estimates:?}");
+        assert_eq!(estimates.iter().any(|s| s.overuse), expect_overuse, "{estimates:?}");
         let peak = estimates.iter().map(|s| s.rate as i64).max().unwrap_or(0);
         assert!(peak <= bits * 11 / 10, "estimate exceeds capacity: {peak}");
     }

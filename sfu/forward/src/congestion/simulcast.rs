@@ -292,13 +292,13 @@ mod tests {
     fn simulate(bits: impl Fn(u64) -> u64, cap: MaxLayer, until: u64) -> Vec<(u64, u8)> {
         let (mut selector, layers, mut switches) = (LayerSelector::new(true), three_layers(), Vec::<(u64, u8)>::new());
         for now in (0..until).step_by(250) {
-            let Some(aim) = selector.select(&layers, cap, now) else {
+            let Some(selected) = selector.select(&layers, cap, now) else {
                 continue;
             };
-            if switches.last().is_none_or(|(_, last)| *last != aim) {
-                switches.push((now, aim));
+            if switches.last().is_none_or(|(_, last)| *last != selected) {
+                switches.push((now, selected));
             }
-            let own = layers.iter().find(|l| l.track == aim).map_or(0, |l| l.rate);
+            let own = layers.iter().find(|l| l.track == selected).map_or(0, |l| l.rate);
             let sent = selector.probe_bitrate().unwrap_or(0).max(own);
             let estimate = Estimate {
                 rate: sent.min(bits(now)),
@@ -448,12 +448,12 @@ mod tests {
         #[test]
         fn target_is_a_layer_within_the_cap(estimates in proptest::collection::vec((0u64..3_000_000, any::<bool>(), 0u16..900), 1..200)) {
             let (mut selector, layers) = (LayerSelector::new(true), three_layers());
-            for (i, (rate, strained, height)) in estimates.into_iter().enumerate() {
+            for (i, (rate, overuse, height)) in estimates.into_iter().enumerate() {
                 let now = i as u64 * 300;
-                let aim = selector.select(&layers, MaxLayer::Height(height), now);
-                let at = layers.iter().position(|l| Some(l.track) == aim);
+                let selected = selector.select(&layers, MaxLayer::Height(height), now);
+                let at = layers.iter().position(|l| Some(l.track) == selected);
                 prop_assert!(at.is_some_and(|at| at <= MaxLayer::Height(height).max_index(&layers)));
-                selector.on_estimate(Estimate { rate, overuse: strained }, &layers, now);
+                selector.on_estimate(Estimate { rate, overuse }, &layers, now);
             }
         }
     }

@@ -186,12 +186,12 @@ mod tests {
     fn mismatched_parity_recovers_nothing() {
         let received = |number| (number != 2).then(|| vec![number as u8; 4]);
         assert_eq!(recover(1..4, 4, &[0, 0, 0, 0], received), Some((2, vec![1 ^ 3; 4])));
-        for (why, length, sum) in [
+        for (case, length, sum) in [
             ("too short", 4, vec![0; 3]),
             ("length exceeds the parity", 9, vec![0; 4]),
             ("data beyond the length", 2, vec![9; 4]),
         ] {
-            assert_eq!(recover(1..4, length, &sum, received), None, "{why}");
+            assert_eq!(recover(1..4, length, &sum, received), None, "{case}");
         }
         assert_eq!(recover(1..4, 4, &[0; 4], |_| Some([0; 4])), None, "nothing is missing");
         assert_eq!(recover(1..4, 4, &[0; 4], |_| None::<[u8; 4]>), None, "all are missing");

@@ -100,8 +100,8 @@ impl ShardProbe {
             closed: Notify::new(),
         });
         let (mut close_probes, mut sockets, mut tasks) = (Vec::new(), Vec::new(), JoinSet::new());
-        let wanted = 2 * probes_per_phase(phase);
-        while close_probes.len() < wanted {
+        let probe_count = 2 * probes_per_phase(phase);
+        while close_probes.len() < probe_count {
             let token = api.guest(&format!("q{}", sockets.len()), Role::Seller).await?.token;
             let seller = api.with_token(&token);
             let (socket, notices) = Socket::open(SocketOptions {

@@ -71,9 +71,9 @@ async fn publish(options: &FanoutOptions, server: &Server, sent: Arc<SendTimes>)
     let seller = PublisherOptions {
         clip: clip(),
         bind: options.ip,
-        on_picture: Some(OnFrame::new(move |picture| {
-            if let Some(number) = picture.number {
-                sent.record(number, picture.at);
+        on_picture: Some(OnFrame::new(move |video_frame| {
+            if let Some(number) = video_frame.number {
+                sent.record(number, video_frame.at);
             }
         })),
         ..PublisherOptions::default()
@@ -180,12 +180,12 @@ fn figures(options: &FanoutOptions, results: &WindowResults, audience: &Audience
     }
     let all: f64 = results.threads.values().sum();
     let joins = thread_cpu(&results.threads, "media-joins");
-    for (name, spent_by) in [
+    for (name, cpu_seconds) in [
         ("lanes", send_workers),
         ("joins", joins),
         ("rest", all - send_workers - joins),
     ] {
-        figures[format!("cores_{name}")] = digits(spent_by / spent.seconds, 3).into();
+        figures[format!("cores_{name}")] = digits(cpu_seconds / spent.seconds, 3).into();
     }
     figures
 }
@@ -241,12 +241,12 @@ impl Metrics {
 /// bound.
 fn quantile(buckets: &[(f64, f64)], at: f64) -> Option<f64> {
     let (_, all) = buckets.last().filter(|(_, all)| *all > 0.0)?;
-    let wanted = all * at;
+    let target_rank = all * at;
     let mut below = (0.0, 0.0);
     for (bound, count) in buckets {
-        if *count >= wanted {
+        if *count >= target_rank {
             let share = if *count > below.1 {
-                (wanted - below.1) / (count - below.1)
+                (target_rank - below.1) / (count - below.1)
             } else {
                 1.0
             };

@@ -151,8 +151,8 @@ impl Audience {
 
     /// Fails if any viewer has disconnected.
     pub(super) async fn check(&mut self) -> Result<()> {
-        let gone = self.connected.iter_mut().find(|connected| connected.task.is_finished());
-        match gone {
+        let finished = self.connected.iter_mut().find(|connected| connected.task.is_finished());
+        match finished {
             None => Ok(()),
             Some(connected) => (&mut connected.task).await?.context("a viewer left"),
         }
