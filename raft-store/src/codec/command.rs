@@ -72,10 +72,7 @@ fn action_to_proto(action: &Action) -> Pb {
         }),
         Action::StreamDown { stream } => Pb::StreamDown(pb::StreamDown { stream: stream.into() }),
         Action::RequestApproval => Pb::AskIn(pb::Empty {}),
-        Action::SetApproval {
-            bidder,
-            status,
-        } => Pb::Stand(pb::SetApproval {
+        Action::SetApproval { bidder, status } => Pb::Stand(pb::SetApproval {
             who: bidder.into(),
             standing: status.as_ref().map(approval_to_proto),
         }),

@@ -41,11 +41,7 @@ impl ProtoCodec for MediaCommand {
             MediaAction::Reorder { ids } => Pb::Arrange(Arrange {
                 ids: ids.iter().map(Into::into).collect(),
             }),
-            MediaAction::Claim {
-                id,
-                node,
-                lease_ms,
-            } => Pb::Take(work(id, node, lease_ms, 0)),
+            MediaAction::Claim { id, node, lease_ms } => Pb::Take(work(id, node, lease_ms, 0)),
             MediaAction::RenewLease {
                 id,
                 node,

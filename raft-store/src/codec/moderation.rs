@@ -12,16 +12,14 @@ impl ProtoCodec for ModerationCommand {
         use pb::moderation_command::{self as command, Order as Pb};
         let action = match self.action.clone() {
             ModerationAction::SlowMode { interval_s } => Pb::SlowS(interval_s),
-            ModerationAction::Mute {
-                user,
-                duration_ms,
-            } => Pb::Quiet(command::Quiet {
+            ModerationAction::Mute { user, duration_ms } => Pb::Quiet(command::Quiet {
                 who: (&user).into(),
                 for_ms: duration_ms,
             }),
-            ModerationAction::SetModerator { user, enabled } => {
-                Pb::Host(command::Host { who: (&user).into(), is: enabled })
-            }
+            ModerationAction::SetModerator { user, enabled } => Pb::Host(command::Host {
+                who: (&user).into(),
+                is: enabled,
+            }),
             ModerationAction::Pin { text } => Pb::Pin(text),
             ModerationAction::BanWord { word, enabled } => Pb::Word(command::Word { word, is: enabled }),
         };

@@ -116,10 +116,7 @@ impl Host {
                 && base != map.rebalance.version
             {
                 let current = map.rebalance.version;
-                return Err(ChangeError::Refused(ChangeRejection::StalePlan {
-                    base,
-                    current,
-                }));
+                return Err(ChangeError::Refused(ChangeRejection::StalePlan { base, current }));
             }
             let rules = self.inner.options.moves.rules;
             let now_ms = wall_ms();

@@ -112,7 +112,11 @@ struct PartialRecord {
 }
 
 /// Receives one chunk of a cold record, and stores the record once it is complete.
-async fn receive_cold_chunk(group: &Group, partial: &mut PartialRecord, data_chunk: pb::ColdChunk) -> Result<(), Status> {
+async fn receive_cold_chunk(
+    group: &Group,
+    partial: &mut PartialRecord,
+    data_chunk: pb::ColdChunk,
+) -> Result<(), Status> {
     if data_chunk.at == 0 {
         *partial = PartialRecord {
             number: data_chunk.number,
@@ -173,8 +177,13 @@ pub(super) async fn install(
         crate::metrics::snapshot_received(data_chunk.data.len());
         #[cfg(feature = "sim")]
         crate::testing::count_snapshot_chunk();
-        let written =
-            run_blocking(move || Ok((incoming.append_chunk(data_chunk.at, data_chunk.crc32c, &data_chunk.data), incoming))).await;
+        let written = run_blocking(move || {
+            Ok((
+                incoming.append_chunk(data_chunk.at, data_chunk.crc32c, &data_chunk.data),
+                incoming,
+            ))
+        })
+        .await;
         let (written, back) = written.map_err(|error| disk_error(&error))?;
         written.map_err(chunk_error)?;
         incoming = back;

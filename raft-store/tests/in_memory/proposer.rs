@@ -135,7 +135,11 @@ async fn leader_reports_frequent_clock_stalls() {
     for (latency, stalls_too_often) in [(LATENCY, false), (Duration::from_millis(700), true)] {
         let (log, proposer) = live_over(latency).await;
         tokio::time::sleep(Duration::from_secs(11)).await;
-        assert_eq!(proposer.stalls_too_often(), stalls_too_often, "commits take {latency:?}");
+        assert_eq!(
+            proposer.stalls_too_often(),
+            stalls_too_often,
+            "commits take {latency:?}"
+        );
         assert_eq!(
             matches!(phase(&log), Phase::Live),
             stalls_too_often,

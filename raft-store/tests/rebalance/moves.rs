@@ -180,7 +180,9 @@ async fn initial_member_is_decommissioned_under_load() {
         .wait_until("the node has no replicas and has left every map", |c| {
             let map = c.map();
             let rebalance = &map.rebalance;
-            rebalance.moves.is_empty() && rebalance.target.is_empty() && map.assigned_replicas(NodeId(3)).next().is_none()
+            rebalance.moves.is_empty()
+                && rebalance.target.is_empty()
+                && map.assigned_replicas(NodeId(3)).next().is_none()
         })
         .await;
     bidders.end(&cluster).await;

@@ -283,7 +283,9 @@ async fn partitioned_follower_does_not_disrupt_the_leader() {
             continue;
         }
         cluster
-            .wait_until("it has had time to campaign", |_| began.elapsed() > 3 * campaigned_after)
+            .wait_until("it has had time to campaign", |_| {
+                began.elapsed() > 3 * campaigned_after
+            })
             .await;
         cluster.partition.isolated_node.store(0, Ordering::Relaxed);
         cluster

@@ -27,10 +27,7 @@ pub fn body_hash(action: &Action) -> BodyHash {
         Action::StreamUp { node, stream } => hasher.number(*node).bytes(stream.as_str().as_bytes()),
         Action::StreamDown { stream } => hasher.bytes(stream.as_str().as_bytes()),
         Action::RequestApproval => hasher,
-        Action::SetApproval {
-            bidder,
-            status,
-        } => {
+        Action::SetApproval { bidder, status } => {
             let hasher = hasher.bytes(bidder.as_str().as_bytes());
             match status {
                 None => hasher.number(0),

@@ -125,7 +125,8 @@ fn failed_job_is_retried_with_backoff_until_attempts_run_out() {
         (media.status, media.until_ms, media.detail.as_str()),
         (Failed, 9_000, LEASE_EXPIRED)
     );
-    let needs_upload = [9_000, 8_999 + RETRY_WINDOW_MS, 9_000 + RETRY_WINDOW_MS].map(|now_ms| media.needs_upload(now_ms));
+    let needs_upload =
+        [9_000, 8_999 + RETRY_WINDOW_MS, 9_000 + RETRY_WINDOW_MS].map(|now_ms| media.needs_upload(now_ms));
     assert_eq!(needs_upload, [true, true, false], "an operator has thirty days");
     run_steps(&[
         (0, "sel", add("a"), Ok((Working, 1))),

@@ -206,7 +206,9 @@ mod tests {
         let initial = initial_map();
         let away = initial.preferred_leader(SHARD).unwrap();
         let exclude = MapChange::Override(override_until(Constraint::Exclude(away), 1_000));
-        let mut map = plan(&initial, &exclude, PlacementRules::default(), 0, None).unwrap().map;
+        let mut map = plan(&initial, &exclude, PlacementRules::default(), 0, None)
+            .unwrap()
+            .map;
         // Simulate the completed move, which clears the target.
         let target = map.rebalance.target.remove(&SHARD).unwrap();
         let spare = *target

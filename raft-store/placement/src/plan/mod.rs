@@ -207,10 +207,7 @@ fn check_weight(weight: u32) -> Result<(), ChangeRejection> {
 fn check_length(field: &'static str, text: &str) -> Result<(), ChangeRejection> {
     match text.chars().nth(TEXT_MAX) {
         None => Ok(()),
-        Some(_) => Err(ChangeRejection::TooLong {
-            field,
-            max: TEXT_MAX,
-        }),
+        Some(_) => Err(ChangeRejection::TooLong { field, max: TEXT_MAX }),
     }
 }
 

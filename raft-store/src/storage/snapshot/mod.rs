@@ -86,7 +86,8 @@ impl<F> fmt::Debug for VerifiedSnapshot<F> {
 impl<F: DiskFile> VerifiedSnapshot<F> {
     /// Opens a snapshot file and verifies its checksum, reading in chunks.
     pub(crate) fn open(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, VerifiedSnapshot<F>)> {
-        let invalid = |message: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {message}", path.display()));
+        let invalid =
+            |message: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {message}", path.display()));
         let file = disk.open(path)?;
         let size = file.len()?;
         let mut head = [0; HEADER_LEN];

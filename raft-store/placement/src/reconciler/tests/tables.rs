@@ -232,7 +232,10 @@ fn draining_node_keeps_leadership_without_an_active_successor() {
         .iter()
         .filter(|work| matches!(work.2, GroupOp::TransferLeadership(_)));
     assert_eq!(transfers_of.count(), 0, "{:?}", decision.ops);
-    let waits = decision.waits.values().filter(|reason| reason.contains("an active node"));
+    let waits = decision
+        .waits
+        .values()
+        .filter(|reason| reason.contains("an active node"));
     assert_eq!(waits.count(), observed.groups.len(), "{:?}", decision.waits);
 }
 
