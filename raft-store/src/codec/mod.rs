@@ -9,8 +9,6 @@
 mod account;
 mod command;
 mod event;
-#[cfg(test)]
-mod golden;
 mod item_media;
 mod map;
 mod moderation;

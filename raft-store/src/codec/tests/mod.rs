@@ -1,6 +1,8 @@
 //! Property tests of the protobuf encodings: random values round-trip, and malformed input is rejected.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod golden;
+
 use super::{DecodeError, MAX_CLUSTER_VERSION, MAX_ENTRY_FORMAT, ProtoCodec};
 use crate::types::{EncodedPayload, MetaCommand, Payload, TraceContext};
 use auction::{
