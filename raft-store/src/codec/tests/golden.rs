@@ -9,7 +9,11 @@
 //! `GOLDEN=write cargo test -p raft-store golden` writes the missing files.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use crate::{state::{ReplicatedState, cluster_version, snapshot}, types::{EncodedPayload, MetaCommand, Payload}, codec::{MAX_ENTRY_FORMAT, ProtoCodec}};
+use crate::{
+    codec::{MAX_ENTRY_FORMAT, ProtoCodec},
+    state::{ReplicatedState, cluster_version, snapshot},
+    types::{EncodedPayload, MetaCommand, Payload},
+};
 use auction::{
     Action, Actor, ApprovalStatus, ClockStall, Command, Currency, Definition, Id, LeaderEpoch, Reason, RejectionLimits,
     Reserve, Rights, ShardEntry, ShardTime, Terms, TimeRule, TimedCommand, WallTime,
