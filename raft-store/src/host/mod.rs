@@ -37,7 +37,7 @@ use crate::{
     proposer::ProposerHandle,
     server::RaftService,
     state::{backlog_audit::EpochBacklog, replicated_log::ReplicatedLog},
-    storage::{env::IoEnv, log_store::RecoveredLog, run_blocking, wal},
+    storage::{env::IoEnv, log_store::RecoveredLog, run_blocking},
     transport::peers::MESSAGE_MAX,
 };
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
