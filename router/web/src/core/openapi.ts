@@ -72,6 +72,43 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/media-jobs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List unfinished and failed media jobs. For operators and auditors. */
+        get: operations["getAdminMediaJobs"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/media-jobs/{id}/{media}/retry": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Retry a failed media job with a fresh attempt count. A job in progress is left alone. For operators. Recorded in the
+         *     audit log.
+         */
+        post: operations["postAdminMediaJobRetry"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/nodes/{id}/stop": {
         parameters: {
             query?: never;
@@ -113,9 +150,15 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get any account. For operators and auditors. */
+        /**
+         * Deprecated: use `/api/v1/admin/users/{id}`.
+         * @deprecated
+         */
         get: operations["getAdminPeople"];
-        /** Set an account's roles or ban it. For operators. Recorded in the audit log. */
+        /**
+         * Deprecated: use `/api/v1/admin/users/{id}`.
+         * @deprecated
+         */
         put: operations["putAdminPeople"];
         post?: never;
         delete?: never;
@@ -141,7 +184,7 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/admin/shards/{id}/image": {
+    "/api/v1/admin/shards/{id}/backup": {
         parameters: {
             query?: never;
             header?: never;
@@ -151,6 +194,26 @@ export interface paths {
         /**
          * Back up a shard that this node leads, including hidden maximum bids. `dry_run` returns only the metadata and writes
          *     no audit entry. Returns 409 with the leader if another node leads the shard.
+         */
+        get: operations["getAdminShardBackup"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/shards/{id}/image": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Deprecated: use `/api/v1/admin/shards/{id}/backup`.
+         * @deprecated
          */
         get: operations["getAdminShardImage"];
         put?: never;
@@ -211,9 +274,27 @@ export interface paths {
         /**
          * Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
          *     the surviving state. Closed auctions that are unreadable on this node are listed in `unreadable` and are dropped
-         *     only with `give_up_unreadable`.
+         *     only with `drop_unreadable`.
          */
         post: operations["postAdminShardUnsafeRecover"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/users/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get any account. For operators and auditors. */
+        get: operations["getAdminUser"];
+        /** Set an account's roles or ban it. For operators. Recorded in the audit log. */
+        put: operations["putAdminUser"];
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -244,7 +325,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List unfinished and failed media jobs. For operators and auditors. */
+        /**
+         * Deprecated: use `/api/v1/admin/media-jobs`.
+         * @deprecated
+         */
         get: operations["getAdminWork"];
         put?: never;
         post?: never;
@@ -264,8 +348,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Retry a failed media job with a fresh attempt count. A job in progress is left alone. For operators. Recorded in the
-         *     audit log.
+         * Deprecated: use `/api/v1/admin/media-jobs/{id}/{media}/retry`.
+         * @deprecated
          */
         post: operations["postAdminWorkRetry"];
         delete?: never;
@@ -407,7 +491,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors. */
+        /**
+         * Deprecated: use `/api/v1/auctions/{id}/chat/moderation-log`.
+         * @deprecated
+         */
         get: operations["getAuctionChatDeeds"];
         put?: never;
         post?: never;
@@ -434,7 +521,7 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/auctions/{id}/chat/orders": {
+    "/api/v1/auctions/{id}/chat/moderation": {
         parameters: {
             query?: never;
             header?: never;
@@ -442,9 +529,50 @@ export interface paths {
             cookie?: never;
         };
         /** Get a chat's moderation settings, including banned words and muted users. For its moderators. */
-        get: operations["getAuctionChatOrders"];
+        get: operations["getAuctionChatModeration"];
         put?: never;
         /** Moderate an auction's chat. All viewers receive the resulting settings. */
+        post: operations["postAuctionChatModeration"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auctions/{id}/chat/moderation-log": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors. */
+        get: operations["getAuctionChatModerationLog"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auctions/{id}/chat/orders": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Deprecated: use `/api/v1/auctions/{id}/chat/moderation`.
+         * @deprecated
+         */
+        get: operations["getAuctionChatOrders"];
+        put?: never;
+        /**
+         * Deprecated: use `/api/v1/auctions/{id}/chat/moderation`.
+         * @deprecated
+         */
         post: operations["postAuctionChatOrders"];
         delete?: never;
         options?: never;
@@ -510,13 +638,19 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List an item's images and videos. The seller also sees those that are not ready. */
+        /**
+         * Deprecated: use `/api/v1/auctions/{id}/media`.
+         * @deprecated
+         */
         get: operations["getAuctionGoods"];
-        /** Reorder an item's images and videos. For the seller. */
+        /**
+         * Deprecated: use `/api/v1/auctions/{id}/media`.
+         * @deprecated
+         */
         put: operations["putAuctionGoods"];
         /**
-         * Start uploading an image (JPEG, PNG, GIF, WebP; 30 MB) or a video (MP4, QuickTime, WebM, Matroska; 2 GB, 10
-         *     minutes). For the seller. `Location` is the tus 1.0.0 upload URL.
+         * Deprecated: use `/api/v1/auctions/{id}/media`.
+         * @deprecated
          */
         post: operations["postAuctionGoods"];
         delete?: never;
@@ -535,8 +669,50 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Delete an image or video. For the seller, moderators and operators. */
+        /**
+         * Deprecated: use `/api/v1/auctions/{id}/media/{media}`.
+         * @deprecated
+         */
         delete: operations["deleteAuctionGood"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auctions/{id}/media": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List an item's images and videos. The seller also sees those that are not ready. */
+        get: operations["getAuctionMedia"];
+        /** Reorder an item's images and videos. For the seller. */
+        put: operations["putAuctionMedia"];
+        /**
+         * Start uploading an image (JPEG, PNG, GIF, WebP; 30 MB) or a video (MP4, QuickTime, WebM, Matroska; 2 GB, 10
+         *     minutes). For the seller. `Location` is the tus 1.0.0 upload URL.
+         */
+        post: operations["postAuctionMedia"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auctions/{id}/media/{media}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Delete an image or video. For the seller, moderators and operators. */
+        delete: operations["deleteAuctionMedia"];
         options?: never;
         head?: never;
         patch?: never;
@@ -1046,7 +1222,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Look up display names. `id` takes up to 50 comma-separated account ids. */
+        /**
+         * Deprecated: use `/api/v1/users`.
+         * @deprecated
+         */
         get: operations["getPeople"];
         put?: never;
         post?: never;
@@ -1139,8 +1318,45 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it. */
+        /**
+         * Deprecated: use `/api/v1/uploads/{upload}/presign`.
+         * @deprecated
+         */
         post: operations["postUploadDoor"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/uploads/{upload}/presign": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it. */
+        post: operations["postUploadPresign"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/users": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Look up display names. `id` takes up to 50 comma-separated account ids. */
+        get: operations["getUsers"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -1191,7 +1407,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Redirect to an auction's cover image. Returns 204 if it has none. */
+        /**
+         * Deprecated: use `/item-media/{id}/cover`.
+         * @deprecated
+         */
         get: operations["getGoodCover"];
         put?: never;
         post?: never;
@@ -1208,7 +1427,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a file of an image or video through a signed, expiring URL. */
+        /**
+         * Deprecated: use `/item-media/{id}/{media}/until/{signature}/{file}`.
+         * @deprecated
+         */
         get: operations["getGoodUntil"];
         put?: never;
         post?: never;
@@ -1225,8 +1447,62 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a file of an image or video. */
+        /**
+         * Deprecated: use `/item-media/{id}/{media}/{file}`.
+         * @deprecated
+         */
         get: operations["getGood"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/item-media/{id}/cover": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Redirect to an auction's cover image. Returns 204 if it has none. */
+        get: operations["getItemMediaCover"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/item-media/{id}/{media}/until/{signature}/{file}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a file of an image or video through a signed, expiring URL. */
+        get: operations["getItemMediaUntil"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/item-media/{id}/{media}/{file}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a file of an image or video. */
+        get: operations["getItemMedia"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1360,24 +1636,24 @@ export interface components {
         };
         /** @description An account and all of its data. */
         AccountExport: components["schemas"]["Account"] & {
-            auctions: components["schemas"]["AccountTie"][];
+            auctions: components["schemas"]["RelatedAuction"][];
             /** @description Grouped by auction, oldest first within each. */
             bids: components["schemas"]["AccountBid"][];
-            /** @description Newest first. */
-            orders: components["schemas"]["Sold"][];
             /** @description The user's chat messages, newest first. */
-            said: components["schemas"]["OwnLine"][];
-        };
-        /** @description An operator's change to an account. */
-        AccountJudgement: {
-            /** @description Bans the account with this reason. An empty string lifts the ban. */
-            blocked?: string | null;
+            messages?: components["schemas"]["OwnChatRecord"][];
+            /** @description Newest first. */
+            orders: components["schemas"]["SaleRecord"][];
             /**
-             * @description The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
-             *     without roles can only watch.
+             * @deprecated
+             * @description Use `messages`.
              */
-            roles?: ("member" | "bidder" | "seller" | "moderator" | "operator" | "auditor")[] | null;
+            said: components["schemas"]["OwnChatRecord"][];
         };
+        /**
+         * @deprecated
+         * @description Use `AdminAccountChange`.
+         */
+        AccountJudgement: components["schemas"]["AdminAccountChange"];
         /** @description A login session. */
         AccountSession: {
             device: string;
@@ -1389,25 +1665,34 @@ export interface components {
             /** Format: int64 */
             used_ms: number;
         };
-        /** @description An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`. */
-        AccountTie: {
-            auction: string;
-            bids: boolean;
-            sells: boolean;
+        /**
+         * @deprecated
+         * @description Use `RelatedAuction`.
+         */
+        AccountTie: components["schemas"]["RelatedAuction"];
+        /** @description An operator's change to an account. */
+        AdminAccountChange: {
+            /** @description Bans the account with this reason. An empty string lifts the ban. */
+            blocked?: string | null;
+            /**
+             * @description The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
+             *     without roles can only watch.
+             */
+            roles?: ("member" | "bidder" | "seller" | "moderator" | "operator" | "auditor")[] | null;
+        };
+        /** @description An auction's definition and current state. */
+        Auction: {
+            /**
+             * @deprecated
+             * @description Use `relist_of`.
+             */
+            again_of?: string | null;
+            /** @description Whether bidders need the seller's approval. */
+            approval: boolean;
             /**
              * Format: int64
-             * @description Unix milliseconds.
+             * @description Number of accepted bids.
              */
-            since_ms: number;
-            watching: boolean;
-        };
-        /** @description One version of an auction. */
-        Auction: {
-            /** @description The earlier auction that this one relists. */
-            again_of?: string | null;
-            /** @description Only bidders approved by the seller may bid. */
-            approval: boolean;
-            /** Format: int64 */
             bids: number;
             /**
              * Format: int64
@@ -1416,58 +1701,119 @@ export interface components {
             buy_now?: number | null;
             /** @description The reason given for the cancellation. */
             cancel_reason?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard time of the latest event.
+             */
             ct: number;
+            /** @description ISO 4217 currency code. */
             currency: string;
+            /** @description Free-text description. */
             description: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Initial length of the countdown.
+             */
             duration_ms: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The deadline in shard time.
+             */
             ends_at?: number | null;
             /** @description Paused by an operator. Only an operator can resume it. */
             frozen: boolean;
+            /** @description Whether guests may bid. */
             guests: boolean;
+            /** @description Hash of the latest event. */
             h: string;
+            /** @description Auction id. */
             id: string;
+            /** @description Bid increment table, as `[from price, increment]` rows. */
             increments: [
                 number,
                 number
             ][];
+            /** @description The leading bidder. */
             leader?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @deprecated
+             * @description Use `min_next_bid`.
+             */
             least: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Time left while paused.
+             */
             left_ms?: number | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Minimum next bid.
+             */
+            min_next_bid?: number;
+            /**
+             * Format: int64
+             * @description Shard time when the edge responded.
+             */
             now?: number | null;
-            /** @enum {string|null} */
+            /**
+             * @description `sold`, `unsold` or `cancelled`.
+             * @enum {string|null}
+             */
             outcome?: "sold" | "unsold" | "cancelled" | null;
+            /** @description Whether the countdown pauses while the live stream is down. */
             pause_without_stream: boolean;
-            /** @enum {string} */
+            /**
+             * @description `draft`, `scheduled`, `live`, `paused` or `closed`.
+             * @enum {string}
+             */
             phase: "draft" | "scheduled" | "live" | "paused" | "closed";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Visible price.
+             */
             price: number;
-            reserve?: components["schemas"]["ReserveBody"] | null;
+            /** @description The earlier auction that this one relists. */
+            relist_of?: string | null;
+            reserve?: components["schemas"]["Reserve"] | null;
+            /** @description Whether the reserve is met. */
             reserve_met?: boolean | null;
             /**
              * Format: int32
              * @description Version of the auction rules that apply.
              */
             rules: number;
-            rush?: components["schemas"]["RushBody"] | null;
+            rush?: components["schemas"]["Rush"] | null;
+            /** @description The seller's user id. */
             seller: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Sequence number of the latest event, which is the auction's version.
+             */
             seq: number;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description The shard that stores the auction.
+             */
             shard: number;
-            soft_close?: components["schemas"]["SoftCloseBody"] | null;
-            /** Format: int64 */
+            soft_close?: components["schemas"]["SoftClose"] | null;
+            /**
+             * Format: int64
+             * @description Scheduled start in Unix milliseconds.
+             */
             start_at_ms?: number | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Minimum first bid.
+             */
             start_price: number;
-            stream?: components["schemas"]["StreamBody"] | null;
+            stream?: components["schemas"]["StreamLocation"] | null;
+            /** @description Single-line title. */
             title: string;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description Version of the definition.
+             */
             version: number;
         };
         /** @description A new definition that replaces a specific version. */
@@ -1485,6 +1831,25 @@ export interface components {
             missing?: number[];
             /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
+        };
+        /** @description A page of the audit log. */
+        AuditPage: {
+            /** @description Newest first. */
+            items: components["schemas"]["AuditRecord"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /** @description An entry in the audit log. */
+        AuditRecord: {
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at_ms: number;
+            what: string;
+            who: string;
+            /** @description The reason given, if any. */
+            why?: string | null;
         };
         /** @description A bid. */
         BidInput: {
@@ -1504,10 +1869,16 @@ export interface components {
         /** @description A bidder's approval status. */
         Bidder: {
             /**
-             * @description `asked`, `admitted` or `barred`.
+             * @deprecated
+             * @description Use `status`.
              * @enum {string}
              */
             standing: "asked" | "admitted" | "barred";
+            /**
+             * @description `asked`, `admitted` or `barred`.
+             * @enum {string}
+             */
+            status?: "asked" | "admitted" | "barred";
             /**
              * Format: int64
              * @description The bidder's bid limit. Absent if unlimited.
@@ -1516,10 +1887,15 @@ export interface components {
             /** @description The bidder's id. */
             who: string;
         };
+        /**
+         * @deprecated
+         * @description Use `BidderStatusRequest`.
+         */
+        BidderStanding: components["schemas"]["BidderStatusRequest"];
         /** @description A bidder's new status. */
-        BidderStanding: {
+        BidderStatusRequest: {
             /** @enum {string} */
-            standing: "admitted";
+            status: "admitted";
             /**
              * Format: int64
              * @description The bid limit. Absent if unlimited.
@@ -1527,9 +1903,35 @@ export interface components {
             up_to?: number | null;
         } | {
             /** @enum {string} */
-            standing: "barred";
+            status: "barred";
         } | {
             /** @enum {string} */
+            status: "none";
+        } | {
+            /**
+             * @deprecated
+             * @description Use `status`.
+             * @enum {string}
+             */
+            standing: "admitted";
+            /**
+             * Format: int64
+             * @description The bid limit. Absent if unlimited.
+             */
+            up_to?: number | null;
+        } | {
+            /**
+             * @deprecated
+             * @description Use `status`.
+             * @enum {string}
+             */
+            standing: "barred";
+        } | {
+            /**
+             * @deprecated
+             * @description Use `status`.
+             * @enum {string}
+             */
             standing: "none";
         };
         /** @description The bidders visible to the caller. */
@@ -1556,66 +1958,103 @@ export interface components {
         };
         /** @description A chat message. */
         Chat: {
+            /** @description The message is a moderator's announcement. */
+            announcement?: boolean;
             /** Format: int64 */
             chat_epoch: number;
             /** Format: int64 */
             cseq: number;
             from: string;
             id: string;
-            /** @description The message is a moderator's announcement. */
+            /**
+             * @deprecated
+             * @description Use `announcement`.
+             */
             loud?: boolean;
             name: string;
             text: string;
         };
-        /** @description An entry in a chat's moderation log. */
-        ChatDeed: {
+        /**
+         * @deprecated
+         * @description Use `ModerationRecord`.
+         */
+        ChatDeed: components["schemas"]["ModerationRecord"];
+        /** @description A page of chat history. */
+        ChatHistoryPage: {
+            /** @description Newest first. */
+            items: components["schemas"]["ChatRecord"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /**
+         * @deprecated
+         * @description Use `ModerationAction`.
+         */
+        ChatOrder: components["schemas"]["ModerationAction"];
+        /** @description Recent chat messages. */
+        ChatPage: {
+            items: components["schemas"]["Chat"][];
+        };
+        /** @description An archived chat message. */
+        ChatRecord: {
+            /** @description The message is a moderator's announcement. */
+            announcement?: boolean;
             /**
              * Format: int64
              * @description Unix milliseconds.
              */
             at_ms: number;
-            /** @description The moderator. */
-            by: string;
-            order: components["schemas"]["ChatOrder"];
-        };
-        /** @description A chat moderation action. */
-        ChatOrder: {
-            /** @enum {string} */
-            kind: "slow";
-            s: number;
-        } | {
-            /** @enum {string} */
-            kind: "quiet";
-            minutes: number;
-            who: string;
-        } | {
-            is: boolean;
-            /** @enum {string} */
-            kind: "host";
-            who: string;
-        } | {
-            /** @enum {string} */
-            kind: "pin";
-            text: string;
-        } | {
+            /** Format: int64 */
             chat_epoch: number;
+            /** Format: int64 */
             cseq: number;
-            /** @enum {string} */
-            kind: "delete";
-        } | {
-            is: boolean;
-            /** @enum {string} */
-            kind: "word";
-            /** @description At least two letters or digits. */
-            word: string;
-        } | {
-            /** @enum {string} */
-            kind: "announce";
+            /** @description The moderator who deleted it. Only moderators see deleted messages. */
+            deleted_by?: string | null;
+            from: string;
+            /**
+             * @deprecated
+             * @description Use `deleted_by`.
+             */
+            gone_by?: string | null;
+            /**
+             * @deprecated
+             * @description Use `announcement`.
+             */
+            loud?: boolean;
+            /** @description The sender's current display name. Empty if the account was deleted. */
+            name: string;
             text: string;
         };
-        /** @description Recent chat messages. */
-        ChatPage: {
-            items: components["schemas"]["Chat"][];
+        /** @description The moderation settings of an auction's chat. */
+        ChatSettings: {
+            /**
+             * @deprecated
+             * @description Use `moderators`.
+             */
+            hosts: string[];
+            /** @description The chat's moderators, besides the seller. */
+            moderators?: string[];
+            /** @description Muted users. Sent to moderators only. */
+            muted?: components["schemas"]["MutedUser"][] | null;
+            /** @description The pinned message, or an empty string. */
+            pinned: string;
+            /**
+             * @deprecated
+             * @description Use `muted`.
+             */
+            quiet?: components["schemas"]["MutedUser"][] | null;
+            /**
+             * Format: int32
+             * @description Slow mode: minimum seconds between two messages of one user. 0 disables it.
+             */
+            slow_s: number;
+            /** @description Banned words. Sent to moderators only. */
+            words?: string[] | null;
+        };
+        /** @description The offset of a chunk. */
+        ChunkRequest: {
+            /** Format: int64 */
+            offset: number;
         };
         /** @description A WebSocket frame sent by the client. */
         ClientFrame: {
@@ -1672,13 +2111,18 @@ export interface components {
             legs: {
                 [key: string]: number;
             };
-            /** @enum {string} */
-            t: "seen";
+            /**
+             * @description `seen` is the deprecated spelling.
+             * @enum {string}
+             */
+            t: "latency" | "seen";
         };
         /** @description A video clip of the close. */
         Clip: {
             /** @description The codecs (RFC 6381). */
             codecs: string[];
+            /** @description False while the last seconds are still being recorded. */
+            complete?: boolean;
             /** Format: int64 */
             duration_ms: number;
             /** @description URL of the clip as one MP4 file. */
@@ -1698,7 +2142,7 @@ export interface components {
              */
             node: number;
             /** @description The segments that follow the initialization segment. */
-            parts: components["schemas"]["PartBody"][];
+            parts: components["schemas"]["ClipPart"][];
             /** @description URL of the HLS playlist. */
             playlist: string;
             /**
@@ -1707,63 +2151,111 @@ export interface components {
              */
             sold_at_ms: number;
             stream: string;
-            /** @description False while the last seconds are still being recorded. */
+            /**
+             * @deprecated
+             * @description Use `complete`.
+             */
             whole: boolean;
         };
-        /** @description An entry in the audit log. */
-        Deed: {
+        /** @description A segment file of a clip. */
+        ClipPart: {
+            /** Format: int64 */
+            bytes: number;
+            name: string;
+            sha256: string;
+        };
+        /**
+         * @deprecated
+         * @description Use `AuditRecord`.
+         */
+        Deed: components["schemas"]["AuditRecord"];
+        /**
+         * @deprecated
+         * @description Use `AuditPage`.
+         */
+        DeedPage: components["schemas"]["AuditPage"];
+        /** @description One hash-chained change to an auction. */
+        Event: {
+            /** @description The user whose command caused it. */
+            actor?: string | null;
             /**
              * Format: int64
-             * @description Unix milliseconds.
+             * @description A bid's amount.
              */
-            at_ms: number;
-            what: string;
-            who: string;
-            /** @description The reason given, if any. */
-            why?: string | null;
-        };
-        /** @description A page of the audit log. */
-        DeedPage: {
-            /** @description Newest first. */
-            items: components["schemas"]["Deed"][];
-            /** @description Cursor of the next page, or `null` on the last page. */
-            next?: string | null;
-        };
-        /** @description An entry in an auction's event log. */
-        Event: {
-            actor?: string | null;
-            /** Format: int64 */
             amount?: number | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard time of the event.
+             */
             ct: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Time that a bid cut.
+             */
             cut_ms?: number | null;
+            /** @description The digest of the event's details that its hash covers. Bids have none. */
             digest?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Length in ms of a timed pause, an extension or a clock stall.
+             */
             dms?: number | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The deadline after the event.
+             */
             ends_at: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Time that a bid added.
+             */
             extended_ms?: number | null;
+            /** @description The event's hash. */
             h: string;
+            /** @description That command's idempotency key. */
             id?: string | null;
+            /** @description Leading bidder after the event. */
             leader?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description In a `pause`, the time left.
+             */
             left_ms?: number | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description In a `stream`, the origin node.
+             */
             node?: number | null;
-            /** @enum {string|null} */
+            /**
+             * @description In a `close`, the outcome.
+             * @enum {string|null}
+             */
             outcome?: "sold" | "unsold" | "cancelled" | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Visible price after the event.
+             */
             price: number;
+            /** @description The commitment to the hidden reserve (in an `open`) or to a maximum bid. */
             seal?: string | null;
+            /** @description In an `open`, the seller. */
             seller?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Sequence number, which is the auction's version after the event.
+             */
             seq: number;
+            /** @description In a `stream`, the stream id. */
             stream?: string | null;
-            /** @enum {string} */
+            /**
+             * @description The event type: `open`, `bid`, `raise`, `pause`, `resume`, `extend`, `held` (clock stall), `close` or `stream`.
+             * @enum {string}
+             */
             ty: "open" | "bid" | "raise" | "pause" | "resume" | "extend" | "held" | "close" | "stream";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description When a pause ends automatically.
+             */
             until?: number | null;
         };
         /** @description A page of events. */
@@ -1783,76 +2275,46 @@ export interface components {
              */
             ms: number;
         };
-        /** @description A search result. */
-        Found: {
-            /**
-             * Format: int64
-             * @description The actual or scheduled start in Unix milliseconds. In lists of closed auctions and by price, the end.
-             */
-            at_ms: number;
-            auction: components["schemas"]["Auction"];
-        };
-        /** @description A page of search results, newest first. */
-        FoundPage: {
-            items: components["schemas"]["Found"][];
-            /** @description Shards that did not respond. Their auctions are missing. */
-            missing?: number[];
-            /** @description Cursor of the next page, or `null` on the last page. */
-            next?: string | null;
-        };
-        /** @description An image or video of an item. */
-        Good: {
-            /** @description Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video. */
-            at: string;
-            /**
-             * Format: int32
-             * @description Progress in parts per million.
-             */
-            done_ppm: number;
-            id: string;
-            /** @description `picture` or `film`. */
-            kind: string;
-            /** @description The uploaded file's name. */
-            name: string;
-            shown?: components["schemas"]["GoodShown"] | null;
-            /** @description The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`. */
-            why?: string | null;
-            /**
-             * @description `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
-             *     `given_up` (an operator can retry it).
-             * @enum {string}
-             */
-            work: "working" | "waiting" | "ready" | "refused" | "given_up";
-        };
-        /** @description The metadata needed to display an image or video. */
-        GoodShown: {
-            /** @description A blurred placeholder, as a `data:` URL. */
-            blur: string;
-            /**
-             * Format: int64
-             * @description A video's duration in milliseconds.
-             */
-            film_ms?: number | null;
-            /** Format: int32 */
-            h: number;
-            /** @description The available widths. */
-            sizes: number[];
-            /**
-             * Format: int32
-             * @description Width of the largest rendition. `h` is its height.
-             */
-            w: number;
-        };
+        /**
+         * @deprecated
+         * @description Use `SearchResult`.
+         */
+        Found: components["schemas"]["SearchResult"];
+        /**
+         * @deprecated
+         * @description Use `SearchPage`.
+         */
+        FoundPage: components["schemas"]["SearchPage"];
         /** @description An item's images and videos. */
-        Goods: {
+        Gallery: {
             /** @description In display order. */
-            items: components["schemas"]["Good"][];
+            items: components["schemas"]["ItemMedia"][];
         };
         /** @description A display order. */
-        GoodsOrder: {
+        GalleryOrder: {
             /** @description The ids to put first, in order. */
             ids: string[];
         };
+        /**
+         * @deprecated
+         * @description Use `ItemMedia`.
+         */
+        Good: components["schemas"]["ItemMedia"];
+        /**
+         * @deprecated
+         * @description Use `MediaInfo`.
+         */
+        GoodShown: components["schemas"]["MediaInfo"];
+        /**
+         * @deprecated
+         * @description Use `Gallery`.
+         */
+        Goods: components["schemas"]["Gallery"];
+        /**
+         * @deprecated
+         * @description Use `GalleryOrder`.
+         */
+        GoodsOrder: components["schemas"]["GalleryOrder"];
         /** @description A request for a guest token. */
         Guest: {
             /**
@@ -1885,22 +2347,11 @@ export interface components {
             /** @description `null` releases the current handle. */
             handle?: string | null;
         };
-        /** @description The moderation settings of an auction's chat. */
-        House: {
-            /** @description The chat's moderators, besides the seller. */
-            hosts: string[];
-            /** @description The pinned message, or an empty string. */
-            pinned: string;
-            /** @description Muted users. Sent to moderators only. */
-            quiet?: components["schemas"]["Silenced"][] | null;
-            /**
-             * Format: int32
-             * @description Slow mode: minimum seconds between two messages of one user. 0 disables it.
-             */
-            slow_s: number;
-            /** @description Banned words. Sent to moderators only. */
-            words?: string[] | null;
-        };
+        /**
+         * @deprecated
+         * @description Use `ChatSettings`.
+         */
+        House: components["schemas"]["ChatSettings"];
         /** @description A linked login identity. */
         Identity: {
             id: string;
@@ -1910,6 +2361,30 @@ export interface components {
             since_ms: number;
             /** @description The user's id at that provider. */
             subject: string;
+        };
+        /** @description An image or video of an item. */
+        ItemMedia: {
+            /** @description Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video. */
+            at: string;
+            /**
+             * Format: int32
+             * @description Progress in parts per million.
+             */
+            done_ppm: number;
+            id: string;
+            /** @description `picture` or `film`. */
+            kind: string;
+            /** @description The uploaded file's name. */
+            name: string;
+            shown?: components["schemas"]["MediaInfo"] | null;
+            /** @description The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`. */
+            why?: string | null;
+            /**
+             * @description `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
+             *     `given_up` (an operator can retry it).
+             * @enum {string}
+             */
+            work: "working" | "waiting" | "ready" | "refused" | "given_up";
         };
         /** @description A job that processes an image or video. */
         Job: {
@@ -1956,30 +2431,32 @@ export interface components {
             weight?: number;
             zone: string;
         };
-        /** @description A page of the moderation log. */
-        KeptPage: {
-            /** @description Newest first. */
-            items: components["schemas"]["ChatDeed"][];
-            /** @description Cursor of the next page, or `null` on the last page. */
-            next?: string | null;
-        };
-        /** @description A refresh token. */
-        KeyBody: {
-            /** @description On logout, ends all of the user's sessions. */
-            everywhere?: boolean;
-            /** @description The most recently issued refresh token. */
-            key: string;
-        };
+        /**
+         * @deprecated
+         * @description Use `ModerationPage`.
+         */
+        KeptPage: components["schemas"]["ModerationPage"];
+        /**
+         * @deprecated
+         * @description Use `RefreshRequest`.
+         */
+        KeyBody: components["schemas"]["RefreshRequest"];
         /**
          * @description An upper bound on the simulcast layer. Without either field, the viewer gets the best layer that the connection can
          *     carry.
          */
         LayerChoice: {
-            /** @description A layer's RID. Mutually exclusive with `rows`. */
-            name?: string | null;
             /**
              * Format: int32
              * @description The display height in device pixels. Selects the smallest layer that is at least this high.
+             */
+            max_height?: number | null;
+            /** @description A layer's RID. Mutually exclusive with `max_height`. */
+            name?: string | null;
+            /**
+             * Format: int32
+             * @deprecated
+             * @description Use `max_height`.
              */
             rows?: number | null;
         };
@@ -2000,14 +2477,11 @@ export interface components {
             /** @description For `/auth/{provider}?link=`. Valid for ten minutes. */
             ticket: string;
         };
-        /** @description A change to the cluster map, with its options. */
-        MapAsk: {
-            change: components["schemas"]["MapChange"];
-            dry_run?: boolean;
-            force?: string | null;
-            /** Format: int64 */
-            version?: number | null;
-        };
+        /**
+         * @deprecated
+         * @description Use `MapChangeRequest`.
+         */
+        MapAsk: components["schemas"]["MapChangeRequest"];
         /** @description A change to the cluster map. */
         MapChange: {
             /** @enum {string} */
@@ -2051,8 +2525,11 @@ export interface components {
             node: number;
             shard: number;
         } | {
-            /** @enum {string} */
-            kind: "lift";
+            /**
+             * @description `lift` is the deprecated spelling.
+             * @enum {string}
+             */
+            kind: "clear_override" | "lift";
             node: number;
             shard: number;
         } | {
@@ -2066,8 +2543,11 @@ export interface components {
             /** @enum {string} */
             kind: "pause";
         } | {
-            /** @enum {string} */
-            kind: "go";
+            /**
+             * @description `go` is the deprecated spelling.
+             * @enum {string}
+             */
+            kind: "resume_rebalance" | "go";
         } | {
             /** @enum {string} */
             kind: "upgrade";
@@ -2080,8 +2560,133 @@ export interface components {
             /** @enum {string} */
             kind: "join";
         });
+        /** @description A change to the cluster map, with its options. */
+        MapChangeRequest: {
+            change: components["schemas"]["MapChange"];
+            dry_run?: boolean;
+            force?: string | null;
+            /** Format: int64 */
+            version?: number | null;
+        };
+        /** @description The metadata needed to display an image or video. */
+        MediaInfo: {
+            /** @description A blurred placeholder, as a `data:` URL. */
+            blur: string;
+            /**
+             * Format: int64
+             * @description A video's duration in milliseconds.
+             */
+            duration_ms?: number | null;
+            /**
+             * Format: int64
+             * @deprecated
+             * @description Use `duration_ms`.
+             */
+            film_ms?: number | null;
+            /** Format: int32 */
+            h: number;
+            /** @description The available widths. */
+            sizes: number[];
+            /**
+             * Format: int32
+             * @description Width of the largest rendition. `h` is its height.
+             */
+            w: number;
+        };
+        /**
+         * @deprecated
+         * @description Use `MyAuction`.
+         */
+        Mine: components["schemas"]["MyAuction"];
+        /**
+         * @deprecated
+         * @description Use `MyAuctionPage`.
+         */
+        MinePage: components["schemas"]["MyAuctionPage"];
+        /** @description A chat moderation action. */
+        ModerationAction: {
+            /** @enum {string} */
+            kind: "slow";
+            /** @description Minimum seconds between two messages of one user, at most 600. 0 disables slow mode. */
+            s: number;
+        } | {
+            /**
+             * @description `quiet` is the deprecated spelling.
+             * @enum {string}
+             */
+            kind: "mute" | "quiet";
+            /** @description Duration, at most 10,080 (a week). 0 unmutes. */
+            minutes: number;
+            /** @description User id. */
+            who: string;
+        } | {
+            /** @description True to add, false to remove. */
+            is: boolean;
+            /**
+             * @description `host` is the deprecated spelling.
+             * @enum {string}
+             */
+            kind: "moderator" | "host";
+            /** @description User id. */
+            who: string;
+        } | {
+            /** @enum {string} */
+            kind: "pin";
+            /** @description The message. Empty unpins it. */
+            text: string;
+        } | {
+            /** @description The message's `chat_epoch`. */
+            chat_epoch: number;
+            /** @description The message's `cseq`. */
+            cseq: number;
+            /** @enum {string} */
+            kind: "delete";
+        } | {
+            /** @description True to ban, false to unban. */
+            is: boolean;
+            /**
+             * @description `word` is the deprecated spelling.
+             * @enum {string}
+             */
+            kind: "ban_word" | "word";
+            /** @description The word, at least two letters or digits long. */
+            word: string;
+        } | {
+            /** @enum {string} */
+            kind: "announce";
+            /** @description The announcement. */
+            text: string;
+        };
+        /** @description A page of the moderation log. */
+        ModerationPage: {
+            /** @description Newest first. */
+            items: components["schemas"]["ModerationRecord"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /** @description An entry in a chat's moderation log. */
+        ModerationRecord: {
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at_ms: number;
+            /** @description The moderator. */
+            by: string;
+            order: components["schemas"]["ModerationAction"];
+        };
+        /** @description A muted user. */
+        MutedUser: {
+            /**
+             * Format: int64
+             * @description When the mute ends, in Unix milliseconds.
+             */
+            until_ms: number;
+            /** @description User id. */
+            who: string;
+        };
         /** @description An auction and the caller's relation to it. */
-        Mine: {
+        MyAuction: {
             auction: components["schemas"]["Auction"];
             bid: boolean;
             order?: components["schemas"]["Order"] | null;
@@ -2089,8 +2694,8 @@ export interface components {
             watching: boolean;
         };
         /** @description A page of the caller's auctions, newest first. */
-        MinePage: {
-            items: components["schemas"]["Mine"][];
+        MyAuctionPage: {
+            items: components["schemas"]["MyAuction"][];
             /** @description Auctions that are temporarily unreadable. */
             missing?: string[];
             /** @description Cursor of the next page, or `null` on the last page. */
@@ -2105,7 +2710,10 @@ export interface components {
         };
         /** @description An auction's definition. */
         NewAuction: {
-            /** @description An earlier auction of the same seller that this one relists. */
+            /**
+             * @deprecated
+             * @description Use `relist_of`.
+             */
             again_of?: string | null;
             /** @description Only bidders approved by the seller may bid. */
             approval?: boolean;
@@ -2131,48 +2739,56 @@ export interface components {
                 number
             ][] | null;
             pause_without_stream?: boolean;
+            /** @description An earlier auction of the same seller that this one relists. */
+            relist_of?: string | null;
             /** Format: int64 */
             reserve?: number | null;
-            rush?: components["schemas"]["RushBody"] | null;
-            soft_close?: components["schemas"]["SoftCloseBody"] | null;
+            rush?: components["schemas"]["Rush"] | null;
+            soft_close?: components["schemas"]["SoftClose"] | null;
             /** Format: int64 */
             start_price: number;
             /** @description A single line. */
             title: string;
         };
-        /** @description An order, as its parties see it. */
+        /** @description The order of a sold auction. */
         Order: {
             /**
              * Format: int64
-             * @description In minor units.
+             * @description Price in minor units.
              */
             amount: number;
+            /** @description Auction id. */
             auction: string;
+            /** @description ISO 4217 currency code. */
             currency: string;
             /**
              * Format: int64
-             * @description The payment deadline in Unix milliseconds.
+             * @description Payment deadline in Unix milliseconds.
              */
             due_ms?: number | null;
-            /** @description The number of bidders left for second-chance offers. Hidden from the buyer. */
+            /**
+             * Format: int64
+             * @description Number of bidders left for second-chance offers. Hidden from the buyer.
+             */
             next?: number | null;
             /**
              * Format: int32
-             * @description 1 for the winner, and one more for each second-chance offer.
+             * @description Offer number: 1 for the winner, then one more for each second-chance offer.
              */
             offer: number;
+            /** @description The seller's user id. */
             seller: string;
             /**
              * @description `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
              * @enum {string}
              */
             stage: "open" | "held" | "settled" | "free";
-            /** @description The current or last buyer. */
+            /** @description The buyer to whom the item is, or was last, offered. */
             to: string;
         };
         /** @description An action on an order. */
-        OrderStep: {
-            /** @description The payment method, as the provider's page names it. */
+        OrderAction: {
+            /** @description The payment provider's id of the payment method. */
             method?: string;
             /** @enum {string} */
             step: "pay";
@@ -2180,7 +2796,10 @@ export interface components {
             /** @enum {string} */
             step: "decline";
         } | {
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description Hours until the deadline, from 1 to 720.
+             */
             hours: number;
             /** @enum {string} */
             step: "due";
@@ -2197,8 +2816,13 @@ export interface components {
             /** @enum {string} */
             step: "release";
         };
+        /**
+         * @deprecated
+         * @description Use `OrderAction`.
+         */
+        OrderStep: components["schemas"]["OrderAction"];
         /** @description A chat message in its sender's data export. */
-        OwnLine: {
+        OwnChatRecord: {
             /**
              * Format: int64
              * @description Unix milliseconds.
@@ -2208,13 +2832,16 @@ export interface components {
             auction: string;
             text: string;
         };
-        /** @description A segment file of a clip. */
-        PartBody: {
-            /** Format: int64 */
-            bytes: number;
-            name: string;
-            sha256: string;
-        };
+        /**
+         * @deprecated
+         * @description Use `OwnChatRecord`.
+         */
+        OwnLine: components["schemas"]["OwnChatRecord"];
+        /**
+         * @deprecated
+         * @description Use `ClipPart`.
+         */
+        PartBody: components["schemas"]["ClipPart"];
         /** @description The length of a pause. */
         PauseInput: {
             /**
@@ -2222,6 +2849,11 @@ export interface components {
              * @description If absent, the pause lasts until the auction is resumed.
              */
             for_ms?: number | null;
+        };
+        /** @description A presigned upload URL. */
+        PresignedUrl: {
+            /** @description `PUT` the chunk here within an hour. `null` if the cluster has no bucket, in which case use `PATCH`. */
+            url?: string | null;
         };
         /** @description An RFC 9457 problem. */
         Problem: {
@@ -2279,6 +2911,19 @@ export interface components {
             /** @description An `applicationServerKey`: an uncompressed point in base64url. */
             key: string;
         };
+        /** @description The push subscription of one session. */
+        PushRequest: {
+            /** @description The session's refresh token, which identifies the browser. It is not consumed. */
+            refresh_token: string;
+            to?: components["schemas"]["PushSubscription"] | null;
+        } | {
+            /**
+             * @deprecated
+             * @description Use `refresh_token`.
+             */
+            key: string;
+            to?: components["schemas"]["PushSubscription"] | null;
+        };
         /** @description A browser's `PushSubscription`. */
         PushSubscription: {
             /** @description The authentication secret, in base64url. */
@@ -2290,12 +2935,11 @@ export interface components {
             /** @description The key from `GET /api/v1/push` that the subscription was created with. */
             server_key: string;
         };
-        /** @description The push subscription of one session. */
-        PushWish: {
-            /** @description The session's refresh token, which identifies the browser. It is not consumed. */
-            key: string;
-            to?: components["schemas"]["PushSubscription"] | null;
-        };
+        /**
+         * @deprecated
+         * @description Use `PushRequest`.
+         */
+        PushWish: components["schemas"]["PushRequest"];
         /** @description A sale and its clip. */
         Receipt: components["schemas"]["Sale"] & {
             clip?: components["schemas"]["Clip"] | null;
@@ -2341,49 +2985,81 @@ export interface components {
             /** @description False if nodes have separate stores, so that other nodes may have other recordings. */
             shared: boolean;
         };
-        /** @description The reserve price, revealed after the close. */
-        ReserveBody: {
-            /** Format: int64 */
-            amount: number;
-            /** @description 64 hex digits. Salt and amount reproduce the commitment (`seal`) in the `open` event. */
-            salt: string;
+        /** @description A refresh token. */
+        RefreshRequest: {
+            /** @description On logout, ends all of the user's sessions. */
+            everywhere?: boolean;
+            /** @description The most recently issued refresh token. */
+            refresh_token: string;
+        } | {
+            /** @description On logout, ends all of the user's sessions. */
+            everywhere?: boolean;
+            /**
+             * @deprecated
+             * @description Use `refresh_token`.
+             */
+            key: string;
         };
-        /** @description Rush rule: each bid shortens the countdown in proportion to its raise. */
-        RushBody: {
-            /** Format: int64 */
-            cut_per_raise_ppm: number;
-            /** Format: int64 */
-            cut_ppm_max: number;
-            /** Format: int64 */
-            floor_ms: number;
-        };
-        /** @description An archived chat message. */
-        Said: {
+        /** @description An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`. */
+        RelatedAuction: {
+            auction: string;
+            bids: boolean;
+            sells: boolean;
             /**
              * Format: int64
              * @description Unix milliseconds.
              */
-            at_ms: number;
-            /** Format: int64 */
-            chat_epoch: number;
-            /** Format: int64 */
-            cseq: number;
-            from: string;
-            /** @description The moderator who deleted it. Only moderators see deleted messages. */
-            gone_by?: string | null;
-            /** @description The message is a moderator's announcement. */
-            loud?: boolean;
-            /** @description The sender's current display name. Empty if the account was deleted. */
-            name: string;
-            text: string;
+            since_ms: number;
+            watching: boolean;
         };
-        /** @description A page of chat history. */
-        SaidPage: {
-            /** @description Newest first. */
-            items: components["schemas"]["Said"][];
-            /** @description Cursor of the next page, or `null` on the last page. */
-            next?: string | null;
+        /** @description A revealed reserve price. */
+        Reserve: {
+            /**
+             * Format: int64
+             * @description The reserve price.
+             */
+            amount: number;
+            /** @description 64 hex digits. Salt and amount reproduce the commitment (`seal`) in the `open` event. */
+            salt: string;
         };
+        /**
+         * @deprecated
+         * @description Use `Reserve`.
+         */
+        ReserveBody: components["schemas"]["Reserve"];
+        /** @description The rush rule: a raise cuts the time left. */
+        Rush: {
+            /**
+             * Format: int64
+             * @description Cut for a raise of 100%, in ppm of the time left.
+             */
+            cut_per_raise_ppm: number;
+            /**
+             * Format: int64
+             * @description Largest cut by one bid, in ppm of the time left.
+             */
+            cut_ppm_max: number;
+            /**
+             * Format: int64
+             * @description A cut never leaves less time than this.
+             */
+            floor_ms: number;
+        };
+        /**
+         * @deprecated
+         * @description Use `Rush`.
+         */
+        RushBody: components["schemas"]["Rush"];
+        /**
+         * @deprecated
+         * @description Use `ChatRecord`.
+         */
+        Said: components["schemas"]["ChatRecord"];
+        /**
+         * @deprecated
+         * @description Use `ChatHistoryPage`.
+         */
+        SaidPage: components["schemas"]["ChatHistoryPage"];
         /**
          * @description The public facts of a sale.
          *
@@ -2402,6 +3078,42 @@ export interface components {
             title: string;
             winner?: string | null;
         };
+        /** @description A page of sales. */
+        SalePage: {
+            /** @description Newest first. */
+            items: components["schemas"]["SaleRecord"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /** @description A sale and the latest state of its order. */
+        SaleRecord: {
+            /**
+             * Format: int64
+             * @description In minor units.
+             */
+            amount: number;
+            auction: string;
+            /**
+             * Format: int64
+             * @description Time of the last change in Unix milliseconds, or 0 if unchanged since the close.
+             */
+            changed_ms: number;
+            currency: string;
+            /**
+             * Format: int32
+             * @description 1 for the winner, and one more for each second-chance offer.
+             */
+            offer: number;
+            seller: string;
+            /**
+             * @description `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
+             * @enum {string}
+             */
+            stage: "open" | "held" | "settled" | "free";
+            title: string;
+            /** @description The current or last buyer. */
+            to: string;
+        };
         /** @description The time of an automatic start. */
         ScheduleInput: {
             /**
@@ -2410,11 +3122,33 @@ export interface components {
              */
             start_at_ms: number;
         };
+        /** @description A page of search results, newest first. */
+        SearchPage: {
+            items: components["schemas"]["SearchResult"][];
+            /** @description Shards that did not respond. Their auctions are missing. */
+            missing?: number[];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /** @description A search result. */
+        SearchResult: {
+            /**
+             * Format: int64
+             * @description The actual or scheduled start in Unix milliseconds. In lists of closed auctions and by price, the end.
+             */
+            at_ms: number;
+            auction: components["schemas"]["Auction"];
+        };
         /** @description A WebSocket frame sent by the server. */
         ServerFrame: {
+            /** @description Optional client frames that this edge supports. */
+            capabilities?: string[];
             /** @description Base URLs of the other nodes, for failover. */
             edges: string[];
-            /** @description Optional client frames that this edge supports. */
+            /**
+             * @deprecated
+             * @description Use `capabilities`.
+             */
             hears: string[];
             /** Format: int64 */
             node: number;
@@ -2457,7 +3191,10 @@ export interface components {
             /** Format: int64 */
             ends_at?: number | null;
             leader?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Minimum next bid. It has no second name here, because this frame is fanned out after bids.
+             */
             least: number;
             /** Format: int64 */
             price: number;
@@ -2500,20 +3237,26 @@ export interface components {
             t: "gone";
         } | {
             a: string;
-            house: components["schemas"]["House"];
+            house: components["schemas"]["ChatSettings"];
             /** @enum {string} */
             t: "house";
         } | {
             a: string;
             /**
              * Format: int64
-             * @description Estimated number of unique viewers so far.
+             * @deprecated
+             * @description Use `unique_viewers`.
              */
             came?: number | null;
             /** @description Whether the hidden reserve is met. Absent if there is no reserve. */
             reserve_met?: boolean | null;
             /** @enum {string} */
             t: "counts";
+            /**
+             * Format: int64
+             * @description Estimated number of unique viewers so far.
+             */
+            unique_viewers?: number | null;
             /** Format: int64 */
             viewers: number;
         } | {
@@ -2554,13 +3297,23 @@ export interface components {
             /** @enum {string} */
             t: "problem";
         };
-        /** @description An access token, its user and the next refresh token. */
+        /** @description An access token and the user it belongs to. */
         Session: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Expiry of the token in Unix milliseconds.
+             */
             expires_at_ms: number;
-            /** @description The single-use refresh token. Keep it secret: regular use extends the session indefinitely. */
+            /**
+             * @deprecated
+             * @description Use `refresh_token`.
+             */
             key: string;
+            /** @description Single-use refresh token, which guests lack. Keep it secret: regular use extends the session indefinitely. */
+            refresh_token?: string;
+            /** @description Bearer token. Never log it. */
             token: string;
+            /** @description The signed-in user. */
             user: components["schemas"]["User"];
         };
         /** @description Options of an unsafe recovery. */
@@ -2569,69 +3322,49 @@ export interface components {
             force?: string | null;
             give_up_unreadable?: boolean;
         };
-        /** @description A muted user. */
-        Silenced: {
+        /**
+         * @deprecated
+         * @description Use `MutedUser`.
+         */
+        Silenced: components["schemas"]["MutedUser"];
+        /** @description The soft close rule: a late bid extends the auction. */
+        SoftClose: {
             /**
-             * Format: int64
-             * @description End of the mute, in Unix milliseconds.
+             * Format: int32
+             * @description Maximum number of extensions.
              */
-            until_ms: number;
-            who: string;
-        };
-        /** @description Soft-close rule: a bid near the deadline extends the auction. */
-        SoftCloseBody: {
-            /** Format: int32 */
             extensions_max: number;
             /**
              * Format: int64
-             * @description At least `window_ms`.
+             * @description Time left after an extension. At least `window_ms`.
              */
             reset_to_ms: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description A bid with at most this much time left extends the auction.
+             */
             window_ms: number;
         };
-        /** @description A sale and the latest state of its order. */
-        Sold: {
-            /**
-             * Format: int64
-             * @description In minor units.
-             */
-            amount: number;
-            auction: string;
-            /**
-             * Format: int64
-             * @description Time of the last change in Unix milliseconds, or 0 if unchanged since the close.
-             */
-            changed_ms: number;
-            currency: string;
-            /**
-             * Format: int32
-             * @description 1 for the winner, and one more for each second-chance offer.
-             */
-            offer: number;
-            seller: string;
-            /**
-             * @description `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
-             * @enum {string}
-             */
-            stage: "open" | "held" | "settled" | "free";
-            title: string;
-            /** @description The current or last buyer. */
-            to: string;
-        };
-        /** @description A page of sales. */
-        SoldPage: {
-            /** @description Newest first. */
-            items: components["schemas"]["Sold"][];
-            /** @description Cursor of the next page, or `null` on the last page. */
-            next?: string | null;
-        };
-        /** @description The seller's live video stream. */
-        StreamBody: {
-            id: string;
-            /** Format: int64 */
-            node: number;
-        };
+        /**
+         * @deprecated
+         * @description Use `SoftClose`.
+         */
+        SoftCloseBody: components["schemas"]["SoftClose"];
+        /**
+         * @deprecated
+         * @description Use `SaleRecord`.
+         */
+        Sold: components["schemas"]["SaleRecord"];
+        /**
+         * @deprecated
+         * @description Use `SalePage`.
+         */
+        SoldPage: components["schemas"]["SalePage"];
+        /**
+         * @deprecated
+         * @description Use `StreamLocation`.
+         */
+        StreamBody: components["schemas"]["StreamLocation"];
         /** @description The URL and credential for publishing. */
         StreamKey: {
             /**
@@ -2644,40 +3377,82 @@ export interface components {
             /** @description The auction's WHIP URL on this node. Any other node works too. */
             url: string;
         };
-        /** @description A presigned upload URL. */
-        UploadDoor: {
-            /** @description `PUT` the chunk here within an hour. `null` if the cluster has no bucket, in which case use `PATCH`. */
-            url?: string | null;
-        };
-        /** @description The offset of a chunk. */
-        UploadPiece: {
-            /** Format: int64 */
-            offset: number;
-        };
-        /** @description The authenticated user. */
-        User: {
+        /** @description Where a seller's live stream is published. */
+        StreamLocation: {
+            /** @description Stream id. */
             id: string;
+            /**
+             * Format: int64
+             * @description The origin node.
+             */
+            node: number;
+        };
+        /**
+         * @deprecated
+         * @description Use `PresignedUrl`.
+         */
+        UploadDoor: components["schemas"]["PresignedUrl"];
+        /**
+         * @deprecated
+         * @description Use `ChunkRequest`.
+         */
+        UploadPiece: components["schemas"]["ChunkRequest"];
+        /** @description A signed-in user. */
+        User: {
+            /** @description User id, as used for `actor` and `leader` in events. */
+            id: string;
+            /** @description Display name. */
             name: string;
+            /** @description The user's roles. */
             roles: string[];
         };
-        /** @description The final result of a command. */
+        /** @description The final response to a command. */
         Verdict: {
+            /** @description The error code, if it was rejected. */
             code?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Shard time at which the command was decided.
+             */
             ct: number;
+            /** @description Whether this is the stored verdict of an earlier attempt with the same key. */
             dup: boolean;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Deadline at that version.
+             */
             ends_at?: number | null;
+            /** @description Hash at that version. */
             h: string;
+            /** @description Leading bidder at that version. */
             leader?: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @deprecated
+             * @description Use `min_next_bid`.
+             */
             least: number;
+            /**
+             * Format: int64
+             * @description Minimum next bid at that version.
+             */
+            min_next_bid?: number;
+            /** @description Whether the command was accepted. */
             ok: boolean;
-            /** @enum {string} */
+            /**
+             * @description Phase at that version.
+             * @enum {string}
+             */
             phase: "draft" | "scheduled" | "live" | "paused" | "closed";
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Price at that version.
+             */
             price: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The auction version that the command created, or was rejected at.
+             */
             seq: number;
         };
         /** @description Whether to watch an auction. */
@@ -2742,7 +3517,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["DeedPage"];
+                    "application/json": components["schemas"]["AuditPage"];
                 };
             };
             /** @description Bad Request */
@@ -2801,7 +3576,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["MapAsk"];
+                "application/json": components["schemas"]["MapChangeRequest"];
             };
         };
         responses: {
@@ -2863,6 +3638,142 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminMediaJobs: {
+        parameters: {
+            query?: {
+                /** @description At most 100. */
+                limit?: number;
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["JobPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminMediaJobRetry: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                media: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -3035,7 +3946,7 @@ export interface operations {
         };
         requestBody?: {
             content: {
-                "application/json": components["schemas"]["AccountJudgement"];
+                "application/json": components["schemas"]["AdminAccountChange"];
             };
         };
         responses: {
@@ -3131,6 +4042,58 @@ export interface operations {
                 };
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminShardBackup: {
+        parameters: {
+            query?: {
+                dry_run?: boolean;
+            };
+            header?: never;
+            path: {
+                id: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": unknown;
+                    "application/octet-stream": string;
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": unknown;
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -3354,6 +4317,135 @@ export interface operations {
                 };
                 content: {
                     "application/json": unknown;
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminUser: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Account"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAdminUser: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["AdminAccountChange"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Account"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -4028,7 +5120,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["BidderStanding"];
+                "application/json": components["schemas"]["BidderStatusRequest"];
             };
         };
         responses: {
@@ -4324,7 +5416,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["KeptPage"];
+                    "application/json": components["schemas"]["ModerationPage"];
                 };
             };
             /** @description Bad Request */
@@ -4405,7 +5497,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["SaidPage"];
+                    "application/json": components["schemas"]["ChatHistoryPage"];
                 };
             };
             /** @description Bad Request */
@@ -4455,6 +5547,228 @@ export interface operations {
             };
         };
     };
+    getAuctionChatModeration: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ChatSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAuctionChatModeration: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Requests with the same key are applied at most once. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ModerationAction"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ChatSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAuctionChatModerationLog: {
+        parameters: {
+            query?: {
+                /** @description At most 100. */
+                limit?: number;
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ModerationPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAuctionChatOrders: {
         parameters: {
             query?: never;
@@ -4472,7 +5786,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["House"];
+                    "application/json": components["schemas"]["ChatSettings"];
                 };
             };
             /** @description Unauthorized */
@@ -4527,7 +5841,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["ChatOrder"];
+                "application/json": components["schemas"]["ModerationAction"];
             };
         };
         responses: {
@@ -4537,7 +5851,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["House"];
+                    "application/json": components["schemas"]["ChatSettings"];
                 };
             };
             /** @description Unauthorized */
@@ -4766,7 +6080,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Goods"];
+                    "application/json": components["schemas"]["Gallery"];
                 };
             };
             /** @description Not Found */
@@ -4809,7 +6123,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["GoodsOrder"];
+                "application/json": components["schemas"]["GalleryOrder"];
             };
         };
         responses: {
@@ -4819,7 +6133,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Goods"];
+                    "application/json": components["schemas"]["Gallery"];
                 };
             };
             /** @description Unauthorized */
@@ -4973,7 +6287,272 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Goods"];
+                    "application/json": components["schemas"]["Gallery"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAuctionMedia: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Gallery"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAuctionMedia: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["GalleryOrder"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Gallery"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAuctionMedia: {
+        parameters: {
+            query?: never;
+            header: {
+                "upload-length": number;
+                "upload-metadata"?: string;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Created */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Payload Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteAuctionMedia: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                media: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Gallery"];
                 };
             };
             /** @description Unauthorized */
@@ -5074,7 +6653,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["OrderStep"];
+                "application/json": components["schemas"]["OrderAction"];
             };
         };
         responses: {
@@ -5806,7 +7385,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["KeyBody"];
+                "application/json": components["schemas"]["RefreshRequest"];
             };
         };
         responses: {
@@ -5866,7 +7445,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["KeyBody"];
+                "application/json": components["schemas"]["RefreshRequest"];
             };
         };
         responses: {
@@ -6185,7 +7764,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["MinePage"];
+                    "application/json": components["schemas"]["MyAuctionPage"];
                 };
             };
             /** @description Bad Request */
@@ -6458,7 +8037,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["FoundPage"];
+                    "application/json": components["schemas"]["SearchPage"];
                 };
             };
             /** @description Bad Request */
@@ -6700,7 +8279,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["PushWish"];
+                "application/json": components["schemas"]["PushRequest"];
             };
         };
         responses: {
@@ -6780,7 +8359,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["SoldPage"];
+                    "application/json": components["schemas"]["SalePage"];
                 };
             };
             /** @description Bad Request */
@@ -6980,7 +8559,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["FoundPage"];
+                    "application/json": components["schemas"]["SearchPage"];
                 };
             };
             /** @description Bad Request */
@@ -7292,7 +8871,7 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/json": components["schemas"]["UploadPiece"];
+                "application/json": components["schemas"]["ChunkRequest"];
             };
         };
         responses: {
@@ -7302,7 +8881,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["UploadDoor"];
+                    "application/json": components["schemas"]["PresignedUrl"];
                 };
             };
             /** @description Unauthorized */
@@ -7325,6 +8904,117 @@ export interface operations {
             };
             /** @description Unprocessable Entity */
             422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postUploadPresign: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                upload: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ChunkRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PresignedUrl"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getUsers: {
+        parameters: {
+            query: {
+                id: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Names"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -7609,6 +9299,209 @@ export interface operations {
             path: {
                 id: string;
                 good: string;
+                file: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "image/webp": unknown;
+                };
+            };
+            /** @description Partial Content */
+            206: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Range Not Satisfiable */
+            416: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getItemMediaCover: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Found */
+            302: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getItemMediaUntil: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                media: string;
+                signature: string;
+                file: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "image/webp": unknown;
+                };
+            };
+            /** @description Partial Content */
+            206: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Range Not Satisfiable */
+            416: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getItemMedia: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                media: string;
                 file: string;
             };
             cookie?: never;
