@@ -1,4 +1,4 @@
-//! Builds the web app (`web/`) with npm and Vite, for `src/pages.rs` to embed.
+//! Builds the web app (`web/`) with npm and Vite, for `src/http/static_files.rs` to embed.
 //!
 //! The build runs on a copy in `OUT_DIR`, because a build script must not write to its source tree. To embed an app that
 //! is already built, and so build without Node.js, set `RUSHROOM_WEB_DIST` to the absolute path of its directory.

@@ -65,6 +65,20 @@ fn every_relative_link_resolves() {
 }
 
 #[test]
+fn source_paths_in_the_architecture_page_exist() {
+    let text = prose(&root().join("docs/architecture.md")).join("\n");
+    let paths: Vec<&str> = text
+        .split('`')
+        .skip(1)
+        .step_by(2)
+        .filter(|span| span.contains('/'))
+        .collect();
+    assert!(paths.len() > 30, "only {} paths were found", paths.len());
+    let missing: Vec<&str> = paths.into_iter().filter(|path| !root().join(path).exists()).collect();
+    assert!(missing.is_empty(), "no such paths: {missing:?}");
+}
+
+#[test]
 fn the_generated_references_are_current() {
     let mut config = Command::new(env!("CARGO_BIN_EXE_rushroom"));
     config.args(["config", "doc"]);

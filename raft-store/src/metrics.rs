@@ -248,9 +248,9 @@ fn describe_storage() {
     describe_counter!(SNAPSHOT_RECEIVED, "Snapshot bytes received");
     describe_counter!(SNAPSHOT_RESUMED, "Snapshot transfers resumed after an interruption");
     describe_counter!(SNAPSHOT_FAILURES, "Snapshot transfers that ended without an install");
-    describe_gauge!(COLD_AUCTIONS, "Settled auctions paged out to this node's disk");
+    describe_gauge!(COLD_AUCTIONS, "Finalized auctions paged out to this node's disk");
     describe_gauge!(COLD_BYTES, "Total size of the cold auction records");
-    describe_counter!(COLD_PAGED_OUT, "Page-outs of settled auctions");
+    describe_counter!(COLD_PAGED_OUT, "Page-outs of finalized auctions");
     describe_counter!(COLD_READS, "Reads of cold auctions");
     describe_counter!(COLD_FAILURES, "Failed page-outs; the auctions stay in memory");
     describe_counter!(COLD_CORRUPT, "Corrupt cold records found; they are never served");

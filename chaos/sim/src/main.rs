@@ -14,7 +14,7 @@
 //! are simulated. Each seed needs a fresh process, because the libc shim (`libc_shim`) and library counters are global.
 //!
 //! The real edges, video and the `node` crate are covered by `chaos run` instead. Monotonic clocks drift here but never
-//! step. `raft-store` tests such steps, in `src/clock/compare/tests.rs` (virtual time) and `tests/clock_fleet.rs`.
+//! step. `raft-store` tests such steps, in `clock/skew/tests.rs` (virtual time) and `replication/clock_skew.rs`.
 
 #[cfg(not(tokio_unstable))]
 compile_error!(

@@ -170,7 +170,7 @@ pub(crate) fn restored(shard: ShardId, node: placement::NodeId, new: &raft_store
     value
 }
 
-/// Settled auctions with unreadable records: what each known id is missing, and the number of unknown ids.
+/// Finalized auctions with unreadable records: what each known id is missing, and the number of unknown ids.
 pub(crate) fn lost(lost: &raft_store::LostAuctions) -> Value {
     let named = lost.auctions.iter();
     let named: serde_json::Map<String, Value> = named.map(|(id, what)| (id.to_string(), json!(what))).collect();

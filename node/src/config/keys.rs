@@ -145,7 +145,7 @@ keys! {
     raft_snapshot_chunk_bytes: u64 = "raft.snapshot_chunk_bytes" or "raft.snapshot_piece_bytes", "262144", "bytes", "Chunk size of snapshot transfers, from 4096 to 1048576. Other traffic waits for at most one chunk.";
     raft_snapshot_after_bytes: u64 = "raft.snapshot_after_bytes", "16777216", "bytes", "Log growth after which a shard takes a snapshot.";
     raft_snapshot_after_s: u64 = "raft.snapshot_after_s", "3600", "s", "Time after which a shard takes a snapshot, if its log has grown at all.";
-    raft_cold_after_ms: u64 = "raft.cold_after_ms", "60000", "ms", "Delay before a settled auction moves from memory and snapshots to cold storage on disk. 0 keeps it in memory.";
+    raft_cold_after_ms: u64 = "raft.cold_after_ms", "60000", "ms", "Delay before a finalized auction moves from memory and snapshots to cold storage on disk. 0 keeps it in memory.";
     raft_cold_cache_bytes: u64 = "raft.cold_cache_bytes", "16777216", "bytes", "Memory for cold auctions that were read recently.";
     raft_log_memory_bytes: u64 = "raft.log_memory_bytes", "67108864", "bytes", "Memory for the Raft logs of all shards. Above it, the largest logs are snapshotted and purged.";
     log_segment_bytes: u64 = "log.segment_bytes", "67108864", "bytes", "Size of a WAL segment file.";

@@ -174,7 +174,7 @@ impl Archiver {
                 self.archive.set_checkpoint(shard.0, seen).await?;
                 (checkpoint, at) = (seen, Instant::now());
             }
-            // All auctions settled so far are already in the change set, so this offset is safe after the next write.
+            // All auctions finalized so far are already in the change set, so this offset is safe after the next write.
             let at_ms = self.host.wall_ms();
             let (epoch, settled) = self.host.archive_position(shard).ok_or(PassEnd::NotHere)?;
             let mut changed = tokio::select! {

@@ -1,7 +1,7 @@
 //! The stream reaper: marks streams as down when their origin node has died or restarted.
 //!
 //! Normally the origin reports the end of a stream. Without that report, an auction that should pause without video
-//! would keep running, and a closed auction would never settle.
+//! would keep running, and a closed auction would never be finalized.
 //!
 //! ```text
 //!   a node is down for 3 s      each shard's leader reports that node's streams in its shard

@@ -231,7 +231,7 @@ async fn placement_overrides_are_stored_listed_and_cleared() {
     let (code, _, err) = admin_args(&cluster, 0, &["node", "join", line, "--dry-run"]);
     assert_eq!(code, 0, "{err}");
     let (code, _, err) = admin_args(&cluster, 0, &["node", "join", "id=9 zone=d"]);
-    assert!(code == 1 && err.contains("has no region"), "{code} {err}");
+    assert!(code == 1 && err.contains("is missing `region=`"), "{code} {err}");
     assert_eq!(
         audit_log(&cluster),
         [

@@ -58,8 +58,8 @@ pub(crate) async fn load_survivor(
         if cold.count > 0 {
             // All cold auctions stay in memory until the new replica pages them out again.
             let mut parts = Vec::new();
-            let each = |settled: FinalizedAuction| {
-                parts.push(settled.snapshot());
+            let each = |finalized: FinalizedAuction| {
+                parts.push(finalized.snapshot());
                 Ok(())
             };
             let gaps = salvage(&cold_dir, shard.0, log.owner().unwrap_or(0), &cold, each)?;
@@ -115,7 +115,7 @@ fn replay(state: &mut ReplicatedState, entry: &LogEntry) -> io::Result<()> {
         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
     }
     match &entry.payload {
-        // Drop commands on lost auctions: a settled auction would have ignored them, and they must not recreate it.
+        // Drop commands on lost auctions: a finalized auction would have ignored them, and they must not recreate it.
         LogPayload::Normal(encoded) => match encoded.payload() {
             Payload::Entry { entry, .. } if refers_to_lost(entry, &state.lost_auctions) => {
                 let mut entry = (**entry).clone();

@@ -3,7 +3,7 @@
 //! ```text
 //!   throughout       no node with correct clocks is flagged, unless two or more other clocks are faulty
 //!   after the load   one clock is skewed, with no other fault:
-//!                    flagged (CAUGHT_MS) --> leads nothing (GIVEN_MS) --> repaired --> cleared (TRUSTED_MS)
+//!                    flagged --> leads nothing --> repaired --> cleared, each within its deadline
 //! ```
 //!
 //! Freezes, message loss, latency and restarts do not excuse a false positive, because the detector subtracts the

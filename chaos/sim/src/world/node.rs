@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   other nodes <-- TCP ----> tonic: RaftService, MovesService --> Host
-//!   edges <-- datagrams ----> clerk ---- submit, read, follow ------^
+//!   edges <-- datagrams ----> handler -- submit, read, follow ------^
 //! ```
 //!
 //! The handler (`serve_edges`) replaces the `node` crate's gRPC API and never retries. When a command is rejected because the

@@ -137,19 +137,19 @@ fn sample(one: &AuctionLoad, killed: Instant, phases: &Breakdown) -> Result<Samp
     Ok(Sample {
         shard: one.shard,
         ms: around.failover_ms(),
-        noticed: phases.detected.map(|noticed| noticed.1),
-        stood: election.first_campaign,
-        stands: election.campaigns,
-        office: election.first_epoch,
-        offices: election.epochs,
+        detected_ms: phases.detected.map(|detected| detected.1),
+        first_campaign_ms: election.first_campaign,
+        campaigns: election.campaigns,
+        first_epoch_ms: election.first_epoch,
+        epochs: election.epochs,
         leader: election.leader,
-        freed: pending.map(|call| around.since_kill(call.answered)),
-        called: around.since_kill(around.after.sent),
+        in_flight_answered_ms: pending.map(|call| around.since_kill(call.answered)),
+        accepted_sent_ms: around.since_kill(around.after.sent),
         edges: [pending.and_then(|call| call.edge), around.after.edge],
         // Without a new leader epoch the killed node was no longer the leader, and the clock may have kept running.
-        eaten: election.first_epoch.and_then(|at| around.excess_advance_ms(at)),
-        given: around.excess_loss_ms(),
-        outran: around.drift_ms(),
+        excess_advance_ms: election.first_epoch.and_then(|at| around.excess_advance_ms(at)),
+        excess_loss_ms: around.excess_loss_ms(),
+        drift_ms: around.drift_ms(),
     })
 }
 

@@ -1,4 +1,4 @@
-//! Tests the export parser and the verifier's output. `tests/verify.rs` covers tampering with a real export.
+//! Tests the export parser and the verifier's output. `export_verification.rs` covers tampering with a real export.
 
 #![allow(clippy::unwrap_used)]
 use super::*;

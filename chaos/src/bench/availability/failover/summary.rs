@@ -12,39 +12,49 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// One shard's failover. Times are milliseconds after the kill, and field names are keys of the samples file.
+/// One shard's failover. Times are milliseconds after the kill.
 #[derive(Clone, Serialize, Deserialize, Debug, Default)]
 pub(super) struct Sample {
     pub(super) shard: u32,
     /// When the first bid sent after the kill was accepted.
     pub(super) ms: f64,
     /// When the last survivor detected the failure.
-    pub(super) noticed: Option<f64>,
+    #[serde(rename = "noticed")]
+    pub(super) detected_ms: Option<f64>,
     /// When the first campaign began.
-    pub(super) stood: Option<f64>,
+    #[serde(rename = "stood")]
+    pub(super) first_campaign_ms: Option<f64>,
     /// Number of campaigns.
-    pub(super) stands: u32,
+    #[serde(rename = "stands")]
+    pub(super) campaigns: u32,
     /// When the first new leader epoch began.
-    pub(super) office: Option<f64>,
+    #[serde(rename = "office")]
+    pub(super) first_epoch_ms: Option<f64>,
     /// Number of new leader epochs.
-    pub(super) offices: u32,
+    #[serde(rename = "offices")]
+    pub(super) epochs: u32,
     /// The new leader.
     pub(super) leader: Option<u64>,
     /// When the bid in flight at the kill got its response.
-    pub(super) freed: Option<f64>,
+    #[serde(rename = "freed")]
+    pub(super) in_flight_answered_ms: Option<f64>,
     /// When the accepted bid was sent.
-    pub(super) called: f64,
+    #[serde(rename = "called")]
+    pub(super) accepted_sent_ms: f64,
     /// The edges that responded to the bid in flight and to the accepted bid.
     pub(super) edges: [Option<u64>; 2],
-    /// How far the clock advanced too much, lost too much (`given`) or drifted (`outran`). Positive values violate G5.
-    pub(super) eaten: Option<f64>,
-    pub(super) given: Option<f64>,
-    pub(super) outran: Option<f64>,
+    /// How far the clock advanced too much, lost too much or drifted. Positive values violate G5.
+    #[serde(rename = "eaten")]
+    pub(super) excess_advance_ms: Option<f64>,
+    #[serde(rename = "given")]
+    pub(super) excess_loss_ms: Option<f64>,
+    #[serde(rename = "outran")]
+    pub(super) drift_ms: Option<f64>,
 }
 
 impl Sample {
     fn breaks_g5(&self) -> bool {
-        [self.eaten, self.given, self.outran]
+        [self.excess_advance_ms, self.excess_loss_ms, self.drift_ms]
             .into_iter()
             .flatten()
             .any(|ms| ms > 0.0)
@@ -60,14 +70,14 @@ impl fmt::Display for Sample {
              next bid sent {:.0}, via nodes {:?}{}",
             self.shard,
             self.ms,
-            at(self.noticed),
-            at(self.stood),
-            self.stands,
+            at(self.detected_ms),
+            at(self.first_campaign_ms),
+            self.campaigns,
             self.leader.unwrap_or(0),
-            at(self.office),
-            self.offices,
-            at(self.freed),
-            self.called,
+            at(self.first_epoch_ms),
+            self.epochs,
+            at(self.in_flight_answered_ms),
+            self.accepted_sent_ms,
             self.edges,
             if self.breaks_g5() { "; violates G5" } else { "" },
         )
@@ -156,9 +166,9 @@ impl Summary {
             times
         };
         let all = times(|sample| Some(sample.ms));
-        let noticed = times(|sample| sample.noticed);
-        let office = times(|sample| sample.office);
-        let answer = times(|sample| Some(sample.ms - sample.office?));
+        let detected_ms = times(|sample| sample.detected_ms);
+        let first_epoch_ms = times(|sample| sample.first_epoch_ms);
+        let answer = times(|sample| Some(sample.ms - sample.first_epoch_ms?));
         let most = |of: fn(&Sample) -> Option<f64>| rank(&times(of), 1.0);
         let total = |of: fn(&Run) -> usize| self.runs.iter().map(of).sum::<usize>();
         serde_json::json!({
@@ -166,13 +176,13 @@ impl Summary {
             "failover_ms_max": rank(&all, 1.0), "kills": total(|run| run.kills), "shards": self.shards,
             "shards_lost": all.len(), "runs": self.runs.len(),
             "acked": total(|run| run.acked), "acked_lost": total(|run| run.acked_lost),
-            "noticed_ms_p50": rank(&noticed, 0.5), "noticed_ms_p99": rank(&noticed, 0.99),
-            "office_ms_p50": rank(&office, 0.5), "office_ms_p99": rank(&office, 0.99), "office_ms_max": rank(&office, 1.0),
+            "noticed_ms_p50": rank(&detected_ms, 0.5), "noticed_ms_p99": rank(&detected_ms, 0.99),
+            "office_ms_p50": rank(&first_epoch_ms, 0.5), "office_ms_p99": rank(&first_epoch_ms, 0.99), "office_ms_max": rank(&first_epoch_ms, 1.0),
             "answer_after_office_ms_p50": rank(&answer, 0.5), "answer_after_office_ms_p99": rank(&answer, 0.99),
-            "stood_again": self.samples.iter().filter(|sample| sample.stands > 1).count(),
+            "stood_again": self.samples.iter().filter(|sample| sample.campaigns > 1).count(),
             "g5_broken": self.samples.iter().filter(|sample| sample.breaks_g5()).count(),
-            "g5_judged": self.samples.iter().filter(|sample| sample.eaten.is_some()).count(),
-            "g5_eaten_margin_ms": most(|sample| sample.eaten), "g5_given_margin_ms": most(|sample| sample.given),
+            "g5_judged": self.samples.iter().filter(|sample| sample.excess_advance_ms.is_some()).count(),
+            "g5_eaten_margin_ms": most(|sample| sample.excess_advance_ms), "g5_given_margin_ms": most(|sample| sample.excess_loss_ms),
         })
     }
 }
@@ -189,11 +199,11 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn sample(ms: f64, eaten: f64) -> Sample {
+    fn sample(ms: f64, excess_advance_ms: f64) -> Sample {
         Sample {
             ms,
-            office: Some(ms / 2.0),
-            eaten: Some(eaten),
+            first_epoch_ms: Some(ms / 2.0),
+            excess_advance_ms: Some(excess_advance_ms),
             ..Sample::default()
         }
     }
