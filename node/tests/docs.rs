@@ -19,8 +19,9 @@ fn prose(page: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(page).unwrap();
     let mut fenced = false;
     let lines = text.lines().filter(|line| {
-        fenced ^= line.trim_start().starts_with("```");
-        !fenced
+        let is_fence = line.trim_start().starts_with("```");
+        fenced ^= is_fence;
+        !fenced && !is_fence
     });
     lines.map(str::to_owned).collect()
 }
