@@ -10,7 +10,11 @@
 
 use axum::http::HeaderMap;
 use ipnet::IpNet;
-use std::{fmt, net::IpAddr, str::FromStr};
+use std::{
+    fmt,
+    net::{IpAddr, SocketAddr},
+    str::FromStr,
+};
 
 /// Maximum entries examined.
 const HOPS_MAX: usize = 16;
@@ -62,7 +66,7 @@ impl Proxies {
         let entries = lines.iter().rev().flat_map(|line| line.rsplit(','));
         for entry in entries.take(HOPS_MAX) {
             // After a malformed entry, the proxy that wrote it is the last known hop.
-            let Ok(address) = entry.trim().parse::<IpAddr>() else {
+            let Some(address) = parse_entry(entry.trim()) else {
                 break;
             };
             client = address.to_canonical();
@@ -72,6 +76,15 @@ impl Proxies {
         }
         client
     }
+}
+
+/// Parses `IP`, `IPv4:port`, `[IPv6]` or `[IPv6]:port`. Some proxies, such as Azure Application Gateway, add the port.
+fn parse_entry(entry: &str) -> Option<IpAddr> {
+    if let Ok(address) = entry.parse::<SocketAddr>() {
+        return Some(address.ip());
+    }
+    let unbracketed = entry.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    unbracketed.unwrap_or(entry).parse().ok()
 }
 
 #[cfg(test)]
@@ -115,6 +128,22 @@ mod tests {
         check("10.0.0.0/8", "10.0.0.7", &["9.9.9.9, nonsense, 10.0.0.8"], "10.0.0.8");
         let long = vec!["10.0.0.1"; 100].join(",");
         check("10.0.0.0/8", "10.0.0.7", &[&format!("9.9.9.9,{long}")], "10.0.0.1");
+    }
+
+    #[test]
+    fn entries_may_have_ports_and_brackets() {
+        for (line, client) in [
+            ("9.9.9.9:51234", "9.9.9.9"),
+            ("6.6.6.6, 9.9.9.9:1, 10.0.0.8:443", "9.9.9.9"),
+            ("[2001:db8::9]:51234", "2001:db8::9"),
+            ("[2001:db8::9]", "2001:db8::9"),
+            ("2001:db8::9:443", "2001:db8::9:443"),
+            ("[::ffff:9.9.9.9]:80", "9.9.9.9"),
+            ("9.9.9.9:port", "10.0.0.7"),
+            ("[2001:db8::9", "10.0.0.7"),
+        ] {
+            check("10.0.0.0/8", "10.0.0.7", &[line], client);
+        }
     }
 
     #[test]
