@@ -60,7 +60,12 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .route("/api/v1/admin/shards/{id}/leader", post(admin::handlers::transfer))
         .route("/api/v1/admin/changes", post(admin::handlers::change))
         .route("/api/v1/admin/versions", get(admin::handlers::versions))
-        .route("/media/{session}", delete(whip_whep::end).patch(whip_whep::patch))
+        .route(
+            "/media/{session}",
+            get(whip_whep::get_session)
+                .delete(whip_whep::end)
+                .patch(whip_whep::patch),
+        )
         .route("/media/{session}/layer", put(whip_whep::select_layer))
         .merge(sharded_routes(&state))
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
@@ -161,13 +166,23 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
             "/api/v1/auctions/{id}/recordings/{stream}/{file}",
             get(recordings::handlers::file),
         )
-        .route("/api/v1/auctions/{id}/stream-key", post(stream_key::create))
-        .route("/whip/{id}", post(whip_whep::publish))
-        .route("/whep/{id}", post(whip_whep::watch))
         .route("/ws", get(ws::handshake::connect))
+        .merge(video_routes())
         .merge(account_routes())
         .merge(item_media_routes())
         .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
+}
+
+/// Routes that start a live video session.
+fn video_routes() -> Router<AppState> {
+    let endpoint = || axum::routing::options(whip_whep::options);
+    Router::new()
+        .route("/api/v1/auctions/{id}/stream-key", post(stream_key::create))
+        .route(
+            "/whip/{id}",
+            endpoint().get(whip_whep::get_whip).post(whip_whep::publish),
+        )
+        .route("/whep/{id}", endpoint().get(whip_whep::get_whep).post(whip_whep::watch))
 }
 
 /// Routes for login and the caller's own account.
@@ -276,7 +291,7 @@ const CORS: [(HeaderName, &str); 4] = [
     ),
     (
         header::ACCESS_CONTROL_EXPOSE_HEADERS,
-        "location, link, retry-after, etag, ratelimit, ratelimit-policy, tus-resumable, upload-length, upload-metadata, upload-offset",
+        "accept-post, location, link, retry-after, etag, ratelimit, ratelimit-policy, tus-resumable, upload-length, upload-metadata, upload-offset",
     ),
 ];
 
@@ -294,7 +309,7 @@ const SECURITY: [(&str, &str); 5] = [
 async fn common_headers(State(state): State<AppState>, request: Request, next: Next) -> Response {
     let preflight =
         request.method() == Method::OPTIONS && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-    let tus = tus::version(&request);
+    let protocol_headers = [tus::version(&request), whip_whep::accept_post(&request)];
     let mut response = if preflight {
         let mut response = StatusCode::NO_CONTENT.into_response();
         response
@@ -305,8 +320,8 @@ async fn common_headers(State(state): State<AppState>, request: Request, next: N
         next.run(request).await
     };
     let headers = response.headers_mut();
-    if let Some((name, version)) = tus {
-        headers.insert(name, version);
+    for (name, value) in protocol_headers.into_iter().flatten() {
+        headers.insert(name, value);
     }
     for (name, value) in CORS {
         headers.insert(name, HeaderValue::from_static(value));

@@ -42,6 +42,7 @@ use utoipa::{
         auctions::extend, auctions::cancel, auctions::bid,
         bidders::list, bidders::request_approval, bidders::set_status,
         media::publish, media::watch, media::patch, media::select_layer, media::end,
+        media::get_whip, media::get_whep, media::get_session,
         stream_key::create,
         recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
         cluster::status, cluster::stop,

@@ -35,14 +35,15 @@ pub(crate) fn tag(sdp: &str) -> Option<HeaderValue> {
     HeaderValue::try_from(format!("\"{}\"", ufrag(sdp)?)).ok()
 }
 
-/// The ufrag that `If-Match` requires, or `None` for `*`.
+/// The ufrag that `If-Match` requires, or `None` for `*`. RFC 9725 writes the wildcard in quotes, and RFC 9110
+/// without them.
 pub(crate) fn required_ufrag(condition: Option<&HeaderValue>) -> Result<Option<String>, Problem> {
     let missing = || Problem {
         status: StatusCode::PRECONDITION_REQUIRED.as_u16(),
         ..Problem::edge(EdgeCode::BadRequest).with_detail("If-Match is required: the newest ETag, or * to restart ICE")
     };
     let condition = condition.ok_or_else(missing)?.to_str().unwrap_or_default().trim();
-    if condition == "*" {
+    if matches!(condition, "*" | "\"*\"") {
         return Ok(None);
     }
     let name = condition.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
@@ -103,6 +104,7 @@ mod tests {
         let table = [
             (None, Err(428)),
             (Some("*"), Ok(None)),
+            (Some("\"*\""), Ok(None)),
             (Some("\"EsAw\""), Ok(Some("EsAw"))),
             (Some("W/\"EsAw\""), Err(412)),
             (Some("EsAw"), Err(412)),

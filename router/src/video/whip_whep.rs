@@ -24,7 +24,7 @@ use auction::{
 };
 use axum::{
     extract::{FromRef, FromRequestParts, Path, Request, State},
-    http::{HeaderValue, StatusCode, header, request::Parts},
+    http::{HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
 use placement::NodeId;
@@ -169,6 +169,41 @@ pub(crate) async fn watch(
     request: Request,
 ) -> Result<Response, Problem> {
     offer(&state, &auction, user.as_ref(), peer, (Access::Watch, request)).await
+}
+
+/// Check the WHIP endpoint. It has no representation (RFC 9725, section 4.1).
+#[utoipa::path(get, path = "/whip/{id}", params(("id" = String, Path)), responses((status = 204)))]
+pub(crate) async fn get_whip() -> StatusCode {
+    StatusCode::NO_CONTENT
+}
+
+/// Check the WHEP endpoint. It has no representation.
+#[utoipa::path(get, path = "/whep/{id}", params(("id" = String, Path)), responses((status = 204)))]
+pub(crate) async fn get_whep() -> StatusCode {
+    StatusCode::NO_CONTENT
+}
+
+/// Check a session URL. It has no representation, and the response does not reveal whether the session exists.
+#[utoipa::path(get, path = "/media/{session}", params(("session" = String, Path)), responses((status = 204)))]
+pub(crate) async fn get_session() -> StatusCode {
+    StatusCode::NO_CONTENT
+}
+
+/// Responds to an `OPTIONS` request that is not a CORS preflight.
+pub(crate) async fn options() -> StatusCode {
+    StatusCode::OK
+}
+
+/// The `Accept-Post` header for any `OPTIONS` request to an endpoint, preflights included (RFC 9725, section 4.2).
+pub(crate) fn accept_post(request: &Request) -> Option<(HeaderName, HeaderValue)> {
+    let is_endpoint = |prefix: &&str| request.uri().path().starts_with(prefix);
+    let applies = request.method() == Method::OPTIONS && ["/whip/", "/whep/"].iter().any(is_endpoint);
+    applies.then(|| {
+        (
+            HeaderName::from_static("accept-post"),
+            HeaderValue::from_static("application/sdp"),
+        )
+    })
 }
 
 /// Validates a session id, which is also the credential for its session. A malformed id is a 404.

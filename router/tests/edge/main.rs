@@ -15,5 +15,6 @@ mod http_semantics;
 mod media;
 mod moderation;
 mod overload;
+mod proxies;
 mod rooms;
 mod users;
