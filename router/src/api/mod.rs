@@ -287,7 +287,7 @@ const CORS: [(HeaderName, &str); 4] = [
     ),
     (
         header::ACCESS_CONTROL_ALLOW_HEADERS,
-        "authorization, content-type, idempotency-key, if-match, if-none-match, traceparent, tus-resumable, upload-length, upload-metadata, upload-offset, x-http-method-override",
+        "authorization, content-type, idempotency-key, if-match, if-none-match, traceparent, tus-resumable, upload-length, upload-metadata, upload-offset, x-http-method-override, x-request-id, x-requested-with",
     ),
     (
         header::ACCESS_CONTROL_EXPOSE_HEADERS,

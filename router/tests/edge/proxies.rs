@@ -20,3 +20,24 @@ async fn whip_and_whep_respond_to_get_and_options() {
         }
     }
 }
+
+#[tokio::test]
+async fn cors_allows_the_headers_of_tus_clients() {
+    let kit = TestEdge::new().await;
+    let preflight = kit.http.request(Method::OPTIONS, kit.url("/api/v1/uploads/1"));
+    let response = preflight
+        .header("access-control-request-method", "PATCH")
+        .send()
+        .await
+        .unwrap();
+    let allowed = response.headers()["access-control-allow-headers"].to_str().unwrap();
+    for name in [
+        "tus-resumable",
+        "upload-offset",
+        "x-http-method-override",
+        "x-request-id",
+        "x-requested-with",
+    ] {
+        assert!(allowed.split(", ").any(|allowed| allowed == name), "{name}");
+    }
+}
