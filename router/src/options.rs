@@ -99,6 +99,8 @@ pub struct Options {
     pub connections_max: usize,
     /// HTTP: timeout for reading a request's headers.
     pub header_timeout_ms: u64,
+    /// HTTP: how long an idle HTTP/1 connection stays open between requests.
+    pub keep_alive_ms: u64,
     /// HTTP: maximum size of a request's headers in bytes. At least 8,192.
     pub header_bytes_max: usize,
     /// HTTP: maximum size of a JSON body in bytes.
@@ -224,6 +226,7 @@ impl Default for Options {
             signed_url_hours: 0,
             connections_max: 4_000,
             header_timeout_ms: 10_000,
+            keep_alive_ms: 75_000,
             header_bytes_max: 65_536,
             body_max: 32 * 1024,
             sdp_max: 64 * 1024,

@@ -102,6 +102,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         admin: config.demo_enabled || config.admin_http,
         token_secret: secrets.remove(0),
         previous_token_secrets: secrets,
+        keep_alive_ms: config.http_keep_alive_ms,
         proxies: config.http_proxies.clone(),
         origins: split_list(&config.http_origins).map(Into::into).collect(),
         media_cdn_url: config.items_url.clone(),

@@ -178,6 +178,11 @@ const RULES: &[Rule] = &[
         message: "must be at most 1000000",
     },
     Rule {
+        keys: &["http.keep_alive_ms"],
+        is_valid: |c| (1_000..=86_400_000).contains(&c.http_keep_alive_ms),
+        message: "must be between 1000 and 86400000",
+    },
+    Rule {
         keys: &["grpc.listen", "http.listen"],
         is_valid: |c| c.http_listen != c.grpc_listen || c.http_listen.port() == 0,
         message: "must differ from http.listen",

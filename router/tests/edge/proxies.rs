@@ -1,7 +1,15 @@
 //! What reverse proxies, load balancers and third-party clients expect of the HTTP listener.
 
-use crate::harness::TestEdge;
+use crate::harness::{TestEdge, options};
 use reqwest::Method;
+use router::Options;
+use std::time::Duration;
+use testkit::timing;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::{sleep, timeout},
+};
 
 #[tokio::test]
 async fn whip_and_whep_respond_to_get_and_options() {
@@ -40,4 +48,75 @@ async fn cors_allows_the_headers_of_tus_clients() {
     ] {
         assert!(allowed.split(", ").any(|allowed| allowed == name), "{name}");
     }
+}
+
+/// Sends one request on a connection and reads its response, which has no body.
+async fn round_trip(stream: &mut TcpStream) {
+    stream
+        .write_all(b"GET /whip/tea HTTP/1.1\r\nhost: x\r\n\r\n")
+        .await
+        .unwrap();
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
+        response.push(stream.read_u8().await.expect("the connection was closed"));
+    }
+}
+
+async fn assert_closes(stream: &mut TcpStream) {
+    let mut rest = Vec::new();
+    let end = timeout(timing::limit(Duration::from_secs(20)), stream.read_to_end(&mut rest)).await;
+    assert!(end.is_ok(), "the connection stayed open");
+}
+
+#[tokio::test]
+async fn an_idle_connection_outlives_the_header_timeout_but_a_slow_head_does_not() {
+    let header_timeout_ms = timing::window_ms(300);
+    let kit = TestEdge::with(Options {
+        header_timeout_ms,
+        keep_alive_ms: 3_600_000,
+        ..options()
+    })
+    .await;
+    let mut stream = TcpStream::connect(kit.addr).await.unwrap();
+    round_trip(&mut stream).await;
+    sleep(Duration::from_millis(header_timeout_ms * 3)).await;
+    round_trip(&mut stream).await;
+
+    stream.write_all(b"GET / HTTP/1.1\r\nx-slow: ").await.unwrap();
+    let dribble = async {
+        while stream.write_all(b"a").await.is_ok() {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let end = timeout(timing::limit(Duration::from_secs(20)), dribble).await;
+    assert!(end.is_ok(), "the connection stayed open");
+}
+
+#[tokio::test]
+async fn an_idle_connection_closes_after_the_keep_alive_timeout() {
+    let kit = TestEdge::with(Options {
+        header_timeout_ms: 3_600_000,
+        keep_alive_ms: timing::window_ms(300),
+        ..options()
+    })
+    .await;
+    let mut stream = TcpStream::connect(kit.addr).await.unwrap();
+    round_trip(&mut stream).await;
+    assert_closes(&mut stream).await;
+}
+
+#[tokio::test]
+async fn a_crowded_listener_closes_idle_connections_early() {
+    let kit = TestEdge::with(Options {
+        header_timeout_ms: timing::window_ms(300),
+        keep_alive_ms: 3_600_000,
+        connections_max: 2,
+        ..options()
+    })
+    .await;
+    let mut first = TcpStream::connect(kit.addr).await.unwrap();
+    round_trip(&mut first).await;
+    let mut second = TcpStream::connect(kit.addr).await.unwrap();
+    round_trip(&mut second).await;
+    assert_closes(&mut second).await;
 }

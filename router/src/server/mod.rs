@@ -1,17 +1,23 @@
-//! The HTTP accept loop .
+//! The HTTP accept loop.
 //!
 //! It replaces `axum::serve` to add a header timeout against slow or silent clients (Slowloris) and a connection limit
 //! that applies before memory is allocated. Accept errors, such as running out of file descriptors, never end the loop.
+
+mod head_timer;
 
 use crate::{metrics, options::Options};
 use axum::{
     Router,
     extract::{ConnectInfo, Request},
 };
+use head_timer::HeadTimer;
 use hyper::body::Incoming;
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::{conn::auto, graceful::GracefulShutdown},
+    server::{
+        conn::auto,
+        graceful::{GracefulShutdown, Watcher},
+    },
     service::TowerToHyperService,
 };
 use std::{
@@ -24,10 +30,12 @@ use std::{
     time::Duration,
 };
 use tokio::{
+    io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     sync::{Semaphore, watch},
     time,
 };
+use tokio_util::io::InspectReader;
 use tower::ServiceExt;
 
 /// Interval and timeout of HTTP/2 keep-alive pings.
@@ -42,17 +50,14 @@ pub(crate) async fn serve(
     listener: TcpListener,
     app: Router,
 ) -> io::Result<()> {
-    let mut http = auto::Builder::new(TokioExecutor::new());
-    let head = Duration::from_millis(options.header_timeout_ms);
-    http.http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(head)
-        .max_buf_size(options.header_bytes_max);
-    http.http2()
-        .timer(TokioTimer::new())
-        .keep_alive_interval(KEEP_ALIVE)
-        .keep_alive_timeout(KEEP_ALIVE);
-    let permits = Arc::new(Semaphore::new(options.connections_max));
+    let server = Arc::new(Server {
+        app,
+        header_timeout: Duration::from_millis(options.header_timeout_ms),
+        keep_alive: Duration::from_millis(options.keep_alive_ms),
+        header_bytes_max: options.header_bytes_max,
+        connections_max: options.connections_max,
+        permits: Arc::new(Semaphore::new(options.connections_max)),
+    });
     let graceful = GracefulShutdown::new();
 
     loop {
@@ -68,27 +73,18 @@ pub(crate) async fn serve(
                 continue;
             }
         };
-        let Ok(permit) = permits.clone().try_acquire_owned() else {
+        let Ok(permit) = server.permits.clone().try_acquire_owned() else {
             metrics::connection("turned_away");
             continue;
         };
         metrics::connection("accepted");
-        let got_request = Arc::new(AtomicBool::new(false));
-        let app = service(&app, peer, got_request.clone());
-        let connection = http.serve_connection_with_upgrades(TokioIo::new(nodelay(stream)), app);
-        let connection = graceful.watch(connection.into_owned());
-        // Hyper's header timeout starts only at the first byte.
-        let idle_timeout = async move {
-            time::sleep(head).await;
-            if got_request.load(Ordering::Relaxed) {
-                std::future::pending::<()>().await;
-            }
-        };
+        let (server, watcher) = (server.clone(), graceful.watcher());
         tokio::spawn(async move {
+            let got_request = Arc::new(AtomicBool::new(false));
             tokio::select! {
                 // Fails whenever a client disconnects abruptly, which is not worth logging.
-                _ = connection => {}
-                () = idle_timeout => metrics::connection("silent"),
+                _ = server.serve_connection(nodelay(stream), peer, got_request.clone(), watcher) => {}
+                () = server.first_request_timeout(&got_request) => metrics::connection("silent"),
             }
             drop(permit);
         });
@@ -100,6 +96,62 @@ pub(crate) async fn serve(
         tracing::warn!("closing connections that outlasted the drain timeout");
     }
     Ok(())
+}
+
+/// What the connections of a listener share.
+struct Server {
+    app: Router,
+    header_timeout: Duration,
+    keep_alive: Duration,
+    header_bytes_max: usize,
+    connections_max: usize,
+    permits: Arc<Semaphore>,
+}
+
+impl Server {
+    async fn serve_connection(
+        &self,
+        stream: TcpStream,
+        peer: SocketAddr,
+        got_request: Arc<AtomicBool>,
+        watcher: Watcher,
+    ) -> Result<(), axum::BoxError> {
+        let received = Arc::new(AtomicBool::new(false));
+        let mut http = auto::Builder::new(TokioExecutor::new());
+        http.http1()
+            .timer(HeadTimer {
+                header_timeout: self.header_timeout,
+                received: received.clone(),
+                permits: self.permits.clone(),
+                permits_low: self.connections_max / 2,
+            })
+            .header_read_timeout(self.keep_alive)
+            .max_buf_size(self.header_bytes_max);
+        http.http2()
+            .timer(TokioTimer::new())
+            .keep_alive_interval(KEEP_ALIVE)
+            .keep_alive_timeout(KEEP_ALIVE);
+        let io = TokioIo::new(flag_reads(stream, received));
+        let app = service(&self.app, peer, got_request);
+        let connection = http.serve_connection_with_upgrades(io, app).into_owned();
+        watcher.watch(connection).await
+    }
+
+    /// Completes if no request arrives in time. Hyper's own timer starts only once it has detected the protocol.
+    async fn first_request_timeout(&self, got_request: &AtomicBool) {
+        time::sleep(self.header_timeout).await;
+        if got_request.load(Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+/// Wraps a stream to set `received` at every read.
+fn flag_reads<S>(stream: S, received: Arc<AtomicBool>) -> impl AsyncRead + AsyncWrite + Unpin + Send + 'static
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    InspectReader::new(stream, move |_: &[u8]| received.store(true, Ordering::Relaxed))
 }
 
 fn nodelay(stream: TcpStream) -> TcpStream {
@@ -119,9 +171,11 @@ fn service(
     Response = axum::response::Response,
     Error = std::convert::Infallible,
     Future: Send + 'static,
-> + Clone
+>
++ Clone
 + Send
-+ 'static {
++ 'static
++ use<> {
     let app = app.clone();
     TowerToHyperService::new(tower::service_fn(move |mut request: Request<Incoming>| {
         got_request.store(true, Ordering::Relaxed);
