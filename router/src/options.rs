@@ -63,7 +63,7 @@ pub struct Options {
     pub guest_sellers: bool,
     /// Identity providers.
     pub providers: Vec<ProviderOptions>,
-    /// Base URL for OAuth redirects. Empty means this node's URL.
+    /// The cluster's public base URL, for OAuth redirects and stream keys. Empty means this node's URL.
     pub public_url: String,
     /// Accounts that are operators regardless of their stored roles.
     pub operators: Vec<Id>,

@@ -112,7 +112,7 @@ keys! {
     cluster_quiet_wait_ms: u64 = "cluster.quiet_wait_ms", "60000", "ms", "Longest total time for which imminent closes delay the planned moves of a shard. Repairs never wait.";
     cluster_secret: String = "cluster.secret", "", "", "Seed of the token signing keys: 64 hex digits, identical on all nodes. Empty: generated once in node.dir (single node only). Reloaded from the config file without a restart, together with cluster.secrets_old. Sensitive.";
     cluster_secrets_old: String = "cluster.secrets_old", "", "", "Comma-separated seeds whose tokens are also accepted: the next secret before a rotation, and the previous one after it. Sensitive.";
-    auth_url: String = "auth.url", "", "", "Base URL for OAuth redirects, such as https://auction.example.com. It must be identical on all nodes and registered with the identity providers. Empty: http.url.";
+    auth_url: String = "auth.url", "", "", "The cluster's public base URL, for OAuth redirects and stream keys, such as https://auction.example.com. It must be identical on all nodes and registered with the identity providers. Empty: http.url.";
     auth_google: String = "auth.google", "", "", "Client id for Google sign-in. Register auth.url + /auth/google/callback as the redirect URI. Empty: disabled.";
     auth_google_secret: String = "auth.google_secret", "", "", "Client secret for Google sign-in. Sensitive.";
     auth_kakao: String = "auth.kakao", "", "", "Client id (REST API key) for Kakao sign-in. Enable OpenID Connect and the nickname consent item at Kakao. Empty: disabled.";

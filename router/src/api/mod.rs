@@ -344,10 +344,18 @@ async fn common_headers(State(state): State<AppState>, request: Request, next: N
     response
 }
 
-/// Other origins that pages load from: the cluster's nodes and the CDN.
+/// Other origins that pages load from: the CDN and the cluster's nodes. Behind one public URL the nodes' own addresses
+/// are internal, so they are listed only if pages need them: in the demo, and for item media in per-node stores.
 fn extra_origins(state: &AppState) -> Vec<String> {
-    let cdn = Some(state.services.options.media_cdn_url.clone()).filter(|url| !url.is_empty());
-    state.services.routes.peer_urls().into_iter().chain(cdn).collect()
+    let options = &state.services.options;
+    let has_own_store = state.item_media.store.as_ref().is_some_and(|store| !store.is_shared());
+    let mut origins = if options.public_url.is_empty() || options.demo || has_own_store {
+        state.services.routes.peer_urls()
+    } else {
+        Vec::new()
+    };
+    origins.extend(Some(options.media_cdn_url.clone()).filter(|url| !url.is_empty()));
+    origins
 }
 
 /// Builds the Content-Security-Policy. It allows scripts and styles from this origin only, connections and media from

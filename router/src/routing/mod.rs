@@ -102,7 +102,7 @@ impl ShardRouter {
         own.trim_end_matches('/').to_owned()
     }
 
-    /// The cluster's public base URL, used in OAuth redirect URIs. Defaults to this node's.
+    /// The cluster's public base URL, used in OAuth redirect URIs and stream keys. Defaults to this node's.
     pub(crate) fn public_url(&self, configured: &str) -> String {
         match configured.trim_end_matches('/') {
             "" => self.node_url(),

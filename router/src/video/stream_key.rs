@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 #[derive(Serialize, ToSchema)]
 #[schema(as = StreamKey)]
 pub(crate) struct StreamKeyBody {
-    /// The auction's WHIP URL on this node. Any other node works too.
+    /// The auction's WHIP URL, at the cluster's public URL or else on this node. Any node works.
     url: String,
     /// A bearer token that can only publish to this auction.
     token: String,
@@ -42,6 +42,6 @@ pub(crate) async fn create(
     let key = state.tokens.mint_stream_key(&user, &auction);
     let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     tracing::info!(%auction, seller = %user.id, expires_ms, "issued a stream key");
-    let url = format!("{}/whip/{auction}", state.routes.node_url());
+    let url = format!("{}/whip/{auction}", state.routes.public_url(&state.options.public_url));
     Ok(axum::Json(StreamKeyBody { url, token, expires_ms }))
 }

@@ -120,3 +120,24 @@ async fn a_crowded_listener_closes_idle_connections_early() {
     round_trip(&mut second).await;
     assert_closes(&mut second).await;
 }
+
+#[tokio::test]
+async fn a_public_url_replaces_node_addresses_in_stream_keys_and_the_csp() {
+    let kit = TestEdge::with(Options {
+        public_url: "https://rush.example".into(),
+        demo: false,
+        ..options()
+    })
+    .await;
+    let seller = kit.guest("seller").await;
+    kit.draft(&seller, "tea").await;
+    let request = kit.http.post(kit.url("/api/v1/auctions/tea/stream-key"));
+    let response = request.bearer_auth(&seller.token).send().await.unwrap();
+    let policy = response.headers()["content-security-policy"].to_str().unwrap();
+    assert!(
+        policy.contains("connect-src 'self';") && !policy.contains("10.0.0."),
+        "{policy}"
+    );
+    let key: serde_json::Value = response.json().await.unwrap();
+    assert_eq!(key["url"], "https://rush.example/whip/tea");
+}
