@@ -13,6 +13,7 @@ mod docs;
 mod layers;
 mod media;
 mod operations;
+mod proxy;
 mod recovery;
 mod security;
 mod tidy;

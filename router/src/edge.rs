@@ -9,7 +9,7 @@ use crate::{
     server,
 };
 use std::{
-    sync::atomic::Ordering,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 use tokio::time;
@@ -42,9 +42,19 @@ impl Edge {
 
     /// Serves `app(extra)` until [`Edge::shutdown`], then lets in-flight requests finish.
     pub async fn serve(&self, listener: tokio::net::TcpListener, extra: axum::Router) -> std::io::Result<()> {
+        self.serve_with_tls(listener, None, extra).await
+    }
+
+    /// Like [`Edge::serve`], over HTTPS if `tls` is given.
+    pub async fn serve_with_tls(
+        &self,
+        listener: tokio::net::TcpListener,
+        tls: Option<Arc<rustls::ServerConfig>>,
+        extra: axum::Router,
+    ) -> std::io::Result<()> {
         self.state.spawn_background_tasks();
         let (options, draining) = (&self.state.services.options, self.state.services.draining.subscribe());
-        server::serve(options, draining, listener, self.app(extra)).await
+        server::serve(options, draining, listener, tls, self.app(extra)).await
     }
 
     /// The token signer and verifier, also used to mint operator tokens.

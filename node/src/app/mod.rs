@@ -9,11 +9,13 @@
 //! first, so that clients only reach a fully working node. Shutdown takes at most `node.drain_ms`.
 
 mod departed;
+mod http;
 mod listen;
 mod options;
 pub(crate) mod permissions;
 
 use self::departed::DepartedNodes;
+use self::http::HttpListeners;
 use self::listen::{listen, raise_open_file_limit};
 use self::options::{banned_words, edge_options, grpc_limits, host_options, media_options, payments};
 use crate::adapters::{
@@ -91,10 +93,10 @@ pub(crate) async fn run(
     permissions::set_node_umask(&config);
     raise_open_file_limit();
     let recorder = metrics::install(config.node_id)?;
-    let http = listen("http.listen", config.http_listen, config.listen_backlog)?;
+    let http = HttpListeners::bind(&config)?;
     let grpc = listen("grpc.listen", config.grpc_listen, config.listen_backlog)?;
     let pid = std::process::id();
-    tracing::info!(node = config.node_id, pid, http = %http.local_addr()?, grpc = %grpc.local_addr()?, "starting");
+    tracing::info!(node = config.node_id, pid, http = %http.public.local_addr()?, grpc = %grpc.local_addr()?, "starting");
 
     let mut node = build(&config, grpc).await?;
     // Only now, because `build` has locked the data directory.
@@ -124,10 +126,8 @@ pub(crate) async fn run(
     let state = Arc::new(move || readiness.state());
     let host = node.host.clone();
     let measure = Arc::new(move || host.update_gauges());
-    let serving = tokio::spawn({
-        let (edge, extra) = (node.edge.clone(), health::routes(state, measure, recorder));
-        async move { edge.serve(http, extra).await }
-    });
+    let health = health::routes(state, measure, recorder);
+    let serving = http.serve(node.edge.clone(), health, &mut node.tasks);
     tracing::info!(node = config.node_id, "serving");
 
     let failed = tokio::select! {

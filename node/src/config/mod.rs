@@ -101,7 +101,8 @@ impl Config {
                 self.grpc_advertise.clone()
             },
             http: if self.http_url.is_empty() {
-                format!("http://{}", self.http_listen)
+                let scheme = if self.http_tls_cert.is_empty() { "http" } else { "https" };
+                format!("{scheme}://{}", self.http_listen)
             } else {
                 self.http_url.clone()
             },

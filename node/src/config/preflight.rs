@@ -2,15 +2,19 @@
 //! would stop the node at startup. It creates no file and opens no connection.
 
 use super::{Config, ConfigError};
-use crate::{storage::location, tls::Tls};
+use crate::{
+    storage::location,
+    tls::{HttpsCertificate, Tls},
+};
 use anyhow::{Context as _, Result, ensure};
 use std::path::PathBuf;
 use tracing_subscriber::EnvFilter;
 
 type Check = fn(&Config) -> Result<()>;
 
-const CHECKS: [(&str, Check); 6] = [
+const CHECKS: [(&str, Check); 7] = [
     ("node.dir", data_directory),
+    ("http.tls_cert", https_certificate),
     ("tls.cert", certificates),
     ("items.store", item_store),
     ("archive.url", archive),
@@ -33,6 +37,13 @@ pub(crate) fn preflight(config: &Config) -> Result<Vec<ConfigError>> {
 fn data_directory(config: &Config) -> Result<()> {
     let dir = &config.node_dir;
     ensure!(dir.is_dir() || !dir.exists(), "{} is not a directory", dir.display());
+    Ok(())
+}
+
+fn https_certificate(config: &Config) -> Result<()> {
+    if !config.http_tls_cert.is_empty() {
+        HttpsCertificate::open(&config.http_tls_cert, &config.http_tls_key)?.check_expiry()?;
+    }
     Ok(())
 }
 

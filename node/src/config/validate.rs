@@ -183,6 +183,11 @@ const RULES: &[Rule] = &[
         message: "must be between 1000 and 86400000",
     },
     Rule {
+        keys: &["http.tls_cert", "http.tls_key"],
+        is_valid: |c| c.http_tls_cert.is_empty() == c.http_tls_key.is_empty(),
+        message: "must be set together with http.tls_key",
+    },
+    Rule {
         keys: &["grpc.listen", "http.listen"],
         is_valid: |c| c.http_listen != c.grpc_listen || c.http_listen.port() == 0,
         message: "must differ from http.listen",

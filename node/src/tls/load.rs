@@ -29,7 +29,7 @@ impl TlsFiles {
     }
 }
 
-fn bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
+pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
     let bad = |message: String| TlsError::new("tls_file", format!("{}: {message}", path.display()));
     let size = std::fs::metadata(path).map_err(|error| bad(error.to_string()))?.len();
     if size > FILE_MAX {
@@ -102,7 +102,7 @@ impl LoadedCerts {
     }
 }
 
-fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let bad = |message: String| TlsError::new("tls_file", format!("{}: {message}", path.display()));
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let read = read.map_err(|error| bad(error.to_string()))?;
@@ -112,7 +112,7 @@ fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     Ok(read)
 }
 
-fn expiry(der: &CertificateDer<'_>) -> Result<i64, TlsError> {
+pub(super) fn expiry(der: &CertificateDer<'_>) -> Result<i64, TlsError> {
     let (_, parsed) =
         X509Certificate::from_der(der).map_err(|error| TlsError::new("tls_bad_certificate", error.to_string()))?;
     Ok(parsed.validity().not_after.timestamp())

@@ -25,6 +25,7 @@ mod accept;
 mod authz;
 mod dial;
 mod error;
+mod https;
 mod identity;
 pub(crate) mod issue;
 mod lifetime;
@@ -36,6 +37,7 @@ pub(crate) use accept::{Caller, Incoming};
 pub(crate) use authz::AuthzLayer;
 pub(crate) use dial::{channel, connect, member_channel};
 pub(crate) use error::TlsError;
+pub(crate) use https::HttpsCertificate;
 pub(crate) use identity::Identity;
 
 use arc_swap::ArcSwap;

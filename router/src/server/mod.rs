@@ -35,7 +35,8 @@ use tokio::{
     sync::{Semaphore, watch},
     time,
 };
-use tokio_util::io::InspectReader;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::{either::Either, io::InspectReader};
 use tower::ServiceExt;
 
 /// Interval and timeout of HTTP/2 keep-alive pings.
@@ -48,10 +49,12 @@ pub(crate) async fn serve(
     options: &Options,
     mut draining: watch::Receiver<bool>,
     listener: TcpListener,
+    tls: Option<Arc<rustls::ServerConfig>>,
     app: Router,
 ) -> io::Result<()> {
     let server = Arc::new(Server {
         app,
+        tls: tls.map(TlsAcceptor::from),
         header_timeout: Duration::from_millis(options.header_timeout_ms),
         keep_alive: Duration::from_millis(options.keep_alive_ms),
         header_bytes_max: options.header_bytes_max,
@@ -101,6 +104,7 @@ pub(crate) async fn serve(
 /// What the connections of a listener share.
 struct Server {
     app: Router,
+    tls: Option<TlsAcceptor>,
     header_timeout: Duration,
     keep_alive: Duration,
     header_bytes_max: usize,
@@ -116,6 +120,11 @@ impl Server {
         got_request: Arc<AtomicBool>,
         watcher: Watcher,
     ) -> Result<(), axum::BoxError> {
+        let stream = match &self.tls {
+            // Boxed, so that plaintext connections do not pay for the size of the TLS state.
+            Some(tls) => Either::Left(Box::new(Box::pin(tls.accept(stream)).await?)),
+            None => Either::Right(stream),
+        };
         let received = Arc::new(AtomicBool::new(false));
         let mut http = auto::Builder::new(TokioExecutor::new());
         http.http1()
@@ -137,7 +146,8 @@ impl Server {
         watcher.watch(connection).await
     }
 
-    /// Completes if no request arrives in time. Hyper's own timer starts only once it has detected the protocol.
+    /// Completes if no request arrives in time. It covers the TLS handshake and protocol detection, which precede
+    /// hyper's own timer.
     async fn first_request_timeout(&self, got_request: &AtomicBool) {
         time::sleep(self.header_timeout).await;
         if got_request.load(Ordering::Relaxed) {

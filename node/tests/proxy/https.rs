@@ -1,0 +1,104 @@
+//! HTTPS on the public listener: serving, certificate rotation and `config check`.
+
+use crate::common::{Cluster, TIMEOUT};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// A self-signed certificate for 127.0.0.1 and its key, in PEM.
+struct Pair {
+    cert: String,
+    key: String,
+}
+
+impl Pair {
+    fn expiring_in(year: i32) -> Pair {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut params = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        Pair {
+            cert: params.self_signed(&key).unwrap().pem(),
+            key: key.serialize_pem(),
+        }
+    }
+
+    /// Whether `url` returns 200 over a new connection that trusts only this certificate.
+    async fn is_served_at(&self, url: &str) -> bool {
+        let root = reqwest::Certificate::from_pem(self.cert.as_bytes()).unwrap();
+        let http = client::tls::http().no_proxy().tls_certs_only([root]).build().unwrap();
+        http.get(url)
+            .send()
+            .await
+            .is_ok_and(|response| response.status() == 200)
+    }
+}
+
+fn write_files(dir: &Path, cert: &str, key: &str) {
+    std::fs::write(dir.join("site.crt"), cert).unwrap();
+    std::fs::write(dir.join("site.key"), key).unwrap();
+}
+
+async fn wait_until(what: &str, holds: impl AsyncFn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn https_is_served_and_its_certificate_rotates_without_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let (old, new) = (Pair::expiring_in(2999), Pair::expiring_in(2999));
+    write_files(dir.path(), &old.cert, &old.key);
+    let mut cluster = Cluster::single_node("[tls]\nreload_interval_ms = 100").await;
+    cluster.kill(&[0]);
+    let site = dir.path().join("site").display().to_string();
+    let settings = format!("[http]\ntls_cert = '{site}.crt'\ntls_key = '{site}.key'\n");
+    cluster.edit_config(0, "[http]\n", &settings);
+    cluster.spawn(0);
+    let plain = format!("{}/healthz", cluster.nodes[0].http);
+    let url = plain.replace("http://", "https://");
+    wait_until("HTTPS", async || old.is_served_at(&url).await).await;
+    assert!(!old.is_served_at(&plain).await, "plain HTTP must be off");
+    assert!(!new.is_served_at(&url).await);
+
+    write_files(dir.path(), &new.cert, &old.key);
+    wait_until("the mismatch", async || cluster.logs().contains("tls_key_mismatch")).await;
+    assert!(
+        old.is_served_at(&url).await,
+        "invalid files must not replace the certificate"
+    );
+
+    write_files(dir.path(), &new.cert, &new.key);
+    wait_until("the new certificate", async || new.is_served_at(&url).await).await;
+    cluster.assert_no_panic();
+}
+
+#[test]
+fn config_check_validates_the_https_certificate() {
+    let dir = tempfile::tempdir().unwrap();
+    let (valid, expired) = (Pair::expiring_in(2999), Pair::expiring_in(2001));
+    let both = "--set http.tls_cert=site.crt --set http.tls_key=site.key";
+    for (cert, key, settings, error) in [
+        (&valid.cert, &valid.key, both, ""),
+        (&valid.cert, &expired.key, both, "tls_key_mismatch"),
+        (&expired.cert, &expired.key, both, "site.crt has expired"),
+        (&valid.key, &valid.key, both, "site.crt: contains no certificate"),
+        (&valid.cert, &valid.cert, both, "site.key: contains no unencrypted"),
+        (
+            &valid.cert,
+            &valid.key,
+            "--set http.tls_cert=site.crt",
+            "together with http.tls_key",
+        ),
+    ] {
+        write_files(dir.path(), cert, key);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
+        command.current_dir(&dir).args(["config", "check"]);
+        let output = command.args(settings.split(' ')).output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.success(), error.is_empty(), "{error}: {stderr}");
+        assert!(stderr.contains(error), "{error}: {stderr}");
+    }
+}

@@ -1,0 +1,3 @@
+//! The public listener: HTTPS, and clusters behind a load balancer.
+
+mod https;
