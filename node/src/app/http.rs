@@ -1,10 +1,14 @@
-//! The node's HTTP listener, with its optional TLS.
+//! The node's HTTP listeners: the public one with its optional TLS, and an optional private one for `/metrics`.
 
 use super::listen::listen;
 use crate::config::Config;
 use crate::tls::HttpsCertificate;
 use anyhow::{Context as _, Result};
 use axum::Router;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse as _, Response};
 use router::Edge;
 use std::io;
 use std::sync::Arc;
@@ -15,6 +19,7 @@ use tokio::task::{JoinHandle, JoinSet};
 /// Bound listeners that do not accept yet.
 pub(super) struct HttpListeners {
     pub(super) public: TcpListener,
+    private: Option<TcpListener>,
     certificate: Option<Arc<HttpsCertificate>>,
     tls: Option<Arc<rustls::ServerConfig>>,
     reload_interval: Duration,
@@ -27,8 +32,10 @@ impl HttpListeners {
             "" => None,
             cert => Some(HttpsCertificate::open(cert, &config.http_tls_key).context("reading http.tls_*")?),
         };
+        let private = |address| listen("http.metrics_listen", address, config.listen_backlog);
         Ok(HttpListeners {
             public: listen("http.listen", config.http_listen, config.listen_backlog)?,
+            private: config.http_metrics_listen.map(private).transpose()?,
             tls: certificate.clone().map(HttpsCertificate::server_config).transpose()?,
             certificate,
             reload_interval: Duration::from_millis(config.tls_reload_interval_ms),
@@ -36,11 +43,28 @@ impl HttpListeners {
     }
 
     /// Serves the edge and the `health` routes. Returns the public listener's task, and adds the others to `tasks`.
-    pub(super) fn serve(self, edge: Edge, health: Router, tasks: &mut JoinSet<()>) -> JoinHandle<io::Result<()>> {
+    pub(super) fn serve(self, edge: Edge, mut health: Router, tasks: &mut JoinSet<()>) -> JoinHandle<io::Result<()>> {
         if let Some(certificate) = self.certificate {
             tasks.spawn(certificate.watch_files(self.reload_interval));
+        }
+        if let Some(listener) = self.private {
+            let routes = health.clone();
+            tasks.spawn(async move {
+                if let Err(error) = axum::serve(listener, routes).await {
+                    tracing::error!(%error, "the metrics listener failed");
+                }
+            });
+            health = health.route_layer(middleware::from_fn(hide_metrics));
         }
         let (listener, tls) = (self.public, self.tls);
         tokio::spawn(async move { edge.serve_with_tls(listener, tls, health).await })
     }
+}
+
+/// Returns 404 for `/metrics`. Without a route, the path would get the web app.
+async fn hide_metrics(request: Request, next: Next) -> Response {
+    if request.uri().path() == "/metrics" {
+        return StatusCode::NOT_FOUND.into_response();
+    }
+    next.run(request).await
 }

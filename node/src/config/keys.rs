@@ -79,6 +79,7 @@ keys! {
     http_keep_alive_ms: u64 = "http.keep_alive_ms", "75000", "ms", "How long an idle connection stays open. It must exceed the load balancer's idle timeout, or requests sporadically fail with 502. Above 2,000 open connections it is at most 10 s.";
     http_tls_cert: String = "http.tls_cert", "", "", "PEM certificate chain for HTTPS on http.listen, leaf first. Reloaded every tls.reload_interval_ms. Empty: plain HTTP.";
     http_tls_key: String = "http.tls_key", "", "", "PEM private key of http.tls_cert.";
+    http_metrics_listen: Option<SocketAddr> = "http.metrics_listen", "", "", "Private plain HTTP listener for /metrics, which http.listen then does not serve. It also serves /healthz and /readyz.";
     http_cache_bytes: u64 = "http.cache_bytes", "33554432", "bytes", "Memory for cached tokens, names and auction summaries.";
     listen_backlog: u32 = "listen.backlog", "65535", "connections", "Accept queue length for http.listen and grpc.listen. It must absorb all clients of a failed node at once. The kernel caps it at net.core.somaxconn.";
     grpc_listen: SocketAddr = "grpc.listen", "127.0.0.1:8081", "", "Listen address for gRPC between nodes.";

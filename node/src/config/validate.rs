@@ -188,6 +188,14 @@ const RULES: &[Rule] = &[
         message: "must be set together with http.tls_key",
     },
     Rule {
+        keys: &["http.metrics_listen", "http.listen", "grpc.listen"],
+        is_valid: |c| {
+            c.http_metrics_listen
+                .is_none_or(|own| own != c.http_listen && own != c.grpc_listen)
+        },
+        message: "must differ from http.listen and grpc.listen",
+    },
+    Rule {
         keys: &["grpc.listen", "http.listen"],
         is_valid: |c| c.http_listen != c.grpc_listen || c.http_listen.port() == 0,
         message: "must differ from http.listen",

@@ -100,6 +100,13 @@ impl Value for SocketAddr {
     }
 }
 
+impl Value for Option<SocketAddr> {
+    const TYPE_NAME: &'static str = "address:port or empty";
+    fn parse(text: &str) -> Result<Option<SocketAddr>, String> {
+        (!text.is_empty()).then(|| SocketAddr::parse(text)).transpose()
+    }
+}
+
 impl Value for IpAddr {
     const TYPE_NAME: &'static str = "IP address";
     fn parse(text: &str) -> Result<IpAddr, String> {

@@ -28,7 +28,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const NO_ELECTIONS: &str = "[raft]\nelection_max_ms = 10000";
 
 /// Below the ports of `rushroom demo`, the test services and the ephemeral range.
-const PORT_RANGE: std::ops::Range<u16> = 11_000..20_000;
+pub(crate) const PORT_RANGE: std::ops::Range<u16> = 11_000..20_000;
 
 /// The default WAL segment size of test nodes.
 const SEGMENT_BYTES: u64 = 4_194_304;

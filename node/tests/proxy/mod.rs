@@ -1,3 +1,4 @@
 //! The public listener: HTTPS, and clusters behind a load balancer.
 
 mod https;
+mod private_metrics;
