@@ -3,8 +3,8 @@
 //! ```text
 //!   shards ------> local: Host (raft-store)    remote: PeerClient
 //!   chats -------> local: ChatRegistry         remote: PeerClient
-//!   streams -----> Media (sfu)
-//!   recordings --> a directory or a bucket
+//!   streams -----> local: Media (sfu)          remote: PeerClient
+//!   recordings --> a directory or a bucket     remote: PeerClient
 //!   map ---------> the local copy of the cluster map
 //! ```
 //!
@@ -14,6 +14,7 @@ mod chats;
 mod host;
 mod map;
 mod recordings;
+mod session_router;
 mod shards;
 mod streams;
 
@@ -21,5 +22,6 @@ pub(crate) use chats::ChatAdapter;
 pub(crate) use host::{HostBackend, LeaderCache};
 pub(crate) use map::MapAdapter;
 pub(crate) use recordings::RecordingAdapter;
+pub(crate) use session_router::SessionRouter;
 pub(crate) use shards::ShardAdapter;
 pub(crate) use streams::StreamAdapter;

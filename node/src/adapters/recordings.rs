@@ -1,14 +1,17 @@
 //! The edge's `Recordings` port, and the recorder's options and auction clock.
 
 use super::ShardAdapter;
+use super::session_router::split_owner;
 use crate::config::Config;
+use crate::grpc::{PeerPool, READ_BYTES_MAX};
 use crate::storage::recordings::RecordingStorage;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use auction::{AuctionId, ShardTime};
 use bytes::Bytes;
-use futures_util::stream::BoxStream;
-use placement::ClusterMap;
+use futures_util::future::join_all;
+use futures_util::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use placement::{ClusterMap, NodeId};
 use router::ports::{ClockMark, InitSegment, PortError, Recording, Recordings, Segment, ShardClocks as _};
 use sfu::record::AuctionClock;
 use sfu::record::manifest::{Entry, Manifest};
@@ -16,7 +19,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 /// Segment duration. It sets the granularity of a sale's clip, and each segment costs the publisher a keyframe.
 const SEGMENT_DURATION: Duration = Duration::from_secs(4);
@@ -26,18 +29,22 @@ const SEGMENT_BYTES: usize = 16 << 20;
 const QUEUED_SEGMENTS: usize = 4;
 /// Packets per stream that may queue for the muxer.
 const QUEUED_PACKETS: usize = 4_096;
+/// Concurrent reads from other nodes. They share a connection with bids, so few bytes may be in flight.
+const REMOTE_READS_MAX: usize = 4;
 
-/// This node's access to recordings.
+/// This node's access to recordings. Without a shared location, it asks the other nodes for theirs.
 pub(crate) struct RecordingAdapter {
     /// `None` if this node neither records nor has a shared location.
     pub(crate) store: Option<Arc<RecordingStorage>>,
     /// Whether all nodes use the same location.
     shared: bool,
+    peers: Arc<PeerPool>,
+    remote_reads: Arc<Semaphore>,
 }
 
 impl RecordingAdapter {
     /// Opens the store if this node records, or if `media.record_to` is set.
-    pub(crate) fn open(config: &Config) -> Result<RecordingAdapter> {
+    pub(crate) fn open(config: &Config, peers: Arc<PeerPool>) -> Result<RecordingAdapter> {
         let own = std::path::absolute(config.node_dir.join("recordings")).context("node.dir")?;
         let own = format!("file://{}", own.display());
         let url = match config.media_record_to.as_str() {
@@ -48,7 +55,50 @@ impl RecordingAdapter {
         Ok(RecordingAdapter {
             store: url.map(open).transpose()?.map(Arc::new),
             shared: !config.media_record_to.is_empty(),
+            peers,
+            remote_reads: Arc::new(Semaphore::new(REMOTE_READS_MAX)),
         })
+    }
+
+    /// The recordings on the other nodes. A node that is down, or too old to serve them, contributes none.
+    async fn list_remote(&self, auction: &str) -> Vec<Manifest> {
+        let mut calls = Vec::new();
+        // One late ping must not hide a recording. Where recording is off, a receipt must not wait for a dead node.
+        let is_worth_asking = |node: &NodeId| self.store.is_some() || self.peers.is_alive(*node);
+        for node in self.peers.others().into_iter().filter(is_worth_asking) {
+            calls.push(async move { self.peers.get(node)?.list_recordings(auction).await });
+        }
+        let mut all = Vec::new();
+        for listed in join_all(calls).await {
+            match listed {
+                Ok(manifests) => all.extend(manifests),
+                Err(error) => tracing::debug!(auction, %error, "cannot list a peer's recordings"),
+            }
+        }
+        all
+    }
+
+    /// Streams a file from another node. The first chunk is read eagerly, so that its failure is an error response.
+    async fn read_remote(
+        &self,
+        node: NodeId,
+        path: [String; 3],
+        part: Range<u64>,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, PortError> {
+        let (peer, permits, end) = (self.peers.get(node)?, self.remote_reads.clone(), part.end);
+        let read = move |start: u64| {
+            let (peer, permits, path) = (peer.clone(), permits.clone(), path.clone());
+            // A task of its own, so that a viewer who stops reading cannot hold a permit or a response.
+            let task = tokio::spawn(async move {
+                let _permit = permits.acquire().await.ok();
+                peer.read_recording(path, start..end.min(start + READ_BYTES_MAX)).await
+            });
+            async move { task.await.unwrap_or(Err(PortError::Unreachable(node.0))) }
+        };
+        let first = read(part.start).await?;
+        let starts = part.step_by(READ_BYTES_MAX as usize).skip(1);
+        let rest = stream::iter(starts).then(read).map_err(io::Error::other);
+        Ok(stream::iter([Ok(first)]).chain(rest).boxed())
     }
 
     /// The recorder's options, or `None` if this node does not record.
@@ -119,10 +169,18 @@ fn recording(manifest: Manifest) -> Recording {
 #[async_trait]
 impl Recordings for RecordingAdapter {
     async fn list(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError> {
-        let Some(store) = &self.store else {
-            return Ok(Vec::new());
+        let mut all = match &self.store {
+            Some(store) => store.list(auction.as_str()).await.map_err(port_error)?,
+            None => Vec::new(),
         };
-        let all = store.list(auction.as_str()).await.map_err(port_error)?;
+        if !self.shared {
+            for remote in self.list_remote(auction.as_str()).await {
+                if all.iter().all(|known| known.stream != remote.stream) {
+                    all.push(remote);
+                }
+            }
+            all.sort_by_key(|manifest| manifest.segments.first().map(|first| first.start_us));
+        }
         Ok(all.into_iter().map(recording).collect())
     }
 
@@ -133,15 +191,23 @@ impl Recordings for RecordingAdapter {
         name: &str,
         part: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, PortError> {
-        let store = self.store.as_ref().ok_or(PortError::NotFound)?;
-        store
-            .file([auction.as_str(), stream, name], part)
-            .await
-            .map_err(port_error)
+        let path = [auction.as_str(), stream, name];
+        if let Some(store) = &self.store {
+            match store.file(path, part.clone()).await {
+                Err(object_store::Error::NotFound { .. }) if !self.shared => {}
+                found => return found.map_err(port_error),
+            }
+        }
+        // A stream's id starts with the node that ingested and recorded it.
+        let (node, _) = split_owner(stream).ok_or(PortError::NotFound)?;
+        if !self.peers.others().contains(&node) {
+            return Err(PortError::NotFound);
+        }
+        self.read_remote(node, path.map(String::from), part).await
     }
 
     fn is_shared(&self) -> bool {
-        self.shared
+        true
     }
 }
 

@@ -19,11 +19,13 @@ use self::http::HttpListeners;
 use self::listen::{listen, raise_open_file_limit};
 use self::options::{banned_words, edge_options, grpc_limits, host_options, media_options, payments};
 use crate::adapters::{
-    ChatAdapter, HostBackend, LeaderCache, MapAdapter, RecordingAdapter, ShardAdapter, StreamAdapter,
+    ChatAdapter, HostBackend, LeaderCache, MapAdapter, RecordingAdapter, SessionRouter, ShardAdapter, StreamAdapter,
 };
 use crate::admin::{AdminService, NodeAdmin};
 use crate::config::{Config, secrets};
-use crate::grpc::{ChatsService, ClockEstimates, ClusterService, GrpcLimits, PeerPool, ShardBackend, ShardsService};
+use crate::grpc::{
+    ChatsService, ClockEstimates, ClusterService, GrpcLimits, PeerMediaService, PeerPool, ShardBackend, ShardsService,
+};
 use crate::metrics;
 use crate::observability::exit_status::{ExitMarker, exit_error};
 use crate::observability::health;
@@ -40,6 +42,7 @@ use placement::{ClusterMap, NodeId};
 use proto::cluster::v1::admin_server::AdminServer;
 use proto::cluster::v1::cluster_server::ClusterServer;
 use proto::shard::v1::chats_server::ChatsServer;
+use proto::shard::v1::peer_media_server::PeerMediaServer;
 use proto::shard::v1::shards_server::ShardsServer;
 use raft_store::{Connector, Host, OpenError};
 use router::chat::{ChatLimits, ChatRegistry};
@@ -233,7 +236,7 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
 
     let (events, stream_events) = mpsc::channel(STREAM_EVENTS_MAX);
     let (relay_peers_tx, relay_peers) = watch::channel(Vec::new());
-    let recordings = RecordingAdapter::open(config)?;
+    let recordings = RecordingAdapter::open(config, peers.clone())?;
     let record = recordings.recorder_options(config, &shards, &map);
     let media = open_media(media_options(config, record), relay_peers, events, tls.clone()).await?;
     let streams = StreamSync::new(media.clone(), shards.clone(), map.clone());
@@ -254,7 +257,8 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     tasks.spawn(Archiver::new(me, host.clone(), services.archive.clone()).run());
     tasks.spawn(archive_audit_log(map.clone(), services.outbox.clone()));
 
-    let server = grpc_server(&host, &media, local, &chats, admin.clone(), limits, me);
+    let (sessions, peer_media) = media_routing(&media, &recordings, &shards);
+    let server = grpc_server(&host, &media, local, &chats, admin.clone(), limits, me).add_service(peer_media);
     spawn_maintenance(config, tls.clone(), &recordings, &shards, &map, &mut tasks);
     let grpc_stop = serve_grpc(server, Incoming::new(grpc, tls));
     let shards = Arc::new(shards);
@@ -271,7 +275,7 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
         clocks: shards,
         map: Arc::new(MapAdapter { me, map }),
         chats: Arc::new(chats),
-        streams: Arc::new(StreamAdapter { media: media.clone() }),
+        streams: Arc::new(sessions),
         recordings: Arc::new(recordings),
         admin,
     };
@@ -283,6 +287,21 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
         grpc_stop,
         tasks,
     })
+}
+
+/// The edge's access to the media sessions of all nodes, and the service that gives peers access to this node's media.
+fn media_routing(
+    media: &Media,
+    recordings: &RecordingAdapter,
+    shards: &ShardAdapter,
+) -> (SessionRouter, PeerMediaServer<PeerMediaService>) {
+    let local = Arc::new(StreamAdapter { media: media.clone() });
+    let service = PeerMediaService {
+        streams: local.clone(),
+        recordings: recordings.store.clone(),
+    };
+    let (me, peers) = (shards.me, shards.peers.clone());
+    (SessionRouter { me, local, peers }, PeerMediaServer::new(service))
 }
 
 fn node_admin(config: &Config, host: &Host, media: &Media, shards: &ShardAdapter) -> Arc<NodeAdmin> {

@@ -46,7 +46,7 @@ const MAX_LIST_BYTES: usize = 64 << 20;
 pub(crate) struct PeerClient {
     node: NodeId,
     address: String,
-    channel: Channel,
+    pub(super) channel: Channel,
     commands: CommandStream,
     limits: GrpcLimits,
     /// The peer counts as alive until this time (`ClockEstimates::local_us`). Each pong extends it.
@@ -81,13 +81,13 @@ impl PeerClient {
         ShardsClient::new(self.channel.clone()).max_decoding_message_size(self.limits.message_max)
     }
 
-    fn request<T>(&self, message: T) -> Request<T> {
+    pub(super) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.set_timeout(self.limits.deadline);
         request
     }
 
-    fn port_error(&self, status: &Status) -> PortError {
+    pub(super) fn port_error(&self, status: &Status) -> PortError {
         match status.code() {
             Code::NotFound => PortError::NotFound,
             Code::FailedPrecondition => {
@@ -574,6 +574,12 @@ impl PeerPool {
             .get(&node)
             .map(|(peer, _)| peer.clone())
             .ok_or(PortError::Unreachable(node.0))
+    }
+
+    /// The other nodes in the cluster map.
+    pub(crate) fn others(&self) -> Vec<NodeId> {
+        let map = self.map.borrow();
+        map.nodes.keys().copied().filter(|node| *node != self.me).collect()
     }
 
     /// Whether the node responded to a recent ping. This node always counts as alive.

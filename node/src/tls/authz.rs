@@ -2,7 +2,7 @@
 //!
 //! | service | nodes | operators | auditors |
 //! |---|---|---|---|
-//! | raft, moves, shards, chats, relay | yes | | |
+//! | raft, moves, shards, chats, peer media, relay | yes | | |
 //! | `Admin` reads, `Cluster.Status` | yes | yes | yes |
 //! | `Admin.Change` | own join or address only (`admin::grpc`) | yes | |
 //! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | yes | |
@@ -50,6 +50,7 @@ const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.cluster.v1.Moves/", NODES),
     ("/rushroom.shard.v1.Shards/", NODES),
     ("/rushroom.shard.v1.Chats/", NODES),
+    ("/rushroom.shard.v1.PeerMedia/", NODES),
     ("/rushroom.relay.v1.Relay/", NODES),
     ("/rushroom.cluster.v1.Cluster/Status", READ),
     ("/rushroom.cluster.v1.Cluster/Stop", WRITE),
@@ -194,6 +195,7 @@ mod tests {
             ("/rushroom.raft.v1.Raft/Snapshot", true, false, false),
             ("/rushroom.cluster.v1.Moves/Store", true, false, false),
             ("/rushroom.shard.v1.Shards/Commands", true, false, false),
+            ("/rushroom.shard.v1.PeerMedia/ReadRecording", true, false, false),
             ("/rushroom.relay.v1.Relay/Subscribe", true, false, false),
             ("/rushroom.cluster.v1.Cluster/Status", true, true, true),
             ("/rushroom.cluster.v1.Cluster/Stop", true, true, false),

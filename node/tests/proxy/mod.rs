@@ -1,4 +1,5 @@
 //! The public listener: HTTPS, and clusters behind a load balancer.
 
+mod forwarding;
 mod https;
 mod private_metrics;

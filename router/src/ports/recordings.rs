@@ -82,6 +82,6 @@ pub trait Recordings: Send + Sync + 'static {
         name: &str,
         part: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, PortError>;
-    /// Whether all nodes share one store. Otherwise each node has only its own recordings.
+    /// Whether `list` covers all nodes. Otherwise clients must ask each node for its own recordings.
     fn is_shared(&self) -> bool;
 }

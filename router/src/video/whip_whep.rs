@@ -260,7 +260,7 @@ pub(crate) struct LayerChoice {
     name: Option<String>,
 }
 
-/// Select a simulcast layer. Send this to the media session's node, which may differ from the WebSocket's.
+/// Select a simulcast layer.
 #[utoipa::path(put, path = "/media/{session}/layer", params(("session" = String, Path)), request_body = LayerChoice,
     responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn select_layer(

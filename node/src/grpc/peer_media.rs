@@ -1,0 +1,189 @@
+//! Both ends of the `PeerMedia` service: another node's WHIP and WHEP sessions, and the recordings on its disk.
+//!
+//! Recordings are read in small unary calls. With a gRPC stream, a few slow viewers would fill the flow control window
+//! of the connection, which also carries bids.
+
+use super::client::PeerClient;
+use crate::storage::recordings::RecordingStorage;
+use bytes::Bytes;
+use futures_util::TryStreamExt as _;
+use proto::shard::v1::peer_media_client::PeerMediaClient;
+use proto::shard::v1::peer_media_server::PeerMedia;
+use proto::shard::v1::{self as pb, select_layer_request::Limit};
+use router::ports::{LayerLimit, PortError, Streams};
+use sfu::record::manifest::{FORMAT, Manifest};
+use std::ops::Range;
+use std::sync::Arc;
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+/// Maximum length of one read of a recording.
+pub(crate) const READ_BYTES_MAX: u64 = 256 << 10;
+/// Maximum size of a response. The manifest of a day's recording needs about 6 MB.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+impl PeerClient {
+    fn media(&self) -> PeerMediaClient<Channel> {
+        PeerMediaClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
+    }
+
+    /// See [`Streams::patch`].
+    pub(crate) async fn patch_session(&self, session: &str, fragment: String) -> Result<Option<String>, PortError> {
+        let session = session.into();
+        let request = self.request(pb::PatchSessionRequest { session, fragment });
+        let reply = self.media().patch_session(request).await;
+        Ok(reply.map_err(|s| self.port_error(&s))?.into_inner().fragment)
+    }
+
+    /// See [`Streams::select_layer`].
+    pub(crate) async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError> {
+        let limit = match choice {
+            LayerLimit::Best => None,
+            LayerLimit::MaxHeight(height) => Some(Limit::MaxHeight(height.into())),
+            LayerLimit::Layer(rid) => Some(Limit::Rid(rid)),
+        };
+        let session = session.into();
+        let request = self.request(pb::SelectLayerRequest { session, limit });
+        let reply = self.media().select_layer(request).await;
+        reply.map(drop).map_err(|s| self.port_error(&s))
+    }
+
+    /// See [`Streams::end`].
+    pub(crate) async fn end_session(&self, session: &str) -> Result<(), PortError> {
+        let request = self.request(pb::EndSessionRequest {
+            session: session.into(),
+        });
+        let reply = self.media().end_session(request).await;
+        reply.map(drop).map_err(|s| self.port_error(&s))
+    }
+
+    /// The manifests of an auction's recordings on this peer, except those in an unknown format.
+    pub(crate) async fn list_recordings(&self, auction: &str) -> Result<Vec<Manifest>, PortError> {
+        let request = self.request(pb::ListRecordingsRequest {
+            auction: auction.into(),
+        });
+        let reply = self.media().list_recordings(request).await;
+        let manifests = reply.map_err(|s| self.port_error(&s))?.into_inner().manifests;
+        let parsed = manifests
+            .iter()
+            .filter_map(|json| serde_json::from_slice::<Manifest>(json).ok());
+        Ok(parsed.filter(|manifest| manifest.format == FORMAT).collect())
+    }
+
+    /// Reads at most [`READ_BYTES_MAX`] bytes of a recording's file.
+    pub(crate) async fn read_recording(&self, path: [String; 3], part: Range<u64>) -> Result<Bytes, PortError> {
+        let ([auction, stream, name], length) = (path, part.end - part.start);
+        let request = self.request(pb::ReadRecordingRequest {
+            auction,
+            stream,
+            name,
+            offset: part.start,
+            length,
+        });
+        let reply = self.media().read_recording(request).await;
+        let data = reply.map_err(|s| self.port_error(&s))?.into_inner().data;
+        if data.len() as u64 != length {
+            return Err(self.malformed("a recording's file is shorter than its manifest says"));
+        }
+        Ok(data)
+    }
+}
+
+/// Serves this node's sessions and recordings to its peers.
+pub(crate) struct PeerMediaService {
+    /// The local SFU.
+    pub(crate) streams: Arc<dyn Streams>,
+    pub(crate) recordings: Option<Arc<RecordingStorage>>,
+}
+
+fn session_status(error: PortError) -> Status {
+    match error {
+        PortError::NotFound => Status::not_found("no such session"),
+        PortError::Refused(why) => Status::invalid_argument(why),
+        other => Status::unavailable(other.to_string()),
+    }
+}
+
+fn store_status(error: object_store::Error) -> Status {
+    match error {
+        object_store::Error::NotFound { .. } => Status::not_found("no such recording"),
+        other => Status::unavailable(other.to_string()),
+    }
+}
+
+#[tonic::async_trait]
+impl PeerMedia for PeerMediaService {
+    async fn patch_session(
+        &self,
+        request: Request<pb::PatchSessionRequest>,
+    ) -> Result<Response<pb::PatchSessionReply>, Status> {
+        let pb::PatchSessionRequest { session, fragment } = request.into_inner();
+        let fragment = self.streams.patch(&session, fragment).await.map_err(session_status)?;
+        Ok(Response::new(pb::PatchSessionReply { fragment }))
+    }
+
+    async fn select_layer(
+        &self,
+        request: Request<pb::SelectLayerRequest>,
+    ) -> Result<Response<pb::SelectLayerReply>, Status> {
+        let pb::SelectLayerRequest { session, limit } = request.into_inner();
+        let choice = match limit {
+            None => LayerLimit::Best,
+            Some(Limit::MaxHeight(height)) => LayerLimit::MaxHeight(u16::try_from(height).unwrap_or(u16::MAX)),
+            Some(Limit::Rid(rid)) => LayerLimit::Layer(rid),
+        };
+        self.streams
+            .select_layer(&session, choice)
+            .await
+            .map_err(session_status)?;
+        Ok(Response::new(pb::SelectLayerReply {}))
+    }
+
+    async fn end_session(
+        &self,
+        request: Request<pb::EndSessionRequest>,
+    ) -> Result<Response<pb::EndSessionReply>, Status> {
+        let session = request.into_inner().session;
+        self.streams.end(&session).await.map_err(session_status)?;
+        Ok(Response::new(pb::EndSessionReply {}))
+    }
+
+    async fn list_recordings(
+        &self,
+        request: Request<pb::ListRecordingsRequest>,
+    ) -> Result<Response<pb::ListRecordingsReply>, Status> {
+        let auction = request.into_inner().auction;
+        let all = match &self.recordings {
+            Some(store) => store.list(&auction).await.map_err(store_status)?,
+            None => Vec::new(),
+        };
+        let encoded = all.iter().map(|manifest| serde_json::to_vec(manifest).map(Bytes::from));
+        let manifests = encoded
+            .collect::<Result<_, _>>()
+            .map_err(|error| Status::internal(error.to_string()))?;
+        Ok(Response::new(pb::ListRecordingsReply { manifests }))
+    }
+
+    async fn read_recording(
+        &self,
+        request: Request<pb::ReadRecordingRequest>,
+    ) -> Result<Response<pb::ReadRecordingReply>, Status> {
+        let read = request.into_inner();
+        if !(1..=READ_BYTES_MAX).contains(&read.length) {
+            return Err(Status::invalid_argument(format!(
+                "length must be between 1 and {READ_BYTES_MAX}"
+            )));
+        }
+        let store = self
+            .recordings
+            .as_ref()
+            .ok_or_else(|| Status::not_found("this node has no recordings"))?;
+        let path = [read.auction.as_str(), read.stream.as_str(), read.name.as_str()];
+        let part = read.offset..read.offset.saturating_add(read.length);
+        let body = store.file(path, part).await.map_err(store_status)?;
+        let chunks: Vec<Bytes> = body.try_collect().await?;
+        Ok(Response::new(pb::ReadRecordingReply {
+            data: chunks.concat().into(),
+        }))
+    }
+}
