@@ -2,4 +2,5 @@
 
 mod forwarding;
 mod https;
+mod nginx;
 mod private_metrics;
