@@ -5,3 +5,4 @@ pub(crate) mod latency;
 pub(crate) mod media_jobs;
 pub(crate) mod publishing;
 pub(crate) mod recordings;
+pub(crate) mod small_chunks;
