@@ -117,8 +117,6 @@ pub struct Options {
     pub list_cache_ms: u64,
     /// HTTP: maximum page size.
     pub page_max: usize,
-    /// Maximum media jobs fetched from another node per poll.
-    pub jobs_max: usize,
 
     /// WebSocket: maximum connections. Further ones get 503.
     pub sockets_max: usize,
@@ -235,7 +233,6 @@ impl Default for Options {
             request_timeout_ms: 15_000,
             list_cache_ms: 250,
             page_max: 500,
-            jobs_max: 200,
             sockets_max: 15_000,
             address_sockets_max: 3_000,
             frame_max: 4 * 1024,

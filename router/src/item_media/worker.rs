@@ -36,6 +36,8 @@ use std::{
 };
 use tokio::{sync::Semaphore, time};
 
+/// Maximum media jobs fetched from another node per poll.
+const JOBS_PER_NODE_MAX: usize = 200;
 /// How long a job stays claimed without a heartbeat.
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
@@ -311,7 +313,7 @@ async fn unclaimed_jobs(state: &ItemMediaState, store: &MediaStore) -> Vec<Media
     }
     let (filter, port) = (JobFilter::ClaimableOn(me.0), &state.jobs);
     let others = map.nodes.keys().filter(|node| **node != me);
-    let response = join_all(others.map(|node| port.jobs(*node, &filter, state.options.jobs_max))).await;
+    let response = join_all(others.map(|node| port.jobs(*node, &filter, JOBS_PER_NODE_MAX))).await;
     let response = response.into_iter().flatten().flatten();
     jobs.extend(response.filter(|job| !is_here(map.shard_of(job.auction.as_str()))));
     jobs
