@@ -18,3 +18,4 @@ mod overload;
 mod proxies;
 mod rooms;
 mod users;
+mod web_manifest;

@@ -300,7 +300,7 @@ export const en = {
   'me.awayText': 'This browser can tell you when you are outbid, when something that you watch begins, and what you won or can still have.',
   'me.awayOn': 'Tell me here',
   'me.awayOff': 'Don’t tell me here',
-  'me.awayNever': 'Your browser allows it to no page, or not to this one.',
+  'me.awayNever': 'This browser does not allow notifications here. On an iPhone or iPad, add Rushroom to the Home Screen and open it from there.',
   'notice.outbid': 'You were outbid on “{title}”: {amount}',
   'notice.soon': '“{title}” begins in a few minutes',
   'notice.begun': '“{title}” has begun',

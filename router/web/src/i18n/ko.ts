@@ -302,7 +302,7 @@ export const ko: Record<Key, string> = {
   'me.awayText': '다른 분이 앞섰을 때, 지켜보던 경매가 시작될 때, 낙찰받았거나 구매할 기회가 생겼을 때 이 브라우저로 알려 드릴 수 있습니다.',
   'me.awayOn': '이 브라우저로 알림 받기',
   'me.awayOff': '알림 받지 않기',
-  'me.awayNever': '이 브라우저가 알림을 허용하지 않습니다.',
+  'me.awayNever': '이 브라우저가 알림을 허용하지 않습니다. iPhone이나 iPad에서는 Rushroom을 홈 화면에 추가한 뒤 그 아이콘으로 열어 주세요.',
   'notice.outbid': '“{title}”에서 다른 분이 {amount}에 앞섰습니다',
   'notice.soon': '“{title}” 경매가 곧 시작됩니다',
   'notice.begun': '“{title}” 경매가 시작되었습니다',
