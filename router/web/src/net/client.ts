@@ -9,6 +9,7 @@
  * Each call answers with its object or throws a `Refused` that carries the coded problem; a network failure is the problem `unavailable`,
  * so callers know one kind of error only. What leaves the outcome open is repeated under the same key.
  */
+import { withTimeout } from '../core/abort';
 import { freshId } from '../core/names';
 import type { paths } from '../core/openapi';
 import type { Problem } from '../core/types';
@@ -69,8 +70,7 @@ interface Wish extends Omit<Call, 'method' | 'raw'> { at?: Record<string, string
 /** `ask`: one operation as its description has it; `call`: anything else that is there. */
 export function client(site: Site) {
   async function attempt(path: string, init: RequestInit, options: Call): Promise<Response> {
-    const limit = AbortSignal.timeout(options.ms ?? CALL_MS);
-    const signal = options.signal ? AbortSignal.any([limit, options.signal]) : limit;
+    const signal = withTimeout(options.ms ?? CALL_MS, options.signal);
     let response: Response;
     try {
       response = await fetch(site.base() + path, { ...init, signal });

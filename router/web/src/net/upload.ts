@@ -5,6 +5,7 @@
  * The first piece shows a node what the file is, and the last one that it is whole. Those between go straight into the cluster's bucket, if
  * it has one that lets pages in.
  */
+import { withTimeout } from '../core/abort';
 import type { Problem } from '../core/types';
 import { call, Refused } from './api';
 import { elsewhere, origin } from './origins';
@@ -33,7 +34,7 @@ async function ask(at: string, method: string, headers: Record<string, string>, 
   const url = at.startsWith('/') ? origin() + at : at;
   const token = session('seller').value?.token ?? '';
   const response = await fetch(url, {
-    method, headers: { 'Tus-Resumable': '1.0.0', Authorization: `Bearer ${token}`, ...headers }, signal: AbortSignal.any([signal, AbortSignal.timeout(CALL_MS)]), ...(body && { body }),
+    method, headers: { 'Tus-Resumable': '1.0.0', Authorization: `Bearer ${token}`, ...headers }, signal: withTimeout(CALL_MS, signal), ...(body && { body }),
   });
   if (response.ok) return response;
   const problem = (await response.json().catch(() => ({ code: 'other', title: '', status: response.status }))) as Problem;
@@ -49,7 +50,7 @@ async function put(at: string, offset: number, piece: Blob, signal: AbortSignal)
   const { url } = (await door.json()) as { url: string | null };
   if (url === null) return false;
   try {
-    return (await fetch(url, { method: 'PUT', body: piece, signal: AbortSignal.any([signal, AbortSignal.timeout(CALL_MS)]) })).ok;
+    return (await fetch(url, { method: 'PUT', body: piece, signal: withTimeout(CALL_MS, signal) })).ok;
   } catch (error) {
     if (signal.aborted) throw error;
     return false;
