@@ -1,28 +1,36 @@
-// Says what concerns somebody's auctions while no page of ours is open (net/push.ts). Its words come with its own address, in the language of
+// Says what concerns somebody's auctions for every push message (net/push.ts). Its words come with its own address, in the language of
 // the page that registered it.
 const words = new URL(self.location.href).searchParams;
 
-async function tell({ kind, auction, title, price, currency }) {
-  const pages = await self.clients.matchAll({ type: 'window' });
-  // They say it themselves.
-  if (pages.some((page) => page.visibilityState === 'visible')) return;
+function describe({ kind, auction, title, price, currency }) {
   const money = new Intl.NumberFormat(words.get('locale'), { style: 'currency', currency, currencyDisplay: 'narrowSymbol' });
   const amount = money.format(price / 10 ** money.resolvedOptions().maximumFractionDigits);
   const blanks = { title, amount };
   // What this worker was given no words for has a name at least.
   const body = (words.get(kind) ?? '{title}').replace(/\{(\w+)\}/g, (_, name) => blanks[name]);
-  await self.registration.showNotification('Rushroom', { body, tag: auction, data: auction, icon: '/favicon.svg' });
+  return { body, tag: auction, data: auction };
+}
+
+// Every push must show a notification, even while a page is visible: Safari cancels the subscription after three silent ones.
+async function tell(data) {
+  let content = {};
+  try {
+    content = describe(data.json());
+  } catch {
+    // The notification shows only the app's name.
+  }
+  await self.registration.showNotification('Rushroom', { ...content, icon: '/icon-192.png' });
 }
 
 async function open(auction) {
   const [page] = await self.clients.matchAll({ type: 'window' });
-  const to = `/a/${auction}`;
+  const to = auction ? `/a/${auction}` : '/';
   if (!page) return self.clients.openWindow(to);
   await page.focus();
   return page.navigate(to);
 }
 
-self.addEventListener('push', (event) => event.waitUntil(tell(event.data.json())));
+self.addEventListener('push', (event) => event.waitUntil(tell(event.data)));
 self.addEventListener('notificationclick', (event) => {
   event.notification.close();
   event.waitUntil(open(event.notification.data));

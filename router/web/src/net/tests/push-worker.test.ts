@@ -1,0 +1,29 @@
+// The service worker, public/push.js, with a visible page open.
+import { expect, it, vi } from 'vitest';
+import source from '../../../public/push.js?raw';
+
+interface FakePushEvent { data: { json: () => unknown } | null; waitUntil: (work: Promise<void>) => void }
+
+/** Delivers a push message. Returns the options of each notification shown. */
+async function push(payload: string | null): Promise<NotificationOptions[]> {
+  const listeners = new Map<string, (event: FakePushEvent) => void>();
+  const showNotification = vi.fn<(title: string, options: NotificationOptions) => void>();
+  new Function('self', source)({
+    location: { href: `https://node.test/push.js?${new URLSearchParams({ locale: 'en-US', outbid: '{title}: {amount}' })}` },
+    clients: { matchAll: async () => [{ visibilityState: 'visible' }] },
+    registration: { showNotification },
+    addEventListener: listeners.set.bind(listeners),
+  });
+  await new Promise<void>((waitUntil) => listeners.get('push')?.({ data: payload === null ? null : { json: () => JSON.parse(payload) }, waitUntil }));
+  return showNotification.mock.calls.map(([, options]) => options);
+}
+
+const outbid = (price: number, currency: string): string => JSON.stringify({ kind: 'outbid', auction: 'lamp', title: 'Lamp', price, currency });
+
+it('shows a notification while a page is visible', async () => {
+  expect(await push(outbid(12_000, 'KRW'))).toMatchObject([{ body: 'Lamp: ₩12,000', tag: 'lamp', data: 'lamp' }]);
+});
+
+it.each([null, 'not JSON', '{}', outbid(1, '?')])('shows a notification for the unreadable message %s', async (payload) => {
+  expect(await push(payload)).toHaveLength(1);
+});
