@@ -15,6 +15,7 @@ import { keepListening } from '../net/push';
 import { hasAccount, users } from '../net/session';
 import { Connection } from '../net/socket';
 import { changes } from '../state/mine';
+import { notify } from './platform';
 
 const LOOK_MS = 20_000;
 const SHOWN_MS = 12_000;
@@ -51,12 +52,11 @@ function tell(notice: Notice): void {
   // The newest word of an auction stands for what was said before.
   shown.value = [...shown.peek().filter((old) => old.auction !== notice.auction), notice].slice(-SHOWN_MAX);
   window.setTimeout(() => drop(notice.key), SHOWN_MS);
-  if (document.hidden && 'Notification' in window && Notification.permission === 'granted') {
-    const told = new Notification(words(notice), { tag: notice.auction });
-    told.onclick = () => {
+  if (document.hidden) {
+    notify(words(notice), notice.auction, () => {
       window.focus();
       location.assign(href({ page: 'room', id: notice.auction }));
-    };
+    });
   }
 }
 

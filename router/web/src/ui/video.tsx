@@ -8,6 +8,7 @@ import { Watcher } from '../net/whep';
 import { Cover } from './cover';
 import { DelayOverlay, useDelayKey } from './delay';
 import { Full, Gauge, Sound } from './icons';
+import { enterFullscreen } from './platform';
 
 export function Video({ auction, room }: { auction: Auction; room: Room }) {
   const watcher = useMemo(() => new Watcher(auction.id), [auction.id]);
@@ -68,7 +69,7 @@ export function Video({ auction, room }: { auction: Auction; room: Room }) {
             setMuted(!muted);
             void video.current?.play().catch(() => setMuted(true));
           }}><Sound on={!muted} /></button>
-        <button type="button" class="round" aria-label={t('video.full')} onClick={() => void video.current?.requestFullscreen?.().catch(() => undefined)}><Full /></button>
+        <button type="button" class="round" aria-label={t('video.full')} onClick={() => video.current && void enterFullscreen(video.current)}><Full /></button>
       </div>
     </div>
   );
