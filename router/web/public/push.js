@@ -2,9 +2,19 @@
 // the page that registered it.
 const words = new URL(self.location.href).searchParams;
 
+// The currencies whose ISO 4217 minor unit is not 2, as in src/core/money.ts.
+const MINOR_DIGITS = {
+  0: 'BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF',
+  3: 'BHD IQD JOD KWD LYD OMR TND',
+  4: 'CLF UYW',
+};
+
 function describe({ kind, auction, title, price, currency }) {
-  const money = new Intl.NumberFormat(words.get('locale'), { style: 'currency', currency, currencyDisplay: 'narrowSymbol' });
-  const amount = money.format(price / 10 ** money.resolvedOptions().maximumFractionDigits);
+  const digits = Number(Object.entries(MINOR_DIGITS).find(([, codes]) => codes.split(' ').includes(currency))?.[0] ?? 2);
+  const money = new Intl.NumberFormat(words.get('locale'), {
+    style: 'currency', currency, currencyDisplay: 'narrowSymbol', minimumFractionDigits: digits, maximumFractionDigits: digits,
+  });
+  const amount = money.format(price / 10 ** digits);
   const blanks = { title, amount };
   // What this worker was given no words for has a name at least.
   const body = (words.get(kind) ?? '{title}').replace(/\{(\w+)\}/g, (_, name) => blanks[name]);

@@ -8,13 +8,19 @@
 /** The most the service handles (docs/api/http.md): 10¹⁵ minor units, well inside what a JS number holds exactly. */
 export const MAX_MINOR = 1_000_000_000_000_000;
 
-/** Digits after the point, as ISO 4217 (and `Intl`) has them: 0 for KRW, 2 for USD. */
+/**
+ * The currencies whose ISO 4217 minor unit is not 2. `Intl` reports the digits in everyday use instead, such as 0 for IDR, and
+ * browsers disagree on them. public/push.js has a copy.
+ */
+const MINOR_DIGITS = {
+  0: 'BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF',
+  3: 'BHD IQD JOD KWD LYD OMR TND',
+  4: 'CLF UYW',
+};
+
+/** Digits after the point, as ISO 4217 has them: 0 for KRW, 2 for USD. */
 export function minorDigits(currency: string): number {
-  try {
-    return new Intl.NumberFormat('en', { style: 'currency', currency }).resolvedOptions().maximumFractionDigits ?? 2;
-  } catch {
-    return 2;
-  }
+  return Number(Object.entries(MINOR_DIGITS).find(([, codes]) => codes.split(' ').includes(currency))?.[0] ?? 2);
 }
 
 function decimal(minor: number, digits: number): string {
@@ -29,10 +35,11 @@ export function formatMoney(minor: number, currency: string, locale: string): st
   const key = `${locale} ${currency}`;
   let format = formats.get(key);
   if (!format) {
+    const digits = { minimumFractionDigits: minorDigits(currency), maximumFractionDigits: minorDigits(currency) };
     try {
-      format = new Intl.NumberFormat(locale, { style: 'currency', currency, currencyDisplay: 'narrowSymbol' });
+      format = new Intl.NumberFormat(locale, { style: 'currency', currency, currencyDisplay: 'narrowSymbol', ...digits });
     } catch {
-      format = new Intl.NumberFormat(locale);
+      format = new Intl.NumberFormat(locale, digits);
     }
     formats.set(key, format);
   }

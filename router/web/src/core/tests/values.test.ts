@@ -29,6 +29,13 @@ describe('money out', () => {
     [5, 'USD', 'en-US', '$0.05'], [0, 'KRW', 'ko-KR', '₩0'], [999_999_999_999_999, 'USD', 'en-US', '$9,999,999,999,999.99'],
   ])('%d %s in %s is %s', (minor, currency, locale, text) => expect(formatMoney(minor, currency, locale)).toBe(text));
 
+  it.each([
+    ['IDR', '12,345.00'], ['HUF', '12,345.00'], ['COP', '12,345.00'], ['PKR', '12,345.00'], ['IQD', '1,234.500'], ['JPY', '1,234,500'], ['CLF', '123.4500'],
+  ])('1234500 minor units of %s are %s, as in ISO 4217', (currency, number) => {
+    expect(formatMoney(1_234_500, currency, 'en-US').replace(/^\D+/, '')).toBe(number);
+    expect(parseMoney(number, currency)).toEqual({ ok: true, minor: 1_234_500 });
+  });
+
   it('reads back what it writes', () => {
     for (const currency of ['KRW', 'USD']) {
       for (const minor of [0, 1, 99, 100, 12_345, MAX_MINOR]) {

@@ -1,6 +1,7 @@
 // The service worker, public/push.js, with a visible page open.
 import { expect, it, vi } from 'vitest';
 import source from '../../../public/push.js?raw';
+import { formatMoney } from '../../core/money';
 
 interface FakePushEvent { data: { json: () => unknown } | null; waitUntil: (work: Promise<void>) => void }
 
@@ -22,6 +23,12 @@ const outbid = (price: number, currency: string): string => JSON.stringify({ kin
 
 it('shows a notification while a page is visible', async () => {
   expect(await push(outbid(12_000, 'KRW'))).toMatchObject([{ body: 'Lamp: ₩12,000', tag: 'lamp', data: 'lamp' }]);
+});
+
+it('formats every currency as the pages do', async () => {
+  for (const currency of [...Intl.supportedValuesOf('currency'), 'CLF', 'UYI', 'UYW']) {
+    expect(await push(outbid(1_234_500, currency))).toMatchObject([{ body: `Lamp: ${formatMoney(1_234_500, currency, 'en-US')}` }]);
+  }
 });
 
 it.each([null, 'not JSON', '{}', outbid(1, '?')])('shows a notification for the unreadable message %s', async (payload) => {
