@@ -57,8 +57,35 @@ export type ParsedMoney = { ok: true; minor: number } | { ok: false; why: 'empty
 /** How people write a currency beside its amount, besides its code; on Korean keyboards `\\` is where ₩ was. */
 const SIGNS: Record<string, string> = { KRW: '₩\\원', USD: '$', EUR: '€', GBP: '£', JPY: '¥円' };
 
+/** Korean number words and their powers of ten, the largest first. */
+const KOREAN_UNITS = [['조', 12n], ['억', 8n], ['만', 4n], ['천', 3n], ['백', 2n], ['십', 1n]] as const;
+
+/** Reads a whole number such as `3만5천`. Undefined if it is malformed or ambiguous. */
+function koreanInteger(text: string): bigint | undefined {
+  const found = KOREAN_UNITS.find(([word]) => text.includes(word));
+  if (!found) return /^\d+$/.test(text) ? BigInt(text) : undefined;
+  const [word, power] = found;
+  const [head, tail] = [text.slice(0, text.indexOf(word)), text.slice(text.indexOf(word) + 1)];
+  // In speech `1만5` is 15,000 and `1억5천` is 150,000,000, which is not what they spell.
+  const isShorthand = power > 4n ? /^[^억만]+$/.test(tail) : power > 1n && /^\d$/.test(tail);
+  if (isShorthand || (power < 4n && !/^\d*$/.test(head))) return undefined;
+  const [count, rest] = [koreanInteger(head || '1'), koreanInteger(tail || '0')];
+  return count === undefined || rest === undefined || rest >= 10n ** power ? undefined : count * 10n ** power + rest;
+}
+
+/** Rewrites `1.2만` or `1,200만` in plain digits. Returns any other text unchanged. */
+function expandKoreanUnits(text: string): string {
+  if (!KOREAN_UNITS.some(([word]) => text.includes(word))) return text;
+  const ungrouped = text.replace(/[\d,]+/g, (number) => (/^\d{1,3}(,\d{3})+$/.test(number) ? number.replaceAll(',', '') : number));
+  const [, whole = ungrouped, fraction = '', units = ''] = /^(\d+)\.(\d{1,2})(\D+)$/.exec(ungrouped) ?? [];
+  const scaled = koreanInteger(whole + fraction + units);
+  if (scaled === undefined || (units !== '' && !/^[천백십]?[조억만]?$/.test(units))) return text;
+  const scale = 10n ** BigInt(fraction.length);
+  return `${scaled / scale}.${String(scaled % scale).padStart(fraction.length, '0')}`;
+}
+
 /**
- * Reads what a person typed: `12,000`, `₩12,000`, `12000원`, `$12.50`, `12.5`, and `12,50` where a keyboard has no point. What could
+ * Reads what a person typed: `12,000`, `₩12,000`, `12000원`, `1.2만`, `$12.50`, `12.5`, and `12,50` where a keyboard has no point. What could
  * be read in two ways, one a hundred times the other, is refused, and so is another currency's sign.
  */
 export function parseMoney(text: string, currency: string): ParsedMoney {
@@ -67,6 +94,7 @@ export function parseMoney(text: string, currency: string): ParsedMoney {
   let bare = text.normalize('NFKC').toUpperCase().replace(currency, '');
   bare = [...bare].filter((one) => !/[\s_']/u.test(one) && !signs.includes(one)).join('');
   if (bare === '') return { ok: false, why: 'empty' };
+  bare = expandKoreanUnits(bare);
   if (/^\d{1,3}(,\d{3})+(\.\d*)?$/.test(bare)) bare = bare.replaceAll(',', '');
   else if (digits > 0) bare = bare.replace(/^(\d+),(\d{1,2})$/, '$1.$2');
   const match = /^(\d+)(?:\.(\d*))?$/.exec(bare);

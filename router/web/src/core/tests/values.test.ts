@@ -23,6 +23,20 @@ describe('money in', () => {
   ])('%s %s is refused: %s', (text, currency, why) => expect(parseMoney(text, currency)).toEqual({ ok: false, why }));
 });
 
+describe('Korean number words', () => {
+  it.each([
+    ['1.2만', 12_000], ['2만원', 20_000], ['만원', 10_000], ['5천 원', 5_000], ['3만 5천원', 35_000], ['1만 2,500', 12_500], ['1,200만', 12_000_000], ['0.05만', 500],
+    ['1.5천만', 15_000_000], ['3천5백만', 35_000_000], ['1억 2000만', 120_000_000], ['1.25억', 125_000_000], ['십만', 100_000], ['2만원'.normalize('NFD'), 20_000],
+  ])('%s is %d won', (text, minor) => expect(parseMoney(text, 'KRW')).toEqual({ ok: true, minor }));
+
+  it('count major units', () => expect(parseMoney('1.2만', 'USD')).toEqual({ ok: true, minor: 1_200_000 }));
+
+  it.each([
+    ['1만5', 'format'], ['1억5천', 'format'], ['1만2만', 'format'], ['1만20000', 'format'], ['1.2만3천', 'format'], ['1.2만천', 'format'], ['1.000만', 'format'],
+    ['1,2만', 'format'], ['-1만', 'format'], ['1.25십', 'precision'], ['1001조', 'too_big'],
+  ])('%s is refused: %s', (text, why) => expect(parseMoney(text, 'KRW')).toEqual({ ok: false, why }));
+});
+
 describe('money out', () => {
   it.each([
     [12_000, 'KRW', 'ko-KR', '₩12,000'], [12_000, 'KRW', 'en-US', '₩12,000'], [1_250, 'USD', 'en-US', '$12.50'], [1_250, 'USD', 'ko-KR', '$12.50'],
