@@ -12,12 +12,14 @@ import { elsewhere, origin } from './origins';
 import { ready, session } from './session';
 
 const PIECE = 4 << 20;
+const PIECE_MIN = 64 << 10;
 const TRIES = 12;
 const AGAIN_MS = 1_000;
 const CALL_MS = 60_000;
 
 const nap = (ms: number) => new Promise((done) => window.setTimeout(done, ms));
 const key = (auction: string, file: File) => `rushroom.upload.${auction}.${file.name}.${file.size}.${file.lastModified}`;
+const shrink = (bytes: number) => Math.max(PIECE_MIN, bytes / 4);
 const base64 = (text: string) => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
 
 function remember(name: string, at: string | undefined): void {
@@ -37,8 +39,8 @@ async function ask(at: string, method: string, headers: Record<string, string>, 
     method, headers: { 'Tus-Resumable': '1.0.0', Authorization: `Bearer ${token}`, ...headers }, signal: withTimeout(CALL_MS, signal), ...(body && { body }),
   });
   if (response.ok) return response;
-  const problem = (await response.json().catch(() => ({ code: 'other', title: '', status: response.status }))) as Problem;
-  throw new Refused(problem);
+  const problem = (await response.json().catch(() => null)) as Problem | null;
+  throw new Refused(typeof problem?.code === 'string' ? problem : { code: 'other', title: '', status: response.status });
 }
 
 /** Whether the bucket may be tried. */
@@ -58,15 +60,27 @@ async function put(at: string, offset: number, piece: Blob, signal: AbortSignal)
 }
 
 const offsetOf = (response: Response) => Number(response.headers.get('Upload-Offset'));
-/** Sends the piece at `offset`: where the next one begins. */
-async function send(at: string, file: File, offset: number, signal: AbortSignal): Promise<number> {
+/** The largest PATCH body that no reverse proxy has refused. nginx allows 1 MiB by default. */
+let proxyLimit = PIECE;
+
+/** Sends the piece at `offset`, with at most `patchBytes` if it goes through a node: where the next one begins. */
+async function send(at: string, file: File, offset: number, patchBytes: number, signal: AbortSignal): Promise<number> {
   const end = offset + PIECE;
-  const piece = file.slice(offset, end);
   if (direct && offset > 0 && end < file.size) {
-    direct = await put(at, offset, piece, signal);
+    direct = await put(at, offset, file.slice(offset, end), signal);
     if (direct) return end;
   }
-  return offsetOf(await ask(at, 'PATCH', { 'Content-Type': 'application/offset+octet-stream', 'Upload-Offset': String(offset) }, signal, piece));
+  const limit = Math.min(patchBytes, proxyLimit);
+  try {
+    const piece = file.slice(offset, offset + limit);
+    return offsetOf(await ask(at, 'PATCH', { 'Content-Type': 'application/offset+octet-stream', 'Upload-Offset': String(offset) }, signal, piece));
+  } catch (error) {
+    // A node's own 413 has the code `too_large`, and refers to the whole file.
+    const isFromProxy = error instanceof Refused && error.problem.status === 413 && error.problem.code === 'other';
+    if (!isFromProxy || limit <= PIECE_MIN) throw error;
+    proxyLimit = shrink(limit);
+    return offset;
+  }
 }
 
 /** What no other try changes; `stale` says where to go on. */
@@ -79,6 +93,7 @@ export async function upload(auction: string, file: File, signal: AbortSignal, t
   let remembered = at !== undefined;
   let offset: number | undefined;
   let reached = 0;
+  let patchBytes = PIECE;
   for (let tries = 0; tries < TRIES;) {
     try {
       if (at === undefined) {
@@ -97,7 +112,7 @@ export async function upload(auction: string, file: File, signal: AbortSignal, t
       }
       reached = offset;
       while (offset < file.size) {
-        offset = await send(at, file, offset, signal);
+        offset = await send(at, file, offset, patchBytes, signal);
         tries = 0;
         reached = offset;
         told(offset);
@@ -113,7 +128,11 @@ export async function upload(auction: string, file: File, signal: AbortSignal, t
         remembered = false;
         at = undefined;
       }
-      if (!(error instanceof Refused)) elsewhere();
+      if (!(error instanceof Refused)) {
+        elsewhere();
+        // A proxy's 413 looks like a network error if it resets the connection or lacks CORS headers.
+        if (offset !== undefined) patchBytes = shrink(patchBytes);
+      }
       offset = undefined;
       tries += 1;
       await nap(AGAIN_MS);
