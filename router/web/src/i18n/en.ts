@@ -495,6 +495,8 @@ export const en = {
   'studio.air.live': 'On air',
   'studio.air.retrying': 'Finding another way…',
   'studio.air.denied': 'The camera or screen could not be opened. Check the browser’s permission.',
+  'studio.air.insecure': 'Browsers allow the camera and screen sharing only on secure pages, and this page uses plain HTTP. Open it over HTTPS, or stream with an encoder.',
+  'studio.air.noScreen': 'This browser cannot share its screen. Use the camera, or a desktop browser.',
   'studio.air.refused': 'The video was refused: {why}',
   'studio.airStats': '{w}×{h} · {fps} fps · {kbps} kbit/s',
   'studio.encoder': 'Stream with an encoder',

@@ -497,6 +497,8 @@ export const ko: Record<Key, string> = {
   'studio.air.live': '방송 중',
   'studio.air.retrying': '다른 경로로 연결하는 중…',
   'studio.air.denied': '카메라나 화면을 열 수 없습니다. 브라우저 권한을 확인해 주세요.',
+  'studio.air.insecure': 'HTTP로 연결된 페이지에서는 브라우저가 카메라와 화면 공유를 허용하지 않습니다. HTTPS 주소로 접속하거나 인코더로 방송해 주세요.',
+  'studio.air.noScreen': '이 브라우저는 화면 공유를 지원하지 않습니다. 카메라나 PC 브라우저를 사용해 주세요.',
   'studio.air.refused': '영상이 거절되었습니다: {why}',
   'studio.airStats': '{w}×{h} · {fps} fps · {kbps} kbit/s',
   'studio.encoder': '인코더로 방송하기',

@@ -10,7 +10,7 @@ import { elsewhere } from './origins';
 import { testPicture } from './testpicture';
 
 export type Source = 'camera' | 'screen' | 'test';
-export type OnAir = 'off' | 'preparing' | 'connecting' | 'live' | 'retrying' | 'denied' | 'refused';
+export type OnAir = 'off' | 'preparing' | 'connecting' | 'live' | 'retrying' | 'denied' | 'insecure' | 'noScreen' | 'refused';
 
 const RETRY_MS = [200, 600, 1_200, 2_500];
 /** 'disconnected' often heals by itself; past this it won't. */
@@ -59,7 +59,7 @@ export class Broadcaster {
     try {
       taken = await open(source, title);
     } catch {
-      if (turn === this.#turn) this.onAir.value = 'denied';
+      if (turn === this.#turn) this.onAir.value = captureFailure(source);
       return;
     }
     if (turn !== this.#turn) return letGo(taken);
@@ -217,6 +217,13 @@ function prefer(transceiver: RTCRtpTransceiver): void {
   const wanted = ['video/H264', 'video/VP8'];
   const rank = (c: { mimeType: string }) => (wanted.includes(c.mimeType) ? wanted.indexOf(c.mimeType) : wanted.length);
   transceiver.setCodecPreferences([...codecs].sort((a, b) => rank(a) - rank(b)));
+}
+
+/** Why a source could not be opened. */
+function captureFailure(source: Source): OnAir {
+  if (source === 'test') return 'denied';
+  if (!window.isSecureContext) return 'insecure';
+  return source === 'screen' && !navigator.mediaDevices?.getDisplayMedia ? 'noScreen' : 'denied';
 }
 
 function letGo({ media, stop }: Taken): void {

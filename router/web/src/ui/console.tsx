@@ -80,7 +80,7 @@ function OnAir({ auction, moves }: { auction: Auction; moves: number }) {
     if (video.current) video.current.srcObject = preview ?? null;
   }, [preview]);
   const state = air.onAir.value;
-  const on = !['off', 'denied', 'refused'].includes(state);
+  const on = !['off', 'denied', 'insecure', 'noScreen', 'refused'].includes(state);
   const over = auction.phase === 'closed';
   const words = state === 'refused' ? t('studio.air.refused', { why: reason(air.code.value) }) : t(`studio.air.${state}`);
   const stats = air.stats.value;

@@ -103,3 +103,16 @@ it('reports a codec that the browser lacks, and plays once the seller changes it
   await vi.advanceTimersByTimeAsync(10_000);
   expect([connections.length, watcher.picture.value]).toEqual([2, 'playing']);
 });
+
+it.each([
+  ['camera', false, undefined, 'insecure'],
+  ['screen', false, undefined, 'insecure'],
+  ['screen', true, {}, 'noScreen'],
+  ['camera', true, { getUserMedia: () => Promise.reject(new Error('NotAllowedError')) }, 'denied'],
+] as const)('names the cause when the %s is unavailable (secure context: %s, devices: %o)', async (source, isSecureContext, mediaDevices, state) => {
+  Object.assign(window, { isSecureContext });
+  vi.stubGlobal('navigator', { mediaDevices });
+  const broadcaster = new Broadcaster('lamp');
+  await broadcaster.start(source, 'Lamp');
+  expect(broadcaster.onAir.value).toBe(state);
+});
