@@ -7,6 +7,8 @@ import { origin } from '../net/origins';
 
 interface StreamKey { url: string; token: string; expires_ms: number }
 
+const OBS_SETTINGS = ['service', 'video', 'keyframes', 'bFrames'] as const;
+
 export function Encoder({ id }: { id: string }) {
   const [key, setKey] = useState<StreamKey | undefined>(undefined);
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
@@ -27,6 +29,10 @@ export function Encoder({ id }: { id: string }) {
           <Copied id="encoder-url" label={t('studio.encoder.url')} text={new URL(key.url, origin()).href} />
           <Copied id="encoder-key" label={t('studio.encoder.key')} text={key.token} secret />
           <p class="hint">{t('studio.encoder.hint', { when: when(key.expires_ms) })}</p>
+          <div data-testid="encoder-settings">
+            <p>{t('studio.obs')}</p>
+            {OBS_SETTINGS.map((setting) => <p key={setting} class="hint">{t(`studio.obs.${setting}`)}</p>)}
+          </div>
         </div>
       )}
       {problem && <p class="banner warn" role="alert">{reason(problem.code, problem)}</p>}
