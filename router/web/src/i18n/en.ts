@@ -122,6 +122,7 @@ export const en = {
   'video.ended': 'The broadcast has ended',
   'video.connecting': 'Connecting to the live video…',
   'video.waiting': 'Waiting for the seller’s video',
+  'video.audio': 'Audio only for now. Turn the sound on to listen.',
   'video.stalled': 'Finding another way to the video…',
   'video.unsupported': 'This browser cannot play the video’s format. Try another browser, or enable OpenH264 in Firefox.',
   'video.live': 'LIVE',

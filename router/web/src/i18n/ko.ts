@@ -124,6 +124,7 @@ export const ko: Record<Key, string> = {
   'video.ended': '방송이 끝났습니다',
   'video.connecting': '라이브 영상에 연결하는 중…',
   'video.waiting': '판매자의 영상을 기다리는 중',
+  'video.audio': '지금은 소리만 방송 중입니다. 소리를 켜고 들어 보세요.',
   'video.stalled': '다른 경로로 영상을 연결하는 중…',
   'video.unsupported': '이 브라우저는 이 영상 형식을 재생할 수 없습니다. 다른 브라우저를 사용하거나 Firefox에서 OpenH264를 켜 주세요.',
   'video.live': 'LIVE',

@@ -73,11 +73,12 @@ export class MediaSession {
     this.#abort.signal.addEventListener('abort', () => clearTimeout(timer));
   }
 
-  /** Tells the node how many rows of the picture are shown: where the seller sends several sizes, no larger one than that comes. */
-  async shows(rows: number): Promise<void> {
-    if (!this.#where || this.isOver) return;
+  /** Tells the node how many rows of the picture are shown: where the seller sends several sizes, no larger one than that comes. False: the node lacks the session. */
+  async shows(rows: number): Promise<boolean> {
+    if (!this.#where || this.isOver) return false;
     const body = JSON.stringify({ rows });
-    await fetch(`${this.#where}/layer`, { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body, signal: this.#abort.signal });
+    const response = await fetch(`${this.#where}/layer`, { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body, signal: this.#abort.signal });
+    return response.ok;
   }
 
   end(): void {

@@ -1,27 +1,26 @@
 /**
  * Watching: one WHEP session, replaced whenever it dies or shows nothing.
  *
- * The judge is what comes, not the state machine (ICE needs many seconds to notice a dead node). Where nothing at all
- * comes any more the session is replaced at once, at another edge if need be; where only frames are missing (a shared
- * screen that stands still) patience is longer.
+ * `judgePlayback` decides from the session's counters whether it has died.
  *
  * A node that is about to end says so (`move`): then the next session is made first, and shown from its first frame on.
  */
 import { signal } from '@preact/signals';
+import { FIRST_FRAME_MS, judgePlayback } from '../core/playback';
 import { bytesIn } from '../core/stats';
 import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
 
-export type Picture = 'idle' | 'connecting' | 'waiting' | 'playing' | 'stalled' | 'unsupported';
+export type Picture = 'idle' | 'connecting' | 'waiting' | 'playing' | 'audio' | 'stalled' | 'unsupported';
 
 /** A viewer may connect before the seller's stream is up; then nothing is wrong for this long. */
 const LOOK_MS = 250;
-const STALL_MS = 1_500;
-/** Nothing came at all, after frames had come. */
-const DEAD_MS = 1_000;
-/** The first frame didn't come, or no frame did on a connection that lives. */
-const FIRST_MS = 4_000;
-const STILL_MS = 8_000;
+/** How often a silent session is confirmed with its node. */
+const CONFIRM_MS = 1_000;
+/** The video codecs that a seller may send, as SDP names them. */
+const CODECS = ['H264', 'VP8', 'VP9', 'AV1'];
+/** A height limit that admits every simulcast layer. */
+const ROWS_MAX = 65_535;
 /** A window that is being resized is told about once. */
 const TELL_MS = 400;
 const RETRY_MS = [300, 700, 1_500, 3_000];
@@ -32,20 +31,27 @@ const SOON_MS = 40;
 
 export interface PictureStats { frames: number; dropped: number; width: number; height: number; delayMs: number | undefined }
 
+interface Counters { decoded: number; received: number; audio: number }
+const NO_COUNTERS: Counters = { decoded: 0, received: 0, audio: 0 };
+
 export class Watcher {
   readonly picture = signal<Picture>('idle');
   readonly stats = signal<PictureStats>({ frames: 0, dropped: 0, width: 0, height: 0, delayMs: undefined });
   readonly media = new MediaStream();
+  /** The audio track alone. A media element plays nothing while its video track has no frame. */
+  readonly sound = new MediaStream();
   #path: string;
   #session: MediaSession | undefined;
   /** The one that is to take over. */
   #next: MediaSession | undefined;
   #timer = 0;
   #failures = 0;
-  #frames = 0;
-  /** Frames that had come when the stream was last announced: only more than these count as seeing it. */
-  #before = 0;
-  #grewAt = 0;
+  #counters = NO_COUNTERS;
+  /** When the session began or the stream was last announced, and when each counter last grew since then. */
+  #beganAt = 0;
+  #grewAt: Partial<Record<keyof Counters | 'confirmed', number>> = {};
+  #askedAt = 0;
+  #hasProbed = false;
   #bytes = 0;
   #heardAt = 0;
   #expected = false;
@@ -68,8 +74,7 @@ export class Watcher {
     if (this.#ended || up === this.#expected) return;
     this.#expected = up;
     if (up) {
-      this.#before = this.#frames;
-      this.#grewAt = performance.now();
+      this.#begin();
       if (!this.#session) this.#connect();
     }
     if (!up && this.picture.value !== 'idle') this.picture.value = 'waiting';
@@ -84,7 +89,7 @@ export class Watcher {
     if (this.#ended || !old || this.#next) return;
     const next = this.#make();
     this.#next = next;
-    const isShown = await next.open().then(() => hasFrame(next)).catch(() => false);
+    const isShown = await next.open().then(() => hasMedia(next, this.picture.value === 'audio')).catch(() => false);
     this.#next = undefined;
     if (!isShown || this.#session !== old) {
       next.end();
@@ -138,17 +143,39 @@ export class Watcher {
       },
       (error: unknown) => {
         if (session.isOver) return;
-        // The node rejects an offer that lacks the stream's codec, such as H.264 in a Firefox without OpenH264.
-        if (this.#expected && finalRefusal(error)?.code === 'bad_request') {
-          this.#drop();
-          this.picture.value = 'unsupported';
-          this.#timer = window.setTimeout(() => this.#connect(), UNSUPPORTED_RETRY_MS);
-          return;
-        }
+        if (this.#expected && isCodecRefusal(error)) return this.#unsupported();
         if (this.#failures >= 1) elsewhere();
         this.#again();
       },
     );
+  }
+
+  #unsupported(): void {
+    this.#drop();
+    this.picture.value = 'unsupported';
+    this.#timer = window.setTimeout(() => this.#connect(), UNSUPPORTED_RETRY_MS);
+  }
+
+  /**
+   * A session that was answered before its node knew the stream's codec gets no video if this browser lacks that codec. Only a
+   * second offer tells this apart from a stream without video.
+   */
+  async #probeCodec(session: MediaSession): Promise<void> {
+    this.#hasProbed = true;
+    const offer = session.pc.localDescription?.sdp ?? '';
+    if (CODECS.every((codec) => offer.includes(` ${codec}/90000`))) return;
+    const probe = this.#make();
+    const isRefused = await probe.open().then(() => false, isCodecRefusal);
+    probe.end();
+    if (isRefused && this.#expected && session === this.#session) this.#unsupported();
+  }
+
+  /** A node sends nothing before the first keyframe, so ask over HTTP whether it still has the session. */
+  async #confirm(session: MediaSession, now: number): Promise<void> {
+    if (now - this.#askedAt < CONFIRM_MS || session.pc.connectionState !== 'connected') return;
+    this.#askedAt = now;
+    const exists = await session.shows(this.#rows || ROWS_MAX).catch(() => false);
+    if (exists && session === this.#session) this.#grewAt.confirmed = performance.now();
   }
 
   /** A session that isn't shown yet. */
@@ -169,16 +196,23 @@ export class Watcher {
   /** From now on this session is the one that is judged. */
   #take(session: MediaSession): void {
     this.#session = session;
-    this.#frames = 0;
-    this.#before = 0;
+    this.#counters = NO_COUNTERS;
     this.#bytes = 0;
-    this.#grewAt = performance.now();
-    this.#heardAt = this.#grewAt;
+    this.#begin();
+    this.#heardAt = this.#beganAt;
+  }
+
+  #begin(): void {
+    this.#beganAt = performance.now();
+    this.#grewAt = {};
+    this.#hasProbed = false;
   }
 
   #show(track: MediaStreamTrack): void {
-    for (const old of this.media.getTracks()) if (old.kind === track.kind) this.media.removeTrack(old);
-    this.media.addTrack(track);
+    for (const stream of track.kind === 'audio' ? [this.media, this.sound] : [this.media]) {
+      for (const old of stream.getTracks()) if (old.kind === track.kind) stream.removeTrack(old);
+      stream.addTrack(track);
+    }
   }
 
   #again(): void {
@@ -198,53 +232,72 @@ export class Watcher {
       if (session.isOver) return;
       const report = await session.pc.getStats();
       if (session.isOver) return;
-      this.#judge(report);
+      this.#record(report);
+      this.#judge(session);
       if (!session.isOver) this.#look(session);
     }, LOOK_MS);
   }
 
-  #judge(report: RTCStatsReport): void {
+  #record(report: RTCStatsReport): void {
     const now = performance.now();
     const bytes = bytesIn(report);
     if (bytes > this.#bytes) this.#heardAt = now;
     this.#bytes = bytes;
+    const counters = countersOf(report);
+    for (const name of ['decoded', 'received', 'audio'] as const) if (counters[name] > this.#counters[name]) this.#grewAt[name] = now;
+    this.#counters = counters;
     for (const row of report.values() as Iterable<RTCInboundRtpStreamStats>) {
       if (row.type !== 'inbound-rtp' || row.kind !== 'video') continue;
-      const frames = row.framesDecoded ?? 0;
-      if (frames > this.#frames) this.#grewAt = now;
-      this.#frames = frames;
       const emitted = row.jitterBufferEmittedCount ?? 0;
       this.stats.value = {
-        frames,
+        frames: counters.decoded,
         dropped: row.framesDropped ?? 0,
         width: row.frameWidth ?? 0,
         height: row.frameHeight ?? 0,
         delayMs: emitted > 0 ? Math.round(((row.jitterBufferDelay ?? 0) / emitted) * 1000) : undefined,
       };
     }
-    const seen = this.#frames > this.#before;
-    const still = now - this.#grewAt;
-    const dead = seen && now - this.#heardAt > DEAD_MS;
-    if (seen && still < STALL_MS && !dead) {
+  }
+
+  #judge(session: MediaSession): void {
+    const now = performance.now();
+    const since = (at: number | undefined) => (at === undefined ? undefined : now - at);
+    const { decoded, received, audio, confirmed } = this.#grewAt;
+    const age = now - this.#beganAt;
+    const verdict = judgePlayback({
+      age, decodedFrame: since(decoded), receivedFrame: since(received), audioPacket: since(audio), packet: now - this.#heardAt, confirmation: since(confirmed),
+    });
+    if (verdict === 'playing' || (verdict === 'audio' && this.#expected)) {
       this.#failures = 0;
-      this.picture.value = 'playing';
+      this.picture.value = verdict;
     } else if (!this.#expected) {
       this.picture.value = 'waiting';
-    } else {
-      if (this.#frames > 0) this.picture.value = 'stalled';
-      if (dead || still > (seen ? STILL_MS : FIRST_MS)) this.#again();
+      return;
+    } else if (this.#counters.decoded > 0 || (verdict === 'lost' && this.picture.value === 'audio')) {
+      this.picture.value = 'stalled';
     }
+    if (verdict === 'lost') this.#again();
+    if (verdict === 'undecodable') this.#unsupported();
+    if (verdict === 'silent') void this.#confirm(session, now);
+    if ((verdict === 'silent' || verdict === 'audio') && age > FIRST_FRAME_MS && !this.#hasProbed) void this.#probeCodec(session);
   }
 }
 
-/** Waits for a session's first frame; false: it has none to show in time. */
-async function hasFrame(session: MediaSession): Promise<boolean> {
-  const until = performance.now() + FIRST_MS;
+/** The node rejects an offer that lacks the stream's codec, such as H.264 in a Firefox without OpenH264. */
+const isCodecRefusal = (error: unknown): boolean => finalRefusal(error)?.code === 'bad_request';
+
+function countersOf(report: RTCStatsReport): Counters {
+  const rows = [...report.values() as Iterable<RTCInboundRtpStreamStats>].filter((row) => row.type === 'inbound-rtp');
+  const [video, audio] = ['video', 'audio'].map((kind) => rows.find((row) => row.kind === kind));
+  return { decoded: video?.framesDecoded ?? 0, received: video?.framesReceived ?? 0, audio: audio?.packetsReceived ?? 0 };
+}
+
+/** Waits for a session's first frame, or for audio if that is enough; false: it has none in time. */
+async function hasMedia(session: MediaSession, isAudioEnough: boolean): Promise<boolean> {
+  const until = performance.now() + FIRST_FRAME_MS;
   while (!session.isOver && performance.now() < until) {
-    const report = await session.pc.getStats();
-    for (const row of report.values() as Iterable<RTCInboundRtpStreamStats>) {
-      if (row.type === 'inbound-rtp' && row.kind === 'video' && (row.framesDecoded ?? 0) > 0) return true;
-    }
+    const { decoded, audio } = countersOf(await session.pc.getStats());
+    if (decoded > 0 || (isAudioEnough && audio > 0)) return true;
     await new Promise((done) => setTimeout(done, SOON_MS));
   }
   return false;

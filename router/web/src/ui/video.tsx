@@ -17,10 +17,11 @@ export function Video({ auction, room }: { auction: Auction; room: Room }) {
   const video = useRef<HTMLVideoElement>(null);
   const [muted, setMuted] = useState(true);
   const up = auction.stream != null && auction.phase !== 'closed' && auction.phase !== 'draft';
+  const source = watcher.picture.value === 'audio' ? watcher.sound : watcher.media;
   useEffect(() => {
-    if (video.current) video.current.srcObject = watcher.media;
-    return () => watcher.end();
-  }, [watcher]);
+    if (video.current) video.current.srcObject = source;
+  }, [source]);
+  useEffect(() => () => watcher.end(), [watcher]);
   useEffect(() => watcher.expect(up), [watcher, up]);
   const moves = room.connection.moves.value;
   useEffect(() => {
@@ -53,7 +54,8 @@ export function Video({ auction, room }: { auction: Auction; room: Room }) {
     : picture === 'idle' ? t('video.idle')
       : picture === 'connecting' ? t('video.connecting')
         : picture === 'unsupported' ? t('video.unsupported')
-          : picture === 'stalled' ? t('video.stalled') : t('video.waiting');
+          : picture === 'audio' ? t('video.audio')
+            : picture === 'stalled' ? t('video.stalled') : t('video.waiting');
   const veiled = auction.phase === 'closed' || !playing;
   return (
     <div class="video" data-picture={picture} data-frames={stats.frames}>

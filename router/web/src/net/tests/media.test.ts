@@ -21,34 +21,50 @@ const OUTBOUND = { id: 'd17a8657', type: 'outbound-rtp', kind: 'video', bytesSen
 
 const report = (...rows: { id: string; type: string; [field: string]: unknown }[]) => new Map(rows.map((row) => [row.id, row]));
 
+let offeredCodecs: string[];
 let connections: FakeConnection[];
 let nodeIsUp: boolean;
+/** What the node sends to viewers, and whether the browser can decode the video. */
+let stream: { video: boolean; audio: boolean; decodable: boolean };
 
 /** Connects at once. Its counters grow with each `getStats` call while the node is up. */
 class FakeConnection {
   iceGatheringState = 'complete';
   connectionState = 'new';
   onconnectionstatechange = () => undefined;
+  localDescription = { sdp: offeredCodecs.map((codec) => `a=rtpmap:96 ${codec}/90000`).join('\r\n') };
   polls = 0;
+  counters = { framesReceived: 0, framesDecoded: 0, packetsReceived: 0 };
   constructor() { connections.push(this); }
   addTransceiver() {}
-  close() {}
+  getReceivers() { return []; }
+  close() { this.connectionState = 'closed'; }
   async setLocalDescription() {}
   async setRemoteDescription() {
     this.connectionState = 'connected';
     this.onconnectionstatechange();
   }
   async getStats() {
-    if (nodeIsUp) this.polls += 1;
-    return report({ ...INBOUND, framesDecoded: this.polls }, OUTBOUND, { ...SELECTED, bytesReceived: 500 * this.polls }, CANCELLED, TRANSPORT);
+    if (nodeIsUp && (stream.video || stream.audio)) {
+      this.polls += 1;
+      this.counters.framesReceived += Number(stream.video);
+      this.counters.framesDecoded += Number(stream.video && stream.decodable);
+      this.counters.packetsReceived += Number(stream.audio);
+    }
+    const { packetsReceived, ...frames } = this.counters;
+    const audio = { id: '51c7a0be', type: 'inbound-rtp', kind: 'audio', packetsReceived };
+    return report({ ...INBOUND, ...frames }, audio, OUTBOUND, { ...SELECTED, bytesReceived: 500 * this.polls }, CANCELLED, TRANSPORT);
   }
 }
 
 beforeEach(() => {
   connections = [];
   nodeIsUp = true;
+  stream = { video: true, audio: false, decodable: true };
+  offeredCodecs = ['H264', 'VP8', 'VP9', 'AV1'];
   vi.useFakeTimers();
-  post.mockReset().mockImplementation(async () => new Response('v=0'));
+  post.mockReset().mockImplementation(async () => new Response('v=0', { headers: { Location: '/media/v-1' } }));
+  vi.stubGlobal('fetch', async () => new Response(null, { status: nodeIsUp ? 204 : 502 }));
   const media = { getTracks: () => [], getVideoTracks: () => [] };
   vi.stubGlobal('window', { setTimeout, clearTimeout, addEventListener: () => undefined });
   vi.stubGlobal('navigator', { mediaDevices: { getUserMedia: async () => media } });
@@ -115,4 +131,71 @@ it.each([
   const broadcaster = new Broadcaster('lamp');
   await broadcaster.start(source, 'Lamp');
   expect(broadcaster.onAir.value).toBe(state);
+});
+
+function watch(sent: Partial<typeof stream>): Watcher {
+  Object.assign(stream, sent);
+  const watcher = new Watcher('lamp');
+  watcher.expect(true);
+  return watcher;
+}
+
+async function stateAfter(ms: number, watcher: Watcher): Promise<[sessions: number, picture: string]> {
+  await vi.advanceTimersByTimeAsync(ms);
+  return [connections.length, watcher.picture.value];
+}
+
+it('keeps one session for an audio-only stream, and replaces it as soon as the node goes silent', async () => {
+  const watcher = watch({ video: false, audio: true });
+  expect(await stateAfter(60_000, watcher)).toEqual([1, 'audio']);
+  nodeIsUp = false;
+  expect(await stateAfter(2_000, watcher)).toEqual([2, 'stalled']);
+});
+
+it('hands an audio-only stream over to another node', async () => {
+  const watcher = watch({ video: false, audio: true });
+  await vi.advanceTimersByTimeAsync(5_000);
+  await watcher.move();
+  expect(await stateAfter(20_000, watcher)).toEqual([2, 'audio']);
+  expect(connections.map((one) => one.connectionState)).toEqual(['closed', 'connected']);
+});
+
+it.each([[true, 'audio'], [false, 'connecting']])('waits 10 s for the first keyframe in one session (audio: %s)', async (audio, meanwhile) => {
+  const watcher = watch({ video: false, audio });
+  expect(await stateAfter(10_000, watcher)).toEqual([1, meanwhile]);
+  stream.video = true;
+  expect(await stateAfter(20_000, watcher)).toEqual([1, 'playing']);
+});
+
+it('waits 10 s for a keyframe after packet loss', async () => {
+  const watcher = watch({});
+  await vi.advanceTimersByTimeAsync(5_000);
+  stream.decodable = false;
+  expect(await stateAfter(10_000, watcher)).toEqual([1, 'stalled']);
+  stream.decodable = true;
+  expect(await stateAfter(1_000, watcher)).toEqual([1, 'playing']);
+});
+
+it.each([[0, 4_600], [6_000, 2_600]])('leaves a node that dies %d ms into the wait for a keyframe within %d ms', async (diesAt, within) => {
+  const watcher = watch({ video: false });
+  expect(await stateAfter(diesAt, watcher)).toEqual([1, 'connecting']);
+  nodeIsUp = false;
+  expect(await stateAfter(within, watcher)).toEqual([2, 'connecting']);
+});
+
+it('leaves a live node that sends no media', async () => {
+  expect(await stateAfter(13_000, watch({ video: false }))).toEqual([2, 'connecting']);
+});
+
+it('reports video that arrives but never decodes', async () => {
+  expect(await stateAfter(17_000, watch({ audio: true, decodable: false }))).toEqual([1, 'unsupported']);
+});
+
+it.each([[true, 'unsupported'], [false, 'audio']])('tells a missing codec from an audio-only stream with one more offer (refused: %s)', async (isRefused, picture) => {
+  offeredCodecs = ['VP8'];
+  const watcher = watch({ video: false, audio: true });
+  await vi.advanceTimersByTimeAsync(1_000);
+  if (isRefused) post.mockRejectedValueOnce(new Refused({ status: 400, code: 'bad_request', title: 'Bad request' } as Problem));
+  expect(await stateAfter(15_000, watcher)).toEqual([2, picture]);
+  expect(connections.map((one) => one.connectionState)).toEqual([isRefused ? 'closed' : 'connected', 'closed']);
 });
