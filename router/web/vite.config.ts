@@ -5,9 +5,12 @@ import { defineConfig } from 'vitest/config';
 const backend = process.env.RUSHROOM_URL ?? 'http://127.0.0.1:8787';
 const proxied = { target: backend, changeOrigin: true };
 
+/** The oldest supported browsers. dev/compat.test.ts checks the source against them. */
+export const BROWSERS = ['chrome111', 'edge111', 'firefox128', 'safari16', 'ios16'];
+
 export default defineConfig({
-  build: { target: 'es2022', assetsInlineLimit: 0, modulePreload: { polyfill: false }, reportCompressedSize: false },
-  test: { include: ['src/**/*.test.ts'] },
+  build: { target: BROWSERS, assetsInlineLimit: 0, modulePreload: { polyfill: false }, reportCompressedSize: false },
+  test: { include: ['src/**/*.test.ts', 'dev/*.test.ts'] },
   server: {
     host: '127.0.0.1',
     proxy: {
