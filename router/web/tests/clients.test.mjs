@@ -95,6 +95,34 @@ test('ffmpeg publishes 20 s of video in one WHIP session', OPTIONS, async (t) =>
   assert.deepEqual(errors, []);
 });
 
+/** Starts an auction whose publisher is ffmpeg with the given input and encoding. Returns a viewer's page, not yet in the room. */
+async function publish(t, id, encode) {
+  const chromium = await b.launch();
+  t.after(() => chromium.close());
+  const key = await post(`/auctions/${id}/stream-key`, {}, (await startAuction(id)).token);
+  const args = `-nostdin -loglevel warning -re -f lavfi ${encode} -f whip`.split(/\s+/);
+  const ffmpeg = spawn(FFMPEG, [...args, '-authorization', key.token, key.url], { stdio: ['ignore', 'ignore', 'inherit'] });
+  t.after(() => ffmpeg.kill('SIGKILL'));
+  const { page } = await b.person(chromium, { width: 800, height: 600 });
+  await page.addInitScript(countSessions);
+  return page;
+}
+
+test('an audio-only stream plays in one WHEP session', OPTIONS, async (t) => {
+  const page = await publish(t, 'radio', '-i sine=sample_rate=48000 -c:a libopus -ac 2');
+  await page.goto(url('/a/radio'));
+  await page.waitForFunction(() => document.querySelector('[data-picture=audio] video')?.currentTime > 13, null, { timeout: 60_000 });
+  assert.equal(await sessions(page), 1);
+});
+
+test('a viewer waits for a keyframe interval of 10 s in one WHEP session', OPTIONS, async (t) => {
+  const page = await publish(t, 'gop', `-i testsrc2=size=160x120:rate=${FPS} -c:v libx264 -preset ultrafast -tune zerolatency -profile:v baseline -g ${10 * FPS}`);
+  // Joins once the first keyframe is too old for the node to replay. ffmpeg ignores keyframe requests.
+  await sleep(3_000);
+  await page.goto(url('/a/gop'));
+  await play(t, page, FPS, () => undefined);
+});
+
 test('Firefox sells and watches without reconnecting', OPTIONS, async (t) => {
   const firefox = await launchFirefox();
   t.after(() => firefox.close());
