@@ -377,6 +377,8 @@ pub(crate) async fn delete(
 
 /// The end of the year 9999. Start times appear on the front page, and browsers throw on an out-of-range date.
 const START_MAX_MS: u64 = 253_402_300_799_999;
+/// Start times that are a date after 2001 in seconds, but before 1974 in milliseconds.
+const START_IN_SECONDS: std::ops::Range<u64> = 1_000_000_000..100_000_000_000;
 
 /// The time of an automatic start.
 #[derive(Deserialize, ToSchema)]
@@ -399,6 +401,10 @@ pub(crate) async fn schedule(
     require_seller(&user)?;
     if input.start_at_ms > START_MAX_MS {
         return Err(Problem::reason(Reason::Invalid).with_detail("start_at_ms: unix ms, before the year 10000"));
+    }
+    if START_IN_SECONDS.contains(&input.start_at_ms) {
+        let detail = "start_at_ms: must be Unix milliseconds, but this looks like seconds; multiply it by 1000";
+        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
     }
     submit_and_read(
         state,

@@ -112,3 +112,20 @@ async fn the_start_time_must_be_a_valid_date() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_start_time_in_seconds_is_refused() {
+    let kit = TestEdge::new().await;
+    let seller = kit.guest("seller").await;
+    kit.draft(&seller, "tea").await;
+    let (path, body) = (
+        "/api/v1/auctions/tea/schedule",
+        json!({ "start_at_ms": 1_900_000_000_u64 }),
+    );
+    let (status, problem) = kit.call(Method::POST, path, Some(&seller), body).await;
+    assert_eq!(status, 422, "{problem}");
+    assert!(
+        problem["detail"].as_str().unwrap().contains("milliseconds"),
+        "{problem}"
+    );
+}
