@@ -221,7 +221,11 @@ fn load_config(settings: &ConfigArgs) -> Result<Option<config::Config>> {
 fn read_config(settings: &ConfigArgs) -> Result<Result<config::Config, Vec<config::ConfigError>>> {
     let file = match &settings.config {
         Some(path) => {
-            let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
+            let context = || format!("reading {}", path.display());
+            let bytes = std::fs::read(path).with_context(context)?;
+            let text = config::encoding::decode(bytes)
+                .map_err(anyhow::Error::msg)
+                .with_context(context)?;
             Some(TomlFile::parse(&path.display().to_string(), &text))
         }
         None => None,

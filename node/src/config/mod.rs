@@ -7,6 +7,7 @@
 //! All errors are reported at once, before any port is bound. Unknown keys are errors, so typos are not ignored.
 
 mod address;
+pub(crate) mod encoding;
 mod keys;
 mod preflight;
 mod resolve;

@@ -5,6 +5,7 @@
 //! is enforced: `zone = 3` is not a string, and `"8080"` is not a number.
 
 use super::ConfigError;
+use super::encoding::paste_artifact;
 use super::keys::accepted_names;
 use super::value::{TomlType, Value};
 use std::collections::BTreeMap;
@@ -107,12 +108,17 @@ impl TomlFile {
             values: BTreeMap::new(),
             errors: Vec::new(),
         };
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let lines = LineIndex { name, text };
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in errors {
-            let origin = lines.origin(error.span().map_or(0, |s| s.start));
-            file.errors.push(ConfigError::new("TOML", origin, error.message()));
+            let offset = error.span().map_or(0, |s| s.start);
+            let message = paste_artifact(lines.line(offset)).unwrap_or_else(|| error.message().to_owned());
+            file.errors
+                .push(ConfigError::new("TOML", lines.origin(offset), message));
         }
+        file.errors
+            .dedup_by(|one, other| one.origin == other.origin && one.message == other.message);
         if file.errors.is_empty() {
             file.flatten("", table.get_ref(), &lines);
         }
@@ -172,9 +178,16 @@ struct LineIndex<'a> {
 }
 
 impl LineIndex<'_> {
+    fn index(&self, offset: usize) -> usize {
+        self.text.bytes().take(offset).filter(|b| *b == b'\n').count()
+    }
+
     fn origin(&self, offset: usize) -> String {
-        let before = self.text.as_bytes().iter().take(offset);
-        format!("{}:{}", self.name, 1 + before.filter(|b| **b == b'\n').count())
+        format!("{}:{}", self.name, 1 + self.index(offset))
+    }
+
+    fn line(&self, offset: usize) -> &str {
+        self.text.lines().nth(self.index(offset)).unwrap_or_default()
     }
 }
 
@@ -283,6 +296,29 @@ impl Source for Flags {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn paste_artifacts_are_named_with_their_line() {
+        for (text, origin, cause) in [
+            ("[node]\nid\u{a0}= 1\n", "file:2", "no-break space"),
+            ("[node]\nid =\u{a0}1\n", "file:2", "no-break space"),
+            ("[node]\n\u{feff}id = 1\n", "file:2", "byte order mark"),
+            ("[node]\nzone = \u{201c}a\u{201d}\n", "file:2", "smart quote"),
+            ("[node]\nzone = \"a\u{201d}\n", "file:2", "smart quote"),
+            ("```toml\n[node]\nid = 1\n```\n", "file:1", "Markdown code fence"),
+        ] {
+            let errors = TomlFile::parse("file", text).errors;
+            let is_named = |error: &ConfigError| error.origin == origin && error.message.contains(cause);
+            assert!(errors.iter().any(is_named), "{text:?}: {errors:?}");
+        }
+    }
+
+    #[test]
+    fn a_leading_byte_order_mark_is_skipped() {
+        let file = TomlFile::parse("file", "\u{feff}[node]\r\nid = 1\r\n");
+        assert!(file.errors.is_empty(), "{:?}", file.errors);
+        assert_eq!(file.get("node.id").map(|setting| setting.text).as_deref(), Some("1"));
+    }
 
     #[test]
     fn edit_distance_counts_insertions_deletions_and_substitutions() {
