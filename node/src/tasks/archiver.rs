@@ -147,7 +147,7 @@ impl Archiver {
             self.host.changes(shard).ok_or(PassEnd::NotHere)?,
             self.archive.reopened(),
         );
-        let known = self.archive.checkpoint(shard.0).await?;
+        let known = toggle_index_tag(self.archive.checkpoint(shard.0).await?);
         let at_ms = self.host.wall_ms();
         // `changes` is subscribed before this scan, so no concurrent change is missed.
         let unseen = self
@@ -171,7 +171,7 @@ impl Archiver {
         }
         loop {
             if seen != checkpoint && (at.elapsed() >= CHECKPOINT_INTERVAL || checkpoint == known) {
-                self.archive.set_checkpoint(shard.0, seen).await?;
+                self.archive.set_checkpoint(shard.0, toggle_index_tag(seen)).await?;
                 (checkpoint, at) = (seen, Instant::now());
             }
             // All auctions finalized so far are already in the change set, so this offset is safe after the next write.
@@ -312,6 +312,15 @@ impl Archiver {
             after = last.seq;
             all.extend(bidders(&events));
         }
+    }
+}
+
+/// Adds the index version to a checkpoint's epoch, or removes it again. A checkpoint written under another version then
+/// appears to be from another epoch, so the whole shard is scanned and reindexed.
+fn toggle_index_tag(checkpoint: Checkpoint) -> Checkpoint {
+    Checkpoint {
+        epoch: checkpoint.epoch ^ (u64::from(archive::INDEX_VERSION) << 48),
+        ..checkpoint
     }
 }
 

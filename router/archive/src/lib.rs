@@ -24,7 +24,7 @@ mod terms;
 
 pub use outbox::Outbox;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
-pub use terms::{TextQuery, lowercase};
+pub use terms::{INDEX_VERSION, TextQuery, lowercase};
 
 use async_trait::async_trait;
 use futures_util::future::try_join_all;

@@ -96,6 +96,10 @@ pub struct AuctionState {
 /// An auction's stored summary, from which the next write is derived. The field names are part of the stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuctionSummary {
+    /// The [`INDEX_VERSION`](crate::INDEX_VERSION) of its word rows. Reindexing keeps the write timestamp, and CQL
+    /// breaks the tie in favour of the greater value. This field must therefore stay first in the JSON.
+    #[serde(default)]
+    pub index_version: u8,
     /// Auction id.
     pub auction: String,
     /// Version of its definition.
@@ -222,10 +226,12 @@ pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u
         epoch_ms,
     } = Times::derive(stored, &current, now_ms);
     let order_row = current.order.filter(is_newer);
-    if is_unchanged && order_row.is_none() {
+    let is_indexed = stored.is_some_and(|summary| summary.index_version >= terms::INDEX_VERSION);
+    if is_unchanged && is_indexed && order_row.is_none() {
         return None;
     }
     let mut summary = AuctionSummary {
+        index_version: terms::INDEX_VERSION,
         auction: current.auction,
         version: current.version,
         seq: current.seq,
@@ -243,13 +249,7 @@ pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u
         let list = price_lists(&current.currency, current.price..=current.price).next()?;
         Some((list, over_ms))
     });
-    let search_fields = SearchFields {
-        title: terms::lowercase(&summary.title).into(),
-        seller: summary.seller.as_str().into(),
-        currency: current.currency.into(),
-        price: over_ms.map(|_| current.price),
-    };
-    let search_fields = serde_json::to_string(&search_fields).unwrap_or_default();
+    let search_fields = search_fields_json(&summary, &current.currency, current.price);
     let (now, mut before) = (list_rows(&summary), stored.map(list_rows).unwrap_or_default());
     if over_ms.is_some() && !is_unchanged {
         // An interrupted write may have added this row without storing the summary.
@@ -257,9 +257,8 @@ pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u
     }
     let rows_are_current =
         is_unchanged || over_ms.is_none() && stored.is_some_and(|stored| stored.version == summary.version);
-    let put = now
-        .iter()
-        .filter(|place| !(rows_are_current && before.contains(*place)));
+    let is_stored = |row: &(String, u64)| before.contains(row) && (is_indexed || !row.0.starts_with("word/"));
+    let put = now.iter().filter(|row| !(rows_are_current && is_stored(row)));
     let bidders = current.bidders.iter().filter(|_| !is_unchanged);
     let bidders = bidders.filter_map(|bidder| Some((format!("bidder/{bidder}"), over_ms?)));
     Some(AuctionWrite {
@@ -271,6 +270,16 @@ pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u
         records,
         summary,
     })
+}
+
+fn search_fields_json(summary: &AuctionSummary, currency: &str, price: u64) -> String {
+    let fields = SearchFields {
+        title: terms::lowercase(&summary.title).into(),
+        seller: summary.seller.as_str().into(),
+        currency: currency.into(),
+        price: summary.over_ms.map(|_| price),
+    };
+    serde_json::to_string(&fields).unwrap_or_default()
 }
 
 /// The order's records for the lists of its seller, every buyer it was offered to, and operators. Updates the summary.
@@ -386,6 +395,28 @@ mod tests {
             r#"{"title":"tea","seller":"sue","currency":"KRW","price":30}"#
         );
         assert!([&live, &closed].iter().is_sorted_by_key(|write| write.version()) && first.version() < live.version());
+    }
+
+    #[test]
+    fn a_released_summary_is_reindexed_once() {
+        const RELEASED: &str = concat!(
+            r#"{"auction":"a1","version":1,"seq":3,"phase":"closed","title":"Pokémon","seller":"sue","#,
+            r#""at_ms":5000,"over_ms":6000,"epoch_ms":4300,"dealt":null}"#
+        );
+        let stored: AuctionSummary = serde_json::from_str(RELEASED).unwrap();
+        let current = AuctionState {
+            title: "Pokémon".into(),
+            ..state(Phase::Closed, 3, 1_700)
+        };
+        let write = project(Some(&stored), current.clone(), 99_000).unwrap();
+        assert!(write.put.contains(&("word/pokem".to_owned(), 5_000)), "{write:?}");
+        assert!(
+            sorted_rows(&write.put).is_empty() && write.delete.is_empty(),
+            "{write:?}"
+        );
+        let json = serde_json::to_string(&write.summary).unwrap();
+        assert!(json.as_str() > RELEASED, "the new summary must win a CQL timestamp tie");
+        assert_eq!(project(Some(&write.summary), current, 99_000), None);
     }
 
     #[test]

@@ -1,21 +1,65 @@
-//! Title search: the terms under which a title is indexed, and the matching of queries.
+//! Text search: the terms under which a title is indexed, and the matching of queries.
 //!
-//! Words match by prefix, so `porc` finds "porcelain". Korean compounds are written without spaces, so Korean is
-//! indexed by syllable unigrams and bigrams and matches any substring: `항아리` finds 달항아리.
+//! Both sides are folded (NFKC, case, accents), and spaces and punctuation are removed, so `gshock` finds "G-Shock".
+//! Words match by prefix, so `porc` finds "porcelain". Korean, Chinese, Japanese and Thai do not separate all words, so
+//! they are indexed by unigrams and bigrams and match any substring: `항아리` finds 달항아리. A Korean query word loses
+//! its particle.
 //!
 //! Each term costs one row per auction, so only some prefix lengths are indexed (edge n-grams). A query uses the
 //! longest that fits and filters the results: `porce` scans the list `porce`, and `porc` scans `por`. Single letters
 //! are not indexed, since they would match nearly every title.
 
+use icu_normalizer::{ComposingNormalizer, DecomposingNormalizer};
+use icu_properties::{
+    CodePointSetData,
+    props::{DefaultIgnorableCodePoint, ExtendedPictographic},
+};
 use std::collections::BTreeSet;
+
+/// The version of the index terms. Incrementing it reindexes existing archives.
+pub const INDEX_VERSION: u8 = 1;
 
 /// Only this many words of a title or query are used.
 const WORDS_MAX: usize = 24;
 /// The indexed prefix lengths, in characters.
 const PREFIX_LENGTHS: [usize; 4] = [2, 3, 5, 8];
+/// Korean particles, each before any shorter one that it ends with.
+const PARTICLES: [&str; 20] = [
+    "에서", "에게", "으로", "이랑", "부터", "까지", "은", "는", "이", "가", "을", "를", "의", "에", "와", "과", "도",
+    "만", "로", "랑",
+];
 
-fn is_korean(letter: char) -> bool {
-    matches!(letter, '가'..='힣')
+/// How a character is indexed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Class {
+    /// A letter or digit of a script that separates its words.
+    Spaced,
+    /// A letter of a script that does not.
+    Unspaced,
+    Emoji,
+}
+
+/// `None` for spaces and punctuation.
+fn class(c: char) -> Option<Class> {
+    match c {
+        '가'..='힣' => Some(Class::Unspaced),
+        '\0'..='\u{ff}' => c.is_alphanumeric().then_some(Class::Spaced),
+        '\u{e00}'..='\u{eff}' | '\u{1100}'..='\u{11ff}' | '\u{3000}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}' => {
+            c.is_alphanumeric().then_some(Class::Unspaced)
+        }
+        _ if c.is_alphanumeric() => Some(Class::Spaced),
+        _ => CodePointSetData::new::<ExtendedPictographic>()
+            .contains(c)
+            .then_some(Class::Emoji),
+    }
+}
+
+fn is_spaced(c: char) -> bool {
+    class(c) == Some(Class::Spaced)
+}
+
+fn is_unspaced(c: char) -> bool {
+    class(c) == Some(Class::Unspaced)
 }
 
 /// Lowercases each character independently. Unlike `str::to_lowercase` it has no word-final forms, so a lowercased
@@ -25,14 +69,41 @@ pub fn lowercase(text: &str) -> String {
     text.chars().flat_map(char::to_lowercase).collect()
 }
 
-/// Splits text into lowercase alphanumeric tokens, also breaking between Korean and other scripts.
+/// Removes differences of case, width, accents and normalization form, and invisible characters.
+fn fold(text: &str) -> String {
+    if text.chars().all(|c| matches!(c, '\0'..='\x7f' | '가'..='힣')) {
+        return text.to_ascii_lowercase();
+    }
+    let invisible = CodePointSetData::new::<DefaultIgnorableCodePoint>();
+    let decomposed = DecomposingNormalizer::new_nfkd().normalize(text);
+    let mut folded = String::with_capacity(decomposed.len());
+    for c in decomposed.chars().flat_map(char::to_lowercase) {
+        match c {
+            '\u{300}'..='\u{36f}' => {}
+            // These letters have no decomposition.
+            'ß' => folded.push_str("ss"),
+            'æ' => folded.push_str("ae"),
+            'œ' => folded.push_str("oe"),
+            'ø' => folded.push('o'),
+            'đ' => folded.push('d'),
+            'ł' => folded.push('l'),
+            'ı' => folded.push('i'),
+            'ς' => folded.push('σ'),
+            _ if invisible.contains(c) => {}
+            _ => folded.push(c),
+        }
+    }
+    ComposingNormalizer::new_nfc().normalize(&folded).into_owned()
+}
+
+/// Splits text into folded tokens of one class each. Every emoji is a token of its own.
 fn tokenize(text: &str) -> Vec<String> {
     let mut tokens: Vec<String> = Vec::new();
     let mut last = None;
-    for letter in lowercase(text).chars() {
-        let kind = letter.is_alphanumeric().then(|| is_korean(letter));
+    for letter in fold(text).chars() {
+        let kind = class(letter);
         if kind.is_some() {
-            match tokens.last_mut().filter(|_| kind == last) {
+            match tokens.last_mut().filter(|_| kind == last && kind != Some(Class::Emoji)) {
                 Some(token) => token.push(letter),
                 None => tokens.push(letter.into()),
             }
@@ -43,87 +114,165 @@ fn tokenize(text: &str) -> Vec<String> {
     tokens
 }
 
-/// The terms under which a title is indexed.
-pub(crate) fn index_terms(title: &str) -> BTreeSet<String> {
-    let mut indexed = BTreeSet::new();
-    for token in tokenize(title) {
-        let letters: Vec<char> = token.chars().collect();
-        if token.starts_with(is_korean) {
-            indexed.extend(letters.iter().map(char::to_string));
-            indexed.extend(letters.windows(2).map(|bigram| bigram.iter().collect()));
+/// A title without its spaces and punctuation.
+struct Words {
+    text: String,
+    /// The byte offsets at which a word of a spaced script starts, including each change between letters and digits.
+    starts: Vec<usize>,
+}
+
+impl Words {
+    fn of(title: &str) -> Words {
+        let (mut text, mut starts) = (String::new(), Vec::new());
+        for token in tokenize(title) {
+            let mut was_digit = None;
+            for letter in token.chars() {
+                let is_digit = Some(letter.is_ascii_digit());
+                if is_digit != was_digit && is_spaced(letter) {
+                    starts.push(text.len());
+                }
+                was_digit = is_digit;
+                text.push(letter);
+            }
+        }
+        Words { text, starts }
+    }
+
+    fn contains(&self, token: &str) -> bool {
+        if token.starts_with(is_spaced) {
+            self.starts.iter().any(|start| self.text[*start..].starts_with(token))
         } else {
-            let prefixes = PREFIX_LENGTHS.iter().filter_map(|length| letters.get(..*length));
-            indexed.extend(prefixes.map(|letters| letters.iter().collect::<String>()));
+            self.text.contains(token)
         }
     }
-    indexed
+}
+
+/// The indexed prefixes of a text, shortest first.
+fn prefixes(text: &str) -> Vec<String> {
+    let letters: Vec<char> = text.chars().collect();
+    let fitting = PREFIX_LENGTHS.iter().filter_map(|length| letters.get(..*length));
+    fitting.map(|letters| letters.iter().collect()).collect()
+}
+
+/// The pairs of adjacent letters of unspaced scripts.
+fn bigrams(text: &str) -> impl Iterator<Item = String> {
+    let pairs = text.chars().zip(text.chars().skip(1));
+    let pairs = pairs.filter(|(first, second)| is_unspaced(*first) && is_unspaced(*second));
+    pairs.map(|(first, second)| String::from_iter([first, second]))
+}
+
+/// The terms under which a title is indexed.
+pub(crate) fn index_terms(title: &str) -> BTreeSet<String> {
+    let Words { text, starts } = Words::of(title);
+    let unigrams = text.chars().filter(|c| !is_spaced(*c)).map(String::from);
+    let words = starts.iter().flat_map(|start| prefixes(&text[*start..]));
+    unigrams.chain(bigrams(&text)).chain(words).collect()
+}
+
+/// Terms under which every title that contains the token is indexed.
+fn token_terms(token: &str) -> Vec<String> {
+    if token.starts_with(is_spaced) {
+        return prefixes(token).pop().into_iter().collect();
+    }
+    let pairs: Vec<String> = bigrams(token).collect();
+    if pairs.is_empty() {
+        token.chars().take(1).map(String::from).collect()
+    } else {
+        pairs
+    }
+}
+
+/// Removes a Korean particle, unless a single syllable would remain: 가을 is not 가 with a particle.
+fn stem(token: &str) -> &str {
+    let mut stems = PARTICLES.iter().filter_map(|particle| token.strip_suffix(*particle));
+    stems.find(|stem| stem.chars().count() >= 2).unwrap_or(token)
 }
 
 /// A tokenised search query.
-pub struct TextQuery(Vec<String>);
+pub struct TextQuery {
+    tokens: Vec<String>,
+    /// The query without its spaces, so that `air pods` finds "AirPods".
+    joined: String,
+    /// The user typed nothing, which matches every title. A query of only punctuation matches none.
+    is_blank: bool,
+}
 
 impl TextQuery {
     /// Parses the text that a user typed.
     #[must_use]
     pub fn parse(text: &str) -> TextQuery {
-        TextQuery(tokenize(text))
+        let mut tokens = Vec::new();
+        for word in text.split_whitespace() {
+            let mut parts = tokenize(word);
+            // A particle on a foreign word, as in `iphone을`.
+            if parts.len() > 1 && parts.last().is_some_and(|last| PARTICLES.contains(&last.as_str())) {
+                parts.pop();
+            }
+            tokens.extend(parts);
+        }
+        tokens.truncate(WORDS_MAX);
+        TextQuery {
+            joined: tokens.concat(),
+            tokens: tokens.iter().map(|token| stem(token).to_owned()).collect(),
+            is_blank: text.trim().is_empty(),
+        }
     }
 
-    /// The index terms to look up, most selective first. A matching auction is in the list of every term.
-    #[must_use]
-    pub fn terms(&self) -> Vec<String> {
-        let mut terms: Vec<String> = Vec::new();
-        for token in &self.0 {
-            let letters: Vec<char> = token.chars().collect();
-            if token.starts_with(is_korean) && letters.len() > 1 {
-                terms.extend(letters.windows(2).map(|bigram| bigram.iter().collect()));
-            } else if token.starts_with(is_korean) {
-                terms.push(token.clone());
-            } else {
-                let longest = PREFIX_LENGTHS.iter().rev().find_map(|length| letters.get(..*length));
-                terms.extend(longest.map(|letters| letters.iter().collect::<String>()));
-            }
-        }
+    /// The index terms of the tokens, most selective first.
+    fn terms(&self) -> Vec<String> {
+        let mut terms: Vec<String> = self.tokens.iter().flat_map(|token| token_terms(token)).collect();
         // Two Korean syllables are about as selective as six letters.
-        let weight = |term: &String| {
-            term.chars()
-                .map(|letter| if is_korean(letter) { 3 } else { 1 })
-                .sum::<usize>()
-        };
+        let weight = |term: &String| term.chars().map(|c| if is_spaced(c) { 1 } else { 3 }).sum::<usize>();
         terms.sort_by_key(|term| std::cmp::Reverse(weight(term)));
         terms.dedup();
         terms
     }
 
+    /// The index terms to look up. A matching auction is in the list of at least one, unless the query
+    /// [is unindexed](Self::is_unindexed).
+    #[must_use]
+    pub fn lookups(&self) -> Vec<String> {
+        let Some(best) = self.terms().into_iter().next() else {
+            return Vec::new();
+        };
+        // A later token may be in the middle of a word of the title, where no term starts.
+        let may_be_inside = best.starts_with(is_spaced) && !self.joined.starts_with(best.as_str());
+        let joined = token_terms(&self.joined).into_iter().next().filter(|_| may_be_inside);
+        [best].into_iter().chain(joined).collect()
+    }
+
+    /// Whether the query is blank or has only single letters, so that the index cannot serve it.
+    #[must_use]
+    pub fn is_unindexed(&self) -> bool {
+        self.is_blank || (!self.tokens.is_empty() && self.terms().is_empty())
+    }
+
     /// Whether the query has at most one token, so that most of its term's list matches.
     #[must_use]
     pub fn is_simple(&self) -> bool {
-        self.0.len() < 2
+        self.tokens.len() < 2
     }
 
-    /// A cheap prefilter on any text that contains the title, such as its JSON row. A page scans hundreds of rows, and
-    /// most do not match.
+    /// A prefilter on any text that contains the title, such as its JSON row. A page scans hundreds of rows, and most
+    /// do not match.
     #[must_use]
     pub fn may_match(&self, text: &str) -> bool {
-        self.0.iter().all(|token| text.contains(token.as_str()))
-    }
-
-    /// Whether a title, lowercased by [`lowercase`], matches every token.
-    #[must_use]
-    pub fn matches(&self, title: &str) -> bool {
-        if self.0.is_empty() {
+        if self.tokens.iter().all(|token| text.contains(token.as_str())) {
             return true;
         }
-        let title = tokenize(title);
-        self.0.iter().all(|token| {
-            title.iter().any(|word| {
-                if token.starts_with(is_korean) {
-                    word.contains(token.as_str())
-                } else {
-                    word.starts_with(token.as_str())
-                }
-            })
-        })
+        let mut text = fold(text);
+        text.retain(|c| class(c).is_some());
+        self.tokens.iter().all(|token| text.contains(token.as_str()))
+    }
+
+    /// Whether a title matches every token, or the query without its spaces.
+    #[must_use]
+    pub fn matches(&self, title: &str) -> bool {
+        if self.tokens.is_empty() {
+            return self.is_blank;
+        }
+        let title = Words::of(title);
+        self.tokens.iter().all(|token| title.contains(token)) || title.contains(&self.joined)
     }
 }
 
@@ -139,8 +288,13 @@ mod tests {
         let json = serde_json::Value::from(lowercase(title)).to_string();
         assert!(query.may_match(&json) || !found, "{search:?} in {json}");
         let indexed = index_terms(title);
-        let in_index = query.terms().iter().all(|term| indexed.contains(term));
+        let in_index = query.lookups().iter().any(|term| indexed.contains(term)) || query.is_unindexed();
         assert!(in_index || !found, "{search:?} in {title:?}: a term is not indexed");
+        let is_split = query.tokens.iter().any(|token| !Words::of(title).contains(token));
+        assert!(
+            is_split || query.terms().iter().all(|term| indexed.contains(term)),
+            "{search:?} in {title:?}"
+        );
     }
 
     #[test]
@@ -172,5 +326,40 @@ mod tests {
     fn the_most_selective_term_comes_first() {
         assert_eq!(TextQuery::parse("a 항아리 jars").terms(), ["항아", "아리", "jar"]);
         assert!(TextQuery::parse("· - ! x").terms().is_empty());
+    }
+
+    #[test]
+    fn spelling_variants_are_found() {
+        let nfd = |text: &str| DecomposingNormalizer::new_nfd().normalize(text).into_owned();
+        check(&nfd("나전칠기 보석함"), "보석함", true);
+        check("분청사기 찻잔", &nfd("찻잔"), true);
+        for (title, search) in [
+            ("에어팟 프로 2세대", "에어팟프로"),
+            ("에어팟프로", "에어팟 프로"),
+            ("iPhone15 Pro", "iphone 15"),
+            ("iPhone 15 Pro", "iphone15"),
+            ("iPhone 15 Pro", "iphone을"),
+            ("G-Shock watch", "gshock"),
+            ("GShock watch", "g-shock"),
+            ("AirPods", "air pods"),
+            ("고려 청자", "청자를"),
+            ("Pokémon card", "pokemon"),
+            ("Hermes scarf", "hermès"),
+            ("Straße", "STRASSE"),
+            ("ＳＯＮＹ 워크맨", "sony"),
+            ("朝鮮白磁 壺", "白磁"),
+        ] {
+            check(title, search, true);
+        }
+        check("가방", "가을", false);
+    }
+
+    #[test]
+    fn emoji_and_punctuation_do_not_match_everything() {
+        check("Tea 🍵 bowl", "🍵", true);
+        for search in ["🍵", "🇰🇷", "?!"] {
+            check("Tea bowl", search, false);
+            assert!(!TextQuery::parse(search).is_unindexed(), "{search}");
+        }
     }
 }

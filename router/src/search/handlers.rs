@@ -131,10 +131,13 @@ impl<'w> QueryPlan<'w> {
     /// Chooses the most selective lists.
     fn by(params: &'w SearchQuery) -> QueryPlan<'w> {
         let sought = TextQuery::parse(params.q.as_deref().unwrap_or_default());
-        let term = sought.terms().into_iter().next();
+        let terms = (!sought.is_unindexed()).then(|| sought.lookups());
         // `by_list` is true if the list alone satisfies one of the filters.
-        let (lists, by_list) = match (term, &params.seller, &params.state) {
-            (Some(term), ..) => (vec![format!("word/{term}")], sought.is_simple()),
+        let (lists, by_list) = match (terms, &params.seller, &params.state) {
+            (Some(terms), ..) => {
+                let lists: Vec<String> = terms.iter().map(|term| format!("word/{term}")).collect();
+                (lists, sought.is_simple())
+            }
             (None, Some(seller), _) => (vec![format!("seller/{seller}")], true),
             (None, None, state) => match (by_price(params), state) {
                 (Some(lists), _) => (lists, false),

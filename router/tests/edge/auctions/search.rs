@@ -72,6 +72,24 @@ async fn the_scan_continues_until_it_finds_a_match() {
 }
 
 #[tokio::test]
+async fn titles_are_found_however_they_are_spelled() {
+    let (kit, _home) = archived([
+        seen("pods", Phase::Closed, "에어팟 프로 AirPods", 100, 1),
+        seen("card", Phase::Closed, "Pokémon card", 100, 2),
+    ])
+    .await;
+    for (search, wanted) in [
+        ("에어팟프로를", "pods"),
+        ("air+pods", "pods"),
+        ("pokemon", "card"),
+        ("🍵", ""),
+        ("!", ""),
+    ] {
+        check(&kit, &format!("q={search}"), wanted).await;
+    }
+}
+
+#[tokio::test]
 async fn auctions_are_found_by_their_price() {
     let (kit, _home) = archived([
         seen("cheap", Phase::Closed, "Cup", 900, 1),
