@@ -130,7 +130,7 @@ async fn sync_viewers(state: &Arc<RedisSync>) {
     let rooms = state.rooms.watched().into_iter().map(|room| {
         let nodes = &nodes;
         async move {
-            let (here, viewers_seen) = (room.viewers(), room.take_new_viewers());
+            let (here, viewers_seen) = (room.people(), room.take_new_viewers());
             let all = state
                 .redis
                 .sync_viewers(&room.id, (me, here), nodes, &viewers_seen)

@@ -20,6 +20,8 @@ pub(super) enum ClientFrame {
         a: String,
         epoch: Option<u64>,
         offset: Option<u64>,
+        /// Follows the auction without being counted as a viewer.
+        background: Option<bool>,
     },
     /// Unsubscribes from an auction.
     Leave { a: String },

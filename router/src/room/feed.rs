@@ -468,7 +468,7 @@ async fn tick(room: Arc<Room>) {
             last_sent_at = Instant::now();
             room.fanout.wake_now();
         }
-        let viewers = room.viewers() as u64 + room.remote_viewers.load(Ordering::Relaxed);
+        let viewers = room.people() as u64 + room.remote_viewers.load(Ordering::Relaxed);
         let now = (
             viewers,
             room.unique_viewers.load(Ordering::Relaxed),

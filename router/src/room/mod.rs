@@ -10,11 +10,13 @@
 //!
 //! Rooms hold no authoritative state and do no authorization. See [`crate::ws`] for that.
 
+pub(crate) mod audience;
 mod event_buffer;
 mod fanout;
 mod feed;
 mod names;
 
+use self::audience::{Audience, Viewer};
 use crate::{
     account_store::AccountStore,
     dto::{AuctionBody, event_body},
@@ -95,6 +97,7 @@ pub(crate) struct Room {
     /// The latest buffered seq.
     head: watch::Sender<u64>,
     fanout: Fanout,
+    audience: Mutex<Audience>,
     /// Number of [`RoomGuard`]s. The room closes some time after it reaches zero.
     guards: AtomicUsize,
     /// The highest seq seen in a verdict or at the leader. A feed that stays below it is stuck.
@@ -145,6 +148,7 @@ impl Room {
             snapshot_lock: tokio::sync::Mutex::new(()),
             head: watch::channel(0).0,
             fanout: Fanout::default(),
+            audience: Mutex::default(),
             guards: AtomicUsize::new(0),
             expected: AtomicU64::new(0),
             deadline: AtomicU64::new(0),
@@ -180,7 +184,12 @@ impl Room {
         (reactions != ReactionCounts::default()).then_some(reactions)
     }
 
-    /// Number of viewers on this edge.
+    /// Number of people watching on this edge.
+    pub(crate) fn people(&self) -> usize {
+        self.audience.lock().people()
+    }
+
+    /// Number of subscriptions on this edge.
     pub(crate) fn viewers(&self) -> usize {
         self.fanout.len()
     }
@@ -198,7 +207,7 @@ impl Room {
         PresenceReport {
             edge: self.registry.routes.me(),
             reactions,
-            viewers: self.viewers() as u64,
+            viewers: self.people() as u64,
             unique_viewers: self.sketch.lock().clone(),
         }
     }
@@ -382,10 +391,14 @@ impl RoomGuard {
         &self.0
     }
 
-    /// Subscribes a viewer, whose `wake` is notified of every update. `who` is the viewer's hash.
-    pub(crate) fn subscribe(self, wake: Arc<Notify>, cursor: Cursor, who: u64) -> Subscription {
-        self.0.add_viewer(who);
+    /// Subscribes a viewer, whose `wake` is notified of every update.
+    pub(crate) fn subscribe(self, wake: Arc<Notify>, cursor: Cursor, viewer: Viewer) -> Subscription {
+        if let Viewer::Anonymous(who) | Viewer::User(who) = viewer {
+            self.0.add_viewer(who);
+        }
+        self.0.audience.lock().enter(viewer);
         Subscription {
+            viewer,
             number: self.0.fanout.register(wake),
             guard: self,
             cursor,
@@ -403,12 +416,22 @@ impl Drop for RoomGuard {
 pub(crate) struct Subscription {
     guard: RoomGuard,
     number: u64,
+    viewer: Viewer,
     cursor: Cursor,
 }
 
 impl Subscription {
     pub(crate) fn room(&self) -> &Arc<Room> {
         &self.guard.0
+    }
+
+    /// Counts this subscription as `viewer` from now on, after a sign-in.
+    pub(crate) fn identify(&mut self, viewer: Viewer) {
+        if self.viewer != Viewer::Background {
+            let mut audience = self.guard.0.audience.lock();
+            audience.leave(std::mem::replace(&mut self.viewer, viewer));
+            audience.enter(viewer);
+        }
     }
 
     /// Appends a bounded batch of unseen frames.
@@ -441,6 +464,7 @@ impl Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         self.guard.0.fanout.leave(self.number);
+        self.guard.0.audience.lock().leave(self.viewer);
     }
 }
 

@@ -19,6 +19,7 @@ use crate::{
     ports::{ChatMessage, Freshness},
     presence,
     room::RoomGuard,
+    room::audience::Viewer,
 };
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime,
@@ -109,6 +110,10 @@ impl Session {
         match self.state.tokens.verify(token) {
             Ok(user) => {
                 self.user = Some(user);
+                let viewer = self.viewer();
+                for subscription in self.joined.iter_mut().filter_map(|joined| joined.subscription.as_mut()) {
+                    subscription.identify(viewer);
+                }
                 self.greet();
                 Flow::Continue
             }
@@ -150,7 +155,15 @@ impl Session {
         });
         let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
         let user = self.user.as_ref().map(|u| (u.id.clone(), u.rights));
-        let user = (user, self.viewer_hash());
+        let is_background = fields.get("background").and_then(Value::as_bool) == Some(true);
+        let user = (
+            user,
+            if is_background {
+                Viewer::Background
+            } else {
+                self.viewer()
+            },
+        );
         tokio::spawn(async move {
             match enter(&state, &a, user, from, &replies).await {
                 Ok((subscription, frames)) => replies.push_reply(Reply::Joined {
@@ -180,10 +193,11 @@ impl Session {
         Flow::Continue
     }
 
-    /// The viewer's hash: of the user id, or of the address for an anonymous viewer.
-    fn viewer_hash(&self) -> u64 {
-        let name = self.user.as_ref().map(|user| user.id.as_str().to_owned());
-        presence::viewer_hash(&name.unwrap_or_else(|| self.peer.to_string()))
+    fn viewer(&self) -> Viewer {
+        match &self.user {
+            Some(user) => Viewer::User(presence::viewer_hash(user.id.as_str())),
+            None => Viewer::Anonymous(presence::viewer_hash(&self.peer.to_string())),
+        }
     }
 
     /// The slow path for maximum bids and invalid ones, which still get a response under their own id.
@@ -375,7 +389,7 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
 async fn enter(
     state: &Arc<SocketState>,
     a: &AuctionId,
-    (user, who): (Option<(Id, Rights)>, u64),
+    (user, viewer): (Option<(Id, Rights)>, Viewer),
     from: Option<FeedPosition>,
     replies: &ReplyQueue,
 ) -> Result<(Box<super::Subscription>, Vec<Utf8Bytes>), Problem> {
@@ -389,7 +403,7 @@ async fn enter(
     }
     let start = guard.room().start(from).await?;
     Ok((
-        Box::new(guard.subscribe(replies.wake.clone(), start.cursor, who)),
+        Box::new(guard.subscribe(replies.wake.clone(), start.cursor, viewer)),
         start.frames,
     ))
 }

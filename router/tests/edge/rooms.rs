@@ -202,6 +202,37 @@ async fn a_restore_sends_viewers_a_snapshot() {
 }
 
 #[tokio::test]
+async fn each_person_is_counted_once() {
+    let kit = TestEdge::new().await;
+    live(&kit).await;
+    let ann = kit.member("ann");
+    let mut sockets = Vec::new();
+    for _ in 0..2 {
+        let mut tab = kit.authed_socket(&ann).await;
+        tab.join("tea").await;
+        sockets.push(tab);
+    }
+    let mut follower = kit.authed_socket(&kit.member("bob")).await;
+    follower
+        .send(json!({"t": "join", "a": "tea", "background": true}))
+        .await;
+    follower.until(&["snap"]).await;
+    let mut stranger = kit.socket().await;
+    stranger.join("tea").await;
+    // The count only rises here, and the stranger is its last step.
+    let counted = loop {
+        let counted = sockets[0].until(&["counts"]).await["viewers"].as_u64().unwrap();
+        if counted >= 2 {
+            break counted;
+        }
+    };
+    assert_eq!(counted, 2);
+    // It could not fall to one if Ann's tabs or the follower were counted.
+    stranger.send(json!({"t": "leave", "a": "tea"})).await;
+    while sockets[0].until(&["counts"]).await["viewers"] != 1 {}
+}
+
+#[tokio::test]
 async fn a_thousand_viewers_cost_one_encoding() {
     let kit = TestEdge::with(Options {
         counts_interval_ms: 3_600_000,

@@ -72,7 +72,7 @@ function follow(me: string): () => void {
     leaders.set(told.a, told.event.leader ?? undefined);
     if (worth) tell(worth);
   };
-  const join = (a: string) => connection.send({ t: 'join', a });
+  const join = (a: string) => connection.send({ t: 'join', a, background: true });
   const connection = new Connection('bidder', { opened: () => [...auctions.keys()].forEach(join), closed: () => leaders.clear(), message });
   const look = async () => {
     try {
