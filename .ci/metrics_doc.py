@@ -47,7 +47,8 @@ def metrics_in(source: str) -> list[Metric]:
 
 
 def main() -> None:
-    sources = [path.read_text(encoding="utf-8") for path in ROOT.glob("*/src/**/metrics.rs")]
+    paths = [*ROOT.glob("*/src/**/metrics.rs"), *ROOT.glob("router/*/src/metrics.rs")]
+    sources = [path.read_text(encoding="utf-8") for path in paths]
     metrics = sorted(metric for source in sources for metric in metrics_in(source))
     declared = {name for source in sources for _, name in DECLARATION.findall(source)}
     if missing := sorted(declared - {metric.name for metric in metrics}):

@@ -7,16 +7,19 @@
 //! An embedded archive receives every shard with a local replica. A shared archive receives each shard from its leader.
 //! During an archive outage only ids are buffered, and the archiver later catches up from the shards. Writes are
 //! idempotent, so a deposed leader and its successor can safely archive the same shard.
+//!
+//! An auction that cannot be read or that the archive rejects is skipped and retried periodically. The checkpoint does
+//! not advance meanwhile, so the next leader or process retries it too.
 
 use archive::{
     Archive, ArchiveError, AuctionState, AuctionSummary, AuctionWrite, Checkpoint, OrderRow, Outbox, Phase, Record,
-    project,
+    project, report_skipped, write_isolating,
 };
 use auction::{AuctionId, AuctionView, Event, EventKind};
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use placement::{ClusterMap, NodeId, ShardId};
 use raft_store::{Host, ReadConsistency, ReadError};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -28,6 +31,8 @@ const BATCH_WINDOW: Duration = Duration::from_millis(50);
 const SHARED_BATCH_WINDOW: Duration = Duration::from_millis(200);
 /// Retry delay after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Retry interval for skipped auctions.
+const SKIPPED_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Poll interval for changes in the set of local replicas.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Minimum interval between offset checkpoints, each of which costs an fsync.
@@ -45,6 +50,38 @@ pub(crate) struct Archiver {
     me: NodeId,
     host: Host,
     archive: Archive,
+}
+
+/// What one pass over a shard knows about its auctions.
+#[derive(Default)]
+struct PassState {
+    /// Cached copies of the archive's summaries.
+    summaries: HashMap<AuctionId, AuctionSummary>,
+    /// Auctions whose latest state could not be archived.
+    skipped: HashSet<AuctionId>,
+}
+
+impl PassState {
+    fn skip(&mut self, id: &AuctionId, error: &ArchiveError) {
+        self.summaries.remove(id);
+        if self.skipped.insert(id.clone()) {
+            report_skipped(id.as_str(), error);
+        }
+    }
+
+    /// Records a stored write. `more` means that more events follow.
+    fn stored(&mut self, id: AuctionId, summary: AuctionSummary, more: bool) {
+        self.skipped.remove(&id);
+        if self.summaries.len() >= MAX_CACHED_SUMMARIES {
+            self.summaries.clear();
+        }
+        // Closed auctions rarely change, so they are not cached.
+        if more || summary.phase != Phase::Closed {
+            self.summaries.insert(id, summary);
+        } else {
+            self.summaries.remove(&id);
+        }
+    }
 }
 
 /// Why a pass over a shard ended.
@@ -66,7 +103,8 @@ impl From<ReadError> for PassEnd {
     fn from(error: ReadError) -> PassEnd {
         match error {
             ReadError::NoLocalReplica => PassEnd::NotHere,
-            error => PassEnd::Failed(ArchiveError(error.to_string())),
+            ReadError::Lost | ReadError::Corrupt => PassEnd::Failed(ArchiveError::Rejected(error.to_string())),
+            error => PassEnd::Failed(ArchiveError::Unavailable(error.to_string())),
         }
     }
 }
@@ -153,13 +191,10 @@ impl Archiver {
         let unseen = self
             .host
             .pending_changes(shard, known.epoch, known.settled, known.at_ms)?;
-        let mut summaries = HashMap::new();
-        let batch_window = if self.archive.is_shared() {
-            SHARED_BATCH_WINDOW
-        } else {
-            BATCH_WINDOW
-        };
-        self.write(shard, unseen.auctions, &mut summaries).await?;
+        let mut state = PassState::default();
+        let mut retry = tokio::time::interval(SKIPPED_RETRY_INTERVAL);
+        retry.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        self.write(shard, unseen.auctions, &mut state).await?;
         let (mut checkpoint, mut at) = (known, Instant::now());
         let mut seen = Checkpoint {
             epoch: unseen.epoch,
@@ -170,7 +205,8 @@ impl Archiver {
             tracing::info!(shard = shard.0, "archiving resumed");
         }
         loop {
-            if seen != checkpoint && (at.elapsed() >= CHECKPOINT_INTERVAL || checkpoint == known) {
+            let is_due = at.elapsed() >= CHECKPOINT_INTERVAL || checkpoint == known;
+            if seen != checkpoint && is_due && state.skipped.is_empty() {
                 self.archive.set_checkpoint(shard.0, toggle_index_tag(seen)).await?;
                 (checkpoint, at) = (seen, Instant::now());
             }
@@ -181,9 +217,14 @@ impl Archiver {
                 changed = changes.next() => changed,
                 // The archive may have lost acknowledged writes.
                 _ = renewed.changed() => return Err(PassEnd::Replaced),
+                _ = retry.tick(), if !state.skipped.is_empty() => {
+                    let skipped = state.skipped.iter().cloned().collect();
+                    self.write(shard, skipped, &mut state).await?;
+                    continue;
+                }
             };
             if !changed.all {
-                tokio::time::sleep(batch_window).await;
+                tokio::time::sleep(self.batch_window()).await;
                 let more = changes.take();
                 changed.all |= more.all;
                 changed.auctions.extend(more.auctions);
@@ -191,49 +232,64 @@ impl Archiver {
             if changed.all {
                 return Err(PassEnd::Replaced);
             }
-            self.write(shard, changed.auctions.into_iter().collect(), &mut summaries)
+            self.write(shard, changed.auctions.into_iter().collect(), &mut state)
                 .await?;
             seen = Checkpoint { epoch, settled, at_ms };
         }
     }
 
-    /// Brings the archive up to date for `auctions`. `summaries` caches what the archive has of them.
-    async fn write(
-        &self,
-        shard: ShardId,
-        auctions: Vec<AuctionId>,
-        summaries: &mut HashMap<AuctionId, AuctionSummary>,
-    ) -> Result<(), PassEnd> {
+    fn batch_window(&self) -> Duration {
+        if self.archive.is_shared() { SHARED_BATCH_WINDOW } else { BATCH_WINDOW }
+    }
+
+    /// Brings the archive up to date for `auctions`, except those that must be skipped.
+    async fn write(&self, shard: ShardId, auctions: Vec<AuctionId>, state: &mut PassState) -> Result<(), PassEnd> {
         for some in auctions.chunks(CONCURRENT_AUCTIONS) {
             let mut left: Vec<AuctionId> = some.to_vec();
             while !left.is_empty() {
-                let pages = left
-                    .into_iter()
-                    .map(|id| self.page(shard, summaries.get(&id).cloned(), id));
-                let pages = try_join_all(pages).await?;
-                let writes: Vec<(AuctionId, AuctionWrite, bool)> = pages.into_iter().flatten().collect();
-                self.archive
-                    .put(writes.iter().map(|(_, write, _)| write.clone()).collect())
-                    .await?;
-                left = Vec::new();
-                for (id, write, more) in writes {
-                    crate::metrics::archived(write.events.len() as u64);
-                    if more {
-                        left.push(id.clone());
-                    }
-                    // Closed auctions rarely change, so they are not cached.
-                    if more || write.summary.phase != Phase::Closed {
-                        summaries.insert(id, write.summary);
-                    } else {
-                        summaries.remove(&id);
-                    }
-                }
-                if summaries.len() > MAX_CACHED_SUMMARIES {
-                    summaries.clear();
-                }
+                left = self.write_pages(shard, left, state).await?;
             }
         }
         Ok(())
+    }
+
+    /// Writes the next page of each auction, and returns the auctions that have more.
+    async fn write_pages(
+        &self,
+        shard: ShardId,
+        auctions: Vec<AuctionId>,
+        state: &mut PassState,
+    ) -> Result<Vec<AuctionId>, PassEnd> {
+        let pages = auctions.clone().into_iter().map(|id| self.page(shard, state.summaries.get(&id).cloned(), id));
+        let pages = join_all(pages).await;
+        let (mut writes, mut pending) = (Vec::new(), Vec::new());
+        for (id, page) in auctions.into_iter().zip(pages) {
+            match page {
+                Ok(Some((id, write, more))) => {
+                    writes.push(write);
+                    pending.push((id, more));
+                }
+                Ok(None) => {
+                    state.skipped.remove(&id);
+                }
+                Err(PassEnd::Failed(error @ ArchiveError::Rejected(_))) => state.skip(&id, &error),
+                Err(end) => return Err(end),
+            }
+        }
+        let rejected = write_isolating(&writes, |batch| self.archive.put(batch)).await?;
+        let mut left = Vec::new();
+        for (index, (write, (id, more))) in writes.into_iter().zip(pending).enumerate() {
+            if let Some((_, error)) = rejected.iter().find(|(rejected, _)| *rejected == index) {
+                state.skip(&id, error);
+                continue;
+            }
+            crate::metrics::archived(write.events.len() as u64);
+            if more {
+                left.push(id.clone());
+            }
+            state.stored(id, write.summary, more);
+        }
+        Ok(left)
     }
 
     /// Builds the next write for one auction, and whether more events follow. `None` if there is nothing to write.

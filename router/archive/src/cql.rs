@@ -10,6 +10,7 @@ mod address;
 mod buckets;
 mod invalidation;
 mod read_cache;
+mod rejection;
 pub(crate) mod schema;
 
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
@@ -93,7 +94,7 @@ pub(crate) struct Cql {
 impl Cql {
     pub(crate) fn new(url: &str, cache_bytes: usize) -> Result<Cql, ArchiveError> {
         const URL_SYNTAX: &str = "expected cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]], where OPTION is replicas=N or ca=FILE";
-        let address = parse(url).ok_or_else(|| ArchiveError(URL_SYNTAX.into()))?;
+        let address = parse(url).ok_or_else(|| ArchiveError::Unavailable(URL_SYNTAX.into()))?;
         Ok(Cql {
             tls: address.ca.as_deref().map(address::tls).transpose()?,
             address,
@@ -189,7 +190,7 @@ impl Connection {
 
     async fn execute(&self, statement: &PreparedStatement, values: impl SerializeRow) -> Result<(), ArchiveError> {
         let done = self.session.execute_unpaged(statement, values).await;
-        done.map(drop).map_err(failed)
+        done.map(drop).map_err(rejection::classify)
     }
 
     async fn query(
@@ -301,13 +302,20 @@ impl Connection {
         let mut batch = Batch::new(BatchType::Unlogged);
         batch.set_is_idempotent(true);
         rows.iter().for_each(|_| batch.append_statement(statement.clone()));
-        self.session.batch(&batch, rows).await.map(drop).map_err(failed)
+        self.session.batch(&batch, rows).await.map(drop).map_err(rejection::classify)
     }
 
     async fn put_rows(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {
         self.put_events(write).await?;
         self.put_entries(write).await?;
         self.put_records(&write.records).await
+    }
+
+    async fn put_auctions(&self, writes: &[AuctionWrite]) -> Result<(), ArchiveError> {
+        run_all(writes.iter().map(|write| self.put_rows(write)).collect()).await?;
+        self.publish_invalidations(writes).await?;
+        // The summary is written last. Until it is stored, a retry rewrites all other rows.
+        run_all(writes.iter().map(|write| self.put_summary(write)).collect()).await
     }
 
     async fn publish_invalidations(&self, writes: &[AuctionWrite]) -> Result<(), ArchiveError> {
@@ -484,16 +492,14 @@ impl Store for Cql {
         let conn = self.conn().await?;
         let rows = conn.query(&conn.summary, (auction,)).await?;
         let text = rows.maybe_first_row::<(String,)>().map_err(failed)?;
-        text.map(|(text,)| serde_json::from_str(&text).map_err(failed))
+        text.map(|(text,)| serde_json::from_str(&text).map_err(crate::rejected))
             .transpose()
     }
 
     async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {
         let conn = self.conn().await?;
-        run_all(writes.iter().map(|write| conn.put_rows(write)).collect()).await?;
-        conn.publish_invalidations(&writes).await?;
-        // The summary is written last. Until it is stored, a retry rewrites all other rows.
-        run_all(writes.iter().map(|write| conn.put_summary(write)).collect()).await
+        let result = conn.put_auctions(&writes).await;
+        rejection::confirm(&conn.session, result).await
     }
 
     async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
@@ -596,7 +602,9 @@ impl Store for Cql {
     }
 
     async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
-        self.conn().await?.put_records(&records).await
+        let conn = self.conn().await?;
+        let result = conn.put_records(&records).await;
+        rejection::confirm(&conn.session, result).await
     }
 
     async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {

@@ -18,11 +18,15 @@
 
 mod cql;
 mod embedded;
+mod metrics;
 mod outbox;
+mod poison;
 mod projection;
 mod terms;
 
+pub use self::metrics::report_skipped;
 pub use outbox::Outbox;
+pub use poison::write_isolating;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
 pub use terms::{INDEX_VERSION, TextQuery, lowercase};
 
@@ -43,13 +47,23 @@ const CQL_CACHE_BYTES: usize = 192 << 20;
 /// A failure this old is no longer being retried, since a retry would have failed again by now.
 const PROBE_AFTER: Duration = Duration::from_secs(5);
 
-/// The archive is unavailable. A retry may succeed.
+/// A failed archive operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the archive is unavailable: {0}")]
-pub struct ArchiveError(pub String);
+pub enum ArchiveError {
+    /// The archive is down or misconfigured. A retry may succeed.
+    #[error("the archive is unavailable: {0}")]
+    Unavailable(String),
+    /// The archive works, but this record cannot be written or decoded.
+    #[error("invalid archive record: {0}")]
+    Rejected(String),
+}
+
+fn rejected(error: impl std::fmt::Display) -> ArchiveError {
+    ArchiveError::Rejected(error.to_string())
+}
 
 fn failed(error: impl std::fmt::Display) -> ArchiveError {
-    ArchiveError(error.to_string())
+    ArchiveError::Unavailable(error.to_string())
 }
 
 /// One row of an auction list. Cheap to clone, because a search scans hundreds.
@@ -182,7 +196,10 @@ impl Archive {
 
     /// Records the result of a write or health probe, and returns it.
     fn track<T>(&self, result: Result<T, ArchiveError>) -> Result<T, ArchiveError> {
-        *self.last_failure.lock() = result.as_ref().err().map(|error| (error.clone(), Instant::now()));
+        // A rejected record says nothing about the archive's health.
+        if !matches!(result, Err(ArchiveError::Rejected(_))) {
+            *self.last_failure.lock() = result.as_ref().err().map(|error| (error.clone(), Instant::now()));
+        }
         result
     }
 

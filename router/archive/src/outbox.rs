@@ -277,10 +277,17 @@ async fn upload_file(archive: &Archive, spool: &Spool, path: &Path) -> io::Resul
     removed
 }
 
-/// Retries until the archive accepts the records. Writes are idempotent.
+/// Retries until the archive has stored or rejected each record. Writes are idempotent.
 async fn upload(archive: &Archive, spool: &Spool, records: &[Record]) {
     let mut tries = 0_u32;
-    while !records.is_empty() && archive.put_records(records.to_vec()).await.is_err() {
+    while !records.is_empty() {
+        if let Ok(rejected) = crate::write_isolating(records, |batch| archive.put_records(batch)).await {
+            for (index, error) in rejected {
+                let Record { list, id, .. } = &records[index];
+                crate::report_skipped(&format!("{list}/{id}"), &error);
+            }
+            return;
+        }
         tries += 1;
         if tries.is_multiple_of(WARN_EVERY_RETRIES) {
             spool.log_dropped();

@@ -230,6 +230,7 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     check_bucket_pruning(node, &open("whole")).await;
     check_invalidation(node, &open("whole"), &open("whole")).await;
     check_read_ahead(node, &open("whole")).await;
+    check_poison(node, &open("poison")).await;
     let pid = cassandra.pids()["node2"];
     let killed = std::process::Command::new("kill")
         .args(["-9", &pid.to_string()])
@@ -268,7 +269,7 @@ async fn check_untrusted_ca(hosts: &str, dir: &Path) {
     std::fs::write(&ca, other.cert.pem()).unwrap();
     let archive = Archive::cql(&format!("cql://{hosts}/whole?ca={}", ca.display())).unwrap();
     let error = archive.summary("a001").await.unwrap_err();
-    assert!(error.0.contains("UnknownIssuer"), "{error}");
+    assert!(error.to_string().contains("UnknownIssuer"), "{error}");
 }
 
 /// The first read of `live` prunes an old, empty bucket from the index.
@@ -299,7 +300,7 @@ async fn check_invalidation(node: &str, reader: &Archive, writer: &Archive) {
         let found: Vec<&str> = found.iter().map(|entry| &*entry.auction).collect();
         (found == expected)
             .then_some(())
-            .ok_or_else(|| ArchiveError(format!("{found:?}, not {expected:?}")))
+            .ok_or_else(|| ArchiveError::Unavailable(format!("{found:?}, not {expected:?}")))
     };
     let until = Instant::now() + Duration::from_secs(30);
     // A time in 2100, so that the row counts as recent and is not cached for its age.
@@ -370,4 +371,27 @@ async fn retry_until<T>(until: Instant, operation: impl AsyncFn() -> Result<T, A
         }
         tokio::task::yield_now().await;
     }
+}
+
+/// Cassandra reports both an oversized key and a missing table as `Invalid`. Only the first is a rejection.
+async fn check_poison(node: &str, archive: &Archive) {
+    create_tables(node, archive).await;
+    let record = |list: String| Record {
+        list,
+        at_ms: 1_000,
+        id: "r".into(),
+        order: 1,
+        body: "{}".into(),
+    };
+    let records = [record("x".repeat(70_000)), record("audit".into())];
+    let write = |batch| archive.put_records(batch);
+    let rejected = write_isolating(&records, write).await.unwrap();
+    assert!(matches!(rejected[..], [(0, ArchiveError::Rejected(_))]), "{rejected:?}");
+    assert_eq!(archive.records("audit", None, 9).await.unwrap(), records[1..]);
+    assert_eq!(archive.warning(), None);
+
+    let session = SessionBuilder::new().known_node(node).build().await.unwrap();
+    session.query_unpaged("DROP TABLE poison.notes", ()).await.unwrap();
+    let result = write_isolating(&records[1..], write).await;
+    assert!(matches!(result, Err(ArchiveError::Unavailable(_))), "{result:?}");
 }

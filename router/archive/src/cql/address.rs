@@ -76,7 +76,7 @@ pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, ArchiveError> {
     };
     config()
         .map(Arc::new)
-        .map_err(|error| ArchiveError(format!("ca={ca}: {error}")))
+        .map_err(|error| ArchiveError::Unavailable(format!("ca={ca}: {error}")))
 }
 
 #[cfg(test)]
@@ -132,7 +132,7 @@ mod tests {
         for text in [None, Some(""), Some("words"), Some(malformed)] {
             text.inspect(|text| std::fs::write(&file, text).unwrap());
             let error = tls(file.to_str().unwrap()).unwrap_err();
-            assert!(error.0.contains("db.pem"), "{text:?}: {error}");
+            assert!(error.to_string().contains("db.pem"), "{text:?}: {error}");
         }
     }
 }

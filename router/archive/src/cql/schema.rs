@@ -51,7 +51,7 @@ async fn migrate(session: &Session, keyspace: &str, steps: &[String]) -> Result<
                 let message = format!(
                     "step {number} of this keyspace's schema differs from this build's: use a dedicated keyspace"
                 );
-                return Err(ArchiveError(message));
+                return Err(ArchiveError::Unavailable(message));
             }
             None => {
                 session.query_unpaged(step.as_str(), ()).await.map_err(failed)?;
@@ -112,6 +112,6 @@ pub(crate) mod tests {
         migrate(&session, "older", &all[..2]).await.unwrap();
         all[1] = "CREATE TABLE IF NOT EXISTS lists (list text PRIMARY KEY)".into();
         let refused = migrate(&session, "older", &all).await.unwrap_err();
-        assert!(refused.0.starts_with("step 2 of"), "{refused}");
+        assert!(refused.to_string().contains(": step 2 of"), "{refused}");
     }
 }
