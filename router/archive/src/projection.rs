@@ -5,6 +5,10 @@ use crate::{Record, terms};
 use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, collections::BTreeSet, ops::RangeInclusive};
 
+/// The highest definition version that adds 2^40 to a write timestamp. Later ones add 1, because ScyllaDB reads
+/// timestamps as Unix microseconds and refuses those more than three days ahead.
+const TIMESTAMP_BASE_MAX: u32 = 1_024;
+
 /// The phase of an archived auction. Drafts are private and are not archived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -120,6 +124,9 @@ pub struct AuctionSummary {
     pub epoch_ms: Option<u64>,
     /// When its order last changed, and every buyer it was ever offered to.
     pub dealt: Option<(u64, BTreeSet<String>)>,
+    /// The version in the high bits of the write timestamp, if that is not `version` as it always is in release 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timestamp_base: Option<u32>,
 }
 
 /// The changes to apply for one auction.
@@ -148,7 +155,9 @@ impl AuctionWrite {
         // The sum is monotonic: the definition is final before the first event, and the order changes only after the
         // last.
         let dealt = self.summary.dealt.as_ref().map_or(0, |(changed_ms, _)| *changed_ms);
-        (u64::from(self.summary.version) << 40) + self.summary.seq + 1 + dealt
+        let base = self.summary.timestamp_base.unwrap_or(self.summary.version);
+        let later_edits = u64::from(self.summary.version.saturating_sub(base));
+        (u64::from(base) << 40) + later_edits + self.summary.seq + 1 + dealt
     }
 }
 
@@ -242,6 +251,7 @@ pub fn project(stored: Option<&AuctionSummary>, current: AuctionState, now_ms: u
         over_ms,
         epoch_ms,
         dealt: dealt.cloned(),
+        timestamp_base: timestamp_base(stored, current.version),
     };
     let records = order_row.map_or_else(Vec::new, |order_row| order_records(&mut summary, order_row));
     // The final price never changes, so price rows are never deleted.
@@ -280,6 +290,12 @@ fn search_fields_json(summary: &AuctionSummary, currency: &str, price: u64) -> S
         price: summary.over_ms.map(|_| price),
     };
     serde_json::to_string(&fields).unwrap_or_default()
+}
+
+/// Caps the high bits of the write timestamp, but never below those of the stored rows, which a write must supersede.
+fn timestamp_base(stored: Option<&AuctionSummary>, version: u32) -> Option<u32> {
+    let stored_base = stored.map_or(0, |summary| summary.timestamp_base.unwrap_or(summary.version));
+    Some(stored_base.max(TIMESTAMP_BASE_MAX)).filter(|base| *base < version)
 }
 
 /// The order's records for the lists of its seller, every buyer it was offered to, and operators. Updates the summary.
@@ -455,5 +471,33 @@ mod tests {
                 .all(|record| record.body == "to bob" && record.at_ms == 9_000)
         );
         assert!(first.version() < next.version() && first.records[0].order < next.records[0].order);
+    }
+
+    fn edited(stored: Option<&AuctionSummary>, version: u32) -> AuctionWrite {
+        project(stored, AuctionState { version, ..state(Phase::Scheduled, 0, 0) }, 1_000).unwrap()
+    }
+
+    #[test]
+    fn write_timestamps_increase_and_stay_in_the_past_after_any_number_of_edits() {
+        const YEAR_2020_US: u64 = 1_577_836_800_000_000;
+        let mut last = edited(None, 1);
+        for version in (2..2_000).chain([1 << 23, u32::MAX]) {
+            let next = edited(Some(&last.summary), version);
+            assert!((last.version() + 1..YEAR_2020_US).contains(&next.version()), "{version}");
+            assert_eq!(next.version(), edited(None, version).version(), "writers agree on {version}");
+            last = next;
+        }
+    }
+
+    #[test]
+    fn write_timestamps_supersede_rows_of_release_0_1_0() {
+        let released = |version: u32| (u64::from(version) << 40) + 1;
+        assert_eq!(edited(None, 1_024).version(), released(1_024));
+        for version in [1_024, 1_635, 5_000] {
+            let stored = AuctionSummary { timestamp_base: None, ..edited(None, version).summary };
+            let next = edited(Some(&stored), version + 1);
+            let last = edited(Some(&next.summary), version + 2);
+            assert_eq!([next.version(), last.version()], [released(version) + 1, released(version) + 2]);
+        }
     }
 }
