@@ -132,7 +132,7 @@ keys! {
     auth_operators: String = "auth.operators", "", "", "Comma-separated ids of accounts with the operator role. The first operator must be listed here.";
     push_services: String = "push.services", "fcm.googleapis.com,*.push.services.mozilla.com,*.notify.windows.com,*.push.apple.com", "", "Comma-separated hosts allowed as Web Push endpoints. A leading `*.` matches subdomains. Empty: push notifications are disabled.";
     push_contact: String = "push.contact", "", "", "VAPID contact for push services, such as mailto:ops@example.com. Apple requires it.";
-    archive_url: String = "archive.url", "", "", "Cassandra or ScyllaDB for search and history, shared by all nodes: cql://[USER:PASSWORD@]HOST[:PORT][,HOST]/KEYSPACE[?OPTION[&OPTION]]. Options: replicas=N (default 3), and ca=FILE (PEM CA certificates, enables TLS). Empty: an embedded archive in each node's node.dir. Sensitive.";
+    archive_url: String = "archive.url", "", "", "Cassandra or ScyllaDB for search and history, shared by all nodes: cql://[USER:PASSWORD@]HOST[:PORT][,HOST]/KEYSPACE[?OPTION[&OPTION]]. Options: replicas=N (default 3), datacenter=NAME (the one that receives requests), and ca=FILE (PEM CA certificates, enables TLS). Empty: an embedded archive in each node's node.dir. Sensitive.";
     archive_backlog: u32 = "archive.backlog", "50000", "records", "Maximum chat messages and audit entries buffered while the archive is unavailable. The excess is lost. Auctions, bids and orders never are.";
     archive_cache_bytes: u64 = "archive.cache_bytes", "33554432", "bytes", "Page cache of the embedded archive.";
     archive_cql_cache_bytes: u64 = "archive.cql_cache_bytes", "201326592", "bytes", "Memory for cached search results when archive.url is set.";

@@ -12,6 +12,7 @@ mod invalidation;
 mod read_cache;
 mod rejection;
 pub(crate) mod schema;
+mod topology;
 
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
 use address::{CqlAddress, parse};
@@ -93,7 +94,7 @@ pub(crate) struct Cql {
 
 impl Cql {
     pub(crate) fn new(url: &str, cache_bytes: usize) -> Result<Cql, ArchiveError> {
-        const URL_SYNTAX: &str = "expected cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]], where OPTION is replicas=N or ca=FILE";
+        const URL_SYNTAX: &str = "expected cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]], where OPTION is replicas=N, datacenter=NAME or ca=FILE";
         let address = parse(url).ok_or_else(|| ArchiveError::Unavailable(URL_SYNTAX.into()))?;
         Ok(Cql {
             tls: address.ca.as_deref().map(address::tls).transpose()?,
@@ -155,7 +156,11 @@ impl Connection {
         if let Some((name, password)) = &address.user {
             builder = builder.user(name, password);
         }
+        if let Some(datacenter) = &address.datacenter {
+            builder = builder.prefer_datacenter(datacenter.clone());
+        }
         let session = builder.build().await.map_err(failed)?;
+        topology::Topology::of(&session).check_datacenter(address.datacenter.as_deref())?;
         schema::open(&session, &address.keyspace, address.replicas).await?;
         let prepare = async |text: &str| {
             let mut statement = session.prepare(text).await.map_err(failed)?;

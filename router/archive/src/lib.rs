@@ -162,7 +162,7 @@ impl Archive {
     /// Creates a client for a shared CQL archive. It connects lazily, so the database may still be down.
     ///
     /// The URL is `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`. The options are `replicas=N`
-    /// (default 3) and `ca=FILE`, which enables TLS with the CA certificates in that PEM file.
+    /// (default 3), `datacenter=NAME` and `ca=FILE`, which enables TLS with the CA certificates in that PEM file.
     ///
     /// # Errors
     /// Fails if the URL is invalid or its CA file cannot be read.

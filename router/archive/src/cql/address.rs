@@ -1,5 +1,5 @@
 //! Parses the URL of a shared archive: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`, with the
-//! options `replicas=N` and `ca=FILE`.
+//! options `replicas=N`, `datacenter=NAME` and `ca=FILE`.
 //!
 //! `ca` makes TLS mandatory. Public CAs are not trusted by default: the driver addresses nodes by IP, so certificates
 //! must name those addresses, and no public CA certifies a private one.
@@ -18,6 +18,8 @@ pub(super) struct CqlAddress {
     pub(super) user: Option<(String, String)>,
     pub(super) keyspace: String,
     pub(super) replicas: u32,
+    /// The datacenter that receives all requests.
+    pub(super) datacenter: Option<String>,
     /// Path of a PEM file with the CA certificates to trust.
     pub(super) ca: Option<String>,
 }
@@ -31,10 +33,11 @@ pub(super) fn parse(url: &str) -> Option<CqlAddress> {
         Some((user, hosts)) => (Some(user.split_once(':')?), hosts),
         None => (None, hosts),
     };
-    let (mut replicas, mut ca) = (3, None);
+    let (mut replicas, mut datacenter, mut ca) = (3, None, None);
     for setting in query.split_terminator('&') {
         match setting.split_once('=')? {
             ("replicas", number) => replicas = number.parse().ok().filter(|number| *number > 0)?,
+            ("datacenter", name) if !name.is_empty() => datacenter = Some(name.to_owned()),
             ("ca", file) if !file.is_empty() => ca = Some(file.to_owned()),
             _ => return None,
         }
@@ -56,6 +59,7 @@ pub(super) fn parse(url: &str) -> Option<CqlAddress> {
         user: user.map(|(name, password)| (name.to_owned(), password.to_owned())),
         keyspace: keyspace.to_owned(),
         replicas,
+        datacenter,
         ca,
     })
 }
@@ -91,6 +95,7 @@ mod tests {
             user: user.map(|(name, password)| (name.to_owned(), password.to_owned())),
             keyspace: "rushroom".into(),
             replicas,
+            datacenter: None,
             ca: None,
         };
         assert_eq!(parse("cql://a/rushroom"), Some(address(&["a:9042"], None, 3)));
@@ -106,7 +111,10 @@ mod tests {
                 Some(CqlAddress { ca, ..plain })
             );
         }
+        let seoul = parse("cql://a/rushroom?datacenter=seoul").unwrap();
+        assert_eq!(seoul.datacenter.as_deref(), Some("seoul"));
         for invalid in [
+            "cql://a/x?datacenter=",
             "",
             "a/b",
             "cql://a",

@@ -15,6 +15,7 @@ const CREATE_STEPS_TABLE: &str = "CREATE TABLE IF NOT EXISTS steps (step int PRI
 /// Creates the keyspace if necessary, selects it and migrates it.
 pub(super) async fn open(session: &Session, keyspace: &str, replicas: u32) -> Result<(), ArchiveError> {
     if session.get_cluster_state().get_keyspace(keyspace).is_none() {
+        super::topology::Topology::of(session).check_replicas(replicas)?;
         let create = format!(
             "CREATE KEYSPACE IF NOT EXISTS {keyspace} WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {replicas}}}"
         );
