@@ -1,51 +1,105 @@
 //! A lazy, automatically reconnecting connection to a single Redis server or a Redis Cluster.
+//!
+//! The `redis` crate reconnects only when a socket closes. A failover can instead leave the socket silent, or attached
+//! to a server that is now a replica, so a timeout or `READONLY` replaces the connection here. A `MOVED` response shows
+//! that a single address belongs to a cluster, as with managed services, and switches to the cluster client.
 
+use parking_lot::Mutex;
 use redis::{
-    Client, Cmd, Pipeline, RedisFuture, RedisResult, Value,
+    Client, Cmd, ErrorKind, Pipeline, RedisError, RedisFuture, RedisResult, ServerErrorKind, Value,
     aio::{ConnectionLike, ConnectionManager, ConnectionManagerConfig},
     cluster::{ClusterClient, ClusterConfig},
     cluster_async::ClusterConnection,
 };
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY_MS: u64 = 1_000;
+/// Minimum age of a connection before it is replaced, so that a burst of failures causes one reconnect.
+const MIN_AGE: Duration = Duration::from_secs(2);
+/// The same for a cluster, where reconnecting also interrupts requests to the healthy nodes.
+const MIN_CLUSTER_AGE: Duration = Duration::from_secs(30);
 
-/// Cheap to clone. Clones share their connections.
+pub(super) struct RedisConnection {
+    urls: Vec<String>,
+    /// The backend in use and when it was opened.
+    current: Mutex<(Backend, Instant)>,
+}
+
+impl RedisConnection {
+    /// Several comma-separated URLs select cluster mode from the start.
+    pub(super) fn open(urls: &str) -> RedisResult<RedisConnection> {
+        let urls: Vec<String> = urls.split(',').map(|url| url.trim().to_owned()).collect();
+        let current = Mutex::new((Backend::open(&urls, false)?, Instant::now()));
+        Ok(RedisConnection { urls, current })
+    }
+
+    pub(super) fn backend(&self) -> Backend {
+        self.current.lock().0.clone()
+    }
+
+    /// Replaces the connection if this error shows that it leads to the wrong server.
+    pub(super) fn on_error(&self, error: &RedisError) {
+        // Redis 6 wraps a script's error in a generic one.
+        let is_replica = error.kind() == ErrorKind::Server(ServerErrorKind::ReadOnly)
+            || error.detail().is_some_and(|detail| detail.contains("READONLY"));
+        let is_moved = error.kind() == ErrorKind::Server(ServerErrorKind::Moved);
+        if is_moved || is_replica || error.is_timeout() {
+            self.reconnect(is_moved);
+        }
+    }
+
+    pub(super) fn on_timeout(&self) {
+        self.reconnect(false);
+    }
+
+    fn reconnect(&self, needs_cluster: bool) {
+        let mut current = self.current.lock();
+        let is_cluster = matches!(current.0, Backend::Cluster(_));
+        let min_age = match (is_cluster, needs_cluster) {
+            (true, _) => MIN_CLUSTER_AGE,
+            (false, true) => Duration::ZERO,
+            (false, false) => MIN_AGE,
+        };
+        if current.1.elapsed() >= min_age
+            && let Ok(backend) = Backend::open(&self.urls, is_cluster || needs_cluster)
+        {
+            *current = (backend, Instant::now());
+        }
+    }
+}
+
+/// Cheap to clone. Clones share their sockets.
 #[derive(Clone)]
-pub(super) enum RedisConnection {
+pub(super) enum Backend {
     One(ConnectionManager),
     Cluster(ClusterConnection),
 }
 
-impl RedisConnection {
-    /// Several comma-separated URLs select cluster mode.
-    pub(super) fn open(urls: &str) -> RedisResult<RedisConnection> {
-        let urls: Vec<&str> = urls.split(',').map(str::trim).collect();
-        if let [url] = urls[..] {
+impl Backend {
+    fn open(urls: &[String], is_cluster: bool) -> RedisResult<Backend> {
+        if let ([url], false) = (urls, is_cluster) {
             let config = ConnectionManagerConfig::new()
                 .set_connection_timeout(Some(CONNECT_TIMEOUT))
                 .set_response_timeout(Some(super::RESPONSE_TIMEOUT))
                 .set_max_delay(Duration::from_millis(MAX_RETRY_DELAY_MS));
-            return ConnectionManager::new_lazy_with_config(Client::open(url)?, config).map(RedisConnection::One);
+            return ConnectionManager::new_lazy_with_config(Client::open(url.as_str())?, config).map(Backend::One);
         }
-        let client = ClusterClient::builder(urls)
+        let client = ClusterClient::builder(urls.iter().map(String::as_str))
             .max_retry_wait(MAX_RETRY_DELAY_MS)
             .build()?;
         let config = ClusterConfig::new()
             .set_connection_timeout(CONNECT_TIMEOUT)
             .set_response_timeout(super::RESPONSE_TIMEOUT);
-        Ok(RedisConnection::Cluster(
-            client.get_pending_async_connection_with_config(config),
-        ))
+        Ok(Backend::Cluster(client.get_pending_async_connection_with_config(config)))
     }
 }
 
-impl ConnectionLike for RedisConnection {
+impl ConnectionLike for Backend {
     fn req_packed_command<'a>(&'a mut self, cmd: &'a Cmd) -> RedisFuture<'a, Value> {
         match self {
-            RedisConnection::One(one) => one.req_packed_command(cmd),
-            RedisConnection::Cluster(cluster) => cluster.req_packed_command(cmd),
+            Backend::One(one) => one.req_packed_command(cmd),
+            Backend::Cluster(cluster) => cluster.req_packed_command(cmd),
         }
     }
 
@@ -56,15 +110,15 @@ impl ConnectionLike for RedisConnection {
         count: usize,
     ) -> RedisFuture<'a, Vec<Value>> {
         match self {
-            RedisConnection::One(one) => one.req_packed_commands(pipeline, offset, count),
-            RedisConnection::Cluster(cluster) => cluster.req_packed_commands(pipeline, offset, count),
+            Backend::One(one) => one.req_packed_commands(pipeline, offset, count),
+            Backend::Cluster(cluster) => cluster.req_packed_commands(pipeline, offset, count),
         }
     }
 
     fn get_db(&self) -> i64 {
         match self {
-            RedisConnection::One(one) => one.get_db(),
-            RedisConnection::Cluster(cluster) => cluster.get_db(),
+            Backend::One(one) => one.get_db(),
+            Backend::Cluster(cluster) => cluster.get_db(),
         }
     }
 }

@@ -189,7 +189,7 @@ impl RedisState {
     /// Adds usage worth `taken_us` of refill time and returns the total debt across all edges.
     pub(crate) async fn add_debt(&self, kind: &str, who: &str, taken_us: u64) -> Option<u64> {
         let inner = self.0.as_ref()?;
-        let mut connection = inner.connection.clone();
+        let mut connection = inner.connection.backend();
         let mut request = ADD_DEBT.key(format!("rushroom:limit:{kind}:{who}"));
         request.arg(taken_us);
         inner.request("limits", request.invoke_async(&mut connection)).await
@@ -313,20 +313,26 @@ fn decode_message(stored: &str) -> Option<ChatMessage> {
 
 impl Inner {
     async fn cmd<T: redis::FromRedisValue>(&self, what: &'static str, cmd: &Cmd) -> Option<T> {
-        let mut connection = self.connection.clone();
+        let mut connection = self.connection.backend();
         self.request(what, cmd.query_async(&mut connection)).await
     }
 
     async fn pipe<T: redis::FromRedisValue>(&self, what: &'static str, pipe: &Pipeline) -> Option<T> {
-        let mut connection = self.connection.clone();
+        let mut connection = self.connection.backend();
         self.request(what, pipe.query_async(&mut connection)).await
     }
 
     /// Runs a request with a timeout and tracks Redis's health. Only transitions are logged.
     async fn request<T>(&self, what: &'static str, response: impl Future<Output = RedisResult<T>>) -> Option<T> {
         let response = match time::timeout(RESPONSE_TIMEOUT, response).await {
-            Ok(response) => response.map_err(|error| error.to_string()),
-            Err(_) => Err("timed out".to_owned()),
+            Ok(response) => response.map_err(|error| {
+                self.connection.on_error(&error);
+                error.to_string()
+            }),
+            Err(_) => {
+                self.connection.on_timeout();
+                Err("timed out".to_owned())
+            }
         };
         let mut last_error = self.last_error.lock();
         match response {

@@ -151,6 +151,68 @@ async fn an_outage_is_reported_and_the_connection_recovers() {
     }
 }
 
+/// Waits until a write for this user succeeds.
+async fn wait_for_write(redis_state: &RedisState, who: &str) {
+    let until = Instant::now() + timing::limit(Duration::from_secs(20));
+    while redis_state.add_debt("bid", who, 1).await.is_none() {
+        assert!(Instant::now() < until, "{who}: {:?}", redis_state.warning());
+        time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_behind_one_address_is_detected() {
+    let dir = tempfile::tempdir().unwrap();
+    let redis = Service::start("redis", dir.path(), &[("REDIS_CLUSTER", "3")]);
+    let (first, _) = redis.variable("REDIS_CLUSTER").split_once(',').unwrap();
+    let redis_state = RedisState::open(first).unwrap();
+    // Enough keys to reach every master.
+    for user in 0..30 {
+        wait_for_write(&redis_state, &user.to_string()).await;
+    }
+    assert_eq!(redis_state.warning(), None);
+}
+
+/// A proxy that, like a DNS name, sends each new connection to the current `target`. Returns its URL.
+async fn endpoint(target: watch::Receiver<String>) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("redis://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let address = target.borrow().replace("redis://", "");
+            tokio::spawn(async move {
+                let mut server = tokio::net::TcpStream::connect(address).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut server).await
+            });
+        }
+    });
+    url
+}
+
+#[tokio::test]
+async fn a_failover_that_leaves_the_connection_open_is_followed() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [old, new] = dirs.each_ref().map(|dir| Service::start("redis", dir.path(), &[]));
+    let (target, receiver) = watch::channel(old.variable("REDIS").to_owned());
+    let url = endpoint(receiver).await;
+    let [demoted, silent] = [(); 2].map(|()| RedisState::open(&url).unwrap());
+    wait_for_write(&demoted, "ann").await;
+    wait_for_write(&silent, "ann").await;
+
+    let (_, port) = new.variable("REDIS").rsplit_once(':').unwrap();
+    let mut demote = redis::cmd("REPLICAOF");
+    demote.arg("127.0.0.1").arg(port);
+    let done: Option<()> = demoted.0.as_ref().unwrap().cmd("limits", &demote).await;
+    assert_eq!(done, Some(()));
+    target.send_replace(new.variable("REDIS").to_owned());
+    assert_eq!(demoted.add_debt("bid", "ann", 1).await, None);
+    wait_for_write(&demoted, "ann").await;
+
+    old.signal("STOP");
+    assert_eq!(silent.add_debt("bid", "ann", 1).await, None);
+    wait_for_write(&silent, "ann").await;
+}
+
 /// Runs sync rounds until both edges know the same number of revocations.
 async fn agree(edges: &mut [(RedisState, Tokens, RevocationSync); 2]) {
     let until = Instant::now() + timing::limit(Duration::from_secs(20));
