@@ -1,6 +1,6 @@
 //! Opens object stores for backups, recordings and item media from a URL: an S3 bucket or a local directory.
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{ObjectStore, RetryConfig};
@@ -44,7 +44,16 @@ fn parse_location(url: &str) -> Result<Location, OpenError> {
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
     let prefix = Path::parse(prefix.trim_end_matches('/')).map_err(|error| bad(error.to_string()))?;
     let s3 = AmazonS3Builder::from_env().with_bucket_name(bucket);
+    // An explicit `AWS_ALLOW_HTTP` wins.
+    let s3 = if has_http_endpoint(&s3) && std::env::var_os("AWS_ALLOW_HTTP").is_none() { s3.with_allow_http(true) } else { s3 };
     Ok(Location::Bucket(Box::new(s3), prefix))
+}
+
+/// Whether the endpoint in effect is an `http://` URL.
+fn has_http_endpoint(s3: &AmazonS3Builder) -> bool {
+    let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let endpoint = keys.iter().find_map(|key| s3.get_config_value(key));
+    endpoint.is_some_and(|url| url.to_ascii_lowercase().starts_with("http://"))
 }
 
 /// Opens `s3://BUCKET/PREFIX` or `file:///DIRECTORY`, and returns the store and its path prefix. S3 credentials, region
@@ -90,4 +99,19 @@ pub(crate) fn validate_url(url: &str) -> Result<(), OpenError> {
         return Ok(());
     }
     open(url).map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_http_endpoint_allows_plain_http() {
+        let with = |url: &str| AmazonS3Builder::new().with_endpoint(url);
+        assert!(has_http_endpoint(&with("http://127.0.0.1:9000")));
+        assert!(!has_http_endpoint(&with("https://s3.example")));
+        assert!(!has_http_endpoint(&AmazonS3Builder::new()));
+        let overridden = with("http://127.0.0.1:9000").with_config(AmazonS3ConfigKey::S3Endpoint, "https://s3.example");
+        assert!(!has_http_endpoint(&overridden));
+    }
 }

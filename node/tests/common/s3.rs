@@ -46,7 +46,6 @@ impl S3 {
             ("AWS_REGION", self.0.variable("S3_REGION")),
             ("AWS_ACCESS_KEY_ID", self.0.variable("S3_KEY")),
             ("AWS_SECRET_ACCESS_KEY", self.0.variable("S3_SECRET")),
-            ("AWS_ALLOW_HTTP", "true"),
         ]
     }
 }
