@@ -303,6 +303,8 @@ pub enum LoginProtocol {
         issuer: String,
         /// The requested scopes: `openid` and the one that grants the display name.
         scope: String,
+        /// The accepted ID token signatures, of RS256, ES256, EdDSA and HS256.
+        algorithms: Vec<String>,
     },
     /// OAuth 2 with Naver's profile API.
     Naver {

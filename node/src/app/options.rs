@@ -135,8 +135,13 @@ fn providers(config: &Config) -> Vec<ProviderOptions> {
     let oidc_with_scope = |issuer: &str, scope: &str| LoginProtocol::Oidc {
         issuer: issuer.into(),
         scope: scope.into(),
+        algorithms: ["RS256", "ES256", "EdDSA"].map(String::from).into(),
     };
-    let oidc = |issuer| oidc_with_scope(issuer, "openid profile");
+    let generic = LoginProtocol::Oidc {
+        issuer: config.auth_oidc_issuer.clone(),
+        scope: config.auth_oidc_scopes.clone(),
+        algorithms: split_list(&config.auth_oidc_algorithms).map(String::from).collect(),
+    };
     let naver = LoginProtocol::Naver {
         login: "https://nid.naver.com".into(),
         api: "https://openapi.naver.com".into(),
@@ -145,7 +150,7 @@ fn providers(config: &Config) -> Vec<ProviderOptions> {
         (
             "google",
             "Google",
-            oidc("https://accounts.google.com"),
+            oidc_with_scope("https://accounts.google.com", "openid profile"),
             &config.auth_google,
             &config.auth_google_secret,
         ),
@@ -160,7 +165,7 @@ fn providers(config: &Config) -> Vec<ProviderOptions> {
         (
             "oidc",
             &config.auth_oidc_label,
-            oidc(&config.auth_oidc_issuer),
+            generic,
             &config.auth_oidc,
             &config.auth_oidc_secret,
         ),
@@ -207,7 +212,7 @@ mod tests {
             let config = read(&[&TomlFile::parse("file", settings)]).unwrap();
             let row = |one: ProviderOptions| {
                 let asked = match one.protocol {
-                    LoginProtocol::Oidc { issuer, scope } => format!("{issuer} for {scope}"),
+                    LoginProtocol::Oidc { issuer, scope, .. } => format!("{issuer} for {scope}"),
                     LoginProtocol::Naver { login, api } => format!("{login} and {api}"),
                 };
                 format!(
@@ -225,6 +230,22 @@ mod tests {
         ];
         assert_eq!(offered(settings), all);
         assert!(offered("").is_empty());
+    }
+
+    #[test]
+    fn the_generic_provider_takes_scopes_and_algorithms() {
+        let with = |more: &str| {
+            let settings = format!("[auth]\noidc = 'o1'\noidc_issuer = 'https://id.example'\n{more}");
+            read(&[&TomlFile::parse("file", &settings)]).ok()
+        };
+        let config = with("oidc_secret = 's'\noidc_scopes = 'openid name'\noidc_algorithms = 'HS256, ES256'").unwrap();
+        assert!(matches!(
+            &providers(&config)[0].protocol,
+            LoginProtocol::Oidc { scope, algorithms, .. } if scope == "openid name" && algorithms.join(" ") == "HS256 ES256"
+        ));
+        for invalid in ["oidc_scopes = 'name'", "oidc_algorithms = 'none'", "oidc_algorithms = 'HS256'"] {
+            assert!(with(invalid).is_none(), "{invalid}");
+        }
     }
 
     #[test]

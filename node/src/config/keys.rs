@@ -125,6 +125,8 @@ keys! {
     auth_oidc_issuer: String = "auth.oidc_issuer", "", "", "Issuer URL of another OpenID Connect provider, exactly as in its `iss` claim. Empty: disabled.";
     auth_oidc: String = "auth.oidc", "", "", "Client id at auth.oidc_issuer.";
     auth_oidc_secret: String = "auth.oidc_secret", "", "", "Client secret at auth.oidc_issuer. Empty: a public client. Sensitive.";
+    auth_oidc_scopes: String = "auth.oidc_scopes", "openid profile", "", "Space-separated scopes requested from auth.oidc_issuer. Must include openid.";
+    auth_oidc_algorithms: String = "auth.oidc_algorithms", "RS256,ES256,EdDSA", "", "Comma-separated ID token signatures accepted from auth.oidc_issuer: RS256, ES256, EdDSA, or HS256 with auth.oidc_secret as the key.";
     auth_oidc_label: String = "auth.oidc_label", "OpenID", "", "Label of the sign-in button for auth.oidc_issuer.";
     auth_token_s: u64 = "auth.token_s", "600", "s", "Lifetime of an account's access token. A sign-out or ban takes effect within this time.";
     auth_session_days: u64 = "auth.session_days", "30", "days", "Inactivity after which a session expires.";

@@ -105,6 +105,22 @@ const RULES: &[Rule] = &[
         message: "must use https, or an eavesdropper could impersonate any user (http is allowed only on loopback)",
     },
     Rule {
+        keys: &["auth.oidc_scopes"],
+        is_valid: |c| c.auth_oidc_scopes.split(' ').any(|scope| scope == "openid"),
+        message: "must be separated by spaces and include openid",
+    },
+    Rule {
+        keys: &["auth.oidc_algorithms"],
+        is_valid: |c| {
+            let is_usable = |name: &str| {
+                matches!(name, "RS256" | "ES256" | "EdDSA") || (name == "HS256" && !c.auth_oidc_secret.is_empty())
+            };
+            let names = || split_list(&c.auth_oidc_algorithms);
+            names().next().is_some() && names().all(is_usable)
+        },
+        message: "must list one or more of RS256, ES256, EdDSA and HS256, and HS256 needs auth.oidc_secret",
+    },
+    Rule {
         keys: &["auth.token_s", "auth.session_days"],
         is_valid: |c| (30..=86_400).contains(&c.auth_token_s) && (1..=3_650).contains(&c.auth_session_days),
         message: "must be between 30 and 86400, and auth.session_days between 1 and 3650",

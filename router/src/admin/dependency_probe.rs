@@ -3,7 +3,7 @@
 //! The edge uses them only occasionally, so a probe lets operators see an outage before users do. Redis and the archive
 //! are in constant use and report their own failures. The results only produce warnings and never block a request.
 
-use crate::auth::login::ProviderEntry;
+use crate::auth::login::{LoginError, ProviderEntry};
 use parking_lot::Mutex;
 use std::{
     sync::{Arc, Weak},
@@ -43,9 +43,12 @@ async fn probe(state: &DependencyProbe) -> Vec<String> {
     }
     for entry in state.providers.iter() {
         let result = time::timeout(PROBE_TIMEOUT, entry.provider.probe()).await;
-        if !matches!(result, Ok(Ok(()))) {
-            warnings.push(format!("{} is unavailable: new logins fail", entry.label));
-        }
+        let problem = match result {
+            Ok(Ok(())) => continue,
+            Ok(Err(LoginError::Invalid(why))) => format!("misconfigured ({why})"),
+            _ => "unavailable".to_owned(),
+        };
+        warnings.push(format!("{} is {problem}: new logins fail", entry.label));
     }
     warnings
 }

@@ -1,11 +1,12 @@
 //! A `jsonwebtoken` crypto provider backed by `ring`, for verifying our own tokens and OIDC ID tokens. Its built-in
 //! providers would each link another crypto library.
 //!
-//! Supports RS256, ES256 and EdDSA.
+//! Supports RS256, ES256, EdDSA and HS256.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
-use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, EncodingKey};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, EncodingKey};
+use ring::hmac;
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
@@ -39,6 +40,9 @@ impl Verifier<Vec<u8>> for RingVerifier {
             (Algorithm::EdDSA, DecodingKeyKind::SecretOrDer(key)) => {
                 UnparsedPublicKey::new(&ED25519, key).verify(message, signature)
             }
+            (Algorithm::HS256, DecodingKeyKind::SecretOrDer(key)) if self.1.family() == AlgorithmFamily::Hmac => {
+                hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, key), message, signature)
+            }
             _ => return Err(signature::Error::new()),
         };
         verified.map_err(|_| signature::Error::new())
@@ -64,7 +68,7 @@ fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
 
 fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>> {
     match algorithm {
-        Algorithm::EdDSA | Algorithm::RS256 | Algorithm::ES256 => Ok(Box::new(RingVerifier(*algorithm, key.clone()))),
+        Algorithm::EdDSA | Algorithm::RS256 | Algorithm::ES256 | Algorithm::HS256 => Ok(Box::new(RingVerifier(*algorithm, key.clone()))),
         _ => Err(ErrorKind::InvalidAlgorithm.into()),
     }
 }

@@ -87,7 +87,7 @@ pub(crate) trait Provider: Send + Sync {
         code: &str,
         issuer: Option<&str>,
     ) -> Result<VerifiedIdentity, LoginError>;
-    /// Checks that the provider is reachable, if its protocol allows that.
+    /// Checks that the provider is reachable and is the configured issuer, if its protocol allows that.
     async fn probe(&self) -> Result<(), LoginError> {
         Ok(())
     }
@@ -118,7 +118,7 @@ pub(crate) fn providers(options: &[ProviderOptions]) -> Vec<ProviderEntry> {
         id: config.id.clone(),
         label: config.label.clone(),
         provider: match &config.protocol {
-            LoginProtocol::Oidc { issuer, scope } => Arc::new(oidc::Oidc::new(http.clone(), issuer, scope, config)),
+            LoginProtocol::Oidc { issuer, scope, algorithms } => Arc::new(oidc::Oidc::new(http.clone(), issuer, scope, algorithms, config)),
             LoginProtocol::Naver { login, api } => Arc::new(naver::Naver::new(http.clone(), login, api, config)),
         },
     };

@@ -22,8 +22,6 @@ use tokio::{sync::Mutex, time::Instant};
 
 const METADATA_TTL: Duration = Duration::from_secs(3_600);
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
-/// Accepted signature algorithms. `none` and HMAC are excluded.
-const ALGORITHMS: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
 /// Tolerated clock skew.
 const LEEWAY_S: u64 = 60;
 /// From OpenID Connect Core, section 2.
@@ -34,6 +32,8 @@ pub(crate) struct Oidc {
     client: String,
     secret: SecretString,
     scope: String,
+    /// Accepted signature algorithms.
+    algorithms: Vec<Algorithm>,
 }
 
 /// An issuer and its cached metadata.
@@ -83,14 +83,15 @@ struct Claims {
 impl Issuer {
     async fn discovery(&self) -> Result<DiscoveryDocument, LoginError> {
         let document = format!("{}/.well-known/openid-configuration", self.name.trim_end_matches('/'));
-        fetch_json(self.http.get(&document)).await
+        let discovery: DiscoveryDocument = fetch_json(self.http.get(&document)).await?;
+        if discovery.issuer != self.name {
+            return Err(LoginError::Invalid("issuer mismatch in the discovery document"));
+        }
+        Ok(discovery)
     }
 
     async fn fetch(&self) -> Result<Metadata, LoginError> {
         let discovery = self.discovery().await?;
-        if discovery.issuer != self.name {
-            return Err(LoginError::Invalid("issuer mismatch in the discovery document"));
-        }
         let keys = fetch_json(self.http.get(&discovery.jwks_uri)).await?;
         Ok(Metadata {
             at: Instant::now(),
@@ -118,7 +119,7 @@ impl Issuer {
 }
 
 impl Oidc {
-    pub(super) fn new(http: HttpClient, issuer: &str, scope: &str, options: &ProviderOptions) -> Oidc {
+    pub(super) fn new(http: HttpClient, issuer: &str, scope: &str, algorithms: &[String], options: &ProviderOptions) -> Oidc {
         crate::auth::install();
         Oidc {
             issuer: Arc::new(Issuer {
@@ -130,6 +131,7 @@ impl Oidc {
             client: options.client_id.clone(),
             secret: options.secret.clone(),
             scope: scope.into(),
+            algorithms: algorithms.iter().filter_map(|name| name.parse().ok()).collect(),
         }
     }
 
@@ -166,11 +168,18 @@ impl Oidc {
 
     async fn claims(&self, token: &str, flow: &LoginFlow) -> Result<Claims, LoginError> {
         let header = jsonwebtoken::decode_header(token).map_err(|_| LoginError::Invalid("malformed ID token"))?;
-        if !ALGORITHMS.contains(&header.alg) {
+        if !self.algorithms.contains(&header.alg) {
             return Err(LoginError::Invalid("unsupported signature algorithm"));
         }
-        let key = self.key(header.kid.as_deref()).await?;
-        let key = DecodingKey::from_jwk(&key).map_err(|_| LoginError::Invalid("unusable signing key"))?;
+        let key = match header.alg {
+            Algorithm::HS256 if self.secret.0.is_empty() => return Err(LoginError::Invalid("HS256 without a secret")),
+            // The key is the client secret (OpenID Connect Core, section 10.1), never a published key.
+            Algorithm::HS256 => DecodingKey::from_secret(self.secret.0.as_bytes()),
+            _ => {
+                let key = self.key(header.kid.as_deref()).await?;
+                DecodingKey::from_jwk(&key).map_err(|_| LoginError::Invalid("unusable signing key"))?
+            }
+        };
         let mut validation = Validation::new(header.alg);
         validation.set_issuer(&[&self.issuer.name]);
         validation.set_audience(&[&self.client]);

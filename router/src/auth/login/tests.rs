@@ -112,6 +112,7 @@ impl MockProvider {
             HttpClient::new(timeout).unwrap(),
             &self.url,
             "openid profile",
+            &["RS256", "ES256", "EdDSA"].map(String::from),
             &client(&self.url),
         )
     }
@@ -124,6 +125,7 @@ fn client(issuer: &str) -> ProviderOptions {
         protocol: LoginProtocol::Oidc {
             issuer: issuer.into(),
             scope: "openid profile".into(),
+            algorithms: Vec::new(),
         },
         client_id: "us".into(),
         secret: SecretString("s e+cret".into()),
@@ -324,6 +326,39 @@ async fn the_discovery_document_is_validated() {
         mock.oidc().authorization_url(&flow(), None).await.is_err(),
         "no address"
     );
+}
+
+#[tokio::test]
+async fn the_probe_reports_an_issuer_mismatch() {
+    let mock = MockProvider::start().await;
+    assert_eq!(mock.oidc().probe().await, Ok(()));
+    mock.responses.lock().discovery["issuer"] = "https://login.example/TENANT/v2.0".into();
+    let mismatch = LoginError::Invalid("issuer mismatch in the discovery document");
+    assert_eq!(mock.oidc().probe().await, Err(mismatch));
+}
+
+#[tokio::test]
+async fn hs256_is_accepted_only_if_enabled_and_signed_with_the_client_secret() {
+    let (mock, flow) = (MockProvider::start().await, flow());
+    let public_key = key(1).public_key().as_ref().to_vec();
+    for (algorithm, secret, signing_key, is_accepted) in [
+        ("HS256", "secret", &b"secret"[..], true),
+        ("EdDSA", "secret", &b"secret"[..], false),
+        ("HS256", "secret", &public_key[..], false),
+        ("HS256", "", &b""[..], false),
+    ] {
+        let part = |value: Value| URL_SAFE_NO_PAD.encode(value.to_string());
+        let header = part(json!({"alg": "HS256", "kid": "one"}));
+        let body = format!("{header}.{}", part(claims(&mock.url, &flow)));
+        let tag = ring::hmac::sign(&ring::hmac::Key::new(ring::hmac::HMAC_SHA256, signing_key), body.as_bytes());
+        let token = format!("{body}.{}", URL_SAFE_NO_PAD.encode(tag));
+        mock.responses.lock().token = Arc::new(move || tokens(token.clone()));
+        let options = ProviderOptions { secret: SecretString(secret.into()), ..client(&mock.url) };
+        let http = HttpClient::new(timing::limit(Duration::from_secs(2))).unwrap();
+        let oidc = Oidc::new(http, &mock.url, "openid", &[algorithm.to_owned()], &options);
+        let result = oidc.exchange_code(&flow, "c0de", None).await;
+        assert_eq!(result.is_ok(), is_accepted, "{algorithm}, {secret}: {result:?}");
+    }
 }
 
 /// Advances the tokio clock.
