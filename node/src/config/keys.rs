@@ -132,7 +132,7 @@ keys! {
     auth_session_days: u64 = "auth.session_days", "30", "days", "Inactivity after which a session expires.";
     auth_guest_sellers: bool = "auth.guest_sellers", "false", "", "Lets guests sell as well as bid, for demos and clusters without an identity provider.";
     auth_operators: String = "auth.operators", "", "", "Comma-separated ids of accounts with the operator role. The first operator must be listed here.";
-    push_services: String = "push.services", "fcm.googleapis.com,*.push.services.mozilla.com,*.notify.windows.com,*.push.apple.com", "", "Comma-separated hosts allowed as Web Push endpoints. A leading `*.` matches subdomains. Empty: push notifications are disabled.";
+    push_services: String = "push.services", "fcm.googleapis.com,*.push.services.mozilla.com,*.notify.windows.com,*.push.apple.com", "", "Comma-separated hosts allowed as Web Push endpoints. A leading `*.` matches subdomains, and fcm.googleapis.com includes jmt17.google.com. Empty: push notifications are disabled.";
     push_contact: String = "push.contact", "", "", "VAPID contact for push services, such as mailto:ops@example.com. Apple requires it.";
     archive_url: String = "archive.url", "", "", "Cassandra or ScyllaDB for search and history, shared by all nodes: cql://[USER:PASSWORD@]HOST[:PORT][,HOST]/KEYSPACE[?OPTION[&OPTION]]. Options: replicas=N (default 3), datacenter=NAME (the one that receives requests), and ca=FILE (PEM CA certificates, enables TLS). Empty: an embedded archive in each node's node.dir. Sensitive.";
     archive_backlog: u32 = "archive.backlog", "50000", "records", "Maximum chat messages and audit entries buffered while the archive is unavailable. The excess is lost. Auctions, bids and orders never are.";

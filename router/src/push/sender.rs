@@ -30,8 +30,10 @@ use web_push_native::{
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the push service keeps an undelivered message.
 const MESSAGE_TTL_S: u64 = 600;
-/// Lifetime of a VAPID token.
-const VAPID_TTL_S: u64 = 3_600;
+/// How long one VAPID token is used. Apple asks for at most one new token an hour.
+const VAPID_PERIOD_S: u64 = 3_600;
+/// Chrome's push service, and its host for Chrome's pre-release channels. Allowing the first allows both.
+const FCM_HOSTS: (&str, &str) = ("fcm.googleapis.com", "jmt17.google.com");
 
 /// The outcome of sending a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +91,7 @@ impl PushSender {
         let is_known = self.services.iter().any(|service| match service.strip_prefix("*.") {
             _ if service.contains("://") => url.origin().ascii_serialization() == *service,
             Some(above) => is_plain && host.strip_suffix(above).is_some_and(|below| below.ends_with('.')),
-            None => is_plain && host == service,
+            None => is_plain && (host == service || (service.as_str(), host) == FCM_HOSTS),
         });
         is_known.then_some(url)
     }
@@ -108,7 +110,7 @@ impl PushSender {
             return SendOutcome::Gone;
         };
         let aud = url.origin().ascii_serialization();
-        let token = vapid_token(signer, &aud, &self.contact, wall_ms() / 1_000 + VAPID_TTL_S);
+        let token = vapid_token(signer, &aud, &self.contact, wall_ms() / 1_000);
         let request = http.post(url.as_str()).body(ciphertext);
         let response = request
             .header("content-encoding", "aes128gcm")
@@ -152,8 +154,10 @@ fn subscription_keys(to: &PushSubscription) -> Option<(PublicKey, Auth)> {
     Some((key, Auth::clone_from_slice(&auth)))
 }
 
-/// Builds the VAPID JWT for one service.
-fn vapid_token(signer: &SigningKey, aud: &str, contact: &str, exp: u64) -> String {
+/// Builds the VAPID JWT for one service. Signatures are deterministic (RFC 6979), so all nodes send the same token
+/// throughout a period. It stays valid for one more period.
+fn vapid_token(signer: &SigningKey, aud: &str, contact: &str, now_s: u64) -> String {
+    let exp = (now_s / VAPID_PERIOD_S + 2) * VAPID_PERIOD_S;
     let mut claims = serde_json::json!({"aud": aud, "exp": exp});
     if !contact.is_empty() {
         claims["sub"] = contact.into();
@@ -197,5 +201,26 @@ mod tests {
         ] {
             assert_eq!(post.allowed_url(endpoint).is_some(), expected, "{endpoint}");
         }
+    }
+
+    #[test]
+    fn allowing_fcm_allows_its_pre_release_host() {
+        for (service, expected) in [("fcm.googleapis.com", true), ("push.example", false)] {
+            let sender = PushSender::new(&Options { push_services: vec![service.into()], ..Options::default() });
+            assert_eq!(sender.allowed_url("https://jmt17.google.com/fcm/send/a").is_some(), expected);
+            assert!(sender.allowed_url("https://other.google.com/a").is_none());
+        }
+    }
+
+    #[test]
+    #[allow(clippy::unwrap_used)]
+    fn the_vapid_token_changes_once_an_hour() {
+        let signer = SigningKey::from(&SecretKey::from_slice(&[7; 32]).unwrap());
+        let token = |now_s| vapid_token(&signer, "https://push.example", "", now_s);
+        assert_eq!(token(3_600), token(7_199));
+        assert_ne!(token(7_199), token(7_200));
+        let claims = BASE64.decode(token(7_199).split('.').nth(1).unwrap()).unwrap();
+        let claims: serde_json::Value = serde_json::from_slice(&claims).unwrap();
+        assert_eq!(claims["exp"], 10_800);
     }
 }
