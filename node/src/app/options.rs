@@ -243,7 +243,11 @@ mod tests {
             &providers(&config)[0].protocol,
             LoginProtocol::Oidc { scope, algorithms, .. } if scope == "openid name" && algorithms.join(" ") == "HS256 ES256"
         ));
-        for invalid in ["oidc_scopes = 'name'", "oidc_algorithms = 'none'", "oidc_algorithms = 'HS256'"] {
+        for invalid in [
+            "oidc_scopes = 'name'",
+            "oidc_algorithms = 'none'",
+            "oidc_algorithms = 'HS256'",
+        ] {
             assert!(with(invalid).is_none(), "{invalid}");
         }
     }

@@ -45,7 +45,11 @@ fn parse_location(url: &str) -> Result<Location, OpenError> {
     let prefix = Path::parse(prefix.trim_end_matches('/')).map_err(|error| bad(error.to_string()))?;
     let s3 = AmazonS3Builder::from_env().with_bucket_name(bucket);
     // An explicit `AWS_ALLOW_HTTP` wins.
-    let s3 = if has_http_endpoint(&s3) && std::env::var_os("AWS_ALLOW_HTTP").is_none() { s3.with_allow_http(true) } else { s3 };
+    let s3 = if has_http_endpoint(&s3) && std::env::var_os("AWS_ALLOW_HTTP").is_none() {
+        s3.with_allow_http(true)
+    } else {
+        s3
+    };
     Ok(Location::Bucket(Box::new(s3), prefix))
 }
 

@@ -239,7 +239,11 @@ impl Archiver {
     }
 
     fn batch_window(&self) -> Duration {
-        if self.archive.is_shared() { SHARED_BATCH_WINDOW } else { BATCH_WINDOW }
+        if self.archive.is_shared() {
+            SHARED_BATCH_WINDOW
+        } else {
+            BATCH_WINDOW
+        }
     }
 
     /// Brings the archive up to date for `auctions`, except those that must be skipped.
@@ -260,7 +264,10 @@ impl Archiver {
         auctions: Vec<AuctionId>,
         state: &mut PassState,
     ) -> Result<Vec<AuctionId>, PassEnd> {
-        let pages = auctions.clone().into_iter().map(|id| self.page(shard, state.summaries.get(&id).cloned(), id));
+        let pages = auctions
+            .clone()
+            .into_iter()
+            .map(|id| self.page(shard, state.summaries.get(&id).cloned(), id));
         let pages = join_all(pages).await;
         let (mut writes, mut pending) = (Vec::new(), Vec::new());
         for (id, page) in auctions.into_iter().zip(pages) {

@@ -307,7 +307,11 @@ impl Connection {
         let mut batch = Batch::new(BatchType::Unlogged);
         batch.set_is_idempotent(true);
         rows.iter().for_each(|_| batch.append_statement(statement.clone()));
-        self.session.batch(&batch, rows).await.map(drop).map_err(rejection::classify)
+        self.session
+            .batch(&batch, rows)
+            .await
+            .map(drop)
+            .map_err(rejection::classify)
     }
 
     async fn put_rows(&self, write: &AuctionWrite) -> Result<(), ArchiveError> {

@@ -317,7 +317,8 @@ impl Store for Embedded {
                 .map(|summary| summary.value().to_owned()))
         };
         let text = self.run(read).await?;
-        text.map(|text| serde_json::from_str(&text).map_err(crate::rejected)).transpose()
+        text.map(|text| serde_json::from_str(&text).map_err(crate::rejected))
+            .transpose()
     }
 
     async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {

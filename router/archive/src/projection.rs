@@ -474,7 +474,15 @@ mod tests {
     }
 
     fn edited(stored: Option<&AuctionSummary>, version: u32) -> AuctionWrite {
-        project(stored, AuctionState { version, ..state(Phase::Scheduled, 0, 0) }, 1_000).unwrap()
+        project(
+            stored,
+            AuctionState {
+                version,
+                ..state(Phase::Scheduled, 0, 0)
+            },
+            1_000,
+        )
+        .unwrap()
     }
 
     #[test]
@@ -483,8 +491,15 @@ mod tests {
         let mut last = edited(None, 1);
         for version in (2..2_000).chain([1 << 23, u32::MAX]) {
             let next = edited(Some(&last.summary), version);
-            assert!((last.version() + 1..YEAR_2020_US).contains(&next.version()), "{version}");
-            assert_eq!(next.version(), edited(None, version).version(), "writers agree on {version}");
+            assert!(
+                (last.version() + 1..YEAR_2020_US).contains(&next.version()),
+                "{version}"
+            );
+            assert_eq!(
+                next.version(),
+                edited(None, version).version(),
+                "writers agree on {version}"
+            );
             last = next;
         }
     }
@@ -494,10 +509,16 @@ mod tests {
         let released = |version: u32| (u64::from(version) << 40) + 1;
         assert_eq!(edited(None, 1_024).version(), released(1_024));
         for version in [1_024, 1_635, 5_000] {
-            let stored = AuctionSummary { timestamp_base: None, ..edited(None, version).summary };
+            let stored = AuctionSummary {
+                timestamp_base: None,
+                ..edited(None, version).summary
+            };
             let next = edited(Some(&stored), version + 1);
             let last = edited(Some(&next.summary), version + 2);
-            assert_eq!([next.version(), last.version()], [released(version) + 1, released(version) + 2]);
+            assert_eq!(
+                [next.version(), last.version()],
+                [released(version) + 1, released(version) + 2]
+            );
         }
     }
 }

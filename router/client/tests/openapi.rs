@@ -33,7 +33,11 @@ fn example(schemas: &Value, schema: &Value) -> Value {
                 properties.values().any(|old| old["description"] == hint.as_str())
             };
             let fields = properties.iter().filter(|(name, _)| !is_new_name(name));
-            Value::Object(fields.map(|(name, field)| (name.clone(), example(schemas, field))).collect())
+            Value::Object(
+                fields
+                    .map(|(name, field)| (name.clone(), example(schemas, field)))
+                    .collect(),
+            )
         }
     }
 }

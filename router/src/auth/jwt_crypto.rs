@@ -68,7 +68,9 @@ fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
 
 fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>> {
     match algorithm {
-        Algorithm::EdDSA | Algorithm::RS256 | Algorithm::ES256 | Algorithm::HS256 => Ok(Box::new(RingVerifier(*algorithm, key.clone()))),
+        Algorithm::EdDSA | Algorithm::RS256 | Algorithm::ES256 | Algorithm::HS256 => {
+            Ok(Box::new(RingVerifier(*algorithm, key.clone())))
+        }
         _ => Err(ErrorKind::InvalidAlgorithm.into()),
     }
 }

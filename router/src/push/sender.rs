@@ -206,8 +206,14 @@ mod tests {
     #[test]
     fn allowing_fcm_allows_its_pre_release_host() {
         for (service, expected) in [("fcm.googleapis.com", true), ("push.example", false)] {
-            let sender = PushSender::new(&Options { push_services: vec![service.into()], ..Options::default() });
-            assert_eq!(sender.allowed_url("https://jmt17.google.com/fcm/send/a").is_some(), expected);
+            let sender = PushSender::new(&Options {
+                push_services: vec![service.into()],
+                ..Options::default()
+            });
+            assert_eq!(
+                sender.allowed_url("https://jmt17.google.com/fcm/send/a").is_some(),
+                expected
+            );
             assert!(sender.allowed_url("https://other.google.com/a").is_none());
         }
     }

@@ -28,6 +28,9 @@ const BEFORE_US: u64 = 10_000_000;
 const AFTER_US: u64 = 3_000_000;
 /// An incomplete recording without a new segment for this long counts as interrupted.
 const INTERRUPTED_AFTER_US: u64 = 30_000_000;
+/// A playlist's target duration, which must not change as it grows (RFC 8216, section 6.2.1). A segment ends at the
+/// first keyframe after 4 s, so this covers keyframe intervals of up to 10 s.
+const TARGET_DURATION_S: u64 = 10;
 
 impl Segment {
     fn end_us(&self) -> u64 {
@@ -194,15 +197,15 @@ impl Recording {
     /// Bids are not marked with `EXT-X-DATERANGE`, which needs `EXT-X-PROGRAM-DATE-TIME`, and shard times are not
     /// dates.
     pub(crate) fn playlist(&self, segments: &[&Segment], whole: bool) -> String {
-        let longest = segments
+        // A longer segment raises the target, because players reject one whose rounded duration exceeds it.
+        let target_s = segments
             .iter()
-            .map(|segment| segment.duration_us.div_ceil(1_000_000))
-            .max();
+            .map(|segment| segment.duration_us.saturating_add(500_000) / 1_000_000)
+            .fold(TARGET_DURATION_S, u64::max);
         let kind = if whole { "VOD" } else { "EVENT" };
         let mut text = format!(
-            "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:{}\n#EXT-X-PLAYLIST-TYPE:{kind}\n\
-             #EXT-X-INDEPENDENT-SEGMENTS\n",
-            longest.unwrap_or(1).max(1)
+            "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:{target_s}\n#EXT-X-PLAYLIST-TYPE:{kind}\n\
+             #EXT-X-INDEPENDENT-SEGMENTS\n"
         );
         let mut current_init = None;
         let mut broken = false;

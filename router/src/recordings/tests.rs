@@ -166,7 +166,7 @@ fn a_playlist_skips_missing_segments() {
     let mut recording = recording(3);
     recording.segments[1].missing = true;
     let all: Vec<&Segment> = recording.segments.iter().collect();
-    let head = "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:4\n#EXT-X-PLAYLIST-TYPE:";
+    let head = "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:10\n#EXT-X-PLAYLIST-TYPE:";
     let body = "\n#EXT-X-INDEPENDENT-SEGMENTS\n#EXT-X-MAP:URI=\"init-0.mp4\"\n#EXTINF:4.000000,\n000001.m4s\n\
                 #EXT-X-DISCONTINUITY\n#EXTINF:4.000000,\n000003.m4s\n";
     assert_eq!(recording.playlist(&all, false), format!("{head}EVENT{body}"));
@@ -174,6 +174,19 @@ fn a_playlist_skips_missing_segments() {
         recording.playlist(&all, true),
         format!("{head}VOD{body}#EXT-X-ENDLIST\n")
     );
+}
+
+#[test]
+fn the_target_duration_is_constant_while_a_playlist_grows() {
+    let mut recording = recording(4);
+    recording.segments[1].duration_us = 8_333_333;
+    recording.segments[2].duration_us = 10_033_333;
+    recording.segments[3].duration_us = 20_000_000;
+    let all: Vec<&Segment> = recording.segments.iter().collect();
+    for (len, target_s) in [(0, 10), (1, 10), (2, 10), (3, 10), (4, 20)] {
+        let playlist = recording.playlist(&all[..len], false);
+        assert!(playlist.contains(&format!("TARGETDURATION:{target_s}\n")), "{playlist}");
+    }
 }
 
 #[test]

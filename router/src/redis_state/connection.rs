@@ -91,7 +91,9 @@ impl Backend {
         let config = ClusterConfig::new()
             .set_connection_timeout(CONNECT_TIMEOUT)
             .set_response_timeout(super::RESPONSE_TIMEOUT);
-        Ok(Backend::Cluster(client.get_pending_async_connection_with_config(config)))
+        Ok(Backend::Cluster(
+            client.get_pending_async_connection_with_config(config),
+        ))
     }
 }
 

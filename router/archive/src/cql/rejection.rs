@@ -45,7 +45,10 @@ mod tests {
     #[test]
     fn only_invalid_requests_are_rejections() {
         let from_server = |error| ExecutionError::LastAttemptError(RequestAttemptError::DbError(error, String::new()));
-        assert!(matches!(classify(from_server(DbError::Invalid)), ArchiveError::Rejected(_)));
+        assert!(matches!(
+            classify(from_server(DbError::Invalid)),
+            ArchiveError::Rejected(_)
+        ));
         for outage in [
             from_server(DbError::Overloaded),
             from_server(DbError::Unauthorized),

@@ -27,11 +27,14 @@ impl Topology {
         let known: Vec<&str> = self.nodes.keys().map(String::as_str).collect();
         let known = known.join(", ");
         match preferred {
-            Some(name) if !self.nodes.contains_key(name) => {
-                Err(failed(format!("datacenter={name} does not exist: the database has {known}")))
-            }
+            Some(name) if !self.nodes.contains_key(name) => Err(failed(format!(
+                "datacenter={name} does not exist: the database has {known}"
+            ))),
             None if self.nodes.len() > 1 => {
-                tracing::warn!(known, "the archive has several datacenters; add datacenter=NAME to archive.url");
+                tracing::warn!(
+                    known,
+                    "the archive has several datacenters; add datacenter=NAME to archive.url"
+                );
                 Ok(())
             }
             _ => Ok(()),
@@ -43,7 +46,11 @@ impl Topology {
     pub(super) fn check_replicas(&self, replicas: u32) -> Result<(), ArchiveError> {
         let sizes = self.nodes.values().copied();
         // ScyllaDB's tablets need every replica in every datacenter. Cassandra needs a quorum in the one that is used.
-        let (nodes, needed) = if self.is_scylla { (sizes.min(), replicas) } else { (sizes.max(), replicas / 2 + 1) };
+        let (nodes, needed) = if self.is_scylla {
+            (sizes.min(), replicas)
+        } else {
+            (sizes.max(), replicas / 2 + 1)
+        };
         match nodes {
             Some(nodes) if nodes < needed => Err(failed(format!(
                 "too few database nodes for {replicas} replicas: add nodes, or set replicas={nodes} in archive.url"
@@ -59,14 +66,21 @@ mod tests {
     use super::*;
 
     fn topology(sizes: &[u32], is_scylla: bool) -> Topology {
-        let nodes = sizes.iter().enumerate().map(|(n, size)| (format!("dc{n}"), *size)).collect();
+        let nodes = sizes
+            .iter()
+            .enumerate()
+            .map(|(n, size)| (format!("dc{n}"), *size))
+            .collect();
         Topology { nodes, is_scylla }
     }
 
     #[test]
     fn an_unknown_datacenter_is_refused() {
         let two = topology(&[3, 3], false);
-        assert_eq!([two.check_datacenter(Some("dc1")), two.check_datacenter(None)], [Ok(()), Ok(())]);
+        assert_eq!(
+            [two.check_datacenter(Some("dc1")), two.check_datacenter(None)],
+            [Ok(()), Ok(())]
+        );
         let error = two.check_datacenter(Some("seoul")).unwrap_err();
         assert!(error.to_string().ends_with("has dc0, dc1"), "{error}");
     }

@@ -118,7 +118,11 @@ pub(crate) fn providers(options: &[ProviderOptions]) -> Vec<ProviderEntry> {
         id: config.id.clone(),
         label: config.label.clone(),
         provider: match &config.protocol {
-            LoginProtocol::Oidc { issuer, scope, algorithms } => Arc::new(oidc::Oidc::new(http.clone(), issuer, scope, algorithms, config)),
+            LoginProtocol::Oidc {
+                issuer,
+                scope,
+                algorithms,
+            } => Arc::new(oidc::Oidc::new(http.clone(), issuer, scope, algorithms, config)),
             LoginProtocol::Naver { login, api } => Arc::new(naver::Naver::new(http.clone(), login, api, config)),
         },
     };

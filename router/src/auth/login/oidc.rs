@@ -119,7 +119,13 @@ impl Issuer {
 }
 
 impl Oidc {
-    pub(super) fn new(http: HttpClient, issuer: &str, scope: &str, algorithms: &[String], options: &ProviderOptions) -> Oidc {
+    pub(super) fn new(
+        http: HttpClient,
+        issuer: &str,
+        scope: &str,
+        algorithms: &[String],
+        options: &ProviderOptions,
+    ) -> Oidc {
         crate::auth::install();
         Oidc {
             issuer: Arc::new(Issuer {

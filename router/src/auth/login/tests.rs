@@ -350,10 +350,16 @@ async fn hs256_is_accepted_only_if_enabled_and_signed_with_the_client_secret() {
         let part = |value: Value| URL_SAFE_NO_PAD.encode(value.to_string());
         let header = part(json!({"alg": "HS256", "kid": "one"}));
         let body = format!("{header}.{}", part(claims(&mock.url, &flow)));
-        let tag = ring::hmac::sign(&ring::hmac::Key::new(ring::hmac::HMAC_SHA256, signing_key), body.as_bytes());
+        let tag = ring::hmac::sign(
+            &ring::hmac::Key::new(ring::hmac::HMAC_SHA256, signing_key),
+            body.as_bytes(),
+        );
         let token = format!("{body}.{}", URL_SAFE_NO_PAD.encode(tag));
         mock.responses.lock().token = Arc::new(move || tokens(token.clone()));
-        let options = ProviderOptions { secret: SecretString(secret.into()), ..client(&mock.url) };
+        let options = ProviderOptions {
+            secret: SecretString(secret.into()),
+            ..client(&mock.url)
+        };
         let http = HttpClient::new(timing::limit(Duration::from_secs(2))).unwrap();
         let oidc = Oidc::new(http, &mock.url, "openid", &[algorithm.to_owned()], &options);
         let result = oidc.exchange_code(&flow, "c0de", None).await;
