@@ -115,6 +115,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn names_of_any_script_are_accepted() {
+        for name in ["O'Brien", "प्रिया", "minji_", "J.R.", "민지🌸"] {
+            assert_eq!(display_name(name).ok().as_deref(), Some(name));
+            assert!(guest_id(name).is_some(), "{name}");
+        }
+    }
+
+    #[test]
     fn a_guests_id_is_always_an_id_and_tells_the_name() {
         let long = "x".repeat(40);
         let table = [

@@ -18,6 +18,12 @@ export function learnName(id: string, name: string): void {
   }
 }
 
+/** Whether a guest may use this trimmed name: up to 24 characters of any script, with a visible letter or digit. */
+export function isValidName(name: string): boolean {
+  const visible = name.replace(/\p{Default_Ignorable_Code_Point}/gu, '');
+  return Array.from(name).length <= 24 && /[\p{L}\p{N}]/u.test(visible) && !/[\p{Cc}\p{Bidi_Control}]/u.test(name);
+}
+
 /** Somebody with an account: the id tells no name, the room does. */
 export const isMember = (id: string) => /^m-[0-9a-f]{32}$/.test(id);
 

@@ -241,7 +241,7 @@ export const en = {
   'signin.go': 'Continue as guest',
   'signin.out': 'Sign out',
   'signin.as': 'Signed in as {name}',
-  'signin.invalid': 'Use 1 to 24 letters or digits.',
+  'signin.invalid': 'Use up to 24 characters, including a letter or digit.',
   'signin.bidsOnly': 'Guests can bid here, but not sell. Sign in with an account to sell.',
   'signin.by': 'Continue with {label}',
   'signin.arriving': 'Signing you in…',

@@ -243,7 +243,7 @@ export const ko: Record<Key, string> = {
   'signin.go': '게스트로 계속하기',
   'signin.out': '로그아웃',
   'signin.as': '{name} 님으로 로그인됨',
-  'signin.invalid': '글자나 숫자로 1~24자를 입력해 주세요.',
+  'signin.invalid': '글자나 숫자를 포함해 24자 이내로 입력해 주세요.',
   'signin.bidsOnly': '게스트는 입찰만 할 수 있습니다. 판매하려면 계정으로 로그인해 주세요.',
   'signin.by': '{label}(으)로 계속하기',
   'signin.arriving': '로그인하는 중…',

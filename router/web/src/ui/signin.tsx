@@ -1,6 +1,7 @@
 /** Who somebody is: by a provider that vouches for them, or by a name that a guest gives. */
 import { useEffect, useState } from 'preact/hooks';
 import { path } from '../app';
+import { isValidName } from '../core/names';
 import { en, type Key } from '../i18n/en';
 import { reason, t } from '../i18n';
 import { listWays, problemOf, signInGuest, type Way } from '../net/api';
@@ -53,7 +54,7 @@ export function SignIn({ hat, label, onDone }: { hat: Hat; label: string; onDone
   const submit = async (event: Event) => {
     event.preventDefault();
     const trimmed = name.trim();
-    if (!/^[\p{L}\p{N}](?:[\p{L}\p{N}_ .-]{0,22}[\p{L}\p{N}])?$/u.test(trimmed)) {
+    if (!isValidName(trimmed)) {
       setError(t('signin.invalid'));
       return;
     }
