@@ -1518,7 +1518,8 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        get?: never;
+        /** Check a session URL. It has no representation, and the response does not reveal whether the session exists. */
+        get: operations["getMedia"];
         put?: never;
         post?: never;
         /** End a media session. */
@@ -1537,7 +1538,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Select a simulcast layer. Send this to the media session's node, which may differ from the WebSocket's. */
+        /** Select a simulcast layer. */
         put: operations["putMediaLayer"];
         post?: never;
         delete?: never;
@@ -1553,7 +1554,8 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        get?: never;
+        /** Check the WHEP endpoint. It has no representation. */
+        get: operations["getWhep"];
         put?: never;
         /** Watch a stream (WHEP). */
         post: operations["postWhep"];
@@ -1570,7 +1572,8 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        get?: never;
+        /** Check the WHIP endpoint. It has no representation (RFC 9725, section 4.1). */
+        get: operations["getWhip"];
         put?: never;
         /** Publish the seller's stream (WHIP). */
         post: operations["postWhip"];
@@ -2063,6 +2066,8 @@ export interface components {
             token: string;
         } | {
             a: string;
+            /** @description Follows the auction without being counted as a viewer. */
+            background?: boolean | null;
             /** Format: int64 */
             epoch?: number | null;
             /** Format: int64 */
@@ -2982,7 +2987,7 @@ export interface components {
         /** @description An auction's recordings. */
         RecordingList: {
             items: components["schemas"]["Recording"][];
-            /** @description False if nodes have separate stores, so that other nodes may have other recordings. */
+            /** @description False if the list has only this node's recordings, so that other nodes may have more. */
             shared: boolean;
         };
         /** @description A refresh token. */
@@ -3374,7 +3379,7 @@ export interface components {
             expires_ms: number;
             /** @description A bearer token that can only publish to this auction. */
             token: string;
-            /** @description The auction's WHIP URL on this node. Any other node works too. */
+            /** @description The auction's WHIP URL, at the cluster's public URL or else on this node. Any node works. */
             url: string;
         };
         /** @description Where a seller's live stream is published. */
@@ -9569,6 +9574,35 @@ export interface operations {
             };
         };
     };
+    getMedia: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                session: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     deleteMedia: {
         parameters: {
             query?: never;
@@ -9729,6 +9763,35 @@ export interface operations {
             };
         };
     };
+    getWhep: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postWhep: {
         parameters: {
             query?: never;
@@ -9770,6 +9833,35 @@ export interface operations {
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getWhip: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description Any other error, identified by `code`. */
             default: {
