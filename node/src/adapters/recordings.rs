@@ -207,7 +207,7 @@ impl Recordings for RecordingAdapter {
     }
 
     fn is_shared(&self) -> bool {
-        true
+        self.shared
     }
 }
 

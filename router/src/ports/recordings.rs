@@ -82,6 +82,6 @@ pub trait Recordings: Send + Sync + 'static {
         name: &str,
         part: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, PortError>;
-    /// Whether `list` covers all nodes. Otherwise clients must ask each node for its own recordings.
+    /// Whether all nodes share one store. Otherwise `list` lacks the recordings of nodes that are unreachable.
     fn is_shared(&self) -> bool;
 }

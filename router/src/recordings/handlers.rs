@@ -90,7 +90,7 @@ pub(crate) struct RecordingBody {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RecordingList {
     items: Vec<RecordingBody>,
-    /// False if the list has only this node's recordings, so that other nodes may have more.
+    /// False if nodes have separate stores, so that other nodes may have other recordings.
     shared: bool,
 }
 

@@ -2987,7 +2987,7 @@ export interface components {
         /** @description An auction's recordings. */
         RecordingList: {
             items: components["schemas"]["Recording"][];
-            /** @description False if the list has only this node's recordings, so that other nodes may have more. */
+            /** @description False if nodes have separate stores, so that other nodes may have other recordings. */
             shared: boolean;
         };
         /** @description A refresh token. */

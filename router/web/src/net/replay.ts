@@ -31,7 +31,9 @@ export async function find(auction: string, seq: number, signal: AbortSignal): P
       ask<Receipt>(`${at}${path}/receipt?at_least=${seq}`, signal), ask<RecordingList>(`${at}${path}/recordings`, signal),
     ]);
     if (receipt && !found.receipt?.clip) found.receipt = { ...receipt, ...(receipt.clip && { clip: whole(at, receipt.clip) }) };
-    found.recordings.push(...(list?.items ?? []).map((one) => whole(at, one)));
+    // Nodes list each other's recordings, except during an upgrade from 0.1.0.
+    const unseen = (list?.items ?? []).filter((one) => !found.recordings.some((seen) => seen.playlist.endsWith(one.playlist)));
+    found.recordings.push(...unseen.map((one) => whole(at, one)));
     if (list?.shared) break;
   }
   found.recordings.sort((a, b) => a.from_ms - b.from_ms);
