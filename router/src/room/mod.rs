@@ -15,6 +15,8 @@ mod event_buffer;
 mod fanout;
 mod feed;
 mod names;
+mod publish;
+mod ticker;
 
 use self::audience::{Audience, Viewer};
 use crate::{
