@@ -10,6 +10,7 @@
 //!   tasks           background tasks: archiver, stream reaper, readiness, joining
 //!   adapters        the edge's ports, over local components or another node
 //!   grpc            node-to-node calls
+//!   roster          the roles and load of all nodes; a stateless node's view of the cluster
 //!   observability   logs, traces, health endpoints
 //!   config          keys, sources and validation
 //!   storage, tls    object stores; mutual TLS and authorization
@@ -25,6 +26,7 @@ mod config;
 mod grpc;
 mod metrics;
 mod observability;
+mod roster;
 mod storage;
 mod tasks;
 mod tls;

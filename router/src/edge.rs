@@ -76,6 +76,15 @@ impl Edge {
         self.state.ws.sockets.load(Ordering::Relaxed)
     }
 
+    /// Open WebSockets, and their limit.
+    #[must_use]
+    pub fn socket_load(&self) -> placement::roster::Load {
+        placement::roster::Load {
+            used: self.sockets() as u64,
+            capacity: self.state.services.options.sockets_max as u64,
+        }
+    }
+
     /// Operator-facing warnings about degraded dependencies that the edge can run without for a while.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {

@@ -341,6 +341,22 @@ impl Media {
         stats
     }
 
+    /// Viewer sessions, and their limit.
+    pub fn viewer_load(&self) -> placement::roster::Load {
+        placement::roster::Load {
+            used: self.stats().iter().map(|stream| stream.viewers).sum(),
+            capacity: self.inner.options.viewers_max as u64,
+        }
+    }
+
+    /// Publisher sessions, and their limit.
+    pub fn publisher_load(&self) -> placement::roster::Load {
+        placement::roster::Load {
+            used: self.inner.publishers.lock().len() as u64,
+            capacity: self.inner.options.publishers_max as u64,
+        }
+    }
+
     /// Address of the viewers' UDP socket.
     pub fn udp_addr(&self) -> SocketAddr {
         self.inner.udp

@@ -43,12 +43,16 @@ pub struct NodeConfig<'a> {
 }
 
 impl NodeConfig<'_> {
-    /// The file's text, for a node whose directory is `home`.
-    pub fn to_toml(&self, home: &Path) -> String {
+    /// The file's text, for a node whose directory is `home`. No `roles` omit `node.roles`, which release 0.1.0 lacks.
+    pub fn to_toml(&self, home: &Path, roles: &[&str]) -> String {
+        let roles = match roles {
+            [] => String::new(),
+            roles => format!("roles = {roles:?}\n"),
+        };
         let (Member { id, zone, region }, ports) = (self.member, self.ports);
         let dir = toml_path("", &home.join("data"));
         format!(
-            "[node]\nid = {id}\nzone = '{zone}'\nregion = '{region}'\ndir = {dir}\n\n\
+            "[node]\nid = {id}\nzone = '{zone}'\nregion = '{region}'\ndir = {dir}\n{roles}\n\
              [http]\nlisten = '127.0.0.1:{}'\n\n[grpc]\nlisten = '127.0.0.1:{}'\n\n\
              [media]\nudp_port = {}\ntrunk_port = {}\n{}\n\n\
              [cluster]\nsecret = '{}'\n{}\n\n{}\n",
@@ -67,6 +71,11 @@ pub fn bootstrap_lines(shards: u32, ports: &[Ports]) -> String {
     };
     let members: String = INITIAL_MEMBERS.iter().zip(ports).map(entry).collect();
     format!("shards = {shards}\ninitial_members = [\n{members}]")
+}
+
+/// The `[cluster]` line that joins a cluster through the nodes with these gRPC addresses.
+pub fn join_line(addresses: &[&str]) -> String {
+    format!("join = '{}'", addresses.join(","))
 }
 
 /// A path as a quoted TOML string, after a prefix such as `file://`.

@@ -37,10 +37,16 @@ impl Node {
 
     /// Writes a node's config file without starting it. Existing data is kept.
     pub fn create(cluster_dir: &Path, config: &NodeConfig) -> Result<Node> {
+        Node::create_with_roles(cluster_dir, config, &[])
+    }
+
+    /// Like [`Node::create`], for a node that runs only `roles`, such as `["edge"]`. Without `shard`, `config.cluster`
+    /// must be a [`join_line`](crate::join_line).
+    pub fn create_with_roles(cluster_dir: &Path, config: &NodeConfig, roles: &[&str]) -> Result<Node> {
         let home = Node::home_in(cluster_dir, config.member.id);
         std::fs::create_dir_all(&home).with_context(|| format!("creating {}", home.display()))?;
         let config_file = home.join("node.toml");
-        write_private(&config_file, &config.to_toml(&home))?;
+        write_private(&config_file, &config.to_toml(&home, roles))?;
         Ok(Node {
             id: config.member.id,
             http: format!("http://127.0.0.1:{}", config.ports.http),

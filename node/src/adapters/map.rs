@@ -1,6 +1,6 @@
 //! The edge's `ClusterMapSource` port.
 
-use placement::{ClusterMap, NodeId};
+use placement::{ClusterMap, NodeId, roster::Roster};
 use router::ports::ClusterMapSource;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -11,6 +11,8 @@ pub(crate) struct MapAdapter {
     pub(crate) me: NodeId,
     /// The local copy of the cluster map.
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
+    /// The local copy of the roster.
+    pub(crate) roster: watch::Receiver<Arc<Roster>>,
 }
 
 impl ClusterMapSource for MapAdapter {
@@ -19,5 +21,8 @@ impl ClusterMapSource for MapAdapter {
     }
     fn me(&self) -> NodeId {
         self.me
+    }
+    fn roster(&self) -> watch::Receiver<Arc<Roster>> {
+        self.roster.clone()
     }
 }

@@ -29,12 +29,13 @@ use crate::grpc::{
 use crate::metrics;
 use crate::observability::exit_status::{ExitMarker, exit_error};
 use crate::observability::health;
+use crate::roster::{self, LocalMember};
 use crate::storage::location;
 use crate::tasks::archiver::{Archiver, archive_audit_log};
 use crate::tasks::readiness::Readiness;
 use crate::tasks::settings_monitor::SettingsMonitor;
 use crate::tasks::stream_sync::StreamSync;
-use crate::tasks::{join, local_clocks, recording_retention, relay_peers, stream_reaper};
+use crate::tasks::{join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
 use crate::tls::{self, AuthzLayer, Incoming, Tls};
 use anyhow::{Context as _, Result};
 use archive::{Archive, Outbox};
@@ -223,6 +224,8 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let tls = open_tls(config)?;
     let (host, dial) = open_host(config, tls.as_ref()).await?;
     let map = host.map();
+    let own = LocalMember::new(config.roster_entry());
+    let (roster_tx, roster) = watch::channel(Arc::default());
     let local: Arc<dyn ShardBackend> = Arc::new(HostBackend(host.clone()));
     let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
     let peers = PeerPool::start(me, limits, dial, clocks.clone(), map.clone());
@@ -246,6 +249,7 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let settings = admin.settings.clone();
 
     let mut tasks = JoinSet::new();
+    tasks.spawn(roster::run(own.clone(), map.clone(), roster_tx));
     let changed = on_leader_change(chats.clone(), clocks.clone());
     tasks.spawn(shards.leaders.clone().run(host.clone(), changed));
     tasks.spawn(local_clocks::run(me, local.clone(), clocks));
@@ -273,16 +277,18 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
         orders: shards.clone(),
         media_jobs: shards.clone(),
         clocks: shards,
-        map: Arc::new(MapAdapter { me, map }),
+        map: Arc::new(MapAdapter { me, map, roster }),
         chats: Arc::new(chats),
         streams: Arc::new(sessions),
         recordings: Arc::new(recordings),
         admin,
     };
+    let edge = Edge::new(edge_options(config)?, ports);
+    tasks.spawn(load_report::run(own, Some(edge.clone()), Some(media.clone())));
     Ok(RunningNode {
         host,
         media,
-        edge: Edge::new(edge_options(config)?, ports),
+        edge,
         settings,
         grpc_stop,
         tasks,

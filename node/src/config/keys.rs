@@ -4,6 +4,7 @@
 use super::resolve::{Origins, Resolver};
 use super::value::{IceServers, InitialMembers, LogFormat, PaymentsProvider, TomlType, Value};
 use super::{ConfigError, Source};
+use placement::roster::Roles;
 use router::Proxies;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -68,6 +69,7 @@ macro_rules! keys {
 
 keys! {
     node_id: u64 = "node.id", "1", "", "This node's id, starting at 1. Never give it to another node.";
+    node_roles: Roles = "node.roles", "shard\nedge\nsfu", "", "What this node runs: `shard` holds Raft replicas, `edge` serves HTTP and WebSockets, `sfu` forwards video. A node without `shard` is stateless and needs cluster.join.";
     node_zone: String = "node.zone", "a", "", "Failure domain. The replicas of a shard are placed in different zones.";
     node_region: String = "node.region", "local", "", "Media region. A stream is relayed into each region once.";
     node_dir: PathBuf = "node.dir", "data", "", "Data directory for the write-ahead log (WAL) and snapshots.";

@@ -24,7 +24,7 @@ pub(crate) use source::{Environment, Flags, Source, TomlFile};
 pub(crate) use validate::{parse_operators, split_list};
 pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
-use placement::{Node, NodeId};
+use placement::{Node, NodeId, roster::Member};
 use std::fmt::Write as _;
 use value::TomlType;
 
@@ -86,6 +86,15 @@ impl Config {
             .find(|node| node.id.0 == self.node_id)
     }
 
+    /// This node's roster entry, without any load.
+    pub(crate) fn roster_entry(&self) -> Member {
+        Member {
+            id: NodeId(self.node_id),
+            roles: self.node_roles,
+            ..self.own_member().as_ref().map(Member::from).unwrap_or_default()
+        }
+    }
+
     /// The initial members of the cluster, or only this node if `cluster.initial_members` is empty.
     pub(crate) fn initial_members(&self) -> Vec<Node> {
         if !self.cluster_initial_members.0.is_empty() {
@@ -129,7 +138,7 @@ pub(crate) fn default_file() -> String {
         };
         let value = match key.toml_type {
             TomlType::Integer | TomlType::Boolean => key.default.to_string(),
-            TomlType::StringArray => "[]".to_string(),
+            TomlType::StringArray => format!("{:?}", key.default.lines().collect::<Vec<_>>()),
             TomlType::String | TomlType::Other => format!("\"{}\"", key.default),
         };
         let _ = write!(out, "# {}{unit}\n{name} = {value}\n", key.description);
@@ -154,7 +163,10 @@ pub(crate) fn reference_table() -> String {
         let _ = writeln!(
             out,
             "| `{}` | `{variable}` | {}{unit} | `{}` | {}{aliases} |",
-            key.name, key.type_name, key.default, key.description
+            key.name,
+            key.type_name,
+            key.default.replace('\n', ","),
+            key.description
         );
     }
     out

@@ -269,6 +269,11 @@ const RULES: &[Rule] = &[
         message: "cannot be combined with cluster.initial_members: a node either bootstraps a cluster or joins one",
     },
     Rule {
+        keys: &["cluster.join", "node.roles"],
+        is_valid: |c| c.node_roles.shard || !c.cluster_join.is_empty(),
+        message: "must name a shard node, because a node without the shard role cannot form a cluster",
+    },
+    Rule {
         keys: &["cluster.secret", "cluster.join"],
         is_valid: |c| !c.cluster_secret.is_empty() || c.cluster_join.is_empty(),
         message: "must be the secret of the cluster that the node joins",

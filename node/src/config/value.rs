@@ -1,6 +1,6 @@
 //! Parsers for the value types of settings.
 
-use placement::{Node, NodeId};
+use placement::{Node, NodeId, roster::Roles};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
@@ -125,6 +125,14 @@ impl Value for router::Proxies {
     const TYPE_NAME: &'static str = "addresses and CIDR ranges";
     fn parse(text: &str) -> Result<router::Proxies, String> {
         text.parse().map_err(|error: router::InvalidNetwork| error.to_string())
+    }
+}
+
+impl Value for Roles {
+    const TYPE_NAME: &'static str = "list of shard, edge and sfu";
+    const TOML_TYPE: TomlType = TomlType::StringArray;
+    fn parse(text: &str) -> Result<Roles, String> {
+        text.parse()
     }
 }
 

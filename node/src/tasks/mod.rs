@@ -2,6 +2,7 @@
 
 pub(crate) mod archiver;
 pub(crate) mod join;
+pub(crate) mod load_report;
 pub(crate) mod local_clocks;
 pub(crate) mod readiness;
 pub(crate) mod recording_retention;

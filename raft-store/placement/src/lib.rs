@@ -22,6 +22,7 @@ pub mod plan;
 pub mod rank;
 pub mod reconciler;
 mod restart;
+pub mod roster;
 
 pub use change::{ChangeRejection, MapChange, TEXT_MAX, WEIGHT_MAX};
 pub use explain::{Candidate, PlacementExplanation, explain};

@@ -9,7 +9,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     order::{self, OrderResult},
 };
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -160,6 +160,10 @@ pub trait ShardClocks: Send + Sync + 'static {
 pub trait ClusterMapSource: Send + Sync + 'static {
     /// Watches the latest map that this node knows.
     fn map(&self) -> watch::Receiver<Arc<ClusterMap>>;
-    /// This node's id.
+    /// This node's id. A node without the `shard` role is not in the map.
     fn me(&self) -> NodeId;
+    /// Watches the roles, addresses and load of all nodes. The default is an empty roster whose sender is closed.
+    fn roster(&self) -> watch::Receiver<Arc<Roster>> {
+        watch::channel(Arc::default()).1
+    }
 }

@@ -1,0 +1,219 @@
+//! The roster: every node of the cluster with its roles, addresses and load.
+//!
+//! Unlike the [`ClusterMap`], the roster is soft state. Each node reports its own entry, no Raft group stores it, and
+//! two nodes may briefly disagree about it. It is the only record of a *stateless* node, one without the `shard` role.
+
+use crate::{ClusterMap, Node, NodeId, NodeState};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+/// The roles that a node runs (`node.roles`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Roles {
+    /// Holds Raft replicas, and is therefore in the cluster map.
+    pub shard: bool,
+    /// Serves HTTP, WebSocket and the web app.
+    pub edge: bool,
+    /// Receives and forwards video.
+    pub sfu: bool,
+}
+
+impl Roles {
+    /// The default, and what every node of release 0.1.0 runs.
+    pub const ALL: Roles = Roles {
+        shard: true,
+        edge: true,
+        sfu: true,
+    };
+
+    /// The names of the roles, in the order `shard`, `edge`, `sfu`.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        let roles = [(self.shard, "shard"), (self.edge, "edge"), (self.sfu, "sfu")];
+        roles.into_iter().filter_map(|(runs, name)| runs.then_some(name))
+    }
+}
+
+impl Default for Roles {
+    fn default() -> Roles {
+        Roles::ALL
+    }
+}
+
+impl fmt::Display for Roles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.names().collect::<Vec<_>>().join(","))
+    }
+}
+
+impl FromStr for Roles {
+    type Err = String;
+
+    /// Parses one or more role names, separated by commas, semicolons or line breaks.
+    fn from_str(text: &str) -> Result<Roles, String> {
+        let (mut shard, mut edge, mut sfu) = (false, false, false);
+        for name in text.split([',', ';', '\n']).map(str::trim) {
+            match name {
+                "shard" => shard = true,
+                "edge" => edge = true,
+                "sfu" => sfu = true,
+                "" => {}
+                other => return Err(format!("`{other}` is not a role; the roles are shard, edge and sfu")),
+            }
+        }
+        if shard || edge || sfu {
+            Ok(Roles { shard, edge, sfu })
+        } else {
+            Err("must list at least one of shard, edge and sfu".into())
+        }
+    }
+}
+
+/// How much of a limited resource a node uses.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Load {
+    /// The amount in use at the node's last report.
+    pub used: u64,
+    /// The node's limit. 0 if the node lacks the role, or has not reported its load.
+    pub capacity: u64,
+}
+
+impl Load {
+    /// The unused capacity.
+    #[must_use]
+    pub fn free(self) -> u64 {
+        self.capacity.saturating_sub(self.used)
+    }
+}
+
+/// A node's entry in the roster.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Member {
+    /// Its id.
+    pub id: NodeId,
+    /// The roles that it runs.
+    pub roles: Roles,
+    /// The failure domain.
+    pub zone: String,
+    /// The media region.
+    pub region: String,
+    /// `host:port` for other nodes (gRPC).
+    pub grpc: String,
+    /// Base URL for clients.
+    pub http: String,
+    /// `host:port` of the media trunk (UDP).
+    pub trunk: String,
+    /// The node is shutting down or being removed, and should get no new clients.
+    pub draining: bool,
+    /// WebSockets on its edge.
+    pub sockets: Load,
+    /// Video viewers on its SFU.
+    pub viewers: Load,
+    /// Video publishers on its SFU.
+    pub publishers: Load,
+}
+
+impl From<&Node> for Member {
+    /// The entry of a shard node that has not reported: all roles, and an unknown load.
+    fn from(node: &Node) -> Member {
+        Member {
+            id: node.id,
+            zone: node.zone.clone(),
+            region: node.region.clone(),
+            grpc: node.grpc.clone(),
+            http: node.http.clone(),
+            trunk: node.trunk.clone(),
+            ..Member::default()
+        }
+    }
+}
+
+/// One node's view of all nodes.
+///
+/// A stateless node is listed only while it keeps reporting. A shard node is listed for as long as the cluster map has
+/// it, also while it is down.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Roster {
+    /// The nodes by id.
+    pub members: BTreeMap<NodeId, Member>,
+}
+
+impl Roster {
+    /// Combines the cluster map with the entries that nodes have reported. The map decides which ids are shard nodes.
+    #[must_use]
+    pub fn new(map: &ClusterMap, reports: impl IntoIterator<Item = Member>) -> Roster {
+        let unreported = map.nodes.values().map(Member::from);
+        let is_consistent = |member: &Member| member.roles.shard == map.nodes.contains_key(&member.id);
+        let mut members = BTreeMap::new();
+        for mut member in unreported.chain(reports.into_iter().filter(is_consistent)) {
+            member.draining |= map.node_state(member.id) != NodeState::Active;
+            members.insert(member.id, member);
+        }
+        Roster { members }
+    }
+
+    /// A node's entry.
+    #[must_use]
+    pub fn get(&self, node: NodeId) -> Option<&Member> {
+        self.members.get(&node)
+    }
+
+    /// The nodes with the `edge` role, including draining ones.
+    pub fn edges(&self) -> impl Iterator<Item = &Member> {
+        self.members.values().filter(|member| member.roles.edge)
+    }
+
+    /// The nodes with the `sfu` role, including draining ones.
+    pub fn sfus(&self) -> impl Iterator<Item = &Member> {
+        self.members.values().filter(|member| member.roles.sfu)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn roles_parse_in_any_order_and_reject_other_names() {
+        let parsed = |text: &str| text.parse::<Roles>().map(|roles| roles.to_string());
+        assert_eq!(parsed("sfu, edge\nshard").unwrap(), "shard,edge,sfu");
+        assert_eq!(parsed("edge;edge").unwrap(), "edge");
+        assert!(parsed("edge,egde").unwrap_err().contains("`egde` is not a role"));
+        assert!(parsed(" ").unwrap_err().contains("at least one"));
+    }
+
+    #[test]
+    fn the_map_decides_which_nodes_hold_shards() {
+        let mut map = ClusterMap::default();
+        for id in [1, 2, 3].map(NodeId) {
+            let (zone, region, grpc, http, trunk) = Default::default();
+            #[rustfmt::skip]
+            let node = Node { id, zone, region, weight: 1, grpc, http, trunk };
+            map.nodes.insert(id, node);
+        }
+        map.rebalance.node_states.insert(NodeId(3), NodeState::Draining);
+        let report = |id, roles: &str| Member {
+            id: NodeId(id),
+            roles: roles.parse().unwrap(),
+            ..Member::default()
+        };
+        let reports = [
+            report(1, "shard"),
+            report(2, "edge"),
+            report(4, "sfu"),
+            report(5, "shard"),
+        ];
+        let roster = Roster::new(&map, reports);
+        let row = |member: &Member| format!("{} {} {}", member.id.0, member.roles, member.draining);
+        assert_eq!(
+            roster.members.values().map(row).collect::<Vec<_>>(),
+            [
+                "1 shard false",
+                "2 shard,edge,sfu false",
+                "3 shard,edge,sfu true",
+                "4 sfu false"
+            ]
+        );
+    }
+}
