@@ -265,6 +265,7 @@ pub(crate) struct Cursor {
     names: u64,
     settings: u64,
     reactions: u64,
+    extra: u64,
 }
 
 /// The result of a read, apart from its frames.
@@ -288,6 +289,7 @@ pub(super) struct RoomState {
     pub(super) names: LatestFrame,
     pub(super) settings: LatestFrame,
     pub(super) reactions: LatestFrame,
+    pub(super) extra: std::collections::BTreeMap<&'static str, (u64, Utf8Bytes)>,
     pub(super) chat: ChatRing,
 }
 
@@ -309,6 +311,7 @@ impl RoomState {
             names: 0,
             settings: 0,
             reactions: 0,
+            extra: 0,
         }
     }
 
@@ -320,6 +323,7 @@ impl RoomState {
             names: old.names,
             settings: old.settings,
             reactions: old.reactions,
+            extra: old.extra,
             ..self.cursor(seq)
         }
     }
@@ -362,6 +366,11 @@ impl RoomState {
         outcome.more |= at.chat < self.chat.next;
         self.counts.read(&mut at.counts, out);
         self.reactions.read(&mut at.reactions, out);
+        let seen = at.extra;
+        for (version, frame) in self.extra.values().filter(|(version, _)| *version > seen) {
+            at.extra = at.extra.max(*version);
+            out.push(frame.clone());
+        }
     }
 }
 
@@ -398,6 +407,7 @@ mod tests {
             names: LatestFrame::default(),
             settings: LatestFrame::default(),
             reactions: LatestFrame::default(),
+            extra: Default::default(),
             chat: ChatRing::new(4),
         };
         buffers.events.restart(FeedPosition { epoch: 7, offset: from });

@@ -17,6 +17,7 @@ mod feed;
 mod names;
 mod publish;
 mod ticker;
+pub(crate) mod users;
 
 use self::audience::{Audience, Viewer};
 use crate::{
@@ -138,6 +139,7 @@ impl Room {
             names: LatestFrame::default(),
             settings: LatestFrame::default(),
             reactions: LatestFrame::default(),
+            extra: Default::default(),
             chat: ChatRing::new(options.chat_buffer_len),
         };
         Room {
@@ -172,6 +174,17 @@ impl Room {
         self.encoded.fetch_add(1, Ordering::Relaxed);
         metrics::encoded();
         encode(frame)
+    }
+
+    /// Publishes a frame to all viewers, present and future, replacing the previous frame with the same `key`. A slow
+    /// viewer gets only the newest one. In state mode it is part of the next batch.
+    #[allow(dead_code, reason = "an extension point")]
+    pub(crate) fn publish_latest(&self, key: &'static str, frame: &ServerFrame<'_>) {
+        let frame = self.encode(frame);
+        let mut buffers = self.buffers.lock();
+        let version = buffers.extra.values().map(|(version, _)| *version).max().unwrap_or(0);
+        buffers.extra.insert(key, (version + 1, frame));
+        self.fanout.wake();
     }
 
     pub(crate) fn add_reaction(&self, kind: usize) {
@@ -491,6 +504,7 @@ pub(crate) struct Rooms {
     pub(crate) chats: Arc<dyn Chats>,
     pub(crate) redis: RedisState,
     pub(crate) uptime: Uptime,
+    pub(crate) users: Arc<users::UserSockets>,
     pub(crate) rooms: Mutex<HashMap<AuctionId, Arc<Room>>>,
 }
 

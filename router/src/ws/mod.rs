@@ -28,7 +28,7 @@ use crate::{
     options::Options,
     ports::{ChatMessage, Streams},
     rate_limits::RateLimits,
-    room::{Rooms, StartPoint, Subscription},
+    room::{Rooms, StartPoint, Subscription, users::UserRegistration},
     routing::ShardRouter,
     util::{
         rate_limit::TokenBuckets,
@@ -154,6 +154,8 @@ struct Session {
     state: Arc<SocketState>,
     peer: IpAddr,
     user: Option<User>,
+    /// Lets other features send frames to this user.
+    registration: Option<UserRegistration>,
     replies: Arc<ReplyQueue>,
     joined: Vec<Joined>,
     joins: u64,
@@ -183,6 +185,7 @@ impl Session {
             state,
             peer,
             user: None,
+            registration: None,
             replies,
             joined: Vec::new(),
             joins: 0,

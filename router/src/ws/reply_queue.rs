@@ -3,7 +3,7 @@
 //! Replies are never dropped silently. On overflow the connection is closed with 4408, and the client reconnects and
 //! retries with the same ids.
 
-use crate::room::{StartPoint, Subscription};
+use crate::room::{StartPoint, Subscription, users::FrameQueue};
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
 use std::{
@@ -101,6 +101,12 @@ impl ReplyQueue {
         let mut queued = self.queued.lock();
         queued.bytes = 0;
         std::mem::take(&mut queued.items)
+    }
+}
+
+impl FrameQueue for ReplyQueue {
+    fn enqueue_frame(&self, frame: Utf8Bytes) {
+        self.push(frame);
     }
 }
 
