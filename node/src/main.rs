@@ -24,6 +24,7 @@ mod app;
 mod cli;
 mod config;
 mod grpc;
+mod limits;
 mod metrics;
 mod observability;
 mod roster;

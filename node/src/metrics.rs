@@ -17,6 +17,7 @@ const TLS_ROTATED: &str = "rushroom_node_tls_rotated_total";
 const UNAUTHORIZED: &str = "rushroom_node_unauthorized_calls_total";
 const UPTIME: &str = "rushroom_node_uptime_seconds";
 const READY: &str = "rushroom_node_ready";
+const LIMIT: &str = "rushroom_node_limit";
 const LAST_EXIT: &str = "rushroom_node_last_exit";
 const ADMIN_CHANGES: &str = "rushroom_node_admin_changes_total";
 
@@ -80,6 +81,7 @@ pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
         STREAM_COMMANDS,
         "Stream up and down commands sent to auctions, by result"
     );
+    metrics::describe_gauge!(LIMIT, "Capacity limits in effect, by the name of their key in [limits]");
     metrics::describe_gauge!(UPTIME, "Time since the process started");
     metrics::describe_gauge!(READY, "1 while /readyz reports ready");
     metrics::describe_gauge!(
@@ -129,6 +131,11 @@ pub(crate) fn render(recorder: &PrometheusHandle) -> String {
         }
     }
     page + &copies
+}
+
+/// Exports a capacity limit.
+pub(crate) fn limit(name: &'static str, value: u32) {
+    metrics::gauge!(LIMIT, "name" => name).set(f64::from(value));
 }
 
 /// Counts commands forwarded to a peer.

@@ -95,8 +95,10 @@ pub struct Options {
     pub media_cdn_url: String,
     /// Signed item media URLs expire after one to two times this many hours. 0 disables signing.
     pub signed_url_hours: u32,
-    /// HTTP: maximum connections, excluding WebSockets. Further ones are closed immediately.
+    /// HTTP: maximum connections, excluding WebSockets. Further ones get 503.
     pub connections_max: usize,
+    /// Maximum HTTP connections and WebSockets together, so that clients cannot use up the file descriptors.
+    pub descriptors_max: usize,
     /// HTTP: timeout for reading a request's headers.
     pub header_timeout_ms: u64,
     /// HTTP: how long an idle HTTP/1 connection stays open between requests.
@@ -223,6 +225,7 @@ impl Default for Options {
             media_cdn_url: String::new(),
             signed_url_hours: 0,
             connections_max: 4_000,
+            descriptors_max: 19_000,
             header_timeout_ms: 10_000,
             keep_alive_ms: 75_000,
             header_bytes_max: 65_536,

@@ -97,6 +97,7 @@ pub(crate) async fn run(
     permissions::set_node_umask(&config);
     raise_open_file_limit();
     let recorder = metrics::install(config.node_id)?;
+    crate::limits::report(&config);
     let http = HttpListeners::bind(&config)?;
     let grpc = listen("grpc.listen", config.grpc_listen, config.listen_backlog)?;
     let pid = std::process::id();

@@ -2,6 +2,7 @@
 
 use crate::config::{Config, PaymentsProvider, parse_operators, secrets, split_list};
 use crate::grpc::GrpcLimits;
+use crate::limits::Limits;
 use anyhow::Result;
 use placement::NodeId;
 use raft_store::Connector;
@@ -78,6 +79,7 @@ fn cores() -> usize {
 }
 
 pub(super) fn media_options(config: &Config, record: Option<sfu::record::RecordingOptions>) -> sfu::Options {
+    let limits = Limits::of(config);
     sfu::Options {
         node: config.node_id,
         region: config.node_region.clone(),
@@ -89,6 +91,8 @@ pub(super) fn media_options(config: &Config, record: Option<sfu::record::Recordi
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,
         send_threads: media_send_threads(config.media_send_threads, cores()),
+        viewers_max: limits.viewers as usize,
+        publishers_max: limits.publishers as usize,
         record,
         ..sfu::Options::default()
     }
@@ -96,6 +100,7 @@ pub(super) fn media_options(config: &Config, record: Option<sfu::record::Recordi
 
 pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
     let mut secrets = secrets::load(config)?;
+    let limits = Limits::of(config);
     Ok(router::Options {
         region: config.node_region.clone(),
         demo: config.demo_enabled,
@@ -115,6 +120,11 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         push_contact: config.push_contact.clone(),
         access_token_ttl_ms: config.auth_token_s * 1_000,
         session_ttl_ms: config.auth_session_days * 86_400_000,
+        sockets_max: limits.sockets as usize,
+        connections_max: limits.connections as usize,
+        descriptors_max: limits.client_descriptors as usize,
+        guests_per_min: limits.guests_per_min,
+        offers_per_min: limits.video_joins_per_min,
         bids_per_s: config.limits_bids_per_s,
         frames_per_s: config.limits_frames_per_s,
         reads_per_s: config.limits_reads_per_s,

@@ -78,7 +78,7 @@ keys! {
     http_url: String = "http.url", "", "", "Base URL advertised to clients. Empty: derived from http.listen.";
     http_proxies: Proxies = "http.proxies", "", "", "Comma-separated addresses and CIDR ranges of trusted proxies. Rate limits use the client address in their X-Forwarded-For header. Empty: the header is ignored.";
     http_origins: String = "http.origins", "", "", "Comma-separated origins that may open a WebSocket, besides the cluster's own and localhost. `*` allows any: no cookies are used, so a foreign page without a token can only watch.";
-    http_keep_alive_ms: u64 = "http.keep_alive_ms", "75000", "ms", "How long an idle connection stays open. It must exceed the load balancer's idle timeout, or requests sporadically fail with 502. Above 2,000 open connections it is at most 10 s.";
+    http_keep_alive_ms: u64 = "http.keep_alive_ms", "75000", "ms", "How long an idle connection stays open. It must exceed the load balancer's idle timeout, or requests sporadically fail with 502. Above half of limits.connections it is at most 10 s.";
     http_tls_cert: String = "http.tls_cert", "", "", "PEM certificate chain for HTTPS on http.listen, leaf first. Reloaded every tls.reload_interval_ms. Empty: plain HTTP.";
     http_tls_key: String = "http.tls_key", "", "", "PEM private key of http.tls_cert.";
     http_metrics_listen: Option<SocketAddr> = "http.metrics_listen", "", "", "Private plain HTTP listener for /metrics, which http.listen then does not serve. It also serves /healthz and /readyz.";
@@ -100,7 +100,7 @@ keys! {
     media_udp_port: u16 = "media.udp_port", "0", "", "UDP port for viewers. 0 picks a free port.";
     media_tcp: bool = "media.tcp", "true", "", "Accepts viewers over ICE-TCP, for networks that block UDP.";
     media_tcp_port: u16 = "media.tcp_port", "0", "", "TCP port for viewers. 0 picks a free port. Strict firewalls allow only 443.";
-    media_publisher_port: u16 = "media.publisher_port", "0", "", "First of 64 consecutive UDP ports, one for each publisher. 0 picks free ports.";
+    media_publisher_port: u16 = "media.publisher_port", "0", "", "First of limits.publishers (by default 64) consecutive UDP ports, one for each publisher. 0 picks free ports.";
     media_trunk_port: u16 = "media.trunk_port", "0", "", "UDP port for relaying streams between nodes. 0 picks a free port.";
     media_send_threads: u32 = "media.send_threads" or "media.lanes", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, at least one.";
     media_record: bool = "media.record", "false", "", "Records the streams published to this node from their first frame, without transcoding (about 0.7 GB per hour at 1.5 Mbit/s).";
@@ -171,10 +171,16 @@ keys! {
     chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";
     payments_provider: PaymentsProvider = "payments.provider", "direct", "", "How buyers pay: `direct` (straight to the seller, without escrow) or `fake` (simulated escrow for demos and tests; no money moves).";
     admin_http: bool = "admin.http", "false", "", "Enables /api/v1/admin/* for operator tokens.";
+    limits_sockets: u32 = "limits.sockets", "0", "sockets", "Maximum WebSockets on this node, capped at about 93% of the open-file limit. Further ones get 503. 0: 20,000 per core, at most one per 64 KiB of memory.";
+    limits_connections: u32 = "limits.connections", "0", "connections", "Maximum HTTP connections besides WebSockets, with which they share the open-file limit. Further ones get 503. 0: 2,000 per core and at least 4,000, at most one per 512 KiB of memory.";
+    limits_viewers: u32 = "limits.viewers", "0", "viewers", "Maximum video viewers on this node. Further ones are placed on another SFU. 0: 500 per core and at least 2,000, at most one per 512 KiB of memory.";
+    limits_publishers: u32 = "limits.publishers", "0", "publishers", "Maximum video publishers on this node. Further ones are placed on another SFU. 0: 32 per core and at least 64, at most one per 32 MiB of memory; 64 if media.publisher_port is set.";
+    limits_guests_per_min: u32 = "limits.guests_per_min", "0", "guests/min", "Rate limit per IP address for guest tokens. 0: limits.sockets / 32, between 60 and 3,000.";
+    limits_video_joins_per_min: u32 = "limits.video_joins_per_min", "0", "offers/min", "Rate limit per IP address for WHIP and WHEP offers. 0: limits.sockets / 16, between 120 and 6,000.";
     limits_bids_per_s: u32 = "limits.bids_per_s", "100", "bids/s", "Bid rate limit per user, with bursts of four times as many.";
     limits_frames_per_s: u32 = "limits.frames_per_s", "250", "frames/s", "Frame rate limit per WebSocket, with bursts of four times as many. Exceeding it closes the socket with code 4429.";
     limits_reads_per_s: u32 = "limits.reads_per_s", "3000", "reads/s", "Rate limit per IP address for searches, exports and lists of finished auctions without an account, with bursts of four times as many. Many users may share an address.";
-    limits_address_sockets: u32 = "limits.address_sockets", "3000", "sockets", "Maximum WebSockets per IP address on this node, out of 15000 in total. Many users may share an address.";
+    limits_address_sockets: u32 = "limits.address_sockets", "3000", "sockets", "Maximum WebSockets per IP address on this node. Many users may share an address.";
     limits_scheduler_lag_ms: u64 = "limits.scheduler_lag_ms" or "limits.line_ms", "2", "ms", "Scheduler lag above which pipelining WebSocket clients are throttled, by up to 40 ms at a time. 0 disables throttling.";
     demo_enabled: bool = "demo.enabled", "false", "", "Opens the cluster page, including its button that stops a node, to everyone. Requires a loopback http.listen.";
     telemetry_log: String = "telemetry.log", "info,openraft=error,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error", "", "Log filter in `tracing` EnvFilter syntax. The default silences libraries that log every retry.";

@@ -169,6 +169,11 @@ const RULES: &[Rule] = &[
         message: "must be at most 65472, because it starts a range of 64 ports",
     },
     Rule {
+        keys: &["limits.publishers", "media.publisher_port"],
+        is_valid: |c| u64::from(c.media_publisher_port) + u64::from(c.limits_publishers) <= 65_536,
+        message: "needs one UDP port for each publisher, and the range from media.publisher_port would pass 65535",
+    },
+    Rule {
         keys: &["turn.secret", "turn.urls"],
         is_valid: |c| c.turn_urls.has_turn_server() != c.turn_secret.is_empty(),
         message: "must be set if and only if turn.urls has a turn: or turns: URL",
