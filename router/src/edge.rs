@@ -53,8 +53,7 @@ impl Edge {
         extra: axum::Router,
     ) -> std::io::Result<()> {
         self.state.spawn_background_tasks();
-        let (options, draining) = (&self.state.services.options, self.state.services.draining.subscribe());
-        server::serve(options, draining, listener, tls, self.app(extra)).await
+        server::serve(self.state.ws.clone(), listener, tls, self.app(extra)).await
     }
 
     /// The token signer and verifier, also used to mint operator tokens.

@@ -18,7 +18,7 @@ pub(crate) enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         user: Option<api::User>,
         s: f64,
-        /// Base URLs of the other nodes, for failover.
+        /// Base URLs of up to three other edges with room, for failover.
         edges: Vec<String>,
         /// Optional client frames that this edge supports.
         capabilities: &'static [&'static str],

@@ -186,8 +186,6 @@ pub struct Options {
     pub reads_per_s: u32,
     /// Exempts loopback addresses from rate limits (benchmarks, demos, or a proxy with its own limits).
     pub loopback_unlimited: bool,
-    /// Maximum users and addresses that each rate limiter tracks. The least recently used are evicted first.
-    pub limit_keys_max: usize,
 }
 
 impl Options {
@@ -267,7 +265,6 @@ impl Default for Options {
             names_per_min: 600,
             reads_per_s: 3_000,
             loopback_unlimited: true,
-            limit_keys_max: 100_000,
         }
     }
 }

@@ -21,6 +21,9 @@ use axum::{
 use parking_lot::Mutex;
 use std::{cell::Cell, hash::Hash, net::IpAddr};
 
+/// Maximum users or addresses that each rate limiter tracks. The least recently used are evicted first.
+const KEYS_MAX: usize = 100_000;
+
 /// An edge's rate limiters. Each has its own lock, which is held for microseconds.
 pub(crate) struct RateLimits {
     pub(crate) bids: Mutex<TokenBuckets<Id>>,
@@ -37,33 +40,22 @@ pub(crate) struct RateLimits {
 impl RateLimits {
     /// `shared` enables usage tracking for other edges.
     pub(crate) fn new(options: &Options, shared: bool) -> RateLimits {
-        fn buckets<K: Hash + Eq + Clone>(
-            options: &Options,
-            shared: bool,
-            per_minute: u32,
-            burst: u32,
-        ) -> Mutex<TokenBuckets<K>> {
-            let buckets = TokenBuckets::new(u64::from(per_minute), u64::from(burst), options.limit_keys_max);
+        fn buckets<K: Hash + Eq + Clone>(shared: bool, per_minute: u32, burst: u32) -> Mutex<TokenBuckets<K>> {
+            let buckets = TokenBuckets::new(u64::from(per_minute), u64::from(burst), KEYS_MAX);
             Mutex::new(buckets.shared(shared))
         }
-        let each_second = |rate: u32| buckets(options, shared, rate.saturating_mul(60), rate.saturating_mul(4));
-        let address = |per_minute: u32| buckets(options, shared, per_minute, per_minute);
+        let each_second = |rate: u32| buckets(shared, rate.saturating_mul(60), rate.saturating_mul(4));
+        let address = |per_minute: u32| buckets(shared, per_minute, per_minute);
         RateLimits {
             loopback_unlimited: options.loopback_unlimited,
             uptime: Uptime::start(),
             bids: each_second(options.bids_per_s),
             commands: each_second(options.commands_per_s),
-            chats: buckets(
-                options,
-                shared,
-                options.chats_per_10s.saturating_mul(6),
-                options.chats_per_10s,
-            ),
+            chats: buckets(shared, options.chats_per_10s.saturating_mul(6), options.chats_per_10s),
             guests: address(options.guests_per_min),
             offers: address(options.offers_per_min),
             names: address(options.names_per_min),
             reads: buckets(
-                options,
                 shared,
                 options.reads_per_s.saturating_mul(60),
                 options.reads_per_s.saturating_mul(4),

@@ -96,7 +96,9 @@ pub(crate) fn report(config: &Config) {
     for (name, setting, value) in values {
         metrics::limit(name, value);
         if value < setting {
-            tracing::warn!("limits.{name} is lowered from {setting} to {value}: raise the open-file limit (`ulimit -n`)");
+            tracing::warn!(
+                "limits.{name} is lowered from {setting} to {value}: raise the open-file limit (`ulimit -n`)"
+            );
         }
     }
     let listed = values.map(|(name, _, value)| format!("{name}={value}")).join(" ");

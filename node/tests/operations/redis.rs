@@ -177,7 +177,8 @@ async fn viewer_counts_are_summed_while_redis_hangs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rate_limits_are_shared_across_nodes_and_bids_succeed_without_redis() {
-    let (mut cluster, _home, redis) = start("[demo]\nenabled = true\n[limits]\nbids_per_s = 10").await;
+    let (mut cluster, _home, redis) =
+        start("[demo]\nenabled = true\n[limits]\nbids_per_s = 10\nguests_per_min = 60").await;
     let api = cluster.api(0);
     let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);

@@ -347,13 +347,20 @@ async fn common_headers(State(state): State<AppState>, request: Request, next: N
 /// Other origins that pages load from: the CDN and the cluster's nodes. Behind one public URL the nodes' own addresses
 /// are internal, so they are listed only if pages need them: in the demo, and for item media in per-node stores.
 fn extra_origins(state: &AppState) -> Vec<String> {
+    // Proxies limit the size of a response's head, nginx to 4 KiB.
+    const LISTED_MAX: usize = 8;
     let options = &state.services.options;
     let has_own_store = state.item_media.store.as_ref().is_some_and(|store| !store.is_shared());
     let mut origins = if options.public_url.is_empty() || options.demo || has_own_store {
-        state.services.routes.peer_urls()
+        state.services.routes.peer_urls(LISTED_MAX + 1)
     } else {
         Vec::new()
     };
+    if origins.len() > LISTED_MAX && has_own_store {
+        // Any node may hold an image or an upload, and they are too many to name.
+        origins = vec!["http:".into(), "https:".into()];
+    }
+    origins.truncate(LISTED_MAX);
     origins.extend(Some(options.media_cdn_url.clone()).filter(|url| !url.is_empty()));
     origins
 }

@@ -15,6 +15,7 @@
 //! ```
 
 pub(crate) mod admission;
+mod edges;
 mod retry;
 
 use crate::{
@@ -24,7 +25,7 @@ use crate::{
 };
 use auction::{AuctionId, AuctionView, Command, Event, Reason, Reply, Verdict};
 use parking_lot::RwLock;
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
 pub(crate) use retry::RouteError;
 use retry::{RetryState, Step};
 use std::{
@@ -44,6 +45,7 @@ pub(crate) struct ShardRouter {
     pub(crate) auctions: Arc<dyn Auctions>,
     pub(crate) clocks: Arc<dyn ShardClocks>,
     map: watch::Receiver<Arc<ClusterMap>>,
+    roster: watch::Receiver<Arc<Roster>>,
     me: NodeId,
     request_timeout: Duration,
     deadline: Duration,
@@ -70,6 +72,7 @@ impl ShardRouter {
             auctions,
             clocks,
             map: map.map(),
+            roster: map.roster(),
             me: map.me(),
             request_timeout,
             deadline,
@@ -85,20 +88,10 @@ impl ShardRouter {
         self.me
     }
 
-    /// Base URLs of the cluster's other nodes.
-    pub(crate) fn peer_urls(&self) -> Vec<String> {
-        let (map, me) = (self.map(), self.me);
-        map.nodes
-            .values()
-            .filter(|n| n.id != me && !n.http.is_empty())
-            .map(|n| n.http.clone())
-            .collect()
-    }
-
     /// This node's base URL.
     pub(crate) fn node_url(&self) -> String {
-        let (map, me) = (self.map(), self.me);
-        let own = map.nodes.get(&me).map_or("", |node| node.http.as_str());
+        let roster = self.roster();
+        let own = roster.get(self.me).map_or("", |node| node.http.as_str());
         own.trim_end_matches('/').to_owned()
     }
 

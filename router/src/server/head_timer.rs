@@ -5,6 +5,7 @@
 //! switches to the header timeout once a byte has arrived. Hyper polls it after each read that leaves the head
 //! incomplete.
 
+use super::slots::ConnectionSlots;
 use hyper::rt::{Sleep, Timer};
 use std::{
     pin::Pin,
@@ -15,17 +16,15 @@ use std::{
     task::{Context, Poll},
     time::{Duration, Instant},
 };
-use tokio::{sync::Semaphore, time};
+use tokio::time;
 
 /// The HTTP/1 timer of one connection.
 pub(super) struct HeadTimer {
     pub(super) header_timeout: Duration,
     /// Set by the connection's reader whenever bytes arrive.
     pub(super) received: Arc<AtomicBool>,
-    /// The listener's free connection slots.
-    pub(super) permits: Arc<Semaphore>,
-    /// With fewer free slots, idle connections get only the header timeout, so that they cannot crowd out new clients.
-    pub(super) permits_low: usize,
+    /// While they are scarce, idle connections get only the header timeout, so that they cannot crowd out new clients.
+    pub(super) slots: ConnectionSlots,
 }
 
 impl Timer for HeadTimer {
@@ -34,7 +33,7 @@ impl Timer for HeadTimer {
     }
 
     fn sleep_until(&self, mut deadline: Instant) -> Pin<Box<dyn Sleep>> {
-        if self.permits.available_permits() < self.permits_low {
+        if self.slots.is_crowded() {
             deadline = deadline.min(Instant::now() + self.header_timeout);
         }
         self.received.store(false, Ordering::Relaxed);

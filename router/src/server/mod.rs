@@ -1,14 +1,17 @@
 //! The HTTP accept loop.
 //!
 //! It replaces `axum::serve` to add a header timeout against slow or silent clients (Slowloris) and a connection limit
-//! that applies before memory is allocated. Accept errors, such as running out of file descriptors, never end the loop.
+//! that applies before memory is allocated. A connection beyond the limit gets a 503 response from a small, separate
+//! pool. Accept errors, such as running out of file descriptors, never end the loop.
 
 mod head_timer;
+mod slots;
 
-use crate::{metrics, options::Options};
+use crate::{metrics, ws::SocketState};
 use axum::{
     Router,
     extract::{ConnectInfo, Request},
+    http::header,
 };
 use head_timer::HeadTimer;
 use hyper::body::Incoming;
@@ -20,6 +23,7 @@ use hyper_util::{
     },
     service::TowerToHyperService,
 };
+use slots::ConnectionSlots;
 use std::{
     io,
     net::SocketAddr,
@@ -32,7 +36,7 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    sync::{Semaphore, watch},
+    sync::Semaphore,
     time,
 };
 use tokio_rustls::TlsAcceptor;
@@ -45,21 +49,27 @@ const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// Backoff after a failed accept, because causes such as `EMFILE` persist for a while.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
+/// Maximum connections that are being refused at once. Further ones wait in the accept backlog.
+const REFUSALS_MAX: usize = 128;
+/// How long a refused connection has to send its request and read the response.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
+
 pub(crate) async fn serve(
-    options: &Options,
-    mut draining: watch::Receiver<bool>,
+    edge: Arc<SocketState>,
     listener: TcpListener,
     tls: Option<Arc<rustls::ServerConfig>>,
     app: Router,
 ) -> io::Result<()> {
+    let (options, mut draining) = (edge.options.clone(), edge.draining.subscribe());
     let server = Arc::new(Server {
         app,
+        refusing_app: refusing_app(edge.clone()),
+        slots: ConnectionSlots::new(edge),
+        refusals: Arc::new(Semaphore::new(REFUSALS_MAX)),
         tls: tls.map(TlsAcceptor::from),
         header_timeout: Duration::from_millis(options.header_timeout_ms),
         keep_alive: Duration::from_millis(options.keep_alive_ms),
         header_bytes_max: options.header_bytes_max,
-        connections_max: options.connections_max,
-        permits: Arc::new(Semaphore::new(options.connections_max)),
     });
     let graceful = GracefulShutdown::new();
 
@@ -76,8 +86,9 @@ pub(crate) async fn serve(
                 continue;
             }
         };
-        let Ok(permit) = server.permits.clone().try_acquire_owned() else {
+        let Some(permit) = server.slots.take() else {
             metrics::connection("turned_away");
+            server.spawn_refusal(stream, peer, graceful.watcher()).await;
             continue;
         };
         metrics::connection("accepted");
@@ -86,7 +97,7 @@ pub(crate) async fn serve(
             let got_request = Arc::new(AtomicBool::new(false));
             tokio::select! {
                 // Fails whenever a client disconnects abruptly, which is not worth logging.
-                _ = server.serve_connection(nodelay(stream), peer, got_request.clone(), watcher) => {}
+                _ = server.serve_connection(&server.app, nodelay(stream), peer, got_request.clone(), watcher) => {}
                 () = server.first_request_timeout(&got_request) => metrics::connection("silent"),
             }
             drop(permit);
@@ -101,20 +112,45 @@ pub(crate) async fn serve(
     Ok(())
 }
 
+/// Responds to every request with 503.
+fn refusing_app(edge: Arc<SocketState>) -> Router {
+    Router::new().fallback(move || {
+        let response = edge.refusal("this edge has reached limits.connections or its open-file limit");
+        let headers = [
+            (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+            (header::ACCESS_CONTROL_EXPOSE_HEADERS, "retry-after"),
+            (header::CACHE_CONTROL, "no-store"),
+        ];
+        std::future::ready((headers, response))
+    })
+}
+
 /// What the connections of a listener share.
 struct Server {
     app: Router,
+    refusing_app: Router,
+    slots: ConnectionSlots,
+    refusals: Arc<Semaphore>,
     tls: Option<TlsAcceptor>,
     header_timeout: Duration,
     keep_alive: Duration,
     header_bytes_max: usize,
-    connections_max: usize,
-    permits: Arc<Semaphore>,
 }
 
 impl Server {
+    /// Waits for a refusal slot, at most `REFUSAL_TIMEOUT`, and sends the 503 response in the background.
+    async fn spawn_refusal(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, watcher: Watcher) {
+        let (server, slot) = (self.clone(), self.refusals.clone().acquire_owned().await);
+        tokio::spawn(async move {
+            let refusing = server.serve_connection(&server.refusing_app, stream, peer, Arc::default(), watcher);
+            let _ = time::timeout(REFUSAL_TIMEOUT, refusing).await;
+            drop(slot);
+        });
+    }
+
     async fn serve_connection(
         &self,
+        app: &Router,
         stream: TcpStream,
         peer: SocketAddr,
         got_request: Arc<AtomicBool>,
@@ -131,8 +167,7 @@ impl Server {
             .timer(HeadTimer {
                 header_timeout: self.header_timeout,
                 received: received.clone(),
-                permits: self.permits.clone(),
-                permits_low: self.connections_max / 2,
+                slots: self.slots.clone(),
             })
             .header_read_timeout(self.keep_alive)
             .max_buf_size(self.header_bytes_max);
@@ -141,7 +176,7 @@ impl Server {
             .keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE);
         let io = TokioIo::new(flag_reads(stream, received));
-        let app = service(&self.app, peer, got_request);
+        let app = service(app, peer, got_request);
         let connection = http.serve_connection_with_upgrades(io, app).into_owned();
         watcher.watch(connection).await
     }

@@ -9,6 +9,7 @@ use crate::{
     metrics,
 };
 use axum::{
+    body::Body,
     extract::{
         State,
         ws::{WebSocketUpgrade, rejection::WebSocketUpgradeRejection},
@@ -26,6 +27,14 @@ const RETRY_AFTER_MS: u64 = 2_000;
 
 /// Small frames are coalesced into writes of about this size. Once allocated, the buffer stays with the socket.
 const WRITE_BUFFER_BYTES: usize = 2048;
+
+/// A problem with the edges to try instead.
+#[derive(serde::Serialize)]
+struct Refusal<'a> {
+    #[serde(flatten)]
+    problem: &'a Problem,
+    edges: Vec<String>,
+}
 
 /// `GET /ws`: checks the origin and upgrades the connection.
 pub(crate) async fn connect(
@@ -53,7 +62,7 @@ pub(crate) async fn connect(
 impl SocketState {
     /// Whether pages from `origin` may open a WebSocket to `host`. Clients other than browsers send no origin.
     fn is_origin_allowed(&self, origin: &str, host: Option<&str>) -> bool {
-        let (allowed, map) = (&self.options.origins, self.routes.map());
+        let (allowed, roster) = (&self.options.origins, self.routes.roster());
         let is_origin = |url: &str| url.trim_end_matches('/') == origin;
         let Some((_, authority)) = origin.split_once("://") else {
             return allowed.iter().any(|any| any == "*");
@@ -62,7 +71,7 @@ impl SocketState {
             authority,
             |(name, port)| if port.ends_with(']') { authority } else { name },
         );
-        let mut nodes = map.nodes.values();
+        let mut nodes = roster.edges();
         host == Some(authority)
             // The user's own machine: a demo or a development server.
             || ["localhost", "127.0.0.1", "[::1]"].contains(&name)
@@ -70,16 +79,37 @@ impl SocketState {
             || is_origin(&self.routes.public_url(&self.options.public_url))
             || nodes.any(|node| is_origin(&node.http))
     }
+
+    /// The 503 response of a full or draining edge. It names other edges unless a load balancer hides them.
+    pub(crate) fn refusal(&self, cause: &str) -> Response {
+        let are_urls_public = self.options.public_url.is_empty() || self.options.demo;
+        let edges = if are_urls_public {
+            self.routes.suggested_edges(&self.options.region)
+        } else {
+            Vec::new()
+        };
+        let problem = Problem {
+            retry_after_s: Some(2),
+            ..Problem::edge(EdgeCode::Unavailable).with_detail(format!("{cause}; retry on a new connection"))
+        };
+        let problem = &problem;
+        let body = serde_json::to_vec(&Refusal { problem, edges }).unwrap_or_default();
+        let mut response = problem.clone().into_response().map(|_| Body::from(body));
+        // The next attempt must not reuse this connection, or a load balancer cannot choose another edge.
+        response
+            .headers_mut()
+            .insert(header::CONNECTION, HeaderValue::from_static("close"));
+        response
+    }
 }
 
 /// Upgrades to a WebSocket if the connection limits allow it.
 fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
-    if *state.draining.borrow() || state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
-        return Problem {
-            retry_after_s: Some(2),
-            ..Problem::edge(EdgeCode::Unavailable)
-        }
-        .into_response();
+    if *state.draining.borrow() {
+        return state.refusal("this edge is shutting down");
+    }
+    if state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
+        return state.refusal("this edge has reached limits.sockets");
     }
     let Some(guard) = ConnectionGuard::new(state.clone(), peer) else {
         metrics::limited("socket");

@@ -208,7 +208,7 @@ impl Session {
             region: &self.state.options.region,
             user: self.user.as_ref().map(api::User::from),
             s: self.state.uptime.fractional_ms(),
-            edges: self.state.routes.peer_urls(),
+            edges: self.state.routes.suggested_edges(&self.state.options.region),
             capabilities: latency::CAPABILITIES,
             hears: latency::CAPABILITIES,
         });

@@ -6,6 +6,7 @@ mod admin;
 mod anonymous;
 mod auctions;
 mod bad_input;
+mod capacity;
 mod deprecated_names;
 mod fake;
 mod frame_schemas;
