@@ -8,6 +8,8 @@ const INFO: &str = "rushroom_node_info";
 const REMOTE_COMMANDS: &str = "rushroom_node_remote_commands_total";
 const REMOTE_SHED: &str = "rushroom_node_remote_refused_total";
 const CLOCK_ROUND_TRIP: &str = "rushroom_node_clock_round_trip_seconds";
+const SHARD_CALLS: &str = "rushroom_shard_calls_total";
+const SHARD_BYTES: &str = "rushroom_shard_bytes_total";
 const STREAM_COMMANDS: &str = "rushroom_node_stream_commands_total";
 const ARCHIVED: &str = "rushroom_node_archived_events_total";
 const ARCHIVE_FAILED: &str = "rushroom_node_archive_failed_total";
@@ -93,6 +95,7 @@ pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
         "Cluster changes requested through this node, by whether they were forced and by outcome: done, shown (dry run) or a rejection code"
     );
     describe_tls();
+    ShardTraffic::describe();
     raft_store::metrics::describe();
     router::metrics::describe();
     // Export the series at zero, so that an alert can detect its first increase.
@@ -136,6 +139,39 @@ pub(crate) fn render(recorder: &PrometheusHandle) -> String {
 /// Exports a capacity limit.
 pub(crate) fn limit(name: &'static str, value: u32) {
     metrics::gauge!(LIMIT, "name" => name).set(f64::from(value));
+}
+
+/// The counters of the traffic between other nodes' edges and this node's shards.
+#[derive(Clone)]
+pub(crate) struct ShardTraffic {
+    messages: metrics::Counter,
+    bytes: metrics::Counter,
+}
+
+impl ShardTraffic {
+    fn describe() {
+        metrics::describe_counter!(
+            SHARD_CALLS,
+            "Requests, responses and stream messages of this node's Shards and Chats gRPC services"
+        );
+        metrics::describe_counter!(
+            SHARD_BYTES,
+            "Message bytes received and sent by this node's Shards and Chats gRPC services"
+        );
+        ShardTraffic::register().add(0, 0);
+    }
+
+    pub(crate) fn register() -> ShardTraffic {
+        ShardTraffic {
+            messages: metrics::counter!(SHARD_CALLS),
+            bytes: metrics::counter!(SHARD_BYTES),
+        }
+    }
+
+    pub(crate) fn add(&self, messages: u64, bytes: u64) {
+        self.messages.increment(messages);
+        self.bytes.increment(bytes);
+    }
 }
 
 /// Counts commands forwarded to a peer.

@@ -11,6 +11,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
+    topic::Topic,
 };
 use placement::{NodeId, ShardId};
 use raft_store::{Host, ReadConsistency, ReadError};
@@ -89,6 +90,10 @@ impl ShardBackend for HostBackend {
         from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError> {
         self.0.subscribe(shard, auction, from).await.map_err(port_error)
+    }
+
+    fn watch(&self, shard: ShardId, topic: Topic) -> Result<BoxStream<'static, ()>, PortError> {
+        self.0.watch(shard, topic).map_err(port_error)
     }
 
     async fn account_command(&self, shard: ShardId, person: Id, action: AccountOp) -> Result<AccountResult, PortError> {

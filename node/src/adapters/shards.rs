@@ -9,6 +9,7 @@ use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, OrderResult},
+    topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId};
 use router::ports::{Accounts, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, ShardClocks};
@@ -112,6 +113,18 @@ impl Auctions for ShardAdapter {
             return self.local.follow(shard, auction, from).await;
         }
         self.peers.get(node)?.follow(shard, auction, from).await
+    }
+
+    async fn watch(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        topic: &Topic,
+    ) -> Result<Option<BoxStream<'static, ()>>, PortError> {
+        if node == self.me {
+            return self.local.watch(shard, topic.clone()).map(Some);
+        }
+        Ok(None)
     }
 
     async fn events(

@@ -24,7 +24,8 @@ use crate::adapters::{
 use crate::admin::{AdminService, NodeAdmin};
 use crate::config::{Config, secrets};
 use crate::grpc::{
-    ChatsService, ClockEstimates, ClusterService, GrpcLimits, PeerMediaService, PeerPool, ShardBackend, ShardsService,
+    ChatsService, ClockEstimates, ClusterService, GrpcLimits, Metered, PeerMediaService, PeerPool, ShardBackend,
+    ShardsService,
 };
 use crate::metrics;
 use crate::observability::exit_status::{ExitMarker, exit_error};
@@ -437,8 +438,8 @@ fn grpc_server(
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
         .add_service(host.raft_service())
         .add_service(host.moves_service())
-        .add_service(shards)
-        .add_service(chats)
+        .add_service(Metered::new(shards))
+        .add_service(Metered::new(chats))
         .add_service(cluster)
         .add_service(operators)
         .add_service(media.relay_service())

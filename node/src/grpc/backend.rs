@@ -12,6 +12,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
+    topic::Topic,
 };
 use placement::ShardId;
 use proto::cluster::v1::StatusReply;
@@ -71,6 +72,10 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
         auction: &AuctionId,
         from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError>;
+    /// Watches a topic. The stream yields at once and after each change.
+    fn watch(&self, _shard: ShardId, _topic: Topic) -> Result<BoxStream<'static, ()>, PortError> {
+        Err(PortError::NotLeader { hint: None })
+    }
     /// Executes an account command.
     async fn account_command(
         &self,

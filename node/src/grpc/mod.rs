@@ -16,6 +16,7 @@ mod backend;
 mod client;
 mod command_stream;
 mod convert;
+mod metered;
 mod peer_media;
 mod remote_clock;
 mod server;
@@ -25,6 +26,7 @@ mod trace;
 
 pub(crate) use backend::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
 pub(crate) use client::PeerPool;
+pub(crate) use metered::Metered;
 pub(crate) use peer_media::{PeerMediaService, READ_BYTES_MAX};
 pub(crate) use remote_clock::ClockEstimates;
 pub(crate) use server::{ChatsService, ClusterService, ShardsService};

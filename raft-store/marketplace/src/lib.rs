@@ -18,3 +18,4 @@ mod digest_map;
 pub mod item_media;
 pub mod moderation;
 pub mod order;
+pub mod topic;

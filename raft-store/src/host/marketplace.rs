@@ -7,11 +7,13 @@ use crate::{
     types::{ApplyResponse, Payload},
 };
 use auction::{AuctionId, Id, Reason};
+use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
+    topic::Topic,
 };
 use placement::ShardId;
 use std::sync::Arc;
@@ -51,6 +53,15 @@ impl Host {
             ApplyResponse::Account(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
+    }
+
+    /// Watches a topic on the local replica. The stream yields at once and after each change, and ends with the replica.
+    ///
+    /// # Errors
+    /// If this node has no replica of the shard.
+    pub fn watch(&self, shard: ShardId, topic: Topic) -> Result<BoxStream<'static, ()>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        Ok(local.group.replica.watchers.watch(topic))
     }
 
     /// Accounts with push notifications enabled, in the shards that this node leads.

@@ -105,6 +105,7 @@ async fn stop_replica(inner: &Arc<HostInner>, local: &LocalReplica) {
     }
     group.shutdown().await;
     group.replica.feed.close();
+    group.replica.watchers.close();
 }
 
 /// Closes a replica but keeps its data, so that it can be reopened.

@@ -14,6 +14,7 @@ pub(crate) mod lookup;
 pub(crate) mod machine;
 pub mod replicated_log;
 pub(crate) mod snapshot;
+pub(crate) mod watchers;
 
 pub use history_gap::{HistoryGap, LostAuctions};
 

@@ -8,6 +8,7 @@ use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, OrderResult},
+    topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
 use std::sync::Arc;
@@ -80,6 +81,17 @@ pub trait Auctions: Send + Sync + 'static {
         from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError>;
 
+    /// Watches a topic on `node`'s replica. The stream yields at once and after each change, and ends when the node
+    /// fails. `None` if the node's release has no watches.
+    async fn watch(
+        &self,
+        _node: NodeId,
+        _shard: ShardId,
+        _topic: &Topic,
+    ) -> Result<Option<BoxStream<'static, ()>>, PortError> {
+        Ok(None)
+    }
+
     /// Reads up to `limit` of an auction's events after `after` from `node`'s replica.
     async fn events(
         &self,
@@ -151,6 +163,11 @@ pub trait ShardClocks: Send + Sync + 'static {
     /// Changes whenever a shard's clock deviates from its estimate (after a stall or a leader change), so that
     /// displayed countdowns can be corrected immediately.
     fn clock_changes(&self) -> watch::Receiver<u64>;
+
+    /// Like `clock_changes`, for one shard.
+    fn clock_changes_of(&self, _shard: ShardId) -> watch::Receiver<u64> {
+        self.clock_changes()
+    }
 
     /// The shard's leader, as far as this node knows.
     fn leader(&self, shard: ShardId) -> Option<NodeId>;

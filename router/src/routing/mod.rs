@@ -15,6 +15,8 @@
 //! ```
 
 pub(crate) mod admission;
+#[allow(dead_code)]
+mod changes;
 mod edges;
 mod retry;
 

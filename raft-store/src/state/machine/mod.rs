@@ -17,6 +17,7 @@ use crate::{
         consistency_check::{self, ConsistencyCheck},
         feed::EventFeed,
         snapshot::{self, StateSnapshot},
+        watchers::Watchers,
     },
     storage::{
         cold::ColdStore,
@@ -53,6 +54,7 @@ const COMMANDS_PER_YIELD: usize = 256;
 pub(crate) struct AppliedReplica {
     pub(crate) state: RwLock<ReplicatedState>,
     pub(crate) feed: EventFeed,
+    pub(crate) watchers: Watchers,
     /// The last applied index. Changes wake readers that wait for a version.
     pub(crate) applied: watch::Sender<u64>,
     /// The cluster map, if this is shard 0.
@@ -72,6 +74,7 @@ impl AppliedReplica {
     fn new(state: ReplicatedState, cold: ColdStore) -> AppliedReplica {
         AppliedReplica {
             feed: EventFeed::new(state.feed_epoch),
+            watchers: Watchers::default(),
             applied: watch::channel(state.applied).0,
             map: watch::channel(state.map.clone()).0,
             top_received_at: Mutex::new(Instant::now()),
@@ -231,6 +234,7 @@ impl StateMachine {
             }
             _ => {}
         }
+        self.replica.watchers.notify(payload, &response);
         Ok(response)
     }
 }
@@ -342,6 +346,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         *self.replica.top_received_at.lock() = Instant::now();
         self.replica.map.send_replace(current.map.clone());
         self.replica.feed.reset(current.feed_epoch);
+        self.replica.watchers.notify_all();
         drop(current);
         self.replica.applied.send_replace(index);
         Ok(())
