@@ -248,8 +248,10 @@ pub fn init(tracks: &Tracks) -> Result<Vec<u8>, BoxError> {
 /// A frame with its timing, in the track's timescale and relative to the start of the recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// Presentation time.
+    /// Decode time.
     pub at: u64,
+    /// Presentation time. It differs from the decode time only in a stream with B-frames.
+    pub presented_at: u64,
     /// Duration.
     pub duration: u32,
     /// Whether this is a sync sample.
@@ -259,11 +261,13 @@ pub struct Sample {
 }
 
 fn traf(id: u32, samples: &[Sample], offset: usize) -> Traf {
+    let is_reordered = samples.iter().any(|sample| sample.presented_at != sample.at);
     let entry = |sample: &Sample| TrunEntry {
         duration: Some(sample.duration),
         size: Some(sample.data.len() as u32),
         flags: Some(if sample.key { SYNC } else { DELTA }),
-        cts: None,
+        // Signed offsets (`trun` version 1) keep video and audio aligned without an edit list.
+        cts: is_reordered.then_some(sample.presented_at.wrapping_sub(sample.at).cast_signed()),
     };
     Traf {
         tfhd: Tfhd {

@@ -12,6 +12,9 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
 
+/// The most frames that a B-frame can overtake, which is the size of H.264's decoded picture buffer.
+const REORDER_MAX: usize = 16;
+
 /// When to start a new segment.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -99,22 +102,34 @@ impl TrackBuffer {
         self.bytes = self.samples.iter().map(|sample| sample.data.len()).sum();
     }
 
-    /// Appends a sample. Returns false if it is not later than the previous one.
-    fn push(&mut self, at: u64, key: bool, data: Vec<u8>) -> bool {
-        if let Some(last) = self.samples.last_mut() {
-            let Some(duration) = at.checked_sub(last.at).filter(|d| *d > 0) else {
-                return false;
-            };
-            last.duration = u32::try_from(duration).unwrap_or(u32::MAX);
-            self.last_duration = last.duration;
+    /// Appends a sample in decode order. Returns false if it is presented too early: only a B-frame may precede earlier
+    /// samples, and never a keyframe.
+    fn push(&mut self, presented_at: u64, key: bool, data: Vec<u8>) -> bool {
+        let position = self.samples.partition_point(|sample| sample.at < presented_at);
+        let later = &self.samples[position..];
+        let blocks = |sample: &Sample| key || sample.key || sample.at == presented_at;
+        if later.len() > REORDER_MAX || later.iter().any(blocks) {
+            return false;
         }
         self.bytes += data.len();
+        // RTP carries no decode times. The presentation times in ascending order serve as such.
+        let mut at = presented_at;
+        for sample in &mut self.samples[position..] {
+            at = std::mem::replace(&mut sample.at, at);
+        }
         self.samples.push(Sample {
             at,
-            duration: self.last_duration.max(1),
+            presented_at,
+            duration: 0,
             key,
             data,
         });
+        for index in position.saturating_sub(1)..self.samples.len() {
+            if let Some(next) = self.samples.get(index + 1) {
+                self.last_duration = u32::try_from(next.at - self.samples[index].at).unwrap_or(u32::MAX);
+            }
+            self.samples[index].duration = self.last_duration.max(1);
+        }
         true
     }
 

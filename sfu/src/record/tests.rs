@@ -175,6 +175,43 @@ fn segments_are_contiguous_and_listed_in_the_manifest() {
     assert!(!manifest.close(), "it is closed once");
 }
 
+/// The decode and presentation time of each video sample of a fragment, in frames.
+fn video_times(fragment: &[u8]) -> Vec<(i64, i64)> {
+    let mut rest = fragment;
+    let Some(Any::Moof(moof)) = Any::decode_maybe(&mut rest).unwrap() else {
+        panic!("a fragment starts with moof");
+    };
+    let mut at = moof.traf[0].tfdt.as_ref().unwrap().base_media_decode_time.cast_signed();
+    let mut times = Vec::new();
+    for entry in &moof.traf[0].trun[0].samples {
+        times.push((at / 3_000, (at + entry.cts.unwrap_or(0)) / 3_000));
+        at += i64::from(entry.duration.unwrap());
+    }
+    times
+}
+
+#[test]
+fn b_frames_are_recorded_with_composition_offsets() {
+    let (mut frames, _) = assemble(Codec::Vp8, &vp8(1));
+    let key = frames.remove(0);
+    // Two GOPs of 33 frames: a keyframe, then groups of a P-frame and a pyramid of three B-frames.
+    let gop = |start: i64| {
+        let groups = (0..8).flat_map(move |group| [4, 2, 1, 3].map(|offset| start + 4 * group + offset));
+        std::iter::once(start).chain(groups)
+    };
+    let order: Vec<i64> = gop(0).chain(gop(33)).collect();
+    let frame = |n: &i64| Frame {
+        ticks: n.cast_unsigned() * 3_000,
+        key: n % 33 == 0,
+        ..key.clone()
+    };
+    let segments = record(Codec::Vp8, order.iter().map(frame).collect(), &ParameterSets::default());
+    let times: Vec<(i64, i64)> = segments.iter().flat_map(|segment| video_times(&segment.bytes)).collect();
+    assert_eq!(times, (0..).zip(order).collect::<Vec<(i64, i64)>>());
+    let summary: Vec<(u64, bool)> = segments.iter().map(|segment| (segment.duration_us, segment.lossy)).collect();
+    assert_eq!(summary, [(1_100_000, false); 2]);
+}
+
 /// Records two layers with unrelated RTP timestamps. The second starts at frame 30 and overlaps the first by three
 /// frames.
 fn record_layer_switch(codec: Codec, sets: [&ParameterSets; 2], key: [Vec<u8>; 2]) -> Vec<Segment> {
