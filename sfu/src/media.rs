@@ -1,5 +1,6 @@
 //! `Media`, the SFU's public handle. It starts the sockets, workers and relay, and owns the table of stream hubs.
 
+mod encoder;
 mod ingest;
 mod lease;
 pub(crate) mod relay_service;

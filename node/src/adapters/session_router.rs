@@ -6,7 +6,7 @@ use crate::grpc::PeerPool;
 use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
-use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Streams};
+use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
 use std::sync::Arc;
 
 /// The `Streams` port over the whole cluster. New sessions always start on this node.
@@ -72,6 +72,13 @@ impl Streams for SessionRouter {
             (Some(node), id) => self.peers.get(node)?.end_session(id).await,
             (None, id) => self.local.end(id).await,
         }
+    }
+
+    async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {
+        if origin == self.me {
+            return self.local.encoder_status(auction, origin).await;
+        }
+        self.peers.get(origin)?.encoder_status(auction, origin).await
     }
 
     /// Only for local sessions, because the caller cannot wait for another node.

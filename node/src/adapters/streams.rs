@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
-use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Streams};
+use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
 use sfu::{LayerPreference, Media, MediaError};
 
 /// The adapter for this node's media plane.
@@ -60,6 +60,16 @@ impl Streams for StreamAdapter {
 
     async fn end(&self, session: &str) -> Result<(), PortError> {
         self.media.end(session).await.map_err(port_error)
+    }
+
+    async fn encoder_status(&self, auction: &AuctionId, _origin: NodeId) -> Result<EncoderStatus, PortError> {
+        let report = self.media.encoder_report(auction.as_str()).unwrap_or_default();
+        Ok(EncoderStatus {
+            b_frames: report.b_frames,
+            keyframe_interval_ms: report.keyframe_interval_ms,
+            ignores_keyframe_requests: report.ignores_keyframe_requests,
+            delays_viewers: report.delays_viewers(),
+        })
     }
 
     fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {

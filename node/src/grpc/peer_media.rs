@@ -5,12 +5,14 @@
 
 use super::client::PeerClient;
 use crate::storage::recordings::RecordingStorage;
+use auction::AuctionId;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use placement::NodeId;
 use proto::shard::v1::peer_media_client::PeerMediaClient;
 use proto::shard::v1::peer_media_server::PeerMedia;
 use proto::shard::v1::{self as pb, select_layer_request::Limit};
-use router::ports::{LayerLimit, PortError, Streams};
+use router::ports::{EncoderStatus, LayerLimit, PortError, Streams};
 use sfu::record::manifest::{FORMAT, Manifest};
 use std::ops::Range;
 use std::sync::Arc;
@@ -55,6 +57,24 @@ impl PeerClient {
         });
         let reply = self.media().end_session(request).await;
         reply.map(drop).map_err(|s| self.port_error(&s))
+    }
+
+    /// See [`Streams::encoder_status`]. A node of release 0.1.0 measures nothing.
+    pub(crate) async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {
+        let request = self.request(pb::GetEncoderStatusRequest {
+            auction: auction.into(),
+            origin: origin.0,
+        });
+        let reply = match self.media().get_encoder_status(request).await {
+            Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(EncoderStatus::default()),
+            reply => reply.map_err(|s| self.port_error(&s))?.into_inner(),
+        };
+        Ok(EncoderStatus {
+            b_frames: reply.b_frames,
+            keyframe_interval_ms: reply.keyframe_interval_ms,
+            ignores_keyframe_requests: reply.ignores_keyframe_requests,
+            delays_viewers: reply.delays_viewers,
+        })
     }
 
     /// The manifests of an auction's recordings on this peer, except those in an unknown format.
@@ -146,6 +166,22 @@ impl PeerMedia for PeerMediaService {
         let session = request.into_inner().session;
         self.streams.end(&session).await.map_err(session_status)?;
         Ok(Response::new(pb::EndSessionReply {}))
+    }
+
+    async fn get_encoder_status(
+        &self,
+        request: Request<pb::GetEncoderStatusRequest>,
+    ) -> Result<Response<pb::GetEncoderStatusReply>, Status> {
+        let pb::GetEncoderStatusRequest { auction, origin } = request.into_inner();
+        let auction = AuctionId::parse(&auction).ok_or_else(|| Status::invalid_argument("invalid auction id"))?;
+        let status = self.streams.encoder_status(&auction, NodeId(origin)).await;
+        let status = status.map_err(session_status)?;
+        Ok(Response::new(pb::GetEncoderStatusReply {
+            b_frames: status.b_frames,
+            keyframe_interval_ms: status.keyframe_interval_ms,
+            ignores_keyframe_requests: status.ignores_keyframe_requests,
+            delays_viewers: status.delays_viewers,
+        }))
     }
 
     async fn list_recordings(

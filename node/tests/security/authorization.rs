@@ -114,6 +114,7 @@ const HTTP_MATRIX: &[(&str, &str, &str, &str)] = &[
     ("post /api/v1/auctions/{id}/schedule", "draft", r#"{"start_at_ms":9999999999999}"#, "133+33+33"),
     ("post /api/v1/auctions/{id}/start", "draft", "{}", "133+33+33"),
     ("post /api/v1/auctions/{id}/stream-key", "live", "{}", "133+33333"),
+    ("get /api/v1/auctions/{id}/encoder", "live", "{}", "133+33333"),
     ("post /api/v1/auth/guest", "", "{}", "+++++++++"),
     ("get /api/v1/auth/providers", "", "{}", "+++++++++"),
     ("post /api/v1/auth/refresh", "", r#"{"key":"none"}"#, "111111111"),

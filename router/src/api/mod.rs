@@ -25,7 +25,7 @@ use crate::{
     rate_limits::rate_limit_headers,
     recordings::{self, receipt},
     search,
-    video::{stream_key, whip_whep},
+    video::{encoder, stream_key, whip_whep},
     ws,
 };
 pub use asyncapi::asyncapi;
@@ -178,6 +178,7 @@ fn video_routes() -> Router<AppState> {
     let endpoint = || axum::routing::options(whip_whep::options);
     Router::new()
         .route("/api/v1/auctions/{id}/stream-key", post(stream_key::create))
+        .route("/api/v1/auctions/{id}/encoder", get(encoder::status))
         .route(
             "/whip/{id}",
             endpoint().get(whip_whep::get_whip).post(whip_whep::publish),

@@ -43,7 +43,7 @@ use utoipa::{
         bidders::list, bidders::request_approval, bidders::set_status,
         media::publish, media::watch, media::patch, media::select_layer, media::end,
         media::get_whip, media::get_whep, media::get_session,
-        stream_key::create,
+        stream_key::create, crate::video::encoder::status,
         recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
         cluster::status, cluster::stop,
         admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,

@@ -13,7 +13,7 @@ pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, RestoreRequest
 pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats};
 pub use recordings::{ClockMark, InitSegment, Recording, Recordings, Segment};
 pub use shards::{Accounts, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, ShardClocks};
-pub use streams::{CaptureMapping, LayerLimit, MediaAnswer, Streams};
+pub use streams::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, Streams};
 
 use auction::Reason;
 use placement::NodeId;

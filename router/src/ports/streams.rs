@@ -25,6 +25,19 @@ pub struct CaptureMapping {
     pub hop_delays_us: Vec<u32>,
 }
 
+/// Measurements of a publisher's video encoder. The default means that nothing is wrong or known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EncoderStatus {
+    /// The stream has B-frames.
+    pub b_frames: bool,
+    /// The time between keyframes.
+    pub keyframe_interval_ms: u64,
+    /// A recent keyframe request got no response.
+    pub ignores_keyframe_requests: bool,
+    /// New viewers wait too long for a keyframe.
+    pub delays_viewers: bool,
+}
+
 /// A viewer's upper bound on the simulcast layer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LayerLimit {
@@ -52,6 +65,10 @@ pub trait Streams: Send + Sync + 'static {
     async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError>;
     /// Ends a session.
     async fn end(&self, session: &str) -> Result<(), PortError>;
+    /// Measurements of the auction's publisher, which is connected to `origin`.
+    async fn encoder_status(&self, _auction: &AuctionId, _origin: NodeId) -> Result<EncoderStatus, PortError> {
+        Ok(EncoderStatus::default())
+    }
     /// Returns a viewer's RTP timestamp mapping, or `None` if the session is unknown or has no video yet. Must not
     /// block.
     fn capture_mapping(&self, _session: &str) -> Option<CaptureMapping> {

@@ -119,7 +119,7 @@ fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
     response
 }
 
-fn to_problem(error: PortError) -> Problem {
+pub(super) fn to_problem(error: PortError) -> Problem {
     match error {
         PortError::NotFound => Problem::reason(Reason::NotFound),
         PortError::Refused(why) => {

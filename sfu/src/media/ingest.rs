@@ -256,6 +256,21 @@ impl Publication {
         self.hub.set_live(Some(live.clone()));
     }
 
+    async fn send_pli(&self, number: u8) {
+        let remote = self.remotes.lock().get(&number).cloned();
+        let track = self.live.lock().as_ref().and_then(|live| live.track(number));
+        let (Some((remote, media_ssrc)), Some(track)) = (remote, track) else {
+            return;
+        };
+        metrics::keyframe_request(PeerKind::Publisher);
+        track.on_keyframe_requested();
+        let pli = PictureLossIndication {
+            sender_ssrc: 0,
+            media_ssrc,
+        };
+        let _ = remote.write_rtcp(vec![Box::new(pli)]).await;
+    }
+
     fn is_current(&self) -> bool {
         self.hub
             .publisher
@@ -353,12 +368,7 @@ async fn supervise(
                 }
             }
             Some(track) = keyframe_requests.recv() => {
-                let remote = publication.remotes.lock().get(&track).cloned();
-                if let Some((remote, media_ssrc)) = remote {
-                    metrics::keyframe_request(PeerKind::Publisher);
-                    let pli = PictureLossIndication { sender_ssrc: 0, media_ssrc };
-                    let _ = remote.write_rtcp(vec![Box::new(pli)]).await;
-                }
+                publication.send_pli(track).await;
             }
         }
     };

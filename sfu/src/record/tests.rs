@@ -206,9 +206,15 @@ fn b_frames_are_recorded_with_composition_offsets() {
         ..key.clone()
     };
     let segments = record(Codec::Vp8, order.iter().map(frame).collect(), &ParameterSets::default());
-    let times: Vec<(i64, i64)> = segments.iter().flat_map(|segment| video_times(&segment.bytes)).collect();
+    let times: Vec<(i64, i64)> = segments
+        .iter()
+        .flat_map(|segment| video_times(&segment.bytes))
+        .collect();
     assert_eq!(times, (0..).zip(order).collect::<Vec<(i64, i64)>>());
-    let summary: Vec<(u64, bool)> = segments.iter().map(|segment| (segment.duration_us, segment.lossy)).collect();
+    let summary: Vec<(u64, bool)> = segments
+        .iter()
+        .map(|segment| (segment.duration_us, segment.lossy))
+        .collect();
     assert_eq!(summary, [(1_100_000, false); 2]);
 }
 

@@ -28,6 +28,7 @@ use forward::relay::fec::FecEncoder;
 use forward::relay::subscription::Demand;
 use forward::relay::tracks::{TrackSet, TrackSubscriptions};
 use forward::rtp::Header;
+use forward::stream::encoder::EncoderMonitor;
 use forward::stream::gop::GopTracker;
 use forward::stream::keyframe::KeyframeThrottle;
 use forward::stream::packet_cache::{InsertOutcome, PacketCache};
@@ -71,6 +72,7 @@ pub(crate) struct StoredPacket {
 pub(crate) struct TrackState {
     pub(crate) ring: PacketCache<Arc<StoredPacket>>,
     pub(crate) gop: GopTracker,
+    pub(crate) encoder: EncoderMonitor,
     throttle: KeyframeThrottle,
     meter: BitrateMeter,
 }
@@ -104,6 +106,7 @@ impl Track {
         let state = TrackState {
             ring: PacketCache::new(ring),
             gop: GopTracker::default(),
+            encoder: EncoderMonitor::default(),
             throttle: KeyframeThrottle::new(keyframe_gap_ms),
             meter: BitrateMeter::default(),
         };
@@ -166,6 +169,11 @@ impl Track {
         state.gop = GopTracker::default();
     }
 
+    /// Notes that a keyframe request was sent to the publisher.
+    pub(crate) fn on_keyframe_requested(&self) {
+        self.state.lock().encoder.on_request();
+    }
+
     /// Notes that the latest GOP has been requested from the parent.
     pub(crate) fn on_gop_requested(&self) {
         if self.codec.is_video() {
@@ -205,11 +213,16 @@ impl Track {
         }
         let (header, length) = (&stored.header, stored.raw.len());
         let (marker, timestamp) = (header.marker, header.timestamp);
+        // Padding that probes for bandwidth may repeat an old timestamp.
+        let has_video = self.codec.is_video() && !payload.is_empty();
         let mut state = self.state.lock();
         if state.ring.insert(sequence, stored) != InsertOutcome::Stored {
             return (false, false);
         }
         state.meter.packet(length, now);
+        if has_video {
+            state.encoder.on_packet(sequence, timestamp, keyframe, now);
+        }
         if keyframe {
             state.gop.keyframe(sequence, timestamp, now);
             state.throttle.arrived();

@@ -506,6 +506,8 @@ export const en = {
   'studio.encoder.hint': 'For OBS and others. Whoever has the token can send video to this auction, and do nothing else. Good until {when}.',
   'studio.encoder.copy': 'Copy',
   'studio.encoder.copied': 'Copied',
+  'studio.warning.b_frames': 'Your encoder sends B-frames, so the video stutters for viewers. Set B-frames to 0 (for x264, choose the baseline profile) and restart the stream.',
+  'studio.warning.long_keyframe_interval': 'New viewers wait several seconds for video, because your encoder rarely sends keyframes and ignores requests for one. Set the keyframe interval to 1 s and restart the stream.',
   'studio.obs': 'Recommended settings for OBS 30 or later',
   'studio.obs.service': 'Under Stream, choose the service WHIP. Under Output, choose the Advanced mode.',
   'studio.obs.video': 'Video: H.264, 1280×720, 30 fps, CBR at 2,500 kbit/s. Audio: Opus.',

@@ -508,6 +508,8 @@ export const ko: Record<Key, string> = {
   'studio.encoder.hint': 'OBS 같은 프로그램에서 사용합니다. 이 토큰으로는 이 경매에 영상을 보내는 일만 할 수 있습니다. {when}까지 쓸 수 있습니다.',
   'studio.encoder.copy': '복사',
   'studio.encoder.copied': '복사됨',
+  'studio.warning.b_frames': '인코더가 B-프레임을 보내고 있어 시청자 화면에서 영상이 끊깁니다. B-프레임을 0으로 설정하고(x264에서는 baseline 프로파일 선택) 방송을 다시 시작하세요.',
+  'studio.warning.long_keyframe_interval': '키프레임 간격이 길고 인코더가 키프레임 요청에 응답하지 않아 새 시청자가 영상을 몇 초씩 기다립니다. 키프레임 간격을 1초로 설정하고 방송을 다시 시작하세요.',
   'studio.obs': 'OBS 권장 설정 (버전 30 이상)',
   'studio.obs.service': '‘방송’에서 서비스를 WHIP으로, ‘출력’에서 출력 방식을 ‘고급’으로 선택하세요.',
   'studio.obs.video': '영상은 H.264, 1280×720, 30 fps, CBR 2,500 kbit/s, 오디오는 Opus로 설정하세요.',

@@ -16,7 +16,7 @@ import { Ask } from './ask';
 import { AskCancel } from './askcancel';
 import { Chat } from './chat';
 import { CountdownView } from './countdown';
-import { Encoder } from './encoder';
+import { Encoder, EncoderWarnings } from './encoder';
 import { Goods } from './goods';
 import { Camera, Card, Eye, Gavel, Screen } from './icons';
 import { LinkState } from './link';
@@ -102,6 +102,7 @@ function OnAir({ auction, moves }: { auction: Auction; moves: number }) {
         {on ? <button type="button" class="button danger" onClick={air.stop}>{t('studio.offAir')}</button>
           : <button type="button" class="button" disabled={over} onClick={() => void air.start(source, auction.title)} data-testid="go-live">{t('studio.goLive')}</button>}
       </div>
+      {!over && !on && auction.stream && <EncoderWarnings id={auction.id} />}
       {!over && <Encoder id={auction.id} />}
     </section>
   );

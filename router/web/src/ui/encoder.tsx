@@ -1,5 +1,5 @@
 /** For sellers who send their picture with a program of their own: where to, and a key that opens this auction's stream only. */
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../core/types';
 import { reason, t, when } from '../i18n';
 import { call, Refused } from '../net/api';
@@ -8,6 +8,34 @@ import { origin } from '../net/origins';
 interface StreamKey { url: string; token: string; expires_ms: number }
 
 const OBS_SETTINGS = ['service', 'video', 'keyframes', 'bFrames'] as const;
+
+interface EncoderStatus { warnings: ('b_frames' | 'long_keyframe_interval')[] }
+
+const STATUS_POLL_MS = 2_000;
+
+/** Tells the seller which settings to change. Mount it only while an external encoder is publishing. */
+export function EncoderWarnings({ id }: { id: string }) {
+  const [status, setStatus] = useState<EncoderStatus | undefined>(undefined);
+  useEffect(() => {
+    const abort = new AbortController();
+    let timer = 0;
+    const poll = async () => {
+      try {
+        const response = await call(`/api/v1/auctions/${encodeURIComponent(id)}/encoder`, { hat: 'seller', signal: abort.signal });
+        setStatus((await response.json()) as EncoderStatus);
+      } catch {
+        // The warnings stay as they are until a later poll succeeds.
+      }
+      if (!abort.signal.aborted) timer = window.setTimeout(poll, STATUS_POLL_MS);
+    };
+    void poll();
+    return () => {
+      abort.abort();
+      window.clearTimeout(timer);
+    };
+  }, [id]);
+  return <>{status?.warnings.map((warning) => <p key={warning} class="banner warn" role="alert" data-warning={warning}>{t(`studio.warning.${warning}`)}</p>)}</>;
+}
 
 export function Encoder({ id }: { id: string }) {
   const [key, setKey] = useState<StreamKey | undefined>(undefined);

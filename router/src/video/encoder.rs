@@ -1,0 +1,73 @@
+//! The endpoint that tells a seller which encoder settings harm viewers, as measured by the node that ingests the stream.
+
+use super::{
+    VideoState,
+    whip_whep::{authorize, to_problem},
+};
+use crate::{
+    auth::{AuthUser, visibility::authorize_read},
+    http::{AuctionPath, problem::Problem},
+    ports::{EncoderStatus, Freshness},
+};
+use auction::rules::phase::Access;
+use axum::extract::State;
+use placement::NodeId;
+use serde::Serialize;
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// An encoder setting that the seller should change.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum EncoderWarning {
+    /// The stream has B-frames, which browsers do not play smoothly.
+    BFrames,
+    /// Keyframes are rare and the encoder ignores requests for one, so new viewers wait.
+    LongKeyframeInterval,
+}
+
+/// Measurements of the seller's video encoder.
+#[derive(Serialize, ToSchema)]
+#[schema(as = EncoderStatus)]
+pub(crate) struct EncoderBody {
+    /// Empty if the settings are fine or no video is live.
+    warnings: Vec<EncoderWarning>,
+    /// The time between the last two keyframes, or since the last one if that is longer. 0 without video.
+    keyframe_interval_ms: u64,
+    /// Whether a recent keyframe request (PLI) got no response. Harmless with a short keyframe interval.
+    ignores_keyframe_requests: bool,
+}
+
+impl From<EncoderStatus> for EncoderBody {
+    fn from(status: EncoderStatus) -> EncoderBody {
+        let warnings = [
+            status.b_frames.then_some(EncoderWarning::BFrames),
+            status.delays_viewers.then_some(EncoderWarning::LongKeyframeInterval),
+        ];
+        EncoderBody {
+            warnings: warnings.into_iter().flatten().collect(),
+            keyframe_interval_ms: status.keyframe_interval_ms,
+            ignores_keyframe_requests: status.ignores_keyframe_requests,
+        }
+    }
+}
+
+/// Check the encoder settings of the live stream. For the seller. Poll it: a long keyframe interval takes seconds to show.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/encoder", params(("id" = String, Path)),
+    responses((status = 200, body = EncoderBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem),
+        (status = 503, body = Problem)))]
+pub(crate) async fn status(
+    State(state): State<Arc<VideoState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<EncoderBody>, Problem> {
+    state.limits.check_command(&user)?;
+    let publish = |view: &_| authorize(view, Some(&user), Access::Publish);
+    let view = authorize_read(&state.routes, &auction, Freshness::AtLeast(0), publish).await?;
+    let status = match &view.stream {
+        Some((origin, _)) => state.streams.encoder_status(&auction, NodeId(*origin)).await,
+        None => Ok(EncoderStatus::default()),
+    };
+    Ok(axum::Json(status.map_err(to_problem)?.into()))
+}
