@@ -13,7 +13,7 @@ use auction::{Actor, AuctionId, Reason};
 use futures_util::stream::BoxStream;
 use marketplace::moderation::{ChatModeration, ModerationResult};
 use placement::{ClusterMap, NodeId, ShardId};
-use router::chat::{ChatError, ChatRegistry, SenderRules};
+use router::chat::{ChatError, ChatRegistry, SenderRules, word_filter::WordFilter};
 use router::ports::{ChatCommand, ChatMessage, Chats, PortError};
 use router::presence::{PresenceReport, RemotePresence};
 use router::records;
@@ -37,8 +37,8 @@ pub(crate) struct ChatAdapter {
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
     /// Other nodes.
     pub(crate) peers: Arc<PeerPool>,
-    /// Words that are banned in all chats.
-    pub(crate) banned_words: Arc<[String]>,
+    /// The filter for banned words.
+    pub(crate) banned_words: Arc<WordFilter>,
     /// The archive of messages and moderation actions.
     pub(crate) archive: Archive,
     /// The outbox for writes to the archive.

@@ -5,6 +5,7 @@ use crate::grpc::GrpcLimits;
 use anyhow::Result;
 use placement::NodeId;
 use raft_store::Connector;
+use router::chat::word_filter::{WordFilter, normalize_word};
 use router::payments::Payments;
 use router::{LoginProtocol, ProviderOptions, SecretString};
 use std::sync::Arc;
@@ -189,13 +190,10 @@ pub(super) fn payments(config: &Config) -> Arc<dyn Payments> {
     }
 }
 
-/// The normalized words that are banned in all chats.
-pub(super) fn banned_words(config: &Config) -> Arc<[String]> {
-    config
-        .chat_banned_words
-        .split(',')
-        .filter_map(router::chat::word_filter::normalize_word)
-        .collect()
+/// The filter with the words that are banned in all chats.
+pub(super) fn banned_words(config: &Config) -> Arc<WordFilter> {
+    let words = config.chat_banned_words.split(',');
+    Arc::new(WordFilter::new(words.filter_map(normalize_word)))
 }
 
 #[cfg(test)]

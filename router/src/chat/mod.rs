@@ -270,14 +270,14 @@ pub struct SenderRules {
 }
 
 impl SenderRules {
-    /// Evaluates the settings at wall time `now_ms`. `banned` is the cluster-wide list of banned words.
+    /// Evaluates the settings at wall time `now_ms`. 
     #[must_use]
-    pub fn of(settings: &ChatModeration, message: &ChatMessage, banned: &[String], now_ms: u64) -> SenderRules {
+    pub fn of(settings: &ChatModeration, message: &ChatMessage, filter: &word_filter::WordFilter, now_ms: u64) -> SenderRules {
         let (who, is_moderator) = (&message.from, settings.is_seller_or_moderator(&message.from));
         SenderRules {
             is_moderator,
             banned_word: !is_moderator
-                && word_filter::contains_any(&message.text, settings.banned_words.iter().chain(banned)),
+                && filter.refuses(&settings.banned_words, &message.text),
             muted: settings.is_muted(who, now_ms),
             slow_ms: if is_moderator {
                 0

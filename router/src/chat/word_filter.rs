@@ -10,6 +10,11 @@ use icu_properties::{
     CodePointMapData, CodePointSetData,
     props::{DefaultIgnorableCodePoint, GeneralCategory, GeneralCategoryGroup},
 };
+use quick_cache::sync::Cache;
+use std::{collections::BTreeSet, sync::Arc};
+
+/// The most chats whose compiled words are kept.
+const CACHED_CHATS: usize = 1_024;
 
 /// The stored form of a banned word or phrase. `None` if fewer than two characters remain.
 ///
@@ -30,18 +35,55 @@ pub fn normalize_word(text: &str) -> Option<String> {
     (word.chars().count() >= 2).then_some(word)
 }
 
-/// Whether a message contains one of the normalized words.
-#[must_use]
-pub fn contains_any<'a>(line: &str, words: impl IntoIterator<Item = &'a String>) -> bool {
-    let mut words = words.into_iter().peekable();
-    if words.peek().is_none() {
-        return false;
+/// The banned words of the cluster and of its chats, compiled for matching.
+pub struct WordFilter {
+    everywhere: WordList,
+    /// The chats' own lists, keyed by their stored words, so that an entry cannot be stale.
+    chats: Cache<BTreeSet<String>, Arc<WordList>>,
+}
+
+impl WordFilter {
+    /// `everywhere` are the normalized words that are banned in all chats.
+    pub fn new(everywhere: impl IntoIterator<Item = String>) -> WordFilter {
+        WordFilter {
+            everywhere: WordList::compile(everywhere),
+            chats: Cache::new(CACHED_CHATS),
+        }
     }
-    let line = letters(line);
-    words.any(|word| {
-        let word = letters(word);
-        !word.is_empty() && (0..line.len()).any(|start| matches_at(&line, start, &word))
-    })
+
+    /// Whether a message contains a word that is banned everywhere, or one of its chat's `words`.
+    #[must_use]
+    pub fn refuses(&self, words: &BTreeSet<String>, line: &str) -> bool {
+        if words.is_empty() && self.everywhere.0.is_empty() {
+            return false;
+        }
+        let line = letters(line);
+        self.everywhere.matches(&line) || (!words.is_empty() && self.compiled(words).matches(&line))
+    }
+
+    /// A chat's words, which are compiled again only when they have changed.
+    fn compiled(&self, words: &BTreeSet<String>) -> Arc<WordList> {
+        if let Some(cached) = self.chats.get(words) {
+            return cached;
+        }
+        let compiled = Arc::new(WordList::compile(words));
+        self.chats.insert(words.clone(), compiled.clone());
+        compiled
+    }
+}
+
+/// The letters of each word. None is empty.
+struct WordList(Vec<Vec<Letter>>);
+
+impl WordList {
+    fn compile(words: impl IntoIterator<Item = impl AsRef<str>>) -> WordList {
+        let words = words.into_iter().map(|word| letters(word.as_ref()));
+        WordList(words.filter(|word| !word.is_empty()).collect())
+    }
+
+    fn matches(&self, line: &[Letter]) -> bool {
+        self.0.iter().any(|word| (0..line.len()).any(|start| matches_at(line, start, word)))
+    }
 }
 
 /// What separates a letter from the previous one, weakest first.
@@ -170,12 +212,20 @@ mod tests {
 
     #[track_caller]
     fn check(line: &str, banned: &[&str], found: bool) {
-        let words: Vec<String> = banned.iter().filter_map(|text| normalize_word(text)).collect();
-        assert_eq!(
-            contains_any(line, &words),
-            found,
-            "{line:?} with {banned:?} as {words:?}"
-        );
+        let words: BTreeSet<String> = banned.iter().filter_map(|text| normalize_word(text)).collect();
+        let in_chat = WordFilter::new([]).refuses(&words, line);
+        let everywhere = WordFilter::new(words.clone()).refuses(&BTreeSet::new(), line);
+        assert_eq!([in_chat, everywhere], [found; 2], "{line:?} with {banned:?} as {words:?}");
+    }
+
+    #[test]
+    fn words_are_compiled_once_per_change() {
+        let filter = WordFilter::new([]);
+        let [spam, scam] = ["spam", "scam"].map(|word| BTreeSet::from([word.to_owned()]));
+        let first = filter.compiled(&spam);
+        assert!(filter.refuses(&spam, "spam"));
+        assert!(Arc::ptr_eq(&first, &filter.compiled(&spam)));
+        assert!(filter.refuses(&scam, "scam") && !filter.refuses(&scam, "spam"));
     }
 
     #[test]
