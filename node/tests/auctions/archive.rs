@@ -493,3 +493,34 @@ async fn an_account_export_contains_orders_bids_and_chat() {
     assert_eq!(bids, [&json!(2_000), &json!(5_000)], "{all:#}");
     assert!(all["bids"][0]["at_ms"].is_u64(), "{all:#}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn search_by_seller_name_follows_renames_restarts_and_erasure() {
+    let home = tempfile::tempdir().unwrap();
+    let oidc = Oidc::start(home.path());
+    let mut cluster = Cluster::start(&oidc.config()).await;
+    let node = cluster.nodes[0].http.clone();
+    let refresh_token = refresh_token_of(&Browser::new().sign_in(&node, "ann").await);
+    let ann: Session = serde_json::from_value(refresh(&node, &refresh_token).await.1).unwrap();
+    let (selling, token) = (cluster.api(0).with_token(&ann.token), json!(ann.token));
+    create_auction(&selling, "jar", "Moon jar", 600_000).await;
+    selling.start("jar").await.unwrap();
+    for (name, previous) in [("Sora", "Mina"), ("Mina", "Sora")] {
+        let (status, body) = call_api(&node, "PUT", "/api/v1/me", &token, json!({"name": name})).await;
+        assert_eq!(status, 200, "{body}");
+        for index in 0..3 {
+            found(&cluster, index, &format!("search?q={name}"), None, &["jar"]).await;
+            found(&cluster, index, &format!("search?q={previous}"), None, &[]).await;
+        }
+    }
+    cluster.kill(&[2]);
+    cluster.start_all().await;
+    found(&cluster, 2, "search?q=mina", None, &["jar"]).await;
+    let (status, body) = call_api(&node, "DELETE", "/api/v1/me", &token, json!({})).await;
+    assert_eq!(status, 204, "{body}");
+    for index in 0..3 {
+        found(&cluster, index, "search?q=mina", None, &[]).await;
+        found(&cluster, index, "search?q=moon", None, &["jar"]).await;
+    }
+    cluster.assert_no_panic();
+}

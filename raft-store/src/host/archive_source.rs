@@ -3,9 +3,12 @@
 use super::Host;
 use crate::{error::ReadError, state::feed::ChangeTracker};
 use auction::AuctionId;
-use marketplace::order::Order;
+use marketplace::{account::SellerNames, order::Order};
 use placement::ShardId;
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 /// Upper bound on wall-clock skew between leaders, whose clocks timestamp order changes.
 const MAX_CLOCK_SKEW_MS: u64 = 60_000;
@@ -36,6 +39,17 @@ impl Host {
         let replica = &local.group.replica;
         let cold_count = replica.state.read().shard.cold().count;
         Some((replica.feed.epoch(), cold_count))
+    }
+
+    /// The sellers' names in each local replica.
+    #[must_use]
+    pub fn seller_names(&self) -> BTreeMap<ShardId, Arc<SellerNames>> {
+        let mut names = BTreeMap::new();
+        for local in self.inner.replicas() {
+            let state = local.group.replica.state.read();
+            names.insert(local.group.shard, state.accounts.sellers().clone());
+        }
+        names
     }
 
     /// Local read of an auction's order. Returns `None` if the auction did not sell.

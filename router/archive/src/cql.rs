@@ -645,16 +645,13 @@ impl Store for Cql {
         let rows = conn.query(&conn.checkpoint, (shard.cast_signed(),)).await?;
         let found = rows.maybe_first_row::<(i64, i64, i64)>().map_err(failed)?;
         let (epoch, settled, at_ms) = found.unwrap_or_default();
-        Ok(Checkpoint {
-            epoch: epoch.cast_unsigned(),
-            settled: settled.cast_unsigned(),
-            at_ms: at_ms.cast_unsigned(),
-        })
+        let row = (epoch.cast_unsigned(), settled.cast_unsigned(), at_ms.cast_unsigned());
+        Ok(Checkpoint::from_row(row))
     }
 
     async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError> {
         let conn = self.conn().await?;
-        let Checkpoint { epoch, settled, at_ms } = checkpoint;
+        let (epoch, settled, at_ms) = checkpoint.to_row();
         let row = (
             shard.cast_signed(),
             epoch.cast_signed(),

@@ -353,8 +353,7 @@ impl Store for Embedded {
         self.run(move |inner| {
             let checkpoints = inner.db()?.begin_read()?.open_table(CHECKPOINTS)?;
             let found = checkpoints.get(shard)?.map(|row| row.value());
-            let (epoch, settled, at_ms) = found.unwrap_or_default();
-            Ok(Checkpoint { epoch, settled, at_ms })
+            Ok(Checkpoint::from_row(found.unwrap_or_default()))
         })
         .await
     }
@@ -362,8 +361,7 @@ impl Store for Embedded {
     async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError> {
         self.run(move |inner| {
             inner.write_durably(|txn| {
-                let row = (checkpoint.epoch, checkpoint.settled, checkpoint.at_ms);
-                txn.open_table(CHECKPOINTS)?.insert(shard, row)?;
+                txn.open_table(CHECKPOINTS)?.insert(shard, checkpoint.to_row())?;
                 Ok(())
             })
         })

@@ -22,12 +22,14 @@ mod metrics;
 mod outbox;
 mod poison;
 mod projection;
+mod sellers;
 mod terms;
 
 pub use self::metrics::report_skipped;
 pub use outbox::Outbox;
 pub use poison::write_isolating;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
+pub use sellers::{NAME_LIST_PREFIX, SellerIndex};
 pub use terms::{INDEX_VERSION, TextQuery, lowercase};
 
 use async_trait::async_trait;
@@ -88,7 +90,8 @@ impl ListEntry {
 /// A record in a time-ordered list: a chat message, an audit entry or an order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/USER`, `orders`, `orders/USER` or `audit`.
+    /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/USER`, `orders`, `orders/USER`, `audit` or
+    /// `skipped/SHARD`.
     pub list: String,
     /// Time in Unix milliseconds.
     pub at_ms: u64,
@@ -106,12 +109,36 @@ pub type Cursor = (u64, String);
 /// A shard's checkpoint: everything up to it is archived.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// The shard's feed epoch. In a new epoch, archiving starts over.
+    /// The [`INDEX_VERSION`] that the auctions were indexed with. 0 in release 0.1.0.
+    pub index_version: u8,
+    /// The shard's feed epoch, which is below 2^48. In a new epoch, archiving starts over.
     pub epoch: u64,
     /// Number of settled auctions archived.
     pub settled: u64,
     /// Unix milliseconds. Orders that changed later may be missing.
     pub at_ms: u64,
+}
+
+/// A checkpoint as both backends store it. The row has no column for the index version, which therefore occupies the
+/// bits above the epoch. Release 0.1.0 sees another epoch and rescans the shard, which is safe.
+type CheckpointRow = (u64, u64, u64);
+/// An epoch is at most a Unix time in milliseconds.
+const EPOCH_BITS: u32 = 48;
+
+impl Checkpoint {
+    fn to_row(self) -> CheckpointRow {
+        let versioned_epoch = (u64::from(self.index_version) << EPOCH_BITS) | self.epoch;
+        (versioned_epoch, self.settled, self.at_ms)
+    }
+
+    fn from_row((versioned_epoch, settled, at_ms): CheckpointRow) -> Checkpoint {
+        Checkpoint {
+            index_version: (versioned_epoch >> EPOCH_BITS) as u8,
+            epoch: versioned_epoch & ((1 << EPOCH_BITS) - 1),
+            settled,
+            at_ms,
+        }
+    }
 }
 
 /// The operations of an archive backend. [`Archive`] documents them.
@@ -134,6 +161,7 @@ trait Store: Send + Sync + 'static {
 pub struct Archive {
     store: Arc<dyn Store>,
     shared: bool,
+    sellers: Arc<SellerIndex>,
     /// The last failure and its time, until the archive is known to be healthy again.
     last_failure: Arc<Mutex<Option<(ArchiveError, Instant)>>>,
     /// Counts the times that the backend was reopened and may have lost unsynced writes.
@@ -183,6 +211,7 @@ impl Archive {
         Archive {
             store,
             shared,
+            sellers: Arc::default(),
             last_failure: Arc::default(),
             reopen_count,
         }
@@ -242,6 +271,13 @@ impl Archive {
         self.shared
     }
 
+    /// The in-memory index that serves the `name/QUERY` lists. It covers this node's replicas, even if the archive is
+    /// shared.
+    #[must_use]
+    pub fn sellers(&self) -> &SellerIndex {
+        &self.sellers
+    }
+
     /// Reads an auction's stored summary.
     ///
     /// # Errors
@@ -264,9 +300,14 @@ impl Archive {
     /// `bidder/ID` and `price/CURRENCY/ZEROS` (see [`price_lists`]). Caching can delay another node's writes by 250 ms. A
     /// row can show an auction as open for a minute after its close, but its body exists by then.
     ///
+    /// `name/QUERY` lists sellers instead (see [`NAME_LIST_PREFIX`]), and has only a first page.
+    ///
     /// # Errors
     /// Fails if the archive is unavailable.
     pub async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
+        if let Some(query) = list.strip_prefix(NAME_LIST_PREFIX) {
+            return Ok(self.sellers.find(query, limit));
+        }
         self.track_read(self.store.list(list, after, limit).await)
     }
 

@@ -97,6 +97,7 @@ async fn check(archive: &Archive) {
     check_records(archive).await;
     assert_eq!(archive.checkpoint(3).await.unwrap(), Checkpoint::default());
     let checkpoint = Checkpoint {
+        index_version: INDEX_VERSION,
         epoch: 5,
         settled: 9,
         at_ms: 1 << 41,

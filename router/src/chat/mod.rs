@@ -270,14 +270,18 @@ pub struct SenderRules {
 }
 
 impl SenderRules {
-    /// Evaluates the settings at wall time `now_ms`. 
+    /// Evaluates the settings at wall time `now_ms`.
     #[must_use]
-    pub fn of(settings: &ChatModeration, message: &ChatMessage, filter: &word_filter::WordFilter, now_ms: u64) -> SenderRules {
+    pub fn of(
+        settings: &ChatModeration,
+        message: &ChatMessage,
+        filter: &word_filter::WordFilter,
+        now_ms: u64,
+    ) -> SenderRules {
         let (who, is_moderator) = (&message.from, settings.is_seller_or_moderator(&message.from));
         SenderRules {
             is_moderator,
-            banned_word: !is_moderator
-                && filter.refuses(&settings.banned_words, &message.text),
+            banned_word: !is_moderator && filter.refuses(&settings.banned_words, &message.text),
             muted: settings.is_muted(who, now_ms),
             slow_ms: if is_moderator {
                 0

@@ -82,7 +82,9 @@ impl WordList {
     }
 
     fn matches(&self, line: &[Letter]) -> bool {
-        self.0.iter().any(|word| (0..line.len()).any(|start| matches_at(line, start, word)))
+        self.0
+            .iter()
+            .any(|word| (0..line.len()).any(|start| matches_at(line, start, word)))
     }
 }
 
@@ -215,7 +217,11 @@ mod tests {
         let words: BTreeSet<String> = banned.iter().filter_map(|text| normalize_word(text)).collect();
         let in_chat = WordFilter::new([]).refuses(&words, line);
         let everywhere = WordFilter::new(words.clone()).refuses(&BTreeSet::new(), line);
-        assert_eq!([in_chat, everywhere], [found; 2], "{line:?} with {banned:?} as {words:?}");
+        assert_eq!(
+            [in_chat, everywhere],
+            [found; 2],
+            "{line:?} with {banned:?} as {words:?}"
+        );
     }
 
     #[test]

@@ -46,6 +46,10 @@ const SCAN_TIME: Duration = Duration::from_millis(500);
 /// Rows per read when few are expected to match.
 const BATCH_ROWS: usize = 250;
 const PAGE_MAX: usize = 100;
+/// The most sellers whose auctions a query finds by name. Each adds a list to scan.
+const SELLERS_MAX: usize = 16;
+/// How long a search waits for other nodes' sellers before it matches titles only.
+const SELLERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum query length in characters.
 const MAX_QUERY_CHARS: usize = 100;
 
@@ -53,7 +57,7 @@ const MAX_QUERY_CHARS: usize = 100;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct SearchQuery {
-    /// Words or word prefixes of the title.
+    /// Words or word prefixes of the title, or of the seller's name.
     #[param(max_length = 100)]
     q: Option<String>,
     /// `live`, `scheduled` or `closed`.
@@ -114,6 +118,8 @@ struct QueryPlan<'w> {
     lists: Vec<String>,
     params: Option<&'w SearchQuery>,
     sought: TextQuery,
+    /// The sellers whose names match the text.
+    sellers: Vec<Arc<str>>,
     /// Most rows are expected to match, so reading one page of them suffices.
     mostly_matches: bool,
 }
@@ -124,6 +130,7 @@ impl<'w> QueryPlan<'w> {
             lists: vec![list],
             params: None,
             sought: TextQuery::parse(""),
+            sellers: Vec::new(),
             mostly_matches: true,
         }
     }
@@ -158,7 +165,27 @@ impl<'w> QueryPlan<'w> {
             lists,
             params: Some(params),
             sought,
+            sellers: Vec::new(),
         }
+    }
+
+    /// Adds the auctions of the sellers whose names match the text.
+    async fn add_sellers(&mut self, state: &Arc<SearchState>) {
+        let text = self.params.and_then(|params| params.q.as_deref());
+        let Some(text) = text.filter(|_| !self.sought.is_unindexed()) else {
+            return;
+        };
+        let lookup = ListReader::sellers_named(state, text, SELLERS_MAX);
+        if let Ok(Ok(sellers)) = time::timeout(SELLERS_TIMEOUT, lookup).await {
+            self.lists
+                .extend(sellers.iter().map(|seller| format!("seller/{seller}")));
+            self.sellers = sellers;
+        }
+    }
+
+    /// A prefilter on a row's JSON.
+    fn may_match(&self, row: &str) -> bool {
+        self.sellers.iter().any(|seller| row.contains(&**seller)) || self.sought.may_match(row)
     }
 
     /// Whether an auction passes the filter. The time range is applied through the list position.
@@ -171,7 +198,7 @@ impl<'w> QueryPlan<'w> {
             && fields.price.is_none_or(|price| {
                 params.min.is_none_or(|min| price >= min) && params.max.is_none_or(|max| price <= max)
             })
-            && self.sought.matches(&fields.title)
+            && (self.sellers.iter().any(|seller| **seller == *fields.seller) || self.sought.matches(&fields.title))
     }
 }
 
@@ -238,8 +265,11 @@ pub(crate) async fn search(
         after = Some((to_ms.saturating_sub(1), String::new()));
     }
     let ttl = Duration::from_millis(state.options.list_cache_ms);
-    let plan = QueryPlan::by(&params);
-    let fetch = async { page(&state, &plan, params.limit, after).await?.to_json() };
+    let fetch = async {
+        let mut plan = QueryPlan::by(&params);
+        plan.add_sellers(&state).await;
+        page(&state, &plan, params.limit, after).await?.to_json()
+    };
     let found = state.searches.get(params.clone(), ttl, fetch).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], found).into_response())
 }
@@ -291,7 +321,7 @@ async fn page(
             if entry.at_ms < from_ms {
                 break 'pages None;
             }
-            if !plan.sought.may_match(&entry.search_fields) {
+            if !plan.may_match(&entry.search_fields) {
                 continue;
             }
             let hit = hit(state, &lists, plan, &mut active, &entry).await?;

@@ -48,6 +48,8 @@ impl RowBatch {
 pub(crate) struct ListReader<'s> {
     state: &'s Arc<SearchState>,
     archive: &'s Archive,
+    /// This node can read the complete lists.
+    is_shared: bool,
     /// The node chosen for each shard.
     sources: BTreeMap<ShardId, NodeId>,
     /// Nodes that did not respond.
@@ -58,9 +60,25 @@ pub(crate) struct ListReader<'s> {
 
 impl<'s> ListReader<'s> {
     pub(crate) fn of(state: &'s Arc<SearchState>) -> Result<ListReader<'s>, Problem> {
+        ListReader::new(state, state.archive.as_ref().is_some_and(Archive::is_shared))
+    }
+
+    /// The ids of up to `limit` sellers whose names match a query. Only an account's replicas index its name.
+    pub(crate) async fn sellers_named(
+        state: &'s Arc<SearchState>,
+        query: &str,
+        limit: usize,
+    ) -> Result<Vec<Arc<str>>, Problem> {
+        let lists = [format!("{}{query}", archive::NAME_LIST_PREFIX)];
+        let batch = ListReader::new(state, false)?.next_batch(&lists, None, limit).await?;
+        Ok(batch.rows.into_iter().take(limit).map(|row| row.auction).collect())
+    }
+
+    fn new(state: &'s Arc<SearchState>, is_shared: bool) -> Result<ListReader<'s>, Problem> {
         let mut lists = ListReader {
             state,
             archive: state.archive.as_ref().ok_or_else(archive_unavailable)?,
+            is_shared,
             sources: BTreeMap::new(),
             failed: BTreeSet::new(),
             missing: BTreeSet::new(),
@@ -78,7 +96,7 @@ impl<'s> ListReader<'s> {
         let routes = &self.state.routes;
         self.sources.clear();
         for shard in (1..=routes.map().shards).map(ShardId) {
-            let nodes = if self.archive.is_shared() {
+            let nodes = if self.is_shared {
                 vec![self.me()]
             } else {
                 routes.replicas_by_preference(shard)
@@ -127,7 +145,7 @@ impl<'s> ListReader<'s> {
 
     /// Reads a list from this node.
     async fn read_local(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<ListEntry>, Problem> {
-        if self.archive.is_shared() && active_cache::LISTS.contains(&list) {
+        if self.is_shared && active_cache::LISTS.contains(&list) {
             return active_cache::list(self.state, self.archive, list, after, limit).await;
         }
         self.archive
@@ -155,7 +173,7 @@ impl<'s> ListReader<'s> {
         let batch = |mut rows: Vec<ListEntry>| {
             let last = rows.last().filter(|_| rows.len() >= limit);
             let next = last.map(ListEntry::cursor);
-            if !self.archive.is_shared() {
+            if !self.is_shared {
                 rows.retain(|row| self.sources.get(&map.shard_of(&row.auction)) == Some(&node));
             }
             RowBatch { rows, next }
@@ -170,7 +188,7 @@ impl<'s> ListReader<'s> {
             .bodies(auctions.clone())
             .await
             .map_err(|_| archive_unavailable())?;
-        if self.archive.is_shared() {
+        if self.is_shared {
             return Ok(known);
         }
         let body = |(auction, known): (String, Option<String>)| async move {

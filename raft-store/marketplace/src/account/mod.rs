@@ -323,6 +323,15 @@ impl Account {
             .insert(auction.clone(), AuctionRef { relations, since_ms });
     }
 
+    /// The display name, if the user sells in an auction.
+    fn seller_name(&self) -> Option<&String> {
+        let sells = self
+            .auctions
+            .values()
+            .any(|related| related.relations.any(Relations::SELLS));
+        (sells && !self.name.is_empty()).then_some(&self.name)
+    }
+
     /// Whether the record holds nothing worth keeping.
     fn is_empty(&self) -> bool {
         self.issuer.is_empty() && self.ban_reason.is_none() && self.alias_of.is_none() && self.rights == DEFAULT_RIGHTS
@@ -408,12 +417,17 @@ impl AccountOp {
     }
 }
 
+/// Display names by account id.
+pub type SellerNames = BTreeMap<Id, String>;
+
 /// All accounts of a shard.
 #[derive(Clone, Debug, Default)]
 pub struct Accounts {
     all: DigestMap<Account>,
     /// An index of the accounts in `all` that have a push subscription.
     push_subscribers: BTreeSet<Id>,
+    /// An index of the accounts in `all` that sell in an auction.
+    sellers: Arc<SellerNames>,
 }
 
 impl Accounts {
@@ -422,8 +436,16 @@ impl Accounts {
     pub fn from_snapshot(accounts: Vec<Account>) -> Accounts {
         let push_subscribers = accounts.iter().filter(|account| account.has_push_subscription());
         let push_subscribers = push_subscribers.map(|account| account.id.clone()).collect();
+        let sellers = accounts
+            .iter()
+            .filter_map(|account| Some((account.id.clone(), account.seller_name()?.clone())));
+        let sellers = Arc::new(sellers.collect());
         let all = DigestMap::from_entries(accounts.into_iter().map(|account| (account.id.clone(), account)));
-        Accounts { all, push_subscribers }
+        Accounts {
+            all,
+            push_subscribers,
+            sellers,
+        }
     }
 
     /// Looks up an account.
@@ -440,6 +462,12 @@ impl Accounts {
     /// The accounts that have a push subscription.
     pub fn push_subscribers(&self) -> impl Iterator<Item = &Arc<Account>> {
         self.push_subscribers.iter().filter_map(|id| self.all.get(id))
+    }
+
+    /// The names of the accounts that sell in an auction. While the caller keeps the `Arc`, a change replaces it.
+    #[must_use]
+    pub fn sellers(&self) -> &Arc<SellerNames> {
+        &self.sellers
     }
 
     /// Applies an account command.
@@ -460,6 +488,14 @@ impl Accounts {
             self.push_subscribers.insert(account.id.clone());
         } else {
             self.push_subscribers.remove(&account.id);
+        }
+        let seller_name = account.seller_name();
+        if self.sellers.get(&account.id) != seller_name {
+            let sellers = Arc::make_mut(&mut self.sellers);
+            match seller_name {
+                Some(name) => sellers.insert(account.id.clone(), name.clone()),
+                None => sellers.remove(&account.id),
+            };
         }
         if account.is_empty() {
             self.all.remove(&command.account);

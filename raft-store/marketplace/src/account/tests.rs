@@ -215,3 +215,33 @@ fn every_operation_changes_the_digest() {
         seen.push(digest);
     }
 }
+
+#[test]
+fn seller_names_follow_renames_and_erasure() {
+    let relate = |add| AccountOp::Relate {
+        auction: id("jar"),
+        add,
+        drop: Relations::default(),
+    };
+    let mut accounts = Accounts::default();
+    for (op, expected) in [
+        (sign_in("s"), None),
+        (relate(Relations::BIDS), None),
+        (relate(Relations::SELLS), Some("Ann")),
+        (refresh("s", 0), Some("Ann")),
+        (AccountOp::Rename { name: "Anna".into() }, Some("Anna")),
+        (AccountOp::Erase, None),
+    ] {
+        let before = accounts.sellers().clone();
+        apply(&mut accounts, 1, op).unwrap();
+        let after = accounts.sellers();
+        assert_eq!(after.get(&id("m-ann")).map(String::as_str), expected);
+        assert_eq!(
+            Arc::ptr_eq(&before, after),
+            before == *after,
+            "only a change replaces the map"
+        );
+        let restored = Accounts::from_snapshot(accounts.iter().map(|account| Account::clone(account)).collect());
+        assert_eq!(restored.sellers(), after);
+    }
+}

@@ -90,6 +90,42 @@ async fn titles_are_found_however_they_are_spelled() {
 }
 
 #[tokio::test]
+async fn auctions_are_found_by_title_or_seller_name() {
+    let home = tempfile::tempdir().unwrap();
+    let archive = Archive::embedded(home.path()).unwrap();
+    let all = [
+        ("cup", "Cup", "m-1"),
+        ("poster", "Sora poster", "m-2"),
+        ("print", "Sora print", "m-1"),
+        ("pot", "Pot", "m-2"),
+    ];
+    let writes = (1..).zip(all).filter_map(|(minute, (id, title, seller))| {
+        let seller = seller.to_owned();
+        project(
+            None,
+            AuctionState {
+                seller,
+                ..seen(id, Phase::Closed, title, 100 * minute, minute)
+            },
+            0,
+        )
+    });
+    archive.put(writes.collect()).await.unwrap();
+    archive.sellers().replace(1, [(Arc::from("m-1"), "Sora".to_owned())]);
+    let archive = Some(archive);
+    let kit = TestEdge::with_ports(options(), |ports| Ports { archive, ..ports }).await;
+    for (params, wanted) in [
+        ("q=sora", "print poster cup"),
+        ("q=sora&limit=2", "print poster"),
+        ("q=sora&max=100", "cup"),
+        ("q=sora&seller=m-2", "poster"),
+        ("q=sorbet", ""),
+    ] {
+        check(&kit, params, wanted).await;
+    }
+}
+
+#[tokio::test]
 async fn auctions_are_found_by_their_price() {
     let (kit, _home) = archived([
         seen("cheap", Phase::Closed, "Cup", 900, 1),
@@ -177,6 +213,9 @@ impl Chats for RemoteArchive {
         after: Option<Cursor>,
         limit: usize,
     ) -> Result<Vec<Vec<ListEntry>>, PortError> {
+        if lists.iter().any(|list| list.starts_with(archive::NAME_LIST_PREFIX)) {
+            return Ok(vec![Vec::new()]);
+        }
         let left = after.map_or(self.many, |(at_ms, _)| at_ms);
         let behind = self.many - left;
         self.asked.send_modify(|asked| asked.push((lists.len(), behind)));
