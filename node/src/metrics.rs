@@ -11,6 +11,7 @@ const CLOCK_ROUND_TRIP: &str = "rushroom_node_clock_round_trip_seconds";
 const SHARD_CALLS: &str = "rushroom_shard_calls_total";
 const SHARD_BYTES: &str = "rushroom_shard_bytes_total";
 const STREAM_COMMANDS: &str = "rushroom_node_stream_commands_total";
+const VIDEO_PLACEMENTS: &str = "rushroom_node_video_placements_total";
 const ARCHIVED: &str = "rushroom_node_archived_events_total";
 const ARCHIVE_FAILED: &str = "rushroom_node_archive_failed_total";
 const TLS_EXPIRY: &str = "rushroom_node_tls_expiry_days";
@@ -84,6 +85,10 @@ pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
         "Stream up and down commands sent to auctions, by result"
     );
     metrics::describe_gauge!(LIMIT, "Capacity limits in effect, by the name of their key in [limits]");
+    metrics::describe_counter!(
+        VIDEO_PLACEMENTS,
+        "WHIP and WHEP offers received here, by the SFU that accepted (result): local, remote or refused (none)"
+    );
     metrics::describe_gauge!(UPTIME, "Time since the process started");
     metrics::describe_gauge!(READY, "1 while /readyz reports ready");
     metrics::describe_gauge!(
@@ -134,6 +139,11 @@ pub(crate) fn render(recorder: &PrometheusHandle) -> String {
         }
     }
     page + &copies
+}
+
+/// Counts a WHIP or WHEP offer, by where it was placed.
+pub(crate) fn video_placement(result: &'static str) {
+    metrics::counter!(VIDEO_PLACEMENTS, "result" => result).increment(1);
 }
 
 /// Exports a capacity limit.

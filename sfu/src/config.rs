@@ -114,7 +114,7 @@ impl Options {
     }
 }
 
-/// Another node's SFU, as listed in the cluster map. The peer list includes nodes that are down, so that a failure does
+/// Another node's SFU, as listed in the roster. The peer list includes nodes that are down, so that a failure does
 /// not change the other nodes' positions in the relay tree. It may or may not include this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {

@@ -47,6 +47,7 @@ mod worker;
 
 pub use config::{Options, Peer};
 pub use error::{ControlError, MediaError};
+pub use forward::relay::tree::weight as relay_weight;
 pub use forward::stream::encoder::EncoderReport;
 pub use media::relay_service::{CallerNode, RelayServer, RelayService};
 pub use media::{Answer, Media, StreamEvent, StreamStats};

@@ -167,7 +167,7 @@ fn start_workers(
 }
 
 impl Media {
-    /// Binds the sockets and starts the workers, the relay socket and the sweeper. `peers` follows the cluster map, and
+    /// Binds the sockets and starts the workers, the relay socket and the sweeper. `peers` follows the roster, and
     /// `control` reaches the peers' relay services (normally a `TonicControl`).
     pub async fn start(
         options: Options,
@@ -274,6 +274,13 @@ impl Media {
         self.origin_hub(auction, stream).is_some()
     }
 
+    /// The ids of the streams whose origin is this node.
+    pub fn origin_streams(&self) -> Vec<String> {
+        let hubs = self.inner.hubs.lock();
+        let live = hubs.values().filter_map(|hub| hub.live.load_full());
+        live.filter(|live| live.origin).map(|live| live.id.clone()).collect()
+    }
+
     /// Stops the local publisher of a stream that the auction considers down, possibly because another node reported
     /// it. The seller then republishes, which raises a new `StreamEvent::Up`.
     pub fn stop_publisher(&self, auction: &str, stream: &str) {
@@ -378,6 +385,11 @@ impl Media {
     pub fn begin_drain(&self) {
         self.inner.drain_began.get_or_init(Instant::now);
         self.inner.draining.cancel();
+    }
+
+    /// Whether `begin_drain` was called.
+    pub fn is_draining(&self) -> bool {
+        self.inner.draining.is_cancelled()
     }
 
     /// Waits until all viewers and publishers have disconnected, at most `timeout`. Clients that were notified of the

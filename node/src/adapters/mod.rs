@@ -15,6 +15,7 @@ mod host;
 mod map;
 mod recordings;
 mod session_router;
+mod sfu_ranking;
 mod shards;
 mod streams;
 

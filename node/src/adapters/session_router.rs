@@ -1,19 +1,60 @@
-//! Routes a request for a WHIP or WHEP session to the node that owns it, so that a load balancer needs no affinity.
+//! Places new WHIP and WHEP sessions on an SFU, and routes later requests to it, so that clients need no redirect and a
+//! load balancer needs no affinity.
 //!
-//! The id that clients see is `NODE-ID`, where `ID` is the SFU's own. An id without a known node is looked up locally.
+//! Only the node that received an offer chooses. The SFU that it calls accepts or refuses and never forwards, so an
+//! offer cannot loop. The id that clients see is `NODE-ID`, where `ID` is the SFU's own. An id without a known node is
+//! looked up locally.
 
-use crate::grpc::PeerPool;
+use super::sfu_ranking::{Observed, SessionKind, SessionRequest};
+use super::streams::StreamAdapter;
+use crate::{grpc::PeerPool, metrics};
 use async_trait::async_trait;
 use auction::AuctionId;
-use placement::NodeId;
-use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use placement::{NodeId, roster::Roster};
+use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Streams};
+use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{Semaphore, watch};
 
-/// The `Streams` port over the whole cluster. New sessions always start on this node.
+/// How long an SFU that refused is tried last. The roster has its new load by then.
+const REFUSAL_TTL: Duration = Duration::from_secs(2);
+/// How long an SFU is assumed to have a stream after it accepted a session for it.
+const PLACEMENT_TTL: Duration = Duration::from_secs(300);
+/// Maximum remembered refusals, and likewise placements.
+const HINTS_MAX: usize = 8_192;
+/// Maximum capture mappings being fetched from other nodes. Further viewers go without until they ask again.
+const CAPTURE_FETCHES_MAX: usize = 256;
+
+/// A bounded set whose keys expire. It only guides the ranking, so it may forget early.
+struct ExpiringSet<K>(Mutex<HashMap<K, Instant>>);
+
+impl<K: Hash + Eq> ExpiringSet<K> {
+    fn insert(&self, key: K, ttl: Duration) {
+        let mut keys = self.0.lock();
+        if keys.len() >= HINTS_MAX {
+            keys.clear();
+        }
+        keys.insert(key, Instant::now() + ttl);
+    }
+
+    fn contains(&self, key: &K, now: Instant) -> bool {
+        self.0.lock().get(key).is_some_and(|expiry| now < *expiry)
+    }
+}
+
+/// The `Streams` port over the whole cluster.
 pub(crate) struct SessionRouter {
-    pub(crate) me: NodeId,
-    pub(crate) local: Arc<dyn Streams>,
-    pub(crate) peers: Arc<PeerPool>,
+    me: NodeId,
+    local: Option<StreamAdapter>,
+    peers: Arc<PeerPool>,
+    roster: watch::Receiver<Arc<Roster>>,
+    refusals: ExpiringSet<NodeId>,
+    placements: ExpiringSet<(AuctionId, NodeId)>,
+    capture_fetches: Arc<Semaphore>,
 }
 
 /// Splits an id of the form `NODE-REST`.
@@ -22,17 +63,110 @@ pub(super) fn split_owner(id: &str) -> Option<(NodeId, &str)> {
     Some((NodeId(node.parse().ok()?), rest))
 }
 
+/// Whether the error is about the SFU and not the offer, so that another SFU may accept it.
+fn is_retryable(error: &PortError) -> bool {
+    match error {
+        PortError::Refused(why) => why.starts_with("busy: ") || why.starts_with("unavailable: "),
+        PortError::Unreachable(_) | PortError::NotLeader { .. } => true,
+        PortError::NotFound => false,
+    }
+}
+
 impl SessionRouter {
-    fn with_owner(&self, mut answer: MediaAnswer) -> MediaAnswer {
-        answer.session = format!("{}-{}", self.me.0, answer.session);
-        answer
+    /// `media` is `None` on a node without the `sfu` role.
+    pub(crate) fn new(
+        me: NodeId,
+        media: Option<sfu::Media>,
+        peers: Arc<PeerPool>,
+        roster: watch::Receiver<Arc<Roster>>,
+    ) -> SessionRouter {
+        SessionRouter {
+            me,
+            local: media.map(|media| StreamAdapter { media }),
+            peers,
+            roster,
+            refusals: ExpiringSet(Mutex::default()),
+            placements: ExpiringSet(Mutex::default()),
+            capture_fetches: Arc::new(Semaphore::new(CAPTURE_FETCHES_MAX)),
+        }
+    }
+
+    fn local(&self) -> Result<&StreamAdapter, PortError> {
+        self.local.as_ref().ok_or(PortError::NotFound)
+    }
+
+    /// Offers the session to one SFU after another, until one accepts it or finds fault with the offer.
+    async fn open(
+        &self,
+        auction: &AuctionId,
+        kind: SessionKind,
+        region: Option<&str>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        let (roster, now) = (self.roster.borrow().clone(), Instant::now());
+        let request = SessionRequest {
+            auction: auction.as_str(),
+            kind,
+            region,
+            me: self.me,
+        };
+        let mut nodes = request.rank(&roster, |sfu| Observed {
+            is_down: sfu.roles.shard && !self.peers.is_alive(sfu.id),
+            has_refused: self.refusals.contains(&sfu.id, now),
+            has_stream: self.placements.contains(&(auction.clone(), sfu.id), now),
+        });
+        if self.local.is_some() && !nodes.contains(&self.me) {
+            // The roster does not list this node yet.
+            nodes.insert(0, self.me);
+        }
+        let mut refusal = if roster.sfus().any(|sfu| request.is_full(sfu)) {
+            "busy: no SFU has room for another session".to_owned()
+        } else {
+            "unavailable: no SFU is reachable".to_owned()
+        };
+        for node in nodes {
+            match self.open_at(node, auction, kind, offer.clone()).await {
+                Ok(mut answer) => {
+                    metrics::video_placement(if node == self.me { "local" } else { "remote" });
+                    self.placements.insert((auction.clone(), node), PLACEMENT_TTL);
+                    answer.session = format!("{}-{}", node.0, answer.session);
+                    return Ok(answer);
+                }
+                Err(error) if is_retryable(&error) => {
+                    tracing::debug!(node = node.0, %auction, %error, "an SFU did not accept an offer");
+                    self.refusals.insert(node, REFUSAL_TTL);
+                    if let PortError::Refused(why) = error {
+                        refusal = why;
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        metrics::video_placement("refused");
+        Err(PortError::Refused(refusal))
+    }
+
+    async fn open_at(
+        &self,
+        node: NodeId,
+        auction: &AuctionId,
+        kind: SessionKind,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        match (self.local.as_ref().filter(|_| node == self.me), kind) {
+            (Some(local), SessionKind::Publisher) => local.publish(auction, None, offer).await,
+            (Some(local), SessionKind::Viewer { origin }) => local.watch(auction, origin, None, offer).await,
+            (None, SessionKind::Publisher) => self.peers.get(node)?.publish(auction, offer).await,
+            (None, SessionKind::Viewer { origin }) => self.peers.get(node)?.watch(auction, origin, offer).await,
+        }
     }
 
     /// The session's owner if it is another node, and the id to look up there.
     fn locate<'a>(&self, session: &'a str) -> (Option<NodeId>, &'a str) {
+        let is_sfu = |node| self.roster.borrow().get(node).is_some_and(|member| member.roles.sfu);
         match split_owner(session) {
             Some((node, id)) if node == self.me => (None, id),
-            Some((node, id)) if self.peers.others().contains(&node) => (Some(node), id),
+            Some((node, id)) if is_sfu(node) => (Some(node), id),
             _ => (None, session),
         }
     }
@@ -40,52 +174,61 @@ impl SessionRouter {
 
 #[async_trait]
 impl Streams for SessionRouter {
-    async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError> {
-        Ok(self.with_owner(self.local.publish(auction, offer).await?))
+    async fn publish(
+        &self,
+        auction: &AuctionId,
+        region: Option<&str>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        self.open(auction, SessionKind::Publisher, region, offer).await
     }
 
     async fn watch(
         &self,
         auction: &AuctionId,
         origin: Option<NodeId>,
+        region: Option<&str>,
         offer: String,
     ) -> Result<MediaAnswer, PortError> {
-        Ok(self.with_owner(self.local.watch(auction, origin, offer).await?))
+        self.open(auction, SessionKind::Viewer { origin }, region, offer).await
     }
 
     async fn patch(&self, session: &str, fragment: String) -> Result<Option<String>, PortError> {
         match self.locate(session) {
             (Some(node), id) => self.peers.get(node)?.patch_session(id, fragment).await,
-            (None, id) => self.local.patch(id, fragment).await,
+            (None, id) => self.local()?.patch(id, fragment).await,
         }
     }
 
     async fn select_layer(&self, session: &str, choice: LayerLimit) -> Result<(), PortError> {
         match self.locate(session) {
             (Some(node), id) => self.peers.get(node)?.select_layer(id, choice).await,
-            (None, id) => self.local.select_layer(id, choice).await,
+            (None, id) => self.local()?.select_layer(id, choice).await,
         }
     }
 
     async fn end(&self, session: &str) -> Result<(), PortError> {
         match self.locate(session) {
             (Some(node), id) => self.peers.get(node)?.end_session(id).await,
-            (None, id) => self.local.end(id).await,
+            (None, id) => self.local()?.end(id).await,
         }
     }
 
-    async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {
-        if origin == self.me {
-            return self.local.encoder_status(auction, origin).await;
-        }
-        self.peers.get(origin)?.encoder_status(auction, origin).await
-    }
-
-    /// Only for local sessions, because the caller cannot wait for another node.
     fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {
         match self.locate(session) {
             (Some(_), _) => None,
-            (None, id) => self.local.capture_mapping(id),
+            (None, id) => self.local.as_ref()?.capture_mapping(id),
         }
+    }
+
+    fn fetch_capture_mapping(&self, session: &str) -> Option<BoxFuture<'static, Option<CaptureMapping>>> {
+        let (node, id) = self.locate(session);
+        let (peer, id) = (self.peers.get(node?).ok()?, id.to_owned());
+        let permit = self.capture_fetches.clone().try_acquire_owned().ok()?;
+        Some(Box::pin(async move {
+            let mapping = peer.capture_mapping(id).await;
+            drop(permit);
+            mapping
+        }))
     }
 }

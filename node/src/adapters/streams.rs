@@ -1,5 +1,6 @@
 //! The edge's `Streams` port (WHIP and WHEP sessions), implemented by the local media plane.
 
+use crate::grpc::SfuBackend;
 use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
@@ -18,9 +19,26 @@ fn port_error(error: MediaError) -> PortError {
     }
 }
 
+impl StreamAdapter {
+    /// A draining SFU keeps its sessions and takes no new ones.
+    fn check_accepting(&self) -> Result<(), PortError> {
+        if self.media.is_draining() {
+            return Err(port_error(MediaError::Unavailable("this node is draining".into())));
+        }
+        Ok(())
+    }
+}
+
+impl SfuBackend for StreamAdapter {
+    fn origin_streams(&self) -> Vec<String> {
+        self.media.origin_streams()
+    }
+}
+
 #[async_trait]
 impl Streams for StreamAdapter {
-    async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError> {
+    async fn publish(&self, auction: &AuctionId, _: Option<&str>, offer: String) -> Result<MediaAnswer, PortError> {
+        self.check_accepting()?;
         let answer = self.media.publish(auction.as_str(), &offer).await.map_err(port_error)?;
         Ok(MediaAnswer {
             session: answer.session,
@@ -32,8 +50,10 @@ impl Streams for StreamAdapter {
         &self,
         auction: &AuctionId,
         origin: Option<NodeId>,
+        _: Option<&str>,
         offer: String,
     ) -> Result<MediaAnswer, PortError> {
+        self.check_accepting()?;
         let answer = self
             .media
             .watch(auction.as_str(), origin.map(|n| n.0), &offer)

@@ -255,15 +255,15 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let changed = on_leader_change(chats.clone(), clocks.clone());
     tasks.spawn(shards.leaders.clone().run(host.clone(), changed));
     tasks.spawn(local_clocks::run(me, local.clone(), clocks));
-    tasks.spawn(relay_peers::run(map.clone(), peers, relay_peers_tx));
+    tasks.spawn(relay_peers::run(roster.clone(), peers, relay_peers_tx));
     tasks.spawn(streams.clone().submit_events(stream_events));
-    tasks.spawn(streams.clone().follow_origins());
+    tasks.spawn(streams.follow_origins());
     tasks.spawn(chats.clone().evict_idle(config.chat_cache_bytes as usize));
-    tasks.spawn(stream_reaper::run(host.clone(), streams));
+    tasks.spawn(stream_reaper::run(host.clone(), shards.clone(), Some(media.clone())));
     tasks.spawn(Archiver::new(me, host.clone(), services.archive.clone()).run());
     tasks.spawn(archive_audit_log(map.clone(), services.outbox.clone()));
 
-    let (sessions, peer_media) = media_routing(&media, &recordings, &shards);
+    let (sessions, peer_media) = media_routing(&media, &recordings, &shards, roster.clone());
     let server = grpc_server(&host, &media, local, &chats, admin.clone(), limits, me).add_service(peer_media);
     spawn_maintenance(config, tls.clone(), &recordings, &shards, &map, &mut tasks);
     let grpc_stop = serve_grpc(server, Incoming::new(grpc, tls));
@@ -302,14 +302,14 @@ fn media_routing(
     media: &Media,
     recordings: &RecordingAdapter,
     shards: &ShardAdapter,
+    roster: watch::Receiver<Arc<placement::roster::Roster>>,
 ) -> (SessionRouter, PeerMediaServer<PeerMediaService>) {
-    let local = Arc::new(StreamAdapter { media: media.clone() });
     let service = PeerMediaService {
-        streams: local.clone(),
+        streams: Some(Arc::new(StreamAdapter { media: media.clone() })),
         recordings: recordings.store.clone(),
     };
-    let (me, peers) = (shards.me, shards.peers.clone());
-    (SessionRouter { me, local, peers }, PeerMediaServer::new(service))
+    let sessions = SessionRouter::new(shards.me, Some(media.clone()), shards.peers.clone(), roster);
+    (sessions, PeerMediaServer::new(service))
 }
 
 fn node_admin(config: &Config, host: &Host, media: &Media, shards: &ShardAdapter) -> Arc<NodeAdmin> {

@@ -25,9 +25,9 @@ mod tests;
 mod trace;
 
 pub(crate) use backend::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
-pub(crate) use client::PeerPool;
+pub(crate) use client::{PeerClient, PeerPool};
 pub(crate) use metered::Metered;
-pub(crate) use peer_media::{PeerMediaService, READ_BYTES_MAX};
+pub(crate) use peer_media::{PeerMediaService, READ_BYTES_MAX, SfuBackend};
 pub(crate) use remote_clock::ClockEstimates;
 pub(crate) use server::{ChatsService, ClusterService, ShardsService};
 

@@ -6,16 +6,19 @@
 use super::client::PeerClient;
 use crate::storage::recordings::RecordingStorage;
 use auction::AuctionId;
+use auction::AuctionId;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use placement::NodeId;
 use placement::NodeId;
 use proto::shard::v1::peer_media_client::PeerMediaClient;
 use proto::shard::v1::peer_media_server::PeerMedia;
 use proto::shard::v1::{self as pb, select_layer_request::Limit};
-use router::ports::{EncoderStatus, LayerLimit, PortError, Streams};
+use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
 use sfu::record::manifest::{FORMAT, Manifest};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
@@ -27,6 +30,51 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 impl PeerClient {
     fn media(&self) -> PeerMediaClient<Channel> {
         PeerMediaClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
+    }
+
+    fn media_answer(&self, reply: Result<Response<pb::OfferReply>, Status>) -> Result<MediaAnswer, PortError> {
+        let pb::OfferReply { session, answer } = reply.map_err(|s| self.port_error(&s))?.into_inner();
+        Ok(MediaAnswer { session, sdp: answer })
+    }
+
+    /// See [`Streams::publish`]. A node of release 0.1.0 lacks the method, and so counts as unreachable.
+    pub(crate) async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError> {
+        let auction = auction.into();
+        let request = self.request(pb::PublishRequest { auction, offer });
+        let reply = self.media().publish(request).await;
+        self.media_answer(reply)
+    }
+
+    /// See [`Streams::watch`]. A node of release 0.1.0 lacks the method, and so counts as unreachable.
+    pub(crate) async fn watch(
+        &self,
+        auction: &AuctionId,
+        origin: Option<NodeId>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
+        let (auction, origin) = (auction.into(), origin.map(|node| node.0));
+        let request = self.request(pb::WatchStreamRequest { auction, offer, origin });
+        let reply = self.media().watch(request).await;
+        self.media_answer(reply)
+    }
+
+    /// See [`Streams::capture_mapping`]. The timestamp is advanced by half the round trip, so that it holds on return.
+    pub(crate) async fn capture_mapping(&self, session: String) -> Option<CaptureMapping> {
+        let (request, sent) = (self.request(pb::CaptureMappingRequest { session }), Instant::now());
+        let reply = self.media().get_capture_mapping(request).await.ok()?.into_inner();
+        let ticks = sent.elapsed().as_micros() * u128::from(reply.rate) / 2_000_000;
+        Some(CaptureMapping {
+            rtp: reply.rtp.wrapping_add(ticks as u32),
+            rate: reply.rate,
+            hop_delays_us: reply.hop_delays_us,
+        })
+    }
+
+    /// See [`SfuBackend::origin_streams`].
+    pub(crate) async fn origin_streams(&self) -> Result<Vec<String>, PortError> {
+        let request = self.request(pb::ListOriginStreamsRequest {});
+        let reply = self.media().list_origin_streams(request).await;
+        Ok(reply.map_err(|s| self.port_error(&s))?.into_inner().streams)
     }
 
     /// See [`Streams::patch`].
@@ -109,11 +157,33 @@ impl PeerClient {
     }
 }
 
+/// This node's SFU, as its peers use it.
+pub(crate) trait SfuBackend: Streams {
+    /// The ids of the streams that are published to this node.
+    fn origin_streams(&self) -> Vec<String>;
+}
+
 /// Serves this node's sessions and recordings to its peers.
 pub(crate) struct PeerMediaService {
-    /// The local SFU.
-    pub(crate) streams: Arc<dyn Streams>,
+    /// `None` on a node without the `sfu` role.
+    pub(crate) streams: Option<Arc<dyn SfuBackend>>,
     pub(crate) recordings: Option<Arc<RecordingStorage>>,
+}
+
+impl PeerMediaService {
+    fn sfu(&self) -> Result<&dyn SfuBackend, Status> {
+        let sfu = self.streams.as_deref();
+        sfu.ok_or_else(|| Status::unavailable("this node does not have the sfu role"))
+    }
+}
+
+fn parse_auction(id: &str) -> Result<AuctionId, Status> {
+    AuctionId::parse(id).ok_or_else(|| Status::invalid_argument("invalid auction id"))
+}
+
+fn offer_reply(answer: Result<MediaAnswer, PortError>) -> Result<Response<pb::OfferReply>, Status> {
+    let MediaAnswer { session, sdp } = answer.map_err(session_status)?;
+    Ok(Response::new(pb::OfferReply { session, answer: sdp }))
 }
 
 fn session_status(error: PortError) -> Status {
@@ -133,12 +203,45 @@ fn store_status(error: object_store::Error) -> Status {
 
 #[tonic::async_trait]
 impl PeerMedia for PeerMediaService {
+    async fn publish(&self, request: Request<pb::PublishRequest>) -> Result<Response<pb::OfferReply>, Status> {
+        let pb::PublishRequest { auction, offer } = request.into_inner();
+        let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
+        offer_reply(sfu.publish(&auction, None, offer).await)
+    }
+
+    async fn watch(&self, request: Request<pb::WatchStreamRequest>) -> Result<Response<pb::OfferReply>, Status> {
+        let pb::WatchStreamRequest { auction, offer, origin } = request.into_inner();
+        let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
+        offer_reply(sfu.watch(&auction, origin.map(NodeId), None, offer).await)
+    }
+
+    async fn get_capture_mapping(
+        &self,
+        request: Request<pb::CaptureMappingRequest>,
+    ) -> Result<Response<pb::CaptureMappingReply>, Status> {
+        let mapping = self.sfu()?.capture_mapping(&request.get_ref().session);
+        let mapping = mapping.ok_or_else(|| Status::not_found("no such session, or it has no video yet"))?;
+        Ok(Response::new(pb::CaptureMappingReply {
+            rtp: mapping.rtp,
+            rate: mapping.rate,
+            hop_delays_us: mapping.hop_delays_us,
+        }))
+    }
+
+    async fn list_origin_streams(
+        &self,
+        _: Request<pb::ListOriginStreamsRequest>,
+    ) -> Result<Response<pb::ListOriginStreamsReply>, Status> {
+        let streams = self.sfu()?.origin_streams();
+        Ok(Response::new(pb::ListOriginStreamsReply { streams }))
+    }
+
     async fn patch_session(
         &self,
         request: Request<pb::PatchSessionRequest>,
     ) -> Result<Response<pb::PatchSessionReply>, Status> {
         let pb::PatchSessionRequest { session, fragment } = request.into_inner();
-        let fragment = self.streams.patch(&session, fragment).await.map_err(session_status)?;
+        let fragment = self.sfu()?.patch(&session, fragment).await.map_err(session_status)?;
         Ok(Response::new(pb::PatchSessionReply { fragment }))
     }
 
@@ -152,7 +255,7 @@ impl PeerMedia for PeerMediaService {
             Some(Limit::MaxHeight(height)) => LayerLimit::MaxHeight(u16::try_from(height).unwrap_or(u16::MAX)),
             Some(Limit::Rid(rid)) => LayerLimit::Layer(rid),
         };
-        self.streams
+        self.sfu()?
             .select_layer(&session, choice)
             .await
             .map_err(session_status)?;
@@ -164,7 +267,7 @@ impl PeerMedia for PeerMediaService {
         request: Request<pb::EndSessionRequest>,
     ) -> Result<Response<pb::EndSessionReply>, Status> {
         let session = request.into_inner().session;
-        self.streams.end(&session).await.map_err(session_status)?;
+        self.sfu()?.end(&session).await.map_err(session_status)?;
         Ok(Response::new(pb::EndSessionReply {}))
     }
 

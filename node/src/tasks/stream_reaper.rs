@@ -6,19 +6,25 @@
 //! ```text
 //!   a node is down for 3 s      each shard's leader reports that node's streams in its shard
 //!   a node has just started     it reports the streams that are still attributed to it, since it has lost them
+//!   an origin without shards    each shard's leader asks it every second, and reports the streams that it has not
+//!                               confirmed for 3 s. It has no heartbeat, and after a restart no record of its streams
 //! ```
 //!
 //! A seller's browser republishes elsewhere within two or three seconds, which replaces the stream before it is reaped.
 //! The command has the idempotency key that the origin would have used, so it applies once. A node that was only
 //! partitioned sees the event in the auction's feed, and stops its publisher (`stream_sync`).
 
-use super::stream_sync::StreamSync;
-use futures_util::StreamExt as _;
+use super::stream_sync::StreamReporter;
+use crate::adapters::ShardAdapter;
+use crate::grpc::{PeerClient, PeerPool};
+use auction::{AuctionId, Id};
+use futures_util::{StreamExt as _, future::join_all};
 use placement::NodeId;
 use raft_store::Host;
 use router::ports::ShardClocks as _;
-use sfu::StreamEvent;
-use std::collections::HashMap;
+use sfu::{Media, StreamEvent};
+use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
 use std::time::{Duration, Instant};
 
 /// Poll interval for node liveness.
@@ -30,58 +36,127 @@ const STARTUP_WINDOW: Duration = Duration::from_secs(30);
 /// Maximum concurrent stream-down commands.
 const MAX_CONCURRENT_COMMANDS: usize = 16;
 
-/// The time since which each unreachable node has been down.
-#[derive(Debug, Default)]
-struct DownSince(HashMap<NodeId, Instant>);
+/// The time since which each unreachable node, or unconfirmed stream, has been down.
+#[derive(Debug)]
+struct DownSince<K>(HashMap<K, Instant>);
 
-impl DownSince {
-    /// Records each node's liveness, and returns the nodes that have been down for at least `DOWN_GRACE`.
-    fn observe(&mut self, nodes: impl Iterator<Item = (NodeId, bool)>, now: Instant) -> Vec<NodeId> {
-        let down = nodes.filter(|(_, is_alive)| !is_alive).map(|(node, _)| node);
-        self.0 = down.map(|node| (node, *self.0.get(&node).unwrap_or(&now))).collect();
-        let dead = self.0.iter().filter(|(_, since)| now >= **since + DOWN_GRACE);
-        dead.map(|(node, _)| *node).collect()
+impl<K> Default for DownSince<K> {
+    fn default() -> DownSince<K> {
+        DownSince(HashMap::new())
     }
 }
 
-/// Runs the stream reaper. Never returns.
-pub(crate) async fn run(host: Host, streams: StreamSync) {
-    let (started, mut down_since) = (Instant::now(), DownSince::default());
+impl<K: Hash + Eq + Clone> DownSince<K> {
+    /// Records each key's liveness, and returns the keys that have been down for at least `DOWN_GRACE`.
+    fn observe(&mut self, keys: impl Iterator<Item = (K, bool)>, now: Instant) -> Vec<K> {
+        let down = keys.filter(|(_, is_alive)| !is_alive).map(|(key, _)| key);
+        self.0 = down
+            .map(|key| (key.clone(), *self.0.get(&key).unwrap_or(&now)))
+            .collect();
+        let dead = self.0.iter().filter(|(_, since)| now >= **since + DOWN_GRACE);
+        dead.map(|(key, _)| key.clone()).collect()
+    }
+}
+
+/// A stream that is up according to a local replica.
+struct ReportedStream {
+    auction: AuctionId,
+    id: Id,
+    origin: NodeId,
+    /// This node leads the auction's shard.
+    is_led: bool,
+}
+
+/// Asks origins that are not in the cluster map which streams they have.
+#[derive(Default)]
+struct OriginProbe {
+    /// Kept for as long as the origin has a stream, so that a gap in the roster cannot make a live origin look dead.
+    clients: HashMap<NodeId, PeerClient>,
+    unconfirmed: DownSince<Id>,
+}
+
+impl OriginProbe {
+    /// Returns those of `streams` that this node leads and that have been unconfirmed for `DOWN_GRACE`.
+    async fn lost_streams(&mut self, streams: &[&ReportedStream], peers: &PeerPool, is_starting: bool) -> Vec<Id> {
+        let origins: HashSet<NodeId> = streams.iter().map(|stream| stream.origin).collect();
+        self.clients.retain(|node, _| origins.contains(node));
+        for node in origins {
+            self.clients.extend(peers.get(node).map(|client| (node, client)));
+        }
+        let led = || streams.iter().filter(|stream| stream.is_led);
+        let mut probes = Vec::new();
+        for (node, client) in &self.clients {
+            if led().any(|stream| stream.origin == *node) {
+                probes.push(tokio::time::timeout(POLL_INTERVAL, client.origin_streams()));
+            }
+        }
+        let replies = join_all(probes).await.into_iter().filter_map(|reply| reply.ok()?.ok());
+        let confirmed: HashSet<String> = replies.flatten().collect();
+        let liveness = led().map(|stream| {
+            // A node that has just started may not have heard of the origin yet.
+            let is_unknown = is_starting && !self.clients.contains_key(&stream.origin);
+            (stream.id.clone(), is_unknown || confirmed.contains(stream.id.as_str()))
+        });
+        self.unconfirmed.observe(liveness, Instant::now())
+    }
+}
+
+fn reported_streams(host: &Host, shards: &ShardAdapter) -> Vec<ReportedStream> {
+    let (map, mut streams) = (host.map().borrow().clone(), Vec::new());
+    for shard in map.placement.keys() {
+        for (auction, node, id) in host.streams(*shard).unwrap_or_default() {
+            streams.push(ReportedStream {
+                auction,
+                id,
+                origin: NodeId(node),
+                is_led: shards.leader(*shard) == Some(host.node()),
+            });
+        }
+    }
+    streams
+}
+
+/// Runs the stream reaper on a shard node. `media` is `None` if the node lacks the `sfu` role. Never returns.
+pub(crate) async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) {
+    let (started, mut down_since, mut probe) = (Instant::now(), DownSince::default(), OriginProbe::default());
+    let reporter = StreamReporter {
+        shards,
+        map: host.map(),
+    };
     let mut ticker = tokio::time::interval(POLL_INTERVAL);
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticker.tick().await;
-        let map = host.map().borrow().clone();
+        let (map, streams) = (reporter.map.borrow().clone(), reported_streams(&host, &reporter.shards));
         let others = map.nodes.keys().filter(|node| **node != host.node());
         let dead = down_since.observe(others.map(|node| (*node, host.is_peer_alive(*node))), Instant::now());
         let is_starting = started.elapsed() < STARTUP_WINDOW;
-        if dead.is_empty() && !is_starting {
-            continue;
-        }
+        let is_stateless = |stream: &&ReportedStream| !map.nodes.contains_key(&stream.origin);
+        let probed: Vec<&ReportedStream> = streams.iter().filter(is_stateless).collect();
+        let lost = probe.lost_streams(&probed, &reporter.shards.peers, is_starting).await;
         let mut orphans = Vec::new();
-        for shard in map.placement.keys() {
-            let leads = streams.shards.leader(*shard) == Some(host.node());
-            for (auction, node, stream) in host.streams(*shard).unwrap_or_default() {
-                let (auction, stream) = (auction.as_str(), stream.as_str());
-                let is_orphan = match NodeId(node) == host.node() {
-                    true => is_starting && !streams.media.is_origin_of(auction, stream),
-                    false => leads && dead.contains(&NodeId(node)),
-                };
-                if is_orphan {
-                    tracing::info!(
-                        auction,
-                        stream,
-                        node,
-                        "ending a stream whose origin node is down or has restarted"
-                    );
-                    orphans.push(StreamEvent::Down {
-                        auction: auction.into(),
-                        stream: stream.into(),
-                    });
-                }
+        for reported in &streams {
+            let (auction, stream, node) = (reported.auction.as_str(), reported.id.as_str(), reported.origin);
+            let is_orphan = if node == host.node() {
+                is_starting && !media.as_ref().is_some_and(|media| media.is_origin_of(auction, stream))
+            } else {
+                reported.is_led && (dead.contains(&node) || lost.contains(&reported.id))
+            };
+            if is_orphan {
+                tracing::info!(
+                    auction,
+                    stream,
+                    node = node.0,
+                    "ending a stream whose origin node is down or has restarted"
+                );
+                orphans.push(StreamEvent::Down {
+                    auction: auction.into(),
+                    stream: stream.into(),
+                });
             }
         }
         let reports = futures_util::stream::iter(orphans);
-        let reports = reports.for_each_concurrent(MAX_CONCURRENT_COMMANDS, |event| streams.submit_event(event));
+        let reports = reports.for_each_concurrent(MAX_CONCURRENT_COMMANDS, |event| reporter.submit_event(event));
         // An unavailable shard must not block liveness polling. The next tick finds its streams again.
         let _ = tokio::time::timeout(POLL_INTERVAL, reports).await;
     }

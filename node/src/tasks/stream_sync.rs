@@ -35,61 +35,14 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval for checking whether this node still carries a followed auction's video.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 
-/// Exchanges stream events between this node's media plane and the shards.
+/// Submits stream events to their auctions' shards.
 #[derive(Clone)]
-pub(crate) struct StreamSync {
-    pub(super) media: Media,
+pub(super) struct StreamReporter {
     pub(super) shards: ShardAdapter,
-    map: watch::Receiver<Arc<ClusterMap>>,
-    /// The auctions that have a running `follow_origin` task.
-    following: Arc<Mutex<HashSet<AuctionId>>>,
+    pub(super) map: watch::Receiver<Arc<ClusterMap>>,
 }
 
-impl StreamSync {
-    pub(crate) fn new(media: Media, shards: ShardAdapter, map: watch::Receiver<Arc<ClusterMap>>) -> StreamSync {
-        StreamSync {
-            media,
-            shards,
-            map,
-            following: Arc::default(),
-        }
-    }
-
-    /// Submits stream events to their auctions, in order per auction, until the media plane stops.
-    pub(crate) async fn submit_events(self, mut events: mpsc::Receiver<StreamEvent>) {
-        let permits = Arc::new(Semaphore::new(MAX_EVENTS_IN_FLIGHT));
-        let mut newest: HashMap<String, JoinHandle<()>> = HashMap::new();
-        while let Some(event) = events.recv().await {
-            let Ok(permit) = permits.clone().acquire_owned().await else {
-                return;
-            };
-            newest.retain(|_, task| !task.is_finished());
-            let (StreamEvent::Up { auction, .. } | StreamEvent::Down { auction, .. }) = &event;
-            let previous = newest.remove(auction);
-            let (auction, sync) = (auction.clone(), self.clone());
-            let task = tokio::spawn(async move {
-                if let Some(previous) = previous {
-                    // Wait for the previous event, whatever its outcome.
-                    let _ = previous.await;
-                }
-                sync.submit_event(event).await;
-                drop(permit);
-            });
-            newest.insert(auction, task);
-        }
-    }
-
-    /// Follows the origin of each auction whose video this node carries, until the media plane stops.
-    pub(crate) async fn follow_origins(self) {
-        let mut carried = self.media.streams_added();
-        while carried.changed().await.is_ok() {
-            let auctions = self.media.stats();
-            for auction in auctions.iter().filter_map(|stats| AuctionId::parse(&stats.auction)) {
-                self.follow_origin(&auction);
-            }
-        }
-    }
-
+impl StreamReporter {
     /// Submits one stream event, and retries until it gets a verdict or `SUBMIT_TIMEOUT` expires.
     pub(super) async fn submit_event(&self, event: StreamEvent) {
         let me = self.shards.me.0;
@@ -164,6 +117,60 @@ impl StreamSync {
         }
         Ok(())
     }
+}
+
+/// Exchanges stream events between this node's media plane and the shards.
+#[derive(Clone)]
+pub(crate) struct StreamSync {
+    media: Media,
+    reporter: StreamReporter,
+    /// The auctions that have a running `follow_origin` task.
+    following: Arc<Mutex<HashSet<AuctionId>>>,
+}
+
+impl StreamSync {
+    pub(crate) fn new(media: Media, shards: ShardAdapter, map: watch::Receiver<Arc<ClusterMap>>) -> StreamSync {
+        StreamSync {
+            media,
+            reporter: StreamReporter { shards, map },
+            following: Arc::default(),
+        }
+    }
+
+    /// Submits stream events to their auctions, in order per auction, until the media plane stops.
+    pub(crate) async fn submit_events(self, mut events: mpsc::Receiver<StreamEvent>) {
+        let permits = Arc::new(Semaphore::new(MAX_EVENTS_IN_FLIGHT));
+        let mut newest: HashMap<String, JoinHandle<()>> = HashMap::new();
+        while let Some(event) = events.recv().await {
+            let Ok(permit) = permits.clone().acquire_owned().await else {
+                return;
+            };
+            newest.retain(|_, task| !task.is_finished());
+            let (StreamEvent::Up { auction, .. } | StreamEvent::Down { auction, .. }) = &event;
+            let previous = newest.remove(auction);
+            let (auction, sync) = (auction.clone(), self.clone());
+            let task = tokio::spawn(async move {
+                if let Some(previous) = previous {
+                    // Wait for the previous event, whatever its outcome.
+                    let _ = previous.await;
+                }
+                sync.reporter.submit_event(event).await;
+                drop(permit);
+            });
+            newest.insert(auction, task);
+        }
+    }
+
+    /// Follows the origin of each auction whose video this node carries, until the media plane stops.
+    pub(crate) async fn follow_origins(self) {
+        let mut carried = self.media.streams_added();
+        while carried.changed().await.is_ok() {
+            let auctions = self.media.stats();
+            for auction in auctions.iter().filter_map(|stats| AuctionId::parse(&stats.auction)) {
+                self.follow_origin(&auction);
+            }
+        }
+    }
 
     /// Spawns at most one task per auction, which tracks the stream's origin while this node carries the video.
     fn follow_origin(&self, auction: &AuctionId) {
@@ -188,12 +195,12 @@ impl StreamSync {
 
     /// Applies origin changes from one feed subscription until it ends. Returns true if the auction has closed.
     async fn apply_origin_changes(&self, auction: &AuctionId) -> bool {
-        let map = self.map.borrow().clone();
+        let map = self.reporter.map.borrow().clone();
         let shard = placement::shard_of(auction.as_str(), map.shards);
-        let Some(node) = self.shards.read_replica(&map, shard) else {
+        let Some(node) = self.reporter.shards.read_replica(&map, shard) else {
             return false;
         };
-        let Ok(mut feed) = self.shards.follow(node, shard, auction, None).await else {
+        let Ok(mut feed) = self.reporter.shards.follow(node, shard, auction, None).await else {
             return false;
         };
         let mut check = tokio::time::interval_at(tokio::time::Instant::now() + IDLE_CHECK, IDLE_CHECK);

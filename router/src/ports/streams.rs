@@ -1,8 +1,9 @@
-//! The port to this node's SFU.
+//! The port to the cluster's SFUs.
 
 use super::PortError;
 use async_trait::async_trait;
 use auction::AuctionId;
+use futures_util::future::BoxFuture;
 use placement::NodeId;
 
 /// The response to a WHIP or WHEP offer.
@@ -49,14 +50,20 @@ pub enum LayerLimit {
     Layer(String),
 }
 
-/// Signalling interface of this node's SFU.
+/// Signalling interface of the SFUs. `region` is the client's, if it named one, and guides the choice of an SFU.
 #[async_trait]
 pub trait Streams: Send + Sync + 'static {
     /// Handles a WHIP offer for an auction. A new publisher replaces the previous one.
-    async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError>;
-    /// Handles a WHEP offer. `origin` is the node that ingests the stream, according to the auction.
-    async fn watch(&self, auction: &AuctionId, origin: Option<NodeId>, offer: String)
+    async fn publish(&self, auction: &AuctionId, region: Option<&str>, offer: String)
     -> Result<MediaAnswer, PortError>;
+    /// Handles a WHEP offer. `origin` is the node that ingests the stream, according to the auction.
+    async fn watch(
+        &self,
+        auction: &AuctionId,
+        origin: Option<NodeId>,
+        region: Option<&str>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError>;
     /// Applies trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`). New credentials mean a
     /// restart and must include both ufrag and password. A ufrag alone changes nothing, and is rejected unless it is
     /// the current one.
@@ -72,6 +79,10 @@ pub trait Streams: Send + Sync + 'static {
     /// Returns a viewer's RTP timestamp mapping, or `None` if the session is unknown or has no video yet. Must not
     /// block.
     fn capture_mapping(&self, _session: &str) -> Option<CaptureMapping> {
+        None
+    }
+    /// Requests the mapping of a session on another node. `None` if [`Streams::capture_mapping`] applies instead.
+    fn fetch_capture_mapping(&self, _session: &str) -> Option<BoxFuture<'static, Option<CaptureMapping>>> {
         None
     }
 }

@@ -1,4 +1,4 @@
-//! WHIP (RFC 9725) and WHEP endpoints. They authorize each request and pass it to this node's SFU.
+//! WHIP (RFC 9725) and WHEP endpoints. They authorize each request and pass it to an SFU.
 //!
 //! Only an auction's seller may publish. The seller may publish to and watch a draft, to test the camera, and others
 //! may watch only once it is public. A closed auction allows neither.
@@ -12,7 +12,7 @@ use crate::{
     },
     http::{
         AuctionPath, Json, Peer,
-        extract::{body, has_content_type},
+        extract::{body, has_content_type, query},
         problem::{EdgeCode, Problem},
     },
     ports::{Freshness, LayerLimit, MediaAnswer, PortError, parse_reason},
@@ -23,7 +23,7 @@ use auction::{
     rules::phase::{Access, check_access},
 };
 use axum::{
-    extract::{FromRef, FromRequestParts, Path, Request, State},
+    extract::{FromRef, FromRequestParts, Path, Query, Request, State},
     http::{HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
@@ -65,6 +65,14 @@ pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access)
     Ok(())
 }
 
+/// The query of an offer.
+#[derive(serde::Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct OfferQuery {
+    /// The client's media region. An SFU there is preferred if it has room. The default is the edge's region.
+    region: Option<String>,
+}
+
 /// Handles a WHIP or WHEP offer: rate limit, authorization, then the SFU.
 async fn offer(
     state: &VideoState,
@@ -74,16 +82,17 @@ async fn offer(
     (action, request): (Access, Request),
 ) -> Result<Response, Problem> {
     state.limits.check_offer(peer)?;
+    let OfferQuery { region } = query(Query::try_from_uri(request.uri()))?;
     let sdp = text(state, request, "application/sdp").await?;
     let check = |view: &AuctionView| authorize(view, user, action);
     let view = authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?;
     let tag = ice_session::tag(&sdp);
     let streams = &state.streams;
     let result = if action == Access::Publish {
-        streams.publish(auction, sdp).await
+        streams.publish(auction, region.as_deref(), sdp).await
     } else {
         let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
-        streams.watch(auction, origin, sdp).await
+        streams.watch(auction, origin, region.as_deref(), sdp).await
     };
     let who = user.map_or("anyone", |user| user.id.as_str());
     let links = state.options.ice_servers.links(who, wall_ms() / 1_000);
@@ -128,7 +137,7 @@ pub(super) fn to_problem(error: PortError) -> Problem {
             match (parse_reason(code), EdgeCode::of_media(code)) {
                 (Some(reason), _) => Problem::reason(reason),
                 (None, Some(code)) => Problem {
-                    retry_after_s: (code == EdgeCode::Busy).then_some(1),
+                    retry_after_s: matches!(code, EdgeCode::Busy | EdgeCode::Unavailable).then_some(1),
                     ..Problem::edge(code).with_detail(why)
                 },
                 (None, None) => Problem::edge(EdgeCode::BadRequest).with_detail(why),
@@ -142,7 +151,7 @@ pub(super) fn to_problem(error: PortError) -> Problem {
 }
 
 /// Publish the seller's stream (WHIP).
-#[utoipa::path(post, path = "/whip/{id}", params(("id" = String, Path)),
+#[utoipa::path(post, path = "/whip/{id}", params(("id" = String, Path), OfferQuery),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 415, body = Problem)))]
@@ -157,7 +166,7 @@ pub(crate) async fn publish(
 }
 
 /// Watch a stream (WHEP).
-#[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path)),
+#[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path), OfferQuery),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
         (status = 415, body = Problem)))]

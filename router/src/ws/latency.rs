@@ -10,9 +10,12 @@
 
 use super::{Flow, Session};
 use crate::{
-    frames::{CaptureBody, ServerFrame},
+    frames::{CaptureBody, ServerFrame, encode},
     metrics,
+    ports::CaptureMapping,
+    util::time::Uptime,
 };
+use axum::extract::ws::Utf8Bytes;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
@@ -34,17 +37,17 @@ impl Session {
         let Some(media) = media.filter(|media| (1..=128).contains(&media.len())) else {
             return self.strike("capture needs the name of a media session");
         };
-        let line = self.state.streams.capture_mapping(media).map(|captured| CaptureBody {
-            rtp: captured.rtp,
-            rate: captured.rate,
-            s: self.state.uptime.fractional_ms(),
-            legs_ms: captured
-                .hop_delays_us
-                .iter()
-                .map(|us| f64::from(*us) / 1_000.0)
-                .collect(),
-        });
-        self.send(&ServerFrame::Capture { media, line });
+        let (streams, uptime) = (&self.state.streams, &self.state.uptime);
+        if let Some(fetch) = streams.fetch_capture_mapping(media) {
+            let (replies, media, uptime) = (self.replies.clone(), media.to_owned(), uptime.clone());
+            tokio::spawn(async move {
+                let mapping = fetch.await;
+                replies.push(capture_frame(&media, mapping, &uptime));
+            });
+        } else {
+            self.replies
+                .push(capture_frame(media, streams.capture_mapping(media), uptime));
+        }
         Flow::Continue
     }
 
@@ -63,6 +66,20 @@ impl Session {
         }
         Flow::Continue
     }
+}
+
+fn capture_frame(media: &str, mapping: Option<CaptureMapping>, uptime: &Uptime) -> Utf8Bytes {
+    let line = mapping.map(|captured| CaptureBody {
+        rtp: captured.rtp,
+        rate: captured.rate,
+        s: uptime.fractional_ms(),
+        legs_ms: captured
+            .hop_delays_us
+            .iter()
+            .map(|us| f64::from(*us) / 1_000.0)
+            .collect(),
+    });
+    encode(&ServerFrame::Capture { media, line })
 }
 
 /// Parses a plausible sample, clamping negative values to zero.

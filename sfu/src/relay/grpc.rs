@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use proto::relay::v1::relay_client::RelayClient;
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use std::collections::HashMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
@@ -22,13 +22,17 @@ pub trait RelayControl: Send + Sync + 'static {
     async fn unsubscribe(&self, peer: &Peer, request: UnsubscribeRequest) -> Result<(), ControlError>;
 }
 
+/// A channel is dropped after this long without a call, because autoscaled peers never return.
+const CHANNEL_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Creates a channel from a node id and its endpoint.
 type Dial = Box<dyn Fn(u64, &Endpoint) -> Channel + Send + Sync>;
 
-/// `RelayControl` over tonic, with one lazily connected channel per peer address.
+/// `RelayControl` over tonic, with one lazily connected channel per peer.
 pub struct TonicControl {
     dial: Dial,
-    channels: Mutex<HashMap<String, Channel>>,
+    /// By node id and address, with the time of the last call. TLS ties a channel to the id, and addresses are reused.
+    channels: Mutex<HashMap<(u64, String), (Channel, Instant)>>,
 }
 
 impl TonicControl {
@@ -46,7 +50,9 @@ impl TonicControl {
     }
 
     fn client(&self, peer: &Peer) -> Result<RelayClient<Channel>, ControlError> {
-        if let Some(channel) = self.channels.lock().get(&peer.grpc) {
+        let (key, now) = ((peer.node, peer.grpc.clone()), Instant::now());
+        if let Some((channel, used)) = self.channels.lock().get_mut(&key) {
+            *used = now;
             return Ok(RelayClient::new(channel.clone()));
         }
         let bad = |e: tonic::transport::Error| ControlError::Unreachable(peer.node, e.to_string());
@@ -62,7 +68,9 @@ impl TonicControl {
             .keep_alive_timeout(Duration::from_secs(1))
             .keep_alive_while_idle(true);
         let channel = (self.dial)(peer.node, &endpoint);
-        self.channels.lock().insert(peer.grpc.clone(), channel.clone());
+        let mut channels = self.channels.lock();
+        channels.retain(|_, (_, used)| now < *used + CHANNEL_IDLE_TIMEOUT);
+        channels.insert(key, (channel.clone(), now));
         Ok(RelayClient::new(channel))
     }
 }

@@ -8,7 +8,7 @@ use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Streams}
 
 #[async_trait]
 impl Streams for Fake {
-    async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError> {
+    async fn publish(&self, auction: &AuctionId, _: Option<&str>, offer: String) -> Result<MediaAnswer, PortError> {
         if offer.starts_with("v=0") {
             Ok(MediaAnswer {
                 session: format!("pub-{auction}"),
@@ -19,7 +19,13 @@ impl Streams for Fake {
         }
     }
 
-    async fn watch(&self, auction: &AuctionId, _: Option<NodeId>, offer: String) -> Result<MediaAnswer, PortError> {
+    async fn watch(
+        &self,
+        auction: &AuctionId,
+        _: Option<NodeId>,
+        _: Option<&str>,
+        offer: String,
+    ) -> Result<MediaAnswer, PortError> {
         if offer.starts_with("v=0") {
             Ok(MediaAnswer {
                 session: format!("view-{auction}"),

@@ -7,8 +7,8 @@
 //!                                                '----> heads of west's groups --> other members of each group
 //! ```
 //!
-//! Nodes are ranked by rendezvous hashing of (auction, node). A node's position depends on its rank among *all* nodes
-//! in the cluster map, up or down. When a node fails, only its children move, to their next candidate. A node only
+//! Nodes are ranked by rendezvous hashing of (auction, node). A node's position depends on its rank among *all* SFUs
+//! in the roster, up or down. When a node fails, only its children move, to their next candidate. A node only
 //! subscribes to a higher-ranked node or the origin, so no failover can create a cycle.
 
 use alloc::vec::Vec;
@@ -22,7 +22,7 @@ pub const DEGREE_MAX: usize = 16;
 /// Ranks 1 and 2 of a remote region head no group: they are its root and standby root.
 const ROOTS: usize = 2;
 
-/// An SFU node in the cluster map.
+/// An SFU node in the roster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Member<'a> {
     /// Node id.
@@ -54,8 +54,8 @@ pub fn rank(auction: &str, members: &mut [Member<'_>]) {
 /// Candidate parents of `me` for a stream published at `origin`, in order of preference: parent, standby, then further
 /// fallbacks.
 ///
-/// `ranked` holds all nodes of the cluster map, sorted by [`rank`]. The result is empty if `me` is the origin or either
-/// node is not in the map.
+/// `ranked` holds all SFUs of the roster, sorted by [`rank`]. The result is empty if `me` is the origin or either
+/// node is not listed.
 pub fn parents(me: u64, origin: u64, ranked: &[Member<'_>]) -> Vec<u64> {
     let region_of = |node| ranked.iter().find(|m| m.node == node).map(|m| m.region);
     let (Some(my_region), Some(origin_region)) = (region_of(me), region_of(origin)) else {
