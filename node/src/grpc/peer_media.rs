@@ -6,10 +6,8 @@
 use super::client::PeerClient;
 use crate::storage::recordings::RecordingStorage;
 use auction::AuctionId;
-use auction::AuctionId;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
-use placement::NodeId;
 use placement::NodeId;
 use proto::shard::v1::peer_media_client::PeerMediaClient;
 use proto::shard::v1::peer_media_server::PeerMedia;
