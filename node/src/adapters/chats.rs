@@ -14,7 +14,7 @@ use futures_util::stream::BoxStream;
 use marketplace::moderation::{ChatModeration, ModerationResult};
 use placement::{ClusterMap, NodeId, ShardId};
 use router::chat::{ChatError, ChatRegistry, SenderRules, word_filter::WordFilter};
-use router::ports::{ChatCommand, ChatMessage, Chats, PortError};
+use router::ports::{ChatCommand, ChatMessage, Chats, PortError, Subscribed};
 use router::presence::{PresenceReport, RemotePresence};
 use router::records;
 use std::{sync::Arc, time::Duration};
@@ -277,6 +277,20 @@ impl Chats for ChatAdapter {
         self.peers.get(node)?.report_presence(shard, auction, report).await
     }
 
+    async fn exchange_presence(
+        &self,
+        node: NodeId,
+        auction: &AuctionId,
+        reports: BoxStream<'static, PresenceReport>,
+    ) -> Subscribed<RemotePresence> {
+        let shard = self.shard(auction);
+        if node == self.me {
+            // Polling in process costs as little as a subscription.
+            return self.epoch(shard).map(|_| None);
+        }
+        self.peers.get(node)?.exchange_presence(shard, auction, reports).await
+    }
+
     async fn follow(
         &self,
         node: NodeId,
@@ -287,6 +301,6 @@ impl Chats for ChatAdapter {
         if node == self.me {
             return ChatBackend::follow(self, shard, auction, after).await;
         }
-        self.peers.get(node)?.follow_chat(shard, auction, after).await
+        self.peers.get(node)?.subscribe_chat(shard, auction, after).await
     }
 }

@@ -1,7 +1,6 @@
 //! Adapts `raft_store::Host` to the shard backend trait, and caches the leader of each local shard.
 
-use crate::grpc::ClockReading;
-use crate::grpc::ShardBackend;
+use crate::grpc::{ClockReading, EdgeCensus, ShardBackend};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Verdict};
@@ -18,14 +17,20 @@ use raft_store::{Host, ReadConsistency, ReadError};
 use router::ports::{Freshness, PortError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Minimum interval between refreshes of `LeaderCache`, which coalesces the elections of many shards.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Implements `ShardBackend` for the `Host`.
-pub(crate) struct HostBackend(pub(crate) Host);
+pub(crate) struct HostBackend(Host, EdgeCensus);
+
+impl HostBackend {
+    pub(crate) fn new(host: Host) -> HostBackend {
+        HostBackend(host, EdgeCensus::default())
+    }
+}
 
 fn port_error(error: ReadError) -> PortError {
     match error {
@@ -51,6 +56,10 @@ impl ShardBackend for HostBackend {
 
     fn wake(&self, shard: ShardId) {
         self.0.note_forwarded_command(shard);
+    }
+
+    fn note_edge(&self, shard: ShardId, stream: u64) {
+        self.1.record(shard, stream, Instant::now());
     }
 
     async fn final_view(&self, shard: ShardId, auction: &AuctionId) -> Option<AuctionView> {
@@ -164,7 +173,7 @@ impl ShardBackend for HostBackend {
     }
 
     fn clock_readings(&self) -> Vec<ClockReading> {
-        let readings = self.0.clock_readings().into_iter();
+        let (readings, now) = (self.0.clock_readings().into_iter(), Instant::now());
         let ours = readings.map(|r| ClockReading {
             shard: r.shard,
             epoch: r.epoch,
@@ -172,6 +181,7 @@ impl ShardBackend for HostBackend {
             last_applied: r.top,
             has_timers: r.has_timers,
             admission_credit: r.credit,
+            edges: self.1.edges(r.shard, now),
         });
         ours.collect()
     }
@@ -200,8 +210,8 @@ impl LeaderCache {
         self.0.load().get(&shard).copied()
     }
 
-    /// Keeps the snapshot up to date, and calls `changed` after each change of a leader or term.
-    pub(crate) async fn run(self, host: Host, changed: impl Fn() + Send) {
+    /// Keeps the snapshot up to date, and calls `changed` with the shards whose leader or term has changed.
+    pub(crate) async fn run(self, host: Host, changed: impl Fn(&[ShardId]) + Send) {
         let mut changes = host.leadership_changes();
         loop {
             changes.borrow_and_update();
@@ -210,9 +220,17 @@ impl LeaderCache {
                 .into_iter()
                 .map(|(shard, term, leader)| (shard, Leadership { term, leader }))
                 .collect();
-            if **self.0.load() != newest {
+            let old = self.0.load_full();
+            if *old != newest {
+                let shards = old
+                    .keys()
+                    .chain(newest.keys().filter(|shard| !old.contains_key(*shard)));
+                let shards: Vec<_> = shards
+                    .copied()
+                    .filter(|shard| old.get(shard) != newest.get(shard))
+                    .collect();
                 self.0.store(Arc::new(newest));
-                changed();
+                changed(&shards);
             }
             tokio::time::sleep(REFRESH_INTERVAL).await;
             if changes.changed().await.is_err() {

@@ -1,7 +1,7 @@
 //! The edge's shard ports: calls local replicas in process, and remote ones over gRPC.
 
 use super::LeaderCache;
-use crate::grpc::{ClockEstimates, PeerPool, ShardBackend};
+use crate::grpc::{ClockEstimates, PeerPool, ShardBackend, follow_head};
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
 use futures_util::stream::BoxStream;
@@ -12,7 +12,9 @@ use marketplace::{
     topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId};
-use router::ports::{Accounts, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, ShardClocks};
+use router::ports::{
+    Accounts, AuctionHead, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, ShardClocks, Subscribed,
+};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -61,6 +63,10 @@ impl Auctions for ShardAdapter {
 
     fn admission_credit(&self, shard: ShardId) -> Option<u32> {
         self.clocks.admission_credit(shard)
+    }
+
+    fn admission_edges(&self, shard: ShardId) -> Option<u32> {
+        self.clocks.admission_edges(shard)
     }
 
     async fn read(
@@ -112,19 +118,21 @@ impl Auctions for ShardAdapter {
         if node == self.me {
             return self.local.follow(shard, auction, from).await;
         }
-        self.peers.get(node)?.follow(shard, auction, from).await
+        self.peers.get(node)?.subscribe_feed(shard, auction, from).await
     }
 
-    async fn watch(
-        &self,
-        node: NodeId,
-        shard: ShardId,
-        topic: &Topic,
-    ) -> Result<Option<BoxStream<'static, ()>>, PortError> {
+    async fn watch(&self, node: NodeId, shard: ShardId, topic: &Topic) -> Subscribed<()> {
         if node == self.me {
             return self.local.watch(shard, topic.clone()).map(Some);
         }
-        Ok(None)
+        self.peers.get(node)?.watch(shard, topic).await
+    }
+
+    async fn follow_head(&self, node: NodeId, shard: ShardId, auction: &AuctionId) -> Subscribed<AuctionHead> {
+        if node == self.me {
+            return follow_head(self.local.clone(), shard, auction.clone()).map(Some);
+        }
+        self.peers.get(node)?.follow_head(shard, auction).await
     }
 
     async fn events(
@@ -216,6 +224,10 @@ impl ShardClocks for ShardAdapter {
 
     fn clock_changes(&self) -> watch::Receiver<u64> {
         self.clocks.changes()
+    }
+
+    fn clock_changes_of(&self, shard: ShardId) -> watch::Receiver<u64> {
+        self.clocks.changes_of(shard)
     }
 
     fn leader(&self, shard: ShardId) -> Option<NodeId> {

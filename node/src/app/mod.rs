@@ -213,10 +213,10 @@ async fn drain(node: RunningNode, limit: Duration) {
 }
 
 /// The callback for a leader change: closes the chats that this node no longer leads, and notifies clock subscribers.
-fn on_leader_change(chats: ChatAdapter, clocks: Arc<ClockEstimates>) -> impl Fn() + Send {
-    move || {
+fn on_leader_change(chats: ChatAdapter, clocks: Arc<ClockEstimates>) -> impl Fn(&[placement::ShardId]) + Send {
+    move |shards| {
         chats.close_unled();
-        clocks.notify_leader_change();
+        clocks.notify(shards);
     }
 }
 
@@ -228,7 +228,7 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<RunningNode> {
     let map = host.map();
     let own = LocalMember::new(config.roster_entry());
     let (roster_tx, roster) = watch::channel(Arc::default());
-    let local: Arc<dyn ShardBackend> = Arc::new(HostBackend(host.clone()));
+    let local: Arc<dyn ShardBackend> = Arc::new(HostBackend::new(host.clone()));
     let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
     let peers = PeerPool::start(me, limits, dial, clocks.clone(), map.clone());
     let shards = ShardAdapter {
@@ -425,7 +425,8 @@ fn grpc_server(
     me: NodeId,
 ) -> GrpcRouter {
     let max = limits.message_max;
-    let shards = ShardsServer::new(ShardsService::new(local, limits)).max_decoding_message_size(max);
+    let shards = ShardsService::new(local, limits).with_chats(Arc::new(chats.clone()));
+    let shards = ShardsServer::new(shards).max_decoding_message_size(max);
     let chats = ChatsServer::new(ChatsService(Arc::new(chats.clone()))).max_decoding_message_size(max);
     let operators = AdminServer::new(AdminService(admin.clone()));
     let cluster = ClusterServer::new(ClusterService { me, node: admin });

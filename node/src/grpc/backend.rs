@@ -38,6 +38,8 @@ pub(crate) struct ClockReading {
     pub(crate) has_timers: bool,
     /// The admission credit: how many commands the shard can drain in `proposer.queue_ms`.
     pub(crate) admission_credit: u32,
+    /// The number of edges that share the credit, or 0 if unknown.
+    pub(crate) edges: u32,
 }
 
 /// The shard backend: operations on this node's replicas.
@@ -49,6 +51,8 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
     fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict>;
     /// Signals that a command is being forwarded to this shard's remote leader. Wakes a quiesced local replica.
     fn wake(&self, shard: ShardId);
+    /// Notes that the edge behind a command stream uses this shard.
+    fn note_edge(&self, _shard: ShardId, _stream: u64) {}
     /// The auction's final state, if the local replica has it. It is immutable, so the leader is not needed.
     async fn final_view(&self, shard: ShardId, auction: &AuctionId) -> Option<AuctionView>;
     /// Reads one auction.

@@ -1,6 +1,7 @@
 //! gRPC clients for the other nodes in the cluster map, with a lazily connected channel and a ping loop for each.
 
 use super::command_stream::CommandStream;
+use super::subscriptions::Multiplexer;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED_PONG_DELAY, convert};
 use crate::metrics;
 use archive::{Cursor, ListEntry, Record};
@@ -21,7 +22,7 @@ use proto::shard::v1::{self as pb, chats_client::ChatsClient, shards_client::Sha
 use raft_store::{Connector, codec::ProtoCodec as _};
 use router::{
     ports::{ChatCommand, ChatMessage, Freshness, PortError},
-    presence::{HyperLogLog, PresenceReport, RemotePresence},
+    presence::{PresenceReport, RemotePresence},
 };
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -48,6 +49,7 @@ pub(crate) struct PeerClient {
     address: String,
     pub(super) channel: Channel,
     commands: CommandStream,
+    pub(super) subscriptions: Multiplexer,
     limits: GrpcLimits,
     /// The peer counts as alive until this time (`ClockEstimates::local_us`). Each pong extends it.
     alive_until: Arc<AtomicU64>,
@@ -70,6 +72,7 @@ impl PeerClient {
         Some(PeerClient {
             node: node.id,
             address: node.grpc.clone(),
+            subscriptions: Multiplexer::new(channel.clone(), limits.deadline),
             channel,
             commands: link,
             limits,
@@ -193,22 +196,14 @@ impl PeerClient {
         events.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
     }
 
-    /// Subscribes to an auction's feed. The stream ends on a disconnect or a malformed item.
+    /// Opens a gRPC stream for one auction's feed. It ends on a disconnect or a malformed item.
     pub(crate) async fn follow(
         &self,
         shard: ShardId,
         auction: &AuctionId,
         from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError> {
-        let from = from.map(|p| pb::Position {
-            epoch: p.epoch,
-            offset: p.offset,
-        });
-        let request = pb::FollowRequest {
-            shard: shard.0,
-            auction: auction.into(),
-            from,
-        };
+        let request = convert::encode_follow(shard, auction, from);
         let mut client = self.shards();
         let opening = tokio::time::timeout(self.limits.deadline, client.follow(request));
         let stream = opening
@@ -315,20 +310,10 @@ impl PeerClient {
         auction: &AuctionId,
         report: PresenceReport,
     ) -> Result<RemotePresence, PortError> {
-        let request = self.request(pb::ReactRequest {
-            shard: shard.0,
-            auction: auction.into(),
-            felt: Some(convert::encode_reactions(report.reactions)),
-            edge: report.edge.0,
-            viewers: report.viewers,
-            came: report.unique_viewers.bytes().to_vec().into(),
-        });
+        let request = self.request(convert::encode_presence_report(shard, auction, &report));
         let reply = ChatsClient::new(self.channel.clone()).react(request).await;
         let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
-        Ok(RemotePresence {
-            viewers: reply.viewers,
-            unique_viewers: HyperLogLog::from(&*reply.came),
-        })
+        Ok(convert::decode_presence(&reply))
     }
 
     /// Executes a chat moderation command.
@@ -380,22 +365,14 @@ impl PeerClient {
         Ok(convert::decode_list_pages(reply.into_inner()))
     }
 
-    /// Subscribes to an auction's chat.
+    /// Opens a gRPC stream for one auction's chat.
     pub(crate) async fn follow_chat(
         &self,
         shard: ShardId,
         auction: &AuctionId,
         after: Option<(u64, u64)>,
     ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
-        let (chat_epoch, cseq) = after.unwrap_or_default();
-        let auction = auction.into();
-        let request = pb::ChatFollowRequest {
-            shard: shard.0,
-            auction,
-            resume: after.is_some(),
-            chat_epoch,
-            cseq,
-        };
+        let request = convert::encode_chat_follow(shard, auction, after);
         let mut client = ChatsClient::new(self.channel.clone());
         let opening = tokio::time::timeout(self.limits.deadline, client.follow(request));
         let stream = opening

@@ -16,6 +16,7 @@ use placement::ShardId;
 use proto::shard::v1 as pb;
 use raft_store::codec::{DecodeError, ProtoCodec as _, decode_actor};
 use router::ports::{ChatCommand, ChatEvent, ChatMessage, ReactionCounts};
+use router::presence::{HyperLogLog, PresenceReport, RemotePresence};
 use std::sync::Arc;
 
 /// Encodes the reply to a command.
@@ -173,6 +174,7 @@ pub(super) fn encode_reading(reading: &ClockReading) -> pb::ClockReading {
         top: reading.last_applied.0,
         timers: reading.has_timers,
         drains: reading.admission_credit,
+        edges: reading.edges,
     }
 }
 
@@ -188,6 +190,7 @@ pub(super) fn decode_reading(frame: &pb::ClockReading) -> ClockReading {
         last_applied: ShardTime(frame.top),
         has_timers: frame.timers,
         admission_credit: frame.drains,
+        edges: frame.edges,
     }
 }
 
@@ -347,6 +350,65 @@ pub(super) fn decode_reactions(reactions: &pb::ReactionCounts) -> ReactionCounts
 pub(super) fn encode_reactions(reactions: ReactionCounts) -> pb::ReactionCounts {
     pb::ReactionCounts {
         counts: reactions.to_vec(),
+    }
+}
+
+/// Encodes a subscription to an auction's feed.
+pub(super) fn encode_follow(shard: ShardId, auction: &Id, from: Option<FeedPosition>) -> pb::FollowRequest {
+    pb::FollowRequest {
+        shard: shard.0,
+        auction: auction.into(),
+        from: from.map(|FeedPosition { epoch, offset }| pb::Position { epoch, offset }),
+    }
+}
+
+/// Encodes a subscription to an auction's chat.
+pub(super) fn encode_chat_follow(shard: ShardId, auction: &Id, after: Option<(u64, u64)>) -> pb::ChatFollowRequest {
+    let (chat_epoch, cseq) = after.unwrap_or_default();
+    pb::ChatFollowRequest {
+        shard: shard.0,
+        auction: auction.into(),
+        resume: after.is_some(),
+        chat_epoch,
+        cseq,
+    }
+}
+
+/// Encodes an edge's viewers and reactions.
+pub(super) fn encode_presence_report(shard: ShardId, auction: &Id, report: &PresenceReport) -> pb::ReactRequest {
+    pb::ReactRequest {
+        shard: shard.0,
+        auction: auction.into(),
+        felt: Some(encode_reactions(report.reactions)),
+        edge: report.edge.0,
+        viewers: report.viewers,
+        came: report.unique_viewers.bytes().to_vec().into(),
+    }
+}
+
+/// Decodes an edge's viewers and reactions.
+pub(super) fn decode_presence_report(request: &pb::ReactRequest) -> PresenceReport {
+    PresenceReport {
+        edge: placement::NodeId(request.edge),
+        reactions: request.felt.as_ref().map(decode_reactions).unwrap_or_default(),
+        viewers: request.viewers,
+        unique_viewers: HyperLogLog::from(&*request.came),
+    }
+}
+
+/// Encodes the presence at the other edges.
+pub(super) fn encode_presence(others: &RemotePresence) -> pb::ReactReply {
+    pb::ReactReply {
+        viewers: others.viewers,
+        came: others.unique_viewers.bytes().to_vec().into(),
+    }
+}
+
+/// Decodes the presence at the other edges.
+pub(super) fn decode_presence(reply: &pb::ReactReply) -> RemotePresence {
+    RemotePresence {
+        viewers: reply.viewers,
+        unique_viewers: HyperLogLog::from(&*reply.came),
     }
 }
 

@@ -3,7 +3,8 @@
 //! ```text
 //!   edge of node A                               node B
 //!   PeerPool -> PeerClient ==CommandStream====>  server -> ShardBackend     one stream per node pair, pipelined
-//!                          --reads, feeds----->  server -> ShardBackend
+//!                          ==subscriptions====>  server -> ShardBackend, ChatBackend    one stream per node pair
+//!                          --reads------------>  server -> ShardBackend
 //!                          --pings------------>  server -> clock_readings   A estimates B's clocks
 //! ```
 //!
@@ -16,20 +17,24 @@ mod backend;
 mod client;
 mod command_stream;
 mod convert;
+mod edge_census;
 mod metered;
 mod peer_media;
 mod remote_clock;
 mod server;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod trace;
 
 pub(crate) use backend::{AdminBackend, ChatBackend, ClockReading, ShardBackend};
 pub(crate) use client::{PeerClient, PeerPool};
+pub(crate) use edge_census::EdgeCensus;
 pub(crate) use metered::Metered;
 pub(crate) use peer_media::{PeerMediaService, READ_BYTES_MAX, SfuBackend};
 pub(crate) use remote_clock::ClockEstimates;
 pub(crate) use server::{ChatsService, ClusterService, ShardsService};
+pub(crate) use subscriptions::follow_head;
 
 use std::time::Duration;
 

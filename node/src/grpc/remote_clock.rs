@@ -40,6 +40,8 @@ struct RemoteClock {
     is_stalled: bool,
     /// The admission credit that the leader reported.
     admission_credit: u32,
+    /// The number of edges that share it, or 0.
+    edges: u32,
 }
 
 impl RemoteClock {
@@ -95,6 +97,8 @@ pub(crate) struct ClockEstimates {
     by_shard: Mutex<HashMap<ShardId, RemoteClock>>,
     /// Counts clock discontinuities across all shards.
     changes: watch::Sender<u64>,
+    /// Counts those of each shard that has had a subscriber.
+    shard_changes: Mutex<HashMap<ShardId, watch::Sender<u64>>>,
 }
 
 impl ClockEstimates {
@@ -105,6 +109,7 @@ impl ClockEstimates {
             stale_after: stale_after.as_micros() as u64,
             by_shard: Mutex::default(),
             changes: watch::Sender::new(0),
+            shard_changes: Mutex::default(),
         }
     }
 
@@ -113,9 +118,22 @@ impl ClockEstimates {
         self.changes.subscribe()
     }
 
-    /// Notifies subscribers that a local replica saw a leader change, before the new leader's first reading.
-    pub(crate) fn notify_leader_change(&self) {
-        self.changes.send_modify(|n| *n = n.wrapping_add(1));
+    /// Subscribes to discontinuities in one shard's clock.
+    pub(crate) fn changes_of(&self, shard: ShardId) -> watch::Receiver<u64> {
+        self.shard_changes.lock().entry(shard).or_default().subscribe()
+    }
+
+    /// Notifies the subscribers of these shards. Also called when a local replica sees a leader change, which is before
+    /// the new leader's first reading.
+    pub(crate) fn notify(&self, shards: &[ShardId]) {
+        if shards.is_empty() {
+            return;
+        }
+        let senders = self.shard_changes.lock();
+        let of_shards = shards.iter().filter_map(|shard| senders.get(shard));
+        for sender in of_shards.chain([&self.changes]) {
+            sender.send_modify(|n| *n = n.wrapping_add(1));
+        }
     }
 
     /// Local monotonic time in microseconds.
@@ -125,7 +143,7 @@ impl ClockEstimates {
 
     /// Records readings that `node` took between the local times `sent` and `received`. A quiesced node has none.
     pub(crate) fn record(&self, node: NodeId, readings: &[ClockReading], sent: u64, received: u64) {
-        let mut changed = false;
+        let mut changed = Vec::new();
         let mut by_shard = self.by_shard.lock();
         if readings.is_empty() {
             // Reset the admission credit, because a value left by an old overload understates the node's capacity.
@@ -138,8 +156,10 @@ impl ClockEstimates {
                 // Ignore a reading from an older epoch: it comes from a deposed leader.
                 Some(old) if old.epoch > reading.epoch => {}
                 Some(old) if old.epoch == reading.epoch => {
-                    changed |= old.add_sample(now, sent, received);
-                    old.admission_credit = reading.admission_credit;
+                    if old.add_sample(now, sent, received) {
+                        changed.push(reading.shard);
+                    }
+                    (old.admission_credit, old.edges) = (reading.admission_credit, reading.edges);
                 }
                 _ => {
                     let fresh = RemoteClock {
@@ -152,16 +172,15 @@ impl ClockEstimates {
                         last_reading: now,
                         is_stalled: false,
                         admission_credit: reading.admission_credit,
+                        edges: reading.edges,
                     };
                     by_shard.insert(reading.shard, fresh);
-                    changed = true;
+                    changed.push(reading.shard);
                 }
             }
         }
         drop(by_shard);
-        if changed {
-            self.changes.send_modify(|n| *n = n.wrapping_add(1));
-        }
+        self.notify(&changed);
     }
 
     /// Estimates a shard's clock at the local time `t`.
@@ -179,6 +198,12 @@ impl ClockEstimates {
             .get(&shard)
             .map(|f| f.admission_credit)
             .filter(|drains| *drains > 0)
+    }
+
+    /// The number of edges that share the shard's admission credit, if its leader reports that.
+    pub(crate) fn admission_edges(&self, shard: ShardId) -> Option<u32> {
+        let edges = self.by_shard.lock().get(&shard)?.edges;
+        (edges > 0).then_some(edges)
     }
 
     /// The leader and term of the shard's latest reading, or `None` if that is older than `stale_after`.
@@ -219,6 +244,7 @@ mod tests {
             last_applied: ShardTime(now),
             has_timers: true,
             admission_credit: 400,
+            edges: 2,
         }
     }
 
@@ -268,6 +294,14 @@ mod tests {
             (3, Some(201)),
         );
         check_changes(&[(0, 10, 1_000)], 211, (1, None));
+    }
+
+    #[test]
+    fn a_discontinuity_wakes_only_the_subscribers_of_its_shard() {
+        let clocks = ClockEstimates::new(Duration::from_millis(200));
+        let subscribers = [1, 2].map(|shard| clocks.changes_of(ShardId(shard)));
+        clocks.record(NodeId(2), &[reading(1, 1_000)], 0, 10_000);
+        assert_eq!(subscribers.map(|changes| changes.has_changed().unwrap()), [true, false]);
     }
 
     #[test]

@@ -4,6 +4,8 @@
 //! Above the in-flight limit it replies `Busy` but keeps reading, because an unread command has no timestamp yet.
 
 use super::backend::{AdminBackend, ChatBackend, ShardBackend};
+use super::edge_census::CensusEntry;
+use super::subscriptions::{self, Sources};
 use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, convert, trace};
 use async_trait::async_trait;
 use auction::{AuctionId, Command, FeedPosition, Id, Reply};
@@ -14,11 +16,8 @@ use proto::cluster::v1::cluster_server::Cluster;
 use proto::cluster::v1::{StatusReply, StatusRequest, StopReply, StopRequest};
 use proto::shard::v1::{self as pb, chats_server::Chats, shards_server::Shards};
 use raft_store::codec::ProtoCodec as _;
-use router::{
-    ports::{Freshness, PortError},
-    presence::{HyperLogLog, PresenceReport},
-};
-use std::sync::Arc;
+use router::ports::{Freshness, PortError};
+use std::{sync::Arc, time::Instant};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -34,13 +33,21 @@ const EVENTS_MAX: u32 = 1_000;
 /// Implements `shard.v1.Shards` for this node's replicas.
 pub(crate) struct ShardsService {
     local: Arc<dyn ShardBackend>,
+    chats: Option<Arc<dyn ChatBackend>>,
     limits: GrpcLimits,
 }
 
 impl ShardsService {
     /// Creates the service on top of `local`.
     pub(crate) fn new(local: Arc<dyn ShardBackend>, limits: GrpcLimits) -> ShardsService {
-        ShardsService { local, limits }
+        let chats = None;
+        ShardsService { local, chats, limits }
+    }
+
+    /// Also serves chats and viewer counts on the subscription stream.
+    pub(crate) fn with_chats(self, chats: Arc<dyn ChatBackend>) -> ShardsService {
+        let chats = Some(chats);
+        ShardsService { chats, ..self }
     }
 }
 
@@ -68,6 +75,18 @@ impl Shards for ShardsService {
     type CommandsStream = ReceiverStream<Result<pb::ReplyBatch, Status>>;
     type FollowStream = BoxStream<'static, Result<pb::FeedItem, Status>>;
     type ReadingsStream = BoxStream<'static, Result<pb::Pong, Status>>;
+    type SubscribeStream = BoxStream<'static, Result<pb::UpdateBatch, Status>>;
+
+    async fn subscribe(
+        &self,
+        request: Request<Streaming<pb::SubscribeBatch>>,
+    ) -> Result<Response<Self::SubscribeStream>, Status> {
+        let sources = Sources {
+            shards: self.local.clone(),
+            chats: self.chats.clone(),
+        };
+        Ok(Response::new(subscriptions::serve(sources, request.into_inner())))
+    }
 
     async fn commands(
         &self,
@@ -235,11 +254,16 @@ async fn serve_commands(
 ) -> Result<(), Status> {
     let mut pending = FuturesUnordered::new();
     let mut replies = Vec::new();
+    let mut census = CensusEntry::register();
     loop {
         tokio::select! {
             batch = batches.message() => {
                 let Some(batch) = batch? else { break };
+                let now = Instant::now();
                 for frame in batch.commands {
+                    if census.renew(ShardId(frame.shard), now) {
+                        local.note_edge(ShardId(frame.shard), census.stream);
+                    }
                     let correlation = frame.correlation;
                     if pending.len() >= in_flight {
                         replies.push(convert::encode_reply(correlation, &Reply::Busy { retry_after_ms: 10 }));
@@ -340,21 +364,13 @@ impl Chats for ChatsService {
 
     async fn react(&self, request: Request<pb::ReactRequest>) -> Result<Response<pb::ReactReply>, Status> {
         let request = request.into_inner();
-        let report = PresenceReport {
-            edge: NodeId(request.edge),
-            reactions: convert::decode_reactions(&request.felt.unwrap_or_default()),
-            viewers: request.viewers,
-            unique_viewers: HyperLogLog::from(&*request.came),
-        };
+        let report = convert::decode_presence_report(&request);
         let auction = parse_auction_id(&request.auction)?;
         let others = self
             .0
             .report_presence(ShardId(request.shard), &auction, report)
             .map_err(to_status)?;
-        Ok(Response::new(pb::ReactReply {
-            viewers: others.viewers,
-            came: others.unique_viewers.bytes().to_vec().into(),
-        }))
+        Ok(Response::new(convert::encode_presence(&others)))
     }
 
     async fn follow(&self, request: Request<pb::ChatFollowRequest>) -> Result<Response<Self::FollowStream>, Status> {

@@ -11,6 +11,7 @@ use auction::{
 };
 use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind};
+use marketplace::topic::Topic;
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::shard::v1::shards_server::ShardsServer;
 use router::ports::{Freshness, PortError};
@@ -21,7 +22,8 @@ use testkit::timing;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, oneshot, watch};
-use tokio_stream::wrappers::TcpListenerStream;
+use tokio_stream::wrappers::{TcpListenerStream, WatchStream};
+use tonic::{body::Body, codegen::http};
 
 const OTHER: NodeId = NodeId(2);
 
@@ -32,6 +34,8 @@ struct ScriptedBackend {
     began: Instant,
     is_quiesced: AtomicBool,
     woken: watch::Sender<u64>,
+    /// Stands for every topic.
+    topic: watch::Sender<()>,
 }
 
 fn id(text: &str) -> Id {
@@ -116,12 +120,21 @@ impl ShardBackend for ScriptedBackend {
     async fn follow(
         &self,
         _shard: ShardId,
-        _auction: &AuctionId,
+        auction: &AuctionId,
         from: Option<FeedPosition>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError> {
+        let last = match auction.as_str() {
+            "leader" => return Err(PortError::NotLeader { hint: Some(NodeId(3)) }),
+            "none" => return Err(PortError::NotFound),
+            "endless" => u64::MAX,
+            _ => 5,
+        };
         let from = from.map_or(0, |p| p.offset);
-        let items = (from + 1..=5).map(|seq| FeedItem::Event(Arc::new(event(seq))));
+        let items = (from + 1..=last).map(|seq| FeedItem::Event(Arc::new(event(seq))));
         Ok(futures_util::stream::iter(items).boxed())
+    }
+    fn watch(&self, _: ShardId, _: Topic) -> Result<BoxStream<'static, ()>, PortError> {
+        Ok(WatchStream::new(self.topic.subscribe()).boxed())
     }
     /// Returns `limit` jobs that each echo the query.
     fn jobs(&self, query: &JobFilter, limit: usize) -> Vec<MediaJob> {
@@ -152,6 +165,7 @@ impl ShardBackend for ScriptedBackend {
             last_applied: ShardTime(6_990),
             has_timers: true,
             admission_credit: 400,
+            edges: 2,
         }]
     }
     fn quiesced(&self) -> Option<watch::Receiver<u64>> {
@@ -187,6 +201,18 @@ struct Pair {
 }
 
 async fn pair(in_flight: usize) -> Pair {
+    pair_with(in_flight, |request| request).await
+}
+
+/// Makes the server treat `Subscribe` as an unknown method, as release 0.1.0 does.
+fn hide_subscribe(mut request: http::Request<Body>) -> http::Request<Body> {
+    if request.uri().path().ends_with("/Subscribe") {
+        *request.uri_mut() = http::Uri::from_static("/rushroom.shard.v1.Shards/Unknown");
+    }
+    request
+}
+
+async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::Request<Body>) -> Pair {
     let limits = GrpcLimits {
         deadline: timing::limit(Duration::from_secs(20)),
         message_max: 1 << 20,
@@ -198,6 +224,7 @@ async fn pair(in_flight: usize) -> Pair {
         began: Instant::now(),
         is_quiesced: AtomicBool::new(false),
         woken: watch::Sender::new(0),
+        topic: watch::Sender::new(()),
     });
     let server = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -209,7 +236,9 @@ async fn pair(in_flight: usize) -> Pair {
     server.spawn(async move {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         sender.send(listener.local_addr().unwrap()).unwrap();
-        let server = tonic::transport::Server::builder().add_service(service);
+        let server = tonic::transport::Server::builder()
+            .layer(tower::util::MapRequestLayer::new(rewrite))
+            .add_service(service);
         server
             .serve_with_incoming(TcpListenerStream::new(listener))
             .await
@@ -402,4 +431,56 @@ async fn a_quiesced_node_that_dies_is_detected() {
     while pair.peers.is_alive(OTHER) {
         tokio::task::yield_now().await;
     }
+}
+
+#[tokio::test]
+async fn subscriptions_report_the_same_items_and_errors_with_and_without_multiplexing() {
+    for pair in [pair(64).await, pair_with(64, hide_subscribe).await] {
+        let peer = pair.peers.get(OTHER).unwrap();
+        let from = Some(FeedPosition { epoch: 1, offset: 2 });
+        let feed = peer.subscribe_feed(ShardId(1), &id("ok"), from).await.unwrap();
+        let expected: Vec<_> = (3..=5).map(|seq| FeedItem::Event(Arc::new(event(seq)))).collect();
+        assert_eq!(feed.collect::<Vec<_>>().await, expected);
+        let missing = peer.subscribe_feed(ShardId(1), &id("none"), None).await;
+        assert!(matches!(missing, Err(PortError::NotFound)));
+        let moved = peer.subscribe_feed(ShardId(1), &id("leader"), None).await;
+        assert!(matches!(moved, Err(PortError::NotLeader { hint: Some(NodeId(3)) })));
+    }
+}
+
+#[tokio::test]
+async fn a_node_without_the_subscription_stream_offers_no_watches() {
+    let pair = pair_with(64, hide_subscribe).await;
+    let peer = pair.peers.get(OTHER).unwrap();
+    let changes = peer.watch(ShardId(1), &Topic::Media(id("ok"))).await;
+    assert!(matches!(changes, Ok(None)));
+}
+
+#[tokio::test]
+async fn an_unread_subscription_blocks_no_other_and_loses_nothing() {
+    let pair = pair(64).await;
+    let (peer, endless) = (pair.peers.get(OTHER).unwrap(), id("endless"));
+    let unread = peer.subscribe_feed(ShardId(1), &endless, None).await.unwrap();
+    let read = peer.subscribe_feed(ShardId(1), &endless, None).await.unwrap();
+    for mut feed in [read, unread] {
+        for seq in 1..=2_000 {
+            assert_eq!(feed.next().await, Some(FeedItem::Event(Arc::new(event(seq)))));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_watch_lasts_until_it_is_dropped_or_the_node_fails() {
+    let mut pair = pair(64).await;
+    let (peer, topic) = (pair.peers.get(OTHER).unwrap(), Topic::Order(id("ok")));
+    let mut changes = peer.watch(ShardId(1), &topic).await.unwrap().unwrap();
+    assert_eq!(changes.next().await, Some(()));
+    pair.node.topic.send_replace(());
+    assert_eq!(changes.next().await, Some(()));
+    drop(changes);
+    pair.node.topic.closed().await;
+    let mut changes = peer.watch(ShardId(1), &topic).await.unwrap().unwrap();
+    assert_eq!(changes.next().await, Some(()));
+    pair.kill_server();
+    assert_eq!(changes.next().await, None);
 }

@@ -1,6 +1,6 @@
 //! The port to auction chats, and the messages and commands that it carries.
 
-use super::PortError;
+use super::{PortError, Subscribed};
 use crate::presence::{PresenceReport, ReactionCounts, RemotePresence};
 use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
@@ -107,6 +107,16 @@ pub trait Chats: Send + Sync + 'static {
         _report: PresenceReport,
     ) -> Result<RemotePresence, PortError> {
         Ok(RemotePresence::default())
+    }
+    /// Like `report_presence`, as a subscription. `reports` must yield at once, and is then read while the result is
+    /// polled. A report counts until the next one. In both directions, an empty sketch means that it has not changed.
+    async fn exchange_presence(
+        &self,
+        _node: NodeId,
+        _auction: &AuctionId,
+        _reports: BoxStream<'static, PresenceReport>,
+    ) -> Subscribed<RemotePresence> {
+        Ok(None)
     }
     /// Streams the messages after `(chat_epoch, cseq)`, history first. Ends when the node fails.
     async fn follow(

@@ -12,11 +12,17 @@ pub use crate::presence::ReactionCounts;
 pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, RestoreRequest, ShardBackup};
 pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats};
 pub use recordings::{ClockMark, InitSegment, Recording, Recordings, Segment};
-pub use shards::{Accounts, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, ShardClocks};
+pub use shards::{
+    Accounts, AuctionHead, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, ShardClocks,
+};
 pub use streams::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, Streams};
 
 use auction::Reason;
+use futures_util::stream::BoxStream;
 use placement::NodeId;
+
+/// The result of opening a subscription: its stream, or `None` if the node does not offer it and must be polled.
+pub type Subscribed<T> = Result<Option<BoxStream<'static, T>>, PortError>;
 
 /// A call through a port failed. This is never a verdict.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -1,6 +1,6 @@
 //! The ports to the replicated state. A method that takes a `node` calls that node, which may be this one.
 
-use super::PortError;
+use super::{PortError, Subscribed};
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ShardTime, Verdict};
 use futures_util::stream::BoxStream;
@@ -27,6 +27,24 @@ pub struct ClockEstimate {
     pub stalls_in_ms: Option<u32>,
 }
 
+/// An auction's latest applied version on one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AuctionHead {
+    /// The version.
+    pub seq: u64,
+    /// Whether the reserve is met, which no event reports. `None` if there is no reserve.
+    pub reserve_met: Option<bool>,
+}
+
+impl From<&AuctionView> for AuctionHead {
+    fn from(view: &AuctionView) -> AuctionHead {
+        AuctionHead {
+            seq: view.seq,
+            reserve_met: view.reserve_met,
+        }
+    }
+}
+
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
@@ -49,6 +67,11 @@ pub trait Auctions: Send + Sync + 'static {
     /// The leader's latest admission credit: the number of commands it can process within `proposer.queue_ms`. All
     /// edges together keep at most this many in flight. `None` if the leader has reported nothing.
     fn admission_credit(&self, shard: ShardId) -> Option<u32>;
+
+    /// The number of edges that share the admission credit, if the leader reports it.
+    fn admission_edges(&self, _shard: ShardId) -> Option<u32> {
+        None
+    }
 
     /// Reads an auction from `node`'s replica of `shard`.
     async fn read(
@@ -82,13 +105,13 @@ pub trait Auctions: Send + Sync + 'static {
     ) -> Result<BoxStream<'static, FeedItem>, PortError>;
 
     /// Watches a topic on `node`'s replica. The stream yields at once and after each change, and ends when the node
-    /// fails. `None` if the node's release has no watches.
-    async fn watch(
-        &self,
-        _node: NodeId,
-        _shard: ShardId,
-        _topic: &Topic,
-    ) -> Result<Option<BoxStream<'static, ()>>, PortError> {
+    /// fails.
+    async fn watch(&self, _node: NodeId, _shard: ShardId, _topic: &Topic) -> Subscribed<()> {
+        Ok(None)
+    }
+
+    /// Streams an auction's head on `node`'s replica: at once, and then after changes, at most once a second.
+    async fn follow_head(&self, _node: NodeId, _shard: ShardId, _auction: &AuctionId) -> Subscribed<AuctionHead> {
         Ok(None)
     }
 
