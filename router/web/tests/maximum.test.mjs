@@ -56,3 +56,22 @@ test('the highest maximum leads, at one step above the next', { timeout: 120_000
   for (const { errors } of [seller, ...all]) assert.deepEqual(errors, []);
   await Promise.all([seller, ...all].map(({ context }) => context.close()));
 });
+
+test('a Korean bidder enters 만 with only a numeric keyboard', { timeout: 120_000 }, async () => {
+  const seller = await b.person(chrome);
+  const auction = await act.create(cluster, seller, { title: 'Brush stand', seconds: 600 });
+  await seller.page.click(b.at('start'));
+  const cho = await b.person(chrome, { lang: 'ko', width: 320, height: 640 });
+  await act.enter(cluster, cho, act.node(cluster, 1), auction, 'Cho');
+  await cho.page.uncheck('#max');
+  await cho.page.fill('#amount', '3');
+  await cho.page.click(b.at('ten-thousand'));
+  // The field keeps the focus.
+  await cho.page.keyboard.type('5000');
+  assert.equal(await cho.page.inputValue('#amount'), '3만5000');
+  await b.fits(cho.page);
+  await b.shot(cho.page, 'amount-ko-320');
+  await cho.page.keyboard.press('Enter');
+  await b.awaitPrice(cho.page, 35_000);
+  await Promise.all([seller, cho].map(({ context }) => context.close()));
+});

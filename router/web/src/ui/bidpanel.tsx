@@ -120,6 +120,13 @@ function BidForm({ room, auction }: { room: Room; auction: Auction }) {
               setText(e.currentTarget.value);
               setError(undefined);
             }} />
+          {/* A phone's numeric keyboard has no 만. Cancelling mousedown keeps the focus in the field, and so the keyboard open. */}
+          {locale.value === 'ko' && auction.currency === 'KRW' && (
+            <button type="button" class="button soft" data-testid="ten-thousand" onMouseDown={(e) => e.preventDefault()} onClick={() => {
+              setText(text.includes('만') ? text : `${text}만`);
+              setError(undefined);
+            }}>만</button>
+          )}
           <button type="submit" class="button soft" disabled={busy || (leading && !max)}>{t('room.customGo')}</button>
         </div>
         <label class="check" for="max">
