@@ -1,6 +1,8 @@
 // Third-party clients: ffmpeg as a WHIP publisher, and Firefox as seller and viewer. Each must keep its first session.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -121,6 +123,76 @@ test('a viewer waits for a keyframe interval of 10 s in one WHEP session', OPTIO
   await sleep(3_000);
   await page.goto(url('/a/gop'));
   await play(t, page, FPS, () => undefined);
+});
+
+/** Runs ffmpeg to its end and returns its output. */
+const run = (args, ...more) => execFileSync(FFMPEG, [...`-nostdin -y -loglevel error ${args}`.split(/\s+/), ...more], { encoding: 'utf8' });
+
+/** Encodes a file with these x264 options, and publishes it unchanged to the first node. Opens the studio on the last node. */
+async function publishFile(t, id, { seconds, x264, lang }) {
+  const file = join(ARTIFACTS, `${id}.mkv`);
+  run(`-f lavfi -i testsrc2=size=160x120:rate=${FPS} -f lavfi -i sine=sample_rate=48000 -t ${seconds} -c:v libx264 -sc_threshold 0 ${x264} -c:a libopus -ac 2`, file);
+  const chromium = await b.launch();
+  t.after(() => chromium.close());
+  const seller = await startAuction(id);
+  const { page: studio } = await b.person(chromium, { lang });
+  await studio.addInitScript((session) => localStorage.setItem('rushroom.session.seller', JSON.stringify(session)), seller);
+  await studio.goto(`${cluster.base(cluster.nodes().at(-1))}/studio/${id}`);
+  await studio.waitForSelector(b.at('console'));
+
+  const key = await post(`/auctions/${id}/stream-key`, {}, seller.token);
+  // ffmpeg's WHIP muxer refuses B-frames if it finds them. Without probing it does not, but then needs decode timestamps.
+  const copy = `-c copy -bsf:v setts=pts=PTS:dts=STARTPTS+(N-2)/${FPS}/TB -f whip -authorization ${key.token} ${key.url}`.split(' ');
+  const ffmpeg = spawn(FFMPEG, ['-nostdin', '-loglevel', 'error', '-re', '-nofind_stream_info', '-i', file, ...copy], { stdio: ['ignore', 'ignore', 'inherit'] });
+  t.after(() => ffmpeg.kill('SIGKILL'));
+  const get = (path) => cluster.api(cluster.nodes().at(-1), `/api/v1/auctions/${id}/${path}`, { headers: { Authorization: `Bearer ${seller.token}` } });
+  return { file, studio, get, exit: once(ffmpeg, 'exit') };
+}
+
+const warnings = (studio) => studio.$$eval('[data-warning]', (all) => all.map((one) => one.dataset.warning));
+
+/** Each decoded frame's presentation time, in frames since the first, and its checksum. */
+function decodeFrames(file) {
+  const lines = run('-xerror -i', file, '-an', '-fps_mode', 'passthrough', '-f', 'framemd5', '-').split('\n');
+  const [, numerator, denominator] = /(\d+)\/(\d+)/.exec(lines.find((line) => line.startsWith('#tb')));
+  const frames = lines.filter((line) => line.startsWith('0,')).map((line) => line.split(/,\s*/));
+  return frames.map((frame) => [Math.round(((frame[2] - frames[0][2]) * numerator * FPS) / denominator), frame[5]]);
+}
+
+test('a file with the recommended settings is published to its end without a warning', OPTIONS, async (t) => {
+  const { studio, get, exit } = await publishFile(t, 'plain', { seconds: 20, x264: `-profile:v baseline -g ${FPS}` });
+  await studio.waitForSelector(`${b.at('console')}[data-stream=up]`);
+  const [seen, intervals] = [new Set(), new Set()];
+  while (!(await Promise.race([exit, sleep(500)]))) {
+    const status = await get('encoder');
+    [...status.warnings, ...(await warnings(studio))].forEach((warning) => seen.add(warning));
+    intervals.add(status.keyframe_interval_ms);
+  }
+  assert.deepEqual([await exit, [...seen]], [[0, null], []]);
+  assert.ok(Math.max(...intervals) > 0, 'the encoder was measured');
+});
+
+test('the studio on another node tells the seller to shorten the keyframe interval', OPTIONS, async (t) => {
+  const { studio, get } = await publishFile(t, 'long-gop', { seconds: 60, x264: `-bf 0 -g ${10 * FPS}`, lang: 'ko' });
+  assert.match(await studio.textContent('[data-warning]', { timeout: 50_000 }), /키프레임 간격을 1초로/);
+  assert.deepEqual(await warnings(studio), ['long_keyframe_interval']);
+  assert.equal((await get('encoder')).ignores_keyframe_requests, true);
+  await b.shot(studio, 'studio-keyframe-warning-ko');
+});
+
+test('the studio warns about B-frames, and the recording has every frame', OPTIONS, async (t) => {
+  const { file, studio, get, exit } = await publishFile(t, 'b-frames', { seconds: 12, x264: `-bf 3 -b_strategy 0 -g ${2 * FPS}` });
+  assert.match(await studio.textContent('[data-warning=b_frames]'), /Set B-frames to 0/);
+  assert.deepEqual(await exit, [0, null]);
+  let recording;
+  while (recording?.state !== 'whole') {
+    await sleep(250, undefined, { signal: t.signal });
+    [recording] = (await get('recordings')).items;
+  }
+  const recorded = join(ARTIFACTS, 'b-frames-recorded.mp4');
+  writeFileSync(recorded, Buffer.from(await (await fetch(url(recording.file))).arrayBuffer()));
+  assert.deepEqual(decodeFrames(recorded), decodeFrames(file));
+  assert.equal(recording.lossy, false);
 });
 
 test('Firefox sells and watches without reconnecting', OPTIONS, async (t) => {

@@ -114,7 +114,7 @@ pub(crate) mod tests {
     use tokio::sync::{mpsc, watch};
 
     /// An offer in the style of OBS (libdatachannel): credentials in every section, an `LS` group beside BUNDLE,
-    /// complete candidates, and one codec per kind.
+    /// and one codec per kind. It also has a candidate, which OBS gathers only after the answer.
     pub(crate) fn obs(video: &str) -> String {
         let fingerprint = ["3C"; 32].join(":");
         let ice = "a=setup:actpass\r\na=ice-ufrag:oBsU\r\na=ice-pwd:0123456789abcdefABCDEF\r\na=rtcp-mux\r\n";
@@ -149,6 +149,12 @@ pub(crate) mod tests {
     fn common_encoder_offers_are_accepted() {
         let opus = (111, Codec::Opus);
         assert_accepted("OBS", &obs(OBS_H264), &[opus, (96, Codec::H264)]);
+        let offer = obs(OBS_H264);
+        let ungathered: String = offer
+            .split_inclusive('\n')
+            .filter(|line| !line.contains("candidate"))
+            .collect();
+        assert_accepted("OBS, no candidates", &ungathered, &[opus, (96, Codec::H264)]);
         let high = OBS_H264.replace("42e01f", "640c2a");
         assert_accepted("OBS, high profile", &obs(&high), &[opus, (96, Codec::H264)]);
         assert_accepted("OBS, AV1", &obs("a=rtpmap:96 AV1/90000\r\n"), &[opus, (96, Codec::Av1)]);
