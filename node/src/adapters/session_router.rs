@@ -13,7 +13,7 @@ use auction::AuctionId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use placement::{NodeId, roster::Roster};
-use router::ports::{CaptureMapping, LayerLimit, MediaAnswer, PortError, Streams};
+use router::ports::{CaptureMapping, EncoderStatus, LayerLimit, MediaAnswer, PortError, Streams};
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
@@ -212,6 +212,13 @@ impl Streams for SessionRouter {
             (Some(node), id) => self.peers.get(node)?.end_session(id).await,
             (None, id) => self.local()?.end(id).await,
         }
+    }
+
+    async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {
+        if origin == self.me {
+            return self.local()?.encoder_status(auction, origin).await;
+        }
+        self.peers.get(origin)?.encoder_status(auction, origin).await
     }
 
     fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {

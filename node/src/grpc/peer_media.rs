@@ -274,8 +274,8 @@ impl PeerMedia for PeerMediaService {
         request: Request<pb::GetEncoderStatusRequest>,
     ) -> Result<Response<pb::GetEncoderStatusReply>, Status> {
         let pb::GetEncoderStatusRequest { auction, origin } = request.into_inner();
-        let auction = AuctionId::parse(&auction).ok_or_else(|| Status::invalid_argument("invalid auction id"))?;
-        let status = self.streams.encoder_status(&auction, NodeId(origin)).await;
+        let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
+        let status = sfu.encoder_status(&auction, NodeId(origin)).await;
         let status = status.map_err(session_status)?;
         Ok(Response::new(pb::GetEncoderStatusReply {
             b_frames: status.b_frames,
