@@ -164,7 +164,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     )?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
     let proxy = faults::PartitionProxy::open(front, cluster.grpc(3)?).await?;
-    cluster.all_ready(&api).await?;
+    cluster.all_ready().await?;
     let port = cluster::free_port()?;
     let prometheus = Prometheus::start(&options.rules, &dir.join("prometheus"), port, options.shorter).await?;
     let mut test = AlertTest {

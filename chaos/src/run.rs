@@ -1,7 +1,7 @@
 //! `chaos run`: executes a plan against a real cluster, records the history and checks it.
 //!
 //! ```text
-//!   plan --> Cluster (3 processes)          Recorder --> DIR/history.jsonl --> check --> DIR/report.json
+//!   plan --> Cluster (processes)            Recorder --> DIR/history.jsonl --> check --> DIR/report.json
 //!              ^     ^                          ^      (also samples each replica's role at 10 Hz)
 //!   nemesis ---'     '--- workload: bidders, readers, viewers, chatters
 //!                    '--- video: a WHIP publisher, and WHEP viewers at every node
@@ -41,6 +41,8 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+
 /// Executes a plan, appends the report to `out` and returns the verdict.
 pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut String) -> Result<Status> {
     let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
@@ -50,23 +52,13 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
     let binary = cluster::binary()?;
     tracing::info!(plan = plan.name, seed, "starting");
     let began = Instant::now();
-    let mut cluster = Cluster::start(
-        &binary,
-        &cluster::Options {
-            dir: dir.into(),
-            shards: plan.shards,
-            tls: plan.tls,
-            proxy_port: None,
-            extra_config: String::new(),
-        },
-    )?;
-    let api = cluster.api(Duration::from_secs(6), seed)?;
-    cluster.all_ready(&api).await?;
+    let (mut cluster, edges) = start_cluster(&plan, &binary, dir).await?;
+    let api = cluster.api(REQUEST_TIMEOUT, seed)?;
     let started_ms = began.elapsed().as_millis() as u64;
     let file = dir.join("history.jsonl");
     let recorder = Arc::new(Recorder::create(&file)?);
     recorder.write(&Record::Meta(meta(&plan, seed)));
-    let healed = execute(&plan, seed, &mut cluster, &recorder, &api).await?;
+    let healed = execute(&plan, seed, &mut cluster, &recorder, &api, edges).await?;
     recorder.write(&Record::End(End {
         t: clock::now(),
         ops: recorder.ops(),
@@ -96,6 +88,28 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
     Ok(Status::Fail)
 }
 
+/// Starts the plan's nodes. Also returns the base URLs that clients use.
+async fn start_cluster(plan: &Plan, binary: &Path, dir: &Path) -> Result<(Cluster, Vec<String>)> {
+    let options = cluster::Options {
+        dir: dir.into(),
+        shards: plan.shards,
+        tls: plan.tls,
+        proxy_port: None,
+        extra_config: String::new(),
+    };
+    // Shard nodes always keep their edge, through which their logs are dumped.
+    let roles: &[&str] = if plan.stateless.is_empty() { &[] } else { &["shard", "edge"] };
+    let mut cluster = Cluster::start_with_roles(binary, &options, roles)?;
+    cluster.all_ready().await?;
+    let mut edges = Vec::new();
+    for (id, node) in plan.stateless_nodes() {
+        let url = cluster.add_stateless(id, &node.role, &node.region).await?;
+        edges.extend((node.role == "edge").then_some(url));
+    }
+    let edges = if edges.is_empty() { cluster.urls() } else { edges };
+    Ok((cluster, edges))
+}
+
 /// Runs the workload and faults, waits for all closes and dumps the logs. Returns whether the cluster recovered.
 async fn execute(
     plan: &Plan,
@@ -103,10 +117,18 @@ async fn execute(
     cluster: &mut Cluster,
     recorder: &Arc<Recorder>,
     api: &client::Api,
+    edges: Vec<String>,
 ) -> Result<bool> {
+    let edge_api = client::Api::new(client::ApiOptions {
+        nodes: edges.clone(),
+        attempt: REQUEST_TIMEOUT,
+        // Two clients with one seed would generate the same idempotency keys.
+        seed: !seed,
+        ..client::ApiOptions::default()
+    })?;
     let stop = CancellationToken::new();
     let broadcast = match &plan.video {
-        Some(video) => Some(video::start(plan, video, seed, cluster.urls(), api, recorder).await?),
+        Some(video) => Some(video::start(plan, video, seed, edges.clone(), &edge_api, recorder).await?),
         None => None,
     };
     let auctions = workload::create_auctions(plan, api, recorder, seed).await?;
@@ -119,8 +141,8 @@ async fn execute(
         &auctions.shards(),
         recorder,
     );
-    let event_viewers = viewers::start(plan, &auctions, cluster.urls(), recorder, seed, &stop);
-    let clients = workload::start(plan, &auctions, api, recorder, seed, &stop).await?;
+    let event_viewers = viewers::start(plan, &auctions, edges, recorder, seed, &stop);
+    let clients = workload::start(plan, &auctions, &edge_api, recorder, seed, &stop).await?;
     nemesis::run(plan, &auctions, broadcast.as_ref(), cluster, api, recorder).await?;
     if let Some(broadcast) = broadcast {
         broadcast.finish().await;
@@ -134,7 +156,7 @@ async fn execute(
     event_viewers.finish().await;
     if let Some(rules_probe) = rules_probe {
         rules_probe.finish(api).await?;
-        rolling_upgrade::check_downgrade_refused(cluster, api).await?;
+        rolling_upgrade::check_downgrade_refused(cluster).await?;
     }
     Ok(healed && converged)
 }
@@ -162,7 +184,7 @@ fn meta(plan: &Plan, seed: u64) -> Meta {
         frozen_max_ms: plan.video.as_ref().map(|video| video.frozen_max_ms),
         republish_max_ms: plan.video.as_ref().map(|video| video.republish_max_ms),
         viewers: Some(plan.people.viewers * plan.people.auctions),
-        video_viewers: plan.video.as_ref().map(|video| video.viewers_per_node * 3),
+        video_viewers: plan.video.as_ref().map(|video| video.viewers_per_node * plan.client_nodes()),
         // This is not configurable, so nodes use the default.
         refusals_ms: Some(auction::RejectionLimits::default().retention_ms),
         canary: None,

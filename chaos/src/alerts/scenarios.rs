@@ -94,16 +94,14 @@ async fn heal(test: &mut AlertTest, proxy: &PartitionProxy, disk: &SmallDisk) ->
     }
     // Start all nodes before waiting: a node is not ready without a quorum.
     for id in 1..=3 {
-        let api = test.api.clone();
-        test.cluster.ready(id, &api, NODE_TIMEOUT).await?;
+        test.cluster.ready(id, NODE_TIMEOUT).await?;
     }
     Ok(())
 }
 
 async fn restart(test: &mut AlertTest, id: u64) -> Result<()> {
-    let api = test.api.clone();
     test.cluster.spawn(id)?;
-    test.cluster.ready(id, &api, NODE_TIMEOUT).await
+    test.cluster.ready(id, NODE_TIMEOUT).await
 }
 
 fn admin(test: &mut AlertTest, args: &str) -> Result<Output> {
@@ -234,8 +232,7 @@ async fn wal_corruption(test: &mut AlertTest) -> Result<()> {
         .await?;
     test.start_timer();
     ensure_success(&admin(test, "go")?)?;
-    let api = test.api.clone();
-    test.cluster.ready(3, &api, NODE_TIMEOUT).await?;
+    test.cluster.ready(3, NODE_TIMEOUT).await?;
     test.expect_resolved(&["RushroomReplicaShut", "RushroomMovesPaused", "RushroomForced"])
         .await
 }

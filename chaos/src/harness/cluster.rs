@@ -1,4 +1,5 @@
-//! A local cluster of three `rushroom node` processes on loopback, which can be killed, paused and restarted.
+//! A local cluster of `rushroom node` processes on loopback, which can be killed, paused and restarted. It starts with
+//! three shard nodes.
 //!
 //! `local_cluster` runs the processes. This module adds the harness's configuration and addresses nodes by id. A panic
 //! in a node's log fails the run.
@@ -15,6 +16,9 @@ use std::{
 
 /// Below the kernel's ephemeral ports.
 const PORT_RANGE: Range<u16> = 12_000..30_000;
+
+/// The lowest id of a node without the `shard` role.
+pub(crate) const FIRST_STATELESS_ID: u64 = 101;
 
 /// A node in a different region than node `id`.
 pub(crate) fn far_from(id: u64) -> u64 {
@@ -45,12 +49,18 @@ pub(crate) struct Cluster {
     binary: PathBuf,
     options: Options,
     secret: String,
+    /// The shard nodes, followed by the stateless ones.
     nodes: Vec<Node>,
 }
 
 impl Cluster {
     /// Writes the configuration and starts all nodes, without waiting for readiness.
     pub(crate) fn start(binary: &Path, options: &Options) -> Result<Cluster> {
+        Cluster::start_with_roles(binary, options, &[])
+    }
+
+    /// Like [`Cluster::start`], with only these roles on the initial members. No roles means all.
+    pub(crate) fn start_with_roles(binary: &Path, options: &Options, roles: &[&str]) -> Result<Cluster> {
         let ports = Ports::random(INITIAL_MEMBERS.len(), PORT_RANGE)?;
         let mut advertised = ports.clone();
         if let Some((id, proxy_port)) = options.proxy_port {
@@ -80,7 +90,7 @@ impl Cluster {
             if home.join("node.toml").exists() {
                 std::fs::remove_dir_all(&home)?;
             }
-            cluster.write_config(member, ports, &bootstrap)?;
+            cluster.write_config(member, ports, &bootstrap, roles)?;
         }
         for member in INITIAL_MEMBERS {
             cluster.spawn(member.id)?;
@@ -92,11 +102,25 @@ impl Cluster {
     pub(crate) fn join(&mut self, id: u64) -> Result<()> {
         let (zone, region) = (&format!("z{id}"), INITIAL_MEMBERS[0].region);
         let join = format!("join = '{}'", self.grpc(1)?);
-        self.write_config(Member { id, zone, region }, Ports::random(1, PORT_RANGE)?[0], &join)?;
+        self.write_config(Member { id, zone, region }, Ports::random(1, PORT_RANGE)?[0], &join, &[])?;
         self.spawn(id)
     }
 
-    fn write_config(&mut self, member: Member, ports: Ports, cluster: &str) -> Result<()> {
+    /// Starts a node with one role other than `shard`, waits until it is ready and returns its base URL.
+    pub(crate) async fn add_stateless(&mut self, id: u64, role: &str, region: &str) -> Result<String> {
+        let seeds = self.nodes[..INITIAL_MEMBERS.len()].iter().map(|node| node.grpc.as_str());
+        let join = local_cluster::join_line(&seeds.collect::<Vec<_>>());
+        if self.options.tls {
+            local_cluster::issue_node_certificate(&self.binary, &self.options.dir.join("tls"), id)?;
+        }
+        let member = Member { id, zone: "a", region };
+        self.write_config(member, Ports::random(1, PORT_RANGE)?[0], &join, &[role])?;
+        self.spawn(id)?;
+        self.ready(id, Duration::from_secs(30)).await?;
+        Ok(self.node(id)?.http.clone())
+    }
+
+    fn write_config(&mut self, member: Member, ports: Ports, cluster: &str, roles: &[&str]) -> Result<()> {
         let Options {
             dir, tls, extra_config, ..
         } = &self.options;
@@ -112,7 +136,7 @@ impl Cluster {
             media: "ip = '127.0.0.1'",
             extra: &extra,
         };
-        self.nodes.push(Node::create(dir, &config)?);
+        self.nodes.push(Node::create_with_roles(dir, &config, roles)?);
         Ok(())
     }
 
@@ -136,9 +160,15 @@ impl Cluster {
         Ok((node.config_file.clone(), node.log_file.clone()))
     }
 
-    /// Base URLs, in order of id.
+    /// The shard nodes' base URLs, in order of id.
     pub(crate) fn urls(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| node.http.clone()).collect()
+        let shard_nodes = self.nodes.iter().filter(|node| node.id < FIRST_STATELESS_ID);
+        shard_nodes.map(|node| node.http.clone()).collect()
+    }
+
+    /// The process id of a running node.
+    pub(crate) fn pid(&mut self, id: u64) -> Result<u32> {
+        self.node(id)?.pid().context("the node is not running")
     }
 
     /// Process ids of the running nodes, in order of node id.
@@ -196,22 +226,20 @@ impl Cluster {
     }
 
     /// Waits until a node reports that it is ready.
-    pub(crate) async fn ready(&mut self, id: u64, api: &Api, within: Duration) -> Result<()> {
-        let index = self
-            .nodes
-            .iter()
-            .position(|node| node.id == id)
-            .context("no such node")?;
+    pub(crate) async fn ready(&mut self, id: u64, within: Duration) -> Result<()> {
+        let node = self.node(id)?;
+        let api = Api::new(ApiOptions {
+            nodes: vec![node.http.clone()],
+            ..ApiOptions::default()
+        })?;
         let (deadline, interval) = (Instant::now() + within, Duration::from_millis(20));
-        self.nodes[index]
-            .wait_until_ready(deadline, interval, || api.ready(index))
-            .await
+        node.wait_until_ready(deadline, interval, || api.ready(0)).await
     }
 
     /// Waits until the three initial members are ready.
-    pub(crate) async fn all_ready(&mut self, api: &Api) -> Result<()> {
+    pub(crate) async fn all_ready(&mut self) -> Result<()> {
         for id in 1..=3 {
-            self.ready(id, api, Duration::from_secs(30)).await?;
+            self.ready(id, Duration::from_secs(30)).await?;
         }
         Ok(())
     }

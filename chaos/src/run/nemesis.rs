@@ -19,7 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a restarted node may take to be ready.
+/// How long a node may take to stop, or to be ready after a restart.
 const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Injects each fault at its time, and returns when the plan's duration has elapsed.
@@ -34,8 +34,8 @@ pub(crate) async fn run(
     let began = Instant::now();
     for (id, fault) in plan.faults.iter().enumerate() {
         sleep_until_offset(began, Duration::from_millis(fault.at_ms)).await;
-        let targets = targets(fault.f, auctions, broadcast, api).await?;
-        inject(plan, id as u64 + 1, fault, targets, cluster, api, recorder).await?;
+        let targets = targets(plan, fault.f, auctions, broadcast, api).await?;
+        inject(plan, id as u64 + 1, fault, targets, cluster, recorder).await?;
     }
     sleep_until_offset(began, Duration::from_secs(plan.seconds)).await;
     Ok(())
@@ -47,6 +47,7 @@ async fn sleep_until_offset(began: Instant, after: Duration) {
 
 /// The nodes that a fault targets at this moment.
 async fn targets(
+    plan: &Plan,
     f: FaultKind,
     auctions: &SharedAuctions,
     broadcast: Option<&Broadcast>,
@@ -62,8 +63,22 @@ async fn targets(
         FaultKind::KillFollower => vec![1 + leader(api, auctions.hot_shard()).await? % 3],
         FaultKind::KillAll | FaultKind::Roll | FaultKind::Upgrade => vec![1, 2, 3],
         FaultKind::KillOrigin => vec![origin()?],
-        FaultKind::KillRelay => vec![cluster::far_from(origin()?)],
+        FaultKind::KillRelay if plan.stateless.is_empty() => vec![cluster::far_from(origin()?)],
+        FaultKind::KillRelay => vec![far_sfu(plan, origin()?)?],
+        FaultKind::KillEdge | FaultKind::DrainEdge => {
+            let edge = plan.stateless_nodes().find(|(_, node)| node.role == "edge");
+            vec![edge.context("the plan has no edge-only node")?.0]
+        }
     })
+}
+
+/// An SFU-only node in another region than `origin`.
+fn far_sfu(plan: &Plan, origin: u64) -> Result<u64> {
+    let mut sfus = plan.stateless_nodes().filter(|(_, node)| node.role == "sfu");
+    let home = plan.stateless_nodes().find(|(id, _)| *id == origin);
+    let home = &home.context("the origin is not an SFU-only node")?.1.region;
+    let far = sfus.find(|(_, node)| node.region != *home);
+    Ok(far.context("the plan has SFU-only nodes in one region only")?.0)
 }
 
 async fn inject(
@@ -72,7 +87,6 @@ async fn inject(
     fault: &Fault,
     targets: Vec<u64>,
     cluster: &mut Cluster,
-    api: &Api,
     recorder: &Recorder,
 ) -> Result<()> {
     let record = |ev: &str| {
@@ -92,7 +106,7 @@ async fn inject(
     record("start");
     let settle = Duration::from_millis(fault.for_ms);
     match fault.f {
-        FaultKind::Roll => rolling_upgrade::restart_all(cluster, api, settle, plan.upgrade_to).await?,
+        FaultKind::Roll => rolling_upgrade::restart_all(cluster, settle, plan.upgrade_to).await?,
         FaultKind::Upgrade => {
             rolling_upgrade::upgrade(
                 plan.upgrade_to
@@ -102,20 +116,20 @@ async fn inject(
             )
             .await?;
         }
-        _ => disrupt_and_restore(fault, &targets, cluster, api).await?,
+        _ => disrupt_and_restore(fault, &targets, cluster).await?,
     }
     record("stop");
     Ok(())
 }
 
-/// Kills or pauses the targets, restores them after `for_ms` and waits until they are ready.
-async fn disrupt_and_restore(fault: &Fault, targets: &[u64], cluster: &mut Cluster, api: &Api) -> Result<()> {
+/// Kills, stops or pauses the targets, restores them after `for_ms` and waits until they are ready.
+async fn disrupt_and_restore(fault: &Fault, targets: &[u64], cluster: &mut Cluster) -> Result<()> {
     let pause = fault.f == FaultKind::PauseLeader;
     for node in targets {
-        if pause {
-            cluster.freeze(*node, true)?;
-        } else {
-            cluster.kill(*node)?;
+        match fault.f {
+            FaultKind::PauseLeader => cluster.freeze(*node, true)?,
+            FaultKind::DrainEdge => cluster.stop(*node, READY_TIMEOUT).await?,
+            _ => cluster.kill(*node)?,
         }
     }
     tokio::time::sleep(Duration::from_millis(fault.for_ms)).await;
@@ -127,7 +141,7 @@ async fn disrupt_and_restore(fault: &Fault, targets: &[u64], cluster: &mut Clust
         }
     }
     for node in targets {
-        cluster.ready(*node, api, READY_TIMEOUT).await?;
+        cluster.ready(*node, READY_TIMEOUT).await?;
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The TOML plan of a chaos run: its workload, faults and limits. A plan's first comment says what it tests.
 
+use crate::harness::cluster::FIRST_STATELESS_ID;
 use serde::Deserialize;
 
 /// One plan file.
@@ -24,6 +25,9 @@ pub(crate) struct Plan {
     /// Number of missed events that a resuming viewer must be able to replay.
     #[serde(default = "window")]
     pub(crate) window: u64,
+    /// Nodes without replicas. If there are any, clients use only their edges, and shard nodes run no SFU.
+    #[serde(default)]
+    pub(crate) stateless: Vec<StatelessNode>,
     pub(crate) rule: Rule,
     pub(crate) people: WorkloadSpec,
     /// Without it the run has no video.
@@ -36,6 +40,28 @@ impl Plan {
     pub(crate) fn has_rolling_restart(&self) -> bool {
         self.faults.iter().any(|fault| fault.f == FaultKind::Roll)
     }
+
+    /// The stateless nodes with their ids.
+    pub(crate) fn stateless_nodes(&self) -> impl Iterator<Item = (u64, &StatelessNode)> {
+        (FIRST_STATELESS_ID..).zip(&self.stateless)
+    }
+
+    /// The number of nodes that clients connect to.
+    pub(crate) fn client_nodes(&self) -> u64 {
+        match self.stateless.iter().filter(|node| node.role == "edge").count() {
+            0 => 3,
+            edges => edges as u64,
+        }
+    }
+}
+
+/// An edge-only or SFU-only node.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StatelessNode {
+    /// `edge` or `sfu`.
+    pub(crate) role: String,
+    pub(crate) region: String,
 }
 
 /// The edge's default `viewer_lag_max`. A viewer that lags further gets a snapshot.
@@ -113,6 +139,10 @@ pub(crate) enum FaultKind {
     KillOrigin,
     /// SIGKILL a relay, in a different region than the origin if there is one.
     KillRelay,
+    /// SIGKILL an edge-only node.
+    KillEdge,
+    /// SIGTERM an edge-only node, which must exit cleanly.
+    DrainEdge,
     /// SIGTERM each node in turn and restart it with `RUSHROOM_NEXT_BIN`, waiting `for_ms` after each.
     Roll,
     /// Raise the cluster version to the plan's `upgrade_to`. All nodes must report it after `for_ms`.
@@ -129,6 +159,8 @@ impl FaultKind {
             FaultKind::KillAll => "kill-all",
             FaultKind::KillOrigin => "kill-origin",
             FaultKind::KillRelay => "kill-relay",
+            FaultKind::KillEdge => "kill-edge",
+            FaultKind::DrainEdge => "drain-edge",
             FaultKind::Roll => "roll",
             FaultKind::Upgrade => "upgrade",
         }

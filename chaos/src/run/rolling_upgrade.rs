@@ -52,7 +52,6 @@ fn admin(binary: &Path, grpc: &str, args: &str) -> Result<Output> {
 /// If the plan raises the cluster version later (`upgrade_to`), that upgrade must be refused while old builds still run.
 pub(super) async fn restart_all(
     cluster: &mut Cluster,
-    api: &Api,
     settle: Duration,
     upgrade_to: Option<u32>,
 ) -> Result<()> {
@@ -61,7 +60,7 @@ pub(super) async fn restart_all(
     for id in 1..=3 {
         cluster.stop(id, NODE_TIMEOUT).await?;
         cluster.spawn(id)?;
-        cluster.ready(id, api, NODE_TIMEOUT).await?;
+        cluster.ready(id, NODE_TIMEOUT).await?;
         tracing::info!(node = id, "restarted on the next build");
         if let (1, Some(to)) = (id, upgrade_to) {
             let refused = admin(&next, &cluster.grpc(1)?, &format!("cluster upgrade --to {to}"))?;
@@ -195,7 +194,7 @@ async fn wait_for_convergence(api: &Api, id: &str) -> Result<()> {
 }
 
 /// Checks that the old build can neither open an upgraded data directory nor join the cluster.
-pub(super) async fn check_downgrade_refused(cluster: &mut Cluster, api: &Api) -> Result<()> {
+pub(super) async fn check_downgrade_refused(cluster: &mut Cluster) -> Result<()> {
     let (old, next) = (cluster::binary()?, next_binary()?);
     let (config_path, log) = cluster.files(3)?;
     let log_offset = std::fs::read_to_string(&log)?.len();
@@ -213,7 +212,7 @@ pub(super) async fn check_downgrade_refused(cluster: &mut Cluster, api: &Api) ->
     );
     cluster.use_binary(&next);
     cluster.spawn(3)?;
-    cluster.ready(3, api, NODE_TIMEOUT).await?;
+    cluster.ready(3, NODE_TIMEOUT).await?;
     check_join_refused(&old, &config_path, &cluster.grpc(1)?)
 }
 

@@ -171,11 +171,16 @@ fn completion(st: &str) -> Completion {
     }
 }
 
+/// The node that serves a session, from its URL `…/NODE-ID`. Release 0.1.0 does not include it.
+fn owner(session: &str) -> Option<u64> {
+    session.rsplit('/').next()?.split_once('-')?.0.parse().ok()
+}
+
 /// A WHIP or WHEP endpoint that fails over to the next node after an error.
 struct FailoverSignal {
     signals: Vec<HttpSignaling>,
     next: AtomicU64,
-    /// The node that last accepted an offer, or 0.
+    /// The node that serves the latest session, or 0.
     at: Arc<AtomicU64>,
 }
 
@@ -200,7 +205,7 @@ impl Signaling for FailoverSignal {
         let current = self.current();
         let result = self.signals[current].offer(sdp).await;
         match &result {
-            Ok(_) => self.at.store(current as u64 + 1, Ordering::Relaxed),
+            Ok((_, session)) => self.at.store(owner(session).unwrap_or(current as u64 + 1), Ordering::Relaxed),
             Err(_) => self.left(),
         }
         result
@@ -232,7 +237,9 @@ impl Signaling for RecordedWhip {
         let pending = self.recorder.invoke(p, admin_op(&self.a, "publish", Some(node)));
         let result = self.endpoints.offer(sdp).await;
         let st = if result.is_ok() { "ok" } else { "unk" };
-        self.recorder.complete(pending, completion(st));
+        // An edge without an SFU passes the offer on, so only the response tells the origin.
+        let node = result.is_ok().then(|| self.endpoints.at.load(Ordering::Relaxed));
+        self.recorder.complete(pending, Completion { node, ..completion(st) });
         if result.is_err() {
             self.p.store(self.recorder.new_process(), Ordering::Relaxed);
         }

@@ -93,21 +93,7 @@ pub fn tls_section(dir: &Path, id: u64) -> String {
 /// Creates a CA in `dir` unless there is one, and issues certificates for [`INITIAL_MEMBERS`] and `operator`. `days`
 /// overrides the binary's default validity periods.
 pub fn issue_certificates(binary: &Path, dir: &Path, operator: Option<&str>, days: Option<u32>) -> Result<()> {
-    let run = |args: &[&str]| -> Result<()> {
-        let mut command = Command::new(binary);
-        command.arg("node").args(args).arg("--out").arg(dir);
-        command.args(days.map(|days| format!("--days={days}")));
-        let output = command
-            .output()
-            .with_context(|| format!("starting {}", binary.display()))?;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(
-            output.status.success(),
-            "`rushroom node {}` failed: {stderr}",
-            args.join(" ")
-        );
-        Ok(())
-    };
+    let run = |args: &[&str]| run_certificate_command(binary, dir, args, days);
     if !dir.join("ca.crt").exists() {
         run(&["init-ca"])?;
     }
@@ -116,6 +102,24 @@ pub fn issue_certificates(binary: &Path, dir: &Path, operator: Option<&str>, day
         run(&["cert", "--ca", &ca, "--node", &member.id.to_string()])?;
     }
     operator.map_or(Ok(()), |name| run(&["cert", "--ca", &ca, "--operator", name]))
+}
+
+/// Issues the certificate of one more node from the CA in `dir`.
+pub fn issue_node_certificate(binary: &Path, dir: &Path, id: u64) -> Result<()> {
+    let (ca, id) = (dir.display().to_string(), id.to_string());
+    run_certificate_command(binary, dir, &["cert", "--ca", &ca, "--node", &id], None)
+}
+
+fn run_certificate_command(binary: &Path, dir: &Path, args: &[&str], days: Option<u32>) -> Result<()> {
+    let mut command = Command::new(binary);
+    command.arg("node").args(args).arg("--out").arg(dir);
+    command.args(days.map(|days| format!("--days={days}")));
+    let output = command
+        .output()
+        .with_context(|| format!("starting {}", binary.display()))?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "`rushroom node {}` failed: {stderr}", args.join(" "));
+    Ok(())
 }
 
 /// Writes a file that only its owner may read.

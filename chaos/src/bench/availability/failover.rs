@@ -97,7 +97,7 @@ pub(crate) async fn failover(options: &FailoverOptions) -> Result<serde_json::Va
         log_kill(n + 1, node, &samples);
         summary.add(samples);
         cluster.spawn(node)?;
-        cluster.ready(node, &api, Duration::from_secs(30)).await?;
+        cluster.ready(node, Duration::from_secs(30)).await?;
         tokio::time::sleep(SETTLE_TIME).await;
     }
     stop.cancel();

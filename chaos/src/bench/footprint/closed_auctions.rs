@@ -90,7 +90,7 @@ pub(crate) async fn closed_auctions(options: &HistoryOptions) -> Result<Value> {
     cluster.kill(1)?;
     let started = Instant::now();
     cluster.spawn(1)?;
-    cluster.ready(1, &api, TIMEOUT).await?;
+    cluster.ready(1, TIMEOUT).await?;
     let restart = started.elapsed().as_secs_f64();
     let rss_restarted = cluster
         .pids()

@@ -96,7 +96,7 @@ async fn restart(
     cluster.stop(node, STEP_TIMEOUT).await?;
     let stopped = from.elapsed();
     cluster.spawn(node)?;
-    cluster.ready(node, api, STEP_TIMEOUT).await?;
+    cluster.ready(node, STEP_TIMEOUT).await?;
     let ready = from.elapsed();
     tokio::time::sleep(PAUSE).await;
     let stats = bidders.window(from, Instant::now())?;
