@@ -7,7 +7,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # A target that others need takes ARGS only when it was asked for by name.
 own = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full test test-full web demo-build build fix lint api alerts bench bench-peers bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full test test-full web demo-build build fix lint api alerts bench bench-peers bench-audience bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## this list (ARGS: only the lines with that word)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(own)"
@@ -52,6 +52,10 @@ bench: build ## a bench: ARGS="core", "bids --clients 64 --seconds 10", "failove
 bench-peers: build ## ours beside etcd and a Redis job queue (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
 	chaos/peers/install out/peers log
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench baselines --peers out/peers $(ARGS)
+
+bench-audience: build ## 100,000 viewers on edge-only nodes, and the cost of a viewer beside Centrifuge: ARGS="--parts crowd,peer"
+	chaos/peers/install out/peers audience
+	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench audience $(ARGS)
 
 bench-sides: build ## bids while Redis, Cassandra, S3 or the sign-in provider hangs or is dead: ARGS="--rounds 3"
 	APART=1 CASSANDRA_DURABLE=0 RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/full out/services $(TARGET)/release/chaos bench dependency-outage --services out/services $(ARGS)

@@ -4,6 +4,7 @@
 //! of bidders.
 
 mod api;
+mod audience;
 mod availability;
 mod footprint;
 mod throughput;
@@ -13,6 +14,7 @@ pub(crate) use api::archive::{ArchiveOptions, archive};
 pub(crate) use api::chat::{ChatOptions, chat};
 pub(crate) use api::reads::{ReadsOptions, reads};
 pub(crate) use api::uploads::{UploadsOptions, upload, uploads};
+pub(crate) use audience::{AudienceOptions, audience, viewers::run as audience_load};
 pub(crate) use availability::dependency_outage::{DependencyOutageOptions, dependency_outage};
 pub(crate) use availability::failover::{FailoverOptions, failover};
 pub(crate) use availability::maintenance::{DrainOptions, MoveOptions, drain, replica_move};
@@ -80,7 +82,7 @@ async fn start_cluster_with(
     };
     let mut cluster = Cluster::start(&binary, &options)?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
-    cluster.all_ready(&api).await?;
+    cluster.all_ready().await?;
     Ok((dir, cluster, api))
 }
 

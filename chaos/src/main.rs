@@ -83,6 +83,11 @@ enum Bench {
     },
     /// Archive lag, search latency and recovery from a Cassandra outage.
     Archive(bench::ArchiveOptions),
+    /// Cost of a large WebSocket audience on edge-only nodes, compared with Centrifuge. Run it with `make bench-audience`.
+    Audience(bench::AudienceOptions),
+    /// A load process of `audience`, configured through stdin.
+    #[command(hide = true)]
+    AudienceLoad,
     /// Durable bids per second on a three-node cluster.
     Bids(bench::BidsOptions),
     /// Chat delivery latency in a full room.
@@ -185,6 +190,8 @@ fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
     let figures = match benchmark {
         Bench::Core { commands, seed } => bench::state_machine(*commands, *seed),
         Bench::Archive(options) => block_on(bench::archive(options)),
+        Bench::Audience(options) => block_on(bench::audience(options)),
+        Bench::AudienceLoad => block_on(bench::audience_load(print_line)),
         Bench::Bids(options) => block_on(bench::bids(options)),
         Bench::Chat(options) => block_on(bench::chat(options)),
         Bench::Join(options) => block_on(bench::join(options)),
@@ -207,7 +214,15 @@ fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
     write!(out, "{figures}")?;
     let count = |key: &str| figures[key].as_u64().unwrap_or(0);
     // Counters of violations. Any of them fails the benchmark.
-    let violations = ["acked_lost", "g5_broken", "never_listed", "listed_twice", "felt"];
+    let violations = [
+        "acked_lost",
+        "g5_broken",
+        "never_listed",
+        "listed_twice",
+        "felt",
+        "viewer_gaps",
+        "wrong_results",
+    ];
     Ok(if violations.into_iter().map(count).sum::<u64>() == 0 {
         check::Status::Pass
     } else {

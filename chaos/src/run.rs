@@ -98,7 +98,11 @@ async fn start_cluster(plan: &Plan, binary: &Path, dir: &Path) -> Result<(Cluste
         extra_config: String::new(),
     };
     // Shard nodes always keep their edge, through which their logs are dumped.
-    let roles: &[&str] = if plan.stateless.is_empty() { &[] } else { &["shard", "edge"] };
+    let roles: &[&str] = if plan.stateless.is_empty() {
+        &[]
+    } else {
+        &["shard", "edge"]
+    };
     let mut cluster = Cluster::start_with_roles(binary, &options, roles)?;
     cluster.all_ready().await?;
     let mut edges = Vec::new();
@@ -184,7 +188,10 @@ fn meta(plan: &Plan, seed: u64) -> Meta {
         frozen_max_ms: plan.video.as_ref().map(|video| video.frozen_max_ms),
         republish_max_ms: plan.video.as_ref().map(|video| video.republish_max_ms),
         viewers: Some(plan.people.viewers * plan.people.auctions),
-        video_viewers: plan.video.as_ref().map(|video| video.viewers_per_node * plan.client_nodes()),
+        video_viewers: plan
+            .video
+            .as_ref()
+            .map(|video| video.viewers_per_node * plan.client_nodes()),
         // This is not configurable, so nodes use the default.
         refusals_ms: Some(auction::RejectionLimits::default().retention_ms),
         canary: None,

@@ -102,13 +102,20 @@ impl Cluster {
     pub(crate) fn join(&mut self, id: u64) -> Result<()> {
         let (zone, region) = (&format!("z{id}"), INITIAL_MEMBERS[0].region);
         let join = format!("join = '{}'", self.grpc(1)?);
-        self.write_config(Member { id, zone, region }, Ports::random(1, PORT_RANGE)?[0], &join, &[])?;
+        self.write_config(
+            Member { id, zone, region },
+            Ports::random(1, PORT_RANGE)?[0],
+            &join,
+            &[],
+        )?;
         self.spawn(id)
     }
 
     /// Starts a node with one role other than `shard`, waits until it is ready and returns its base URL.
     pub(crate) async fn add_stateless(&mut self, id: u64, role: &str, region: &str) -> Result<String> {
-        let seeds = self.nodes[..INITIAL_MEMBERS.len()].iter().map(|node| node.grpc.as_str());
+        let seeds = self.nodes[..INITIAL_MEMBERS.len()]
+            .iter()
+            .map(|node| node.grpc.as_str());
         let join = local_cluster::join_line(&seeds.collect::<Vec<_>>());
         if self.options.tls {
             local_cluster::issue_node_certificate(&self.binary, &self.options.dir.join("tls"), id)?;

@@ -50,11 +50,7 @@ fn admin(binary: &Path, grpc: &str, args: &str) -> Result<Output> {
 /// Restarts all nodes with the next build, one after the other.
 ///
 /// If the plan raises the cluster version later (`upgrade_to`), that upgrade must be refused while old builds still run.
-pub(super) async fn restart_all(
-    cluster: &mut Cluster,
-    settle: Duration,
-    upgrade_to: Option<u32>,
-) -> Result<()> {
+pub(super) async fn restart_all(cluster: &mut Cluster, settle: Duration, upgrade_to: Option<u32>) -> Result<()> {
     let next = next_binary()?;
     cluster.use_binary(&next);
     for id in 1..=3 {

@@ -205,7 +205,9 @@ impl Signaling for FailoverSignal {
         let current = self.current();
         let result = self.signals[current].offer(sdp).await;
         match &result {
-            Ok((_, session)) => self.at.store(owner(session).unwrap_or(current as u64 + 1), Ordering::Relaxed),
+            Ok((_, session)) => self
+                .at
+                .store(owner(session).unwrap_or(current as u64 + 1), Ordering::Relaxed),
             Err(_) => self.left(),
         }
         result

@@ -118,7 +118,11 @@ fn run_certificate_command(binary: &Path, dir: &Path, args: &[&str], days: Optio
         .output()
         .with_context(|| format!("starting {}", binary.display()))?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`rushroom node {}` failed: {stderr}", args.join(" "));
+    ensure!(
+        output.status.success(),
+        "`rushroom node {}` failed: {stderr}",
+        args.join(" ")
+    );
     Ok(())
 }
 

@@ -41,7 +41,7 @@ const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// Sockets opened concurrently.
 const SETUP_CONCURRENCY: usize = 32;
 /// Just under the limit of ten messages per user in ten seconds.
-const SEND_INTERVAL: Duration = Duration::from_millis(1_100);
+pub(in crate::bench) const SEND_INTERVAL: Duration = Duration::from_millis(1_100);
 
 /// Delivery latencies, in microseconds, of the messages sent within the `measured` interval after `start`.
 struct Latencies {
@@ -110,7 +110,7 @@ async fn send_messages(socket: Socket, n: u32, total: u32, latencies: Arc<Latenc
     }
 }
 
-async fn connect_sender(api: &Api, n: usize) -> Result<Socket> {
+pub(in crate::bench) async fn connect_sender(api: &Api, n: usize) -> Result<Socket> {
     let token = Some(api.guest(&format!("s{n}"), Role::Bidder).await?.token);
     let (socket, mut notices) = Socket::open(SocketOptions {
         nodes: api.nodes().to_vec(),

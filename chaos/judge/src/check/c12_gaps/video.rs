@@ -109,7 +109,9 @@ fn broadcasts<'h>(index: &HistoryIndex<'h>) -> BTreeMap<&'h str, Broadcast> {
         match (op.inv.arg.as_deref(), op.ret) {
             (Some("publish"), Some((ret, location))) if ret.st == "ok" => {
                 let broadcast = broadcasts.entry(&op.inv.a).or_insert_with(broadcast);
-                broadcast.publishes.push((ret.t, ret.node.or(op.inv.node).unwrap_or(0), location));
+                broadcast
+                    .publishes
+                    .push((ret.t, ret.node.or(op.inv.node).unwrap_or(0), location));
             }
             (Some("unpublish"), _) => broadcasts.entry(&op.inv.a).or_insert_with(broadcast).until = op.inv.t,
             _ => {}

@@ -1,0 +1,292 @@
+//! A load process: thousands of viewers, each on its own WebSocket from its own loopback address.
+//!
+//! It reads a [`LoadConfig`] from stdin and prints `ready` once every viewer has joined. It then answers each line with
+//! [`LoadStats`]. A viewer that loses its edge resumes on a random one after a jittered delay, as the web app does.
+
+use super::{AUCTION, progress::Progress};
+use anyhow::{Context as _, Result, ensure};
+use client::SeededRng;
+use futures_util::{SinkExt as _, StreamExt as _};
+use parking_lot::Mutex;
+use rustix::process::{Resource, getrlimit, setrlimit};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::{
+    collections::BTreeMap,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    net::{TcpSocket, TcpStream},
+    sync::Semaphore,
+    time::{self, Instant},
+};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{Message, protocol::WebSocketConfig},
+};
+
+/// Viewers that load the page or connect at the same time.
+const CONNECT_CONCURRENCY: usize = 64;
+const RECONNECT_JITTER_MS: u64 = 2_000;
+/// The requests of an anonymous viewer's room page when it loads.
+const PAGE_LOAD: [&str; 1] = ["auth/providers"];
+/// How often an idle page pings its edge.
+const PAGE_PING_INTERVAL: Duration = Duration::from_secs(19);
+
+/// How viewers follow the auction.
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
+pub(super) enum Protocol {
+    /// Every event.
+    Complete,
+    /// State mode, with the page's pings.
+    State,
+    /// Like `State`, with the page's HTTP requests and a reaction with each ping.
+    Page,
+    /// The peer's JSON protocol.
+    Centrifuge,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct LoadConfig {
+    /// Base URLs of the servers.
+    pub(super) urls: Vec<String>,
+    /// The viewers' numbers, which determine their addresses and their first servers.
+    pub(super) viewers: std::ops::Range<usize>,
+    /// Viewers take these in turn.
+    pub(super) protocols: Vec<Protocol>,
+}
+
+/// Totals over viewers. Frames and bytes count from the previous report.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct LoadStats {
+    pub(super) joined: u64,
+    pub(super) reconnects: u64,
+    pub(super) gaps: u64,
+    /// Pages that have loaded the receipt.
+    pub(super) receipts: u64,
+    /// WebSocket frames of any kind.
+    pub(super) frames: u64,
+    pub(super) bytes: u64,
+    /// The most frames that one viewer received.
+    pub(super) frames_max: u64,
+    /// Viewers by the newest event that they know. For Centrifuge, by the publications that they have received.
+    pub(super) positions: BTreeMap<u64, u64>,
+    /// Viewers that have seen the close, by price and winner.
+    pub(super) results: BTreeMap<String, u64>,
+}
+
+#[derive(Default)]
+struct ViewerState {
+    progress: Progress,
+    publications: u64,
+    has_receipt: bool,
+    joins: u64,
+    frames: u64,
+    bytes: u64,
+}
+
+struct Shared {
+    config: LoadConfig,
+    http: reqwest::Client,
+    connecting: Semaphore,
+}
+
+/// Runs a load process until stdin ends.
+pub(crate) async fn run(print: impl Fn(&str)) -> Result<serde_json::Value> {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit)?;
+    let mut lines = BufReader::new(tokio::io::stdin()).lines();
+    let shared = Arc::new(Shared {
+        config: serde_json::from_str(&lines.next_line().await?.context("no configuration on stdin")?)?,
+        http: reqwest::Client::builder().no_proxy().build()?,
+        connecting: Semaphore::new(CONNECT_CONCURRENCY),
+    });
+    let mut states = Vec::new();
+    for n in shared.config.viewers.clone() {
+        let state = Arc::new(Mutex::new(ViewerState::default()));
+        tokio::spawn(Viewer::new(n, shared.clone(), state.clone()).run());
+        states.push(state);
+    }
+    for state in &states {
+        while state.lock().joins == 0 {
+            time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+    print("ready");
+    while lines.next_line().await?.is_some() {
+        print(&serde_json::to_string(&take_stats(&states))?);
+    }
+    Ok(json!({}))
+}
+
+fn take_stats(states: &[Arc<Mutex<ViewerState>>]) -> LoadStats {
+    let mut stats = LoadStats::default();
+    for state in states {
+        let mut state = state.lock();
+        stats.joined += u64::from(state.progress.joined);
+        stats.reconnects += state.joins - 1;
+        stats.receipts += u64::from(state.has_receipt);
+        stats.gaps += state.progress.gaps;
+        stats.frames_max = stats.frames_max.max(state.frames);
+        stats.frames += std::mem::take(&mut state.frames);
+        stats.bytes += std::mem::take(&mut state.bytes);
+        let position = state.progress.seq().max(state.publications);
+        *stats.positions.entry(position).or_default() += 1;
+        if let Some(result) = state.progress.result() {
+            *stats.results.entry(result).or_default() += 1;
+        }
+    }
+    stats
+}
+
+struct Viewer {
+    n: usize,
+    protocol: Protocol,
+    rng: SeededRng,
+    shared: Arc<Shared>,
+    state: Arc<Mutex<ViewerState>>,
+}
+
+impl Viewer {
+    fn new(n: usize, shared: Arc<Shared>, state: Arc<Mutex<ViewerState>>) -> Viewer {
+        let protocol = shared.config.protocols[n % shared.config.protocols.len()];
+        state.lock().progress.expects_every_event = protocol == Protocol::Complete;
+        Viewer {
+            n,
+            protocol,
+            rng: SeededRng::new(n as u64),
+            shared,
+            state,
+        }
+    }
+
+    async fn run(mut self) {
+        let servers = self.shared.config.urls.len();
+        let mut server = self.n % servers;
+        loop {
+            if let Err(error) = self.follow(server).await {
+                if self.state.lock().joins == 0 {
+                    tracing::warn!(viewer = self.n, "the first join failed: {error:#}");
+                }
+                tracing::debug!(viewer = self.n, "disconnected: {error:#}");
+            }
+            self.state.lock().progress.joined = false;
+            time::sleep(Duration::from_millis(self.rng.below(RECONNECT_JITTER_MS))).await;
+            server = self.rng.below(servers as u64) as usize;
+        }
+    }
+
+    /// Follows the auction until the connection ends.
+    async fn follow(&mut self, server: usize) -> Result<()> {
+        // Boxed, so that the handshake's state is freed.
+        let mut socket = Box::pin(self.join(server)).await?;
+        let first_ping = Duration::from_millis(self.rng.below(PAGE_PING_INTERVAL.as_millis() as u64));
+        let mut pings = time::interval_at(Instant::now() + first_ping, PAGE_PING_INTERVAL);
+        loop {
+            if self.lacks_receipt() {
+                Box::pin(self.load_receipt(server)).await?;
+            }
+            tokio::select! {
+                message = socket.next() => self.receive(message.context("closed")??, &mut socket).await?,
+                _ = pings.tick(), if matches!(self.protocol, Protocol::State | Protocol::Page) => {
+                    if self.protocol == Protocol::Page {
+                        let reaction = json!({"t": "react", "a": AUCTION, "kind": "heart"});
+                        socket.feed(Message::text(reaction.to_string())).await?;
+                    }
+                    socket.send(Message::text(r#"{"t":"ping","c":0}"#)).await?;
+                }
+            }
+        }
+    }
+
+    async fn join(&self, server: usize) -> Result<WebSocketStream<TcpStream>> {
+        let _permit = self.shared.connecting.acquire().await?;
+        let url = &self.shared.config.urls[server];
+        let position = self.state.lock().progress.position();
+        if self.protocol == Protocol::Page && position.is_none() {
+            self.get(url, &PAGE_LOAD).await?;
+        }
+        let address: SocketAddr = url.trim_start_matches("http://").parse()?;
+        let tcp = TcpSocket::new_v4()?;
+        tcp.bind((Ipv4Addr::from(0x7f01_0000 + self.n as u32), 0).into())?;
+        let tcp = tcp.connect(address).await?;
+        tcp.set_nodelay(true)?;
+        let config = WebSocketConfig::default().read_buffer_size(2_048).write_buffer_size(0);
+        let handshake = tokio_tungstenite::client_async_with_config(format!("ws://{address}/ws"), tcp, Some(config));
+        let (mut socket, _) = handshake.await?;
+        let mut join = match self.protocol {
+            Protocol::Complete => json!({"t": "join", "a": AUCTION}),
+            Protocol::State | Protocol::Page => json!({"t": "join", "a": AUCTION, "mode": "state"}),
+            Protocol::Centrifuge => json!({"id": 1, "connect": {}}),
+        };
+        if let Some((epoch, offset)) = position {
+            (join["epoch"], join["offset"]) = (epoch.into(), offset.into());
+        }
+        socket.send(Message::text(join.to_string())).await?;
+        while !self.state.lock().progress.joined {
+            self.receive(socket.next().await.context("closed")??, &mut socket)
+                .await?;
+        }
+        if self.protocol == Protocol::Page {
+            let watch = json!({"t": "watch", "what": "media", "a": AUCTION});
+            socket.send(Message::text(watch.to_string())).await?;
+        }
+        self.state.lock().joins += 1;
+        Ok(socket)
+    }
+
+    /// Requests the receipt and the recordings, as the page does at the close.
+    async fn load_receipt(&self, server: usize) -> Result<()> {
+        let _permit = self.shared.connecting.acquire().await?;
+        let seq = self.state.lock().progress.seq();
+        let receipt = format!("auctions/{AUCTION}/receipt?at_least={seq}");
+        let recordings = format!("auctions/{AUCTION}/recordings");
+        self.get(&self.shared.config.urls[server], &[&receipt, &recordings])
+            .await?;
+        self.state.lock().has_receipt = true;
+        Ok(())
+    }
+
+    async fn get(&self, url: &str, paths: &[&str]) -> Result<()> {
+        for path in paths {
+            let request = self.shared.http.get(format!("{url}/api/v1/{path}"));
+            request.send().await?.error_for_status()?.bytes().await?;
+        }
+        Ok(())
+    }
+
+    /// Whether this page has seen the close and has not loaded the receipt yet.
+    fn lacks_receipt(&self) -> bool {
+        let state = self.state.lock();
+        self.protocol == Protocol::Page && !state.has_receipt && state.progress.result().is_some()
+    }
+
+    async fn receive(&self, message: Message, socket: &mut WebSocketStream<TcpStream>) -> Result<()> {
+        if self.record(&message)? {
+            socket.send(Message::text("{}")).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies a frame. Returns whether it holds a Centrifuge ping, which is an empty object that must be echoed.
+    fn record(&self, message: &Message) -> Result<bool> {
+        let mut state = self.state.lock();
+        state.frames += 1;
+        state.bytes += message.len() as u64;
+        let Message::Text(text) = message else {
+            return Ok(false);
+        };
+        if self.protocol == Protocol::Centrifuge {
+            state.progress.joined = true;
+            state.publications += text.lines().filter(|line| line.starts_with(r#"{"push""#)).count() as u64;
+            return Ok(text.lines().any(|line| line == "{}"));
+        }
+        ensure!(!text.starts_with(r#"{"t":"problem""#), "refused: {text}");
+        state.progress.apply(serde_json::from_str(text)?);
+        Ok(false)
+    }
+}
