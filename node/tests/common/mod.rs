@@ -136,7 +136,8 @@ impl Cluster {
         cluster
     }
 
-    fn empty() -> Cluster {
+    /// A cluster without nodes yet.
+    pub(crate) fn empty() -> Cluster {
         Cluster {
             nodes: Vec::new(),
             preload: None,

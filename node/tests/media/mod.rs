@@ -4,3 +4,4 @@ pub(crate) mod drain;
 pub(crate) mod item_media;
 pub(crate) mod orphaned_streams;
 pub(crate) mod recordings;
+pub(crate) mod sfu_nodes;
