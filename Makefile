@@ -72,7 +72,7 @@ chaos: build ## a chaos plan: ARGS="chaos/plans/smoke.toml --out out/chaos"
 api: build ## the HTTP API held against its own description, so many cases of each operation: ARGS="1000"
 	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns .ci/api $(ARGS)
 
-alerts: ## every alert fired once for real against a real Prometheus; needs root, prometheus, strace (ARGS: "--only slow,disk")
+alerts: ## every alert fired once for real against a real Prometheus; needs root, prometheus, strace (ARGS: "--only slow-fsync,full-disk")
 	$(CARGO) build --release --locked -p node --features next
 	mkdir -p out && cp $(TARGET)/release/rushroom out/rushroom-next
 	$(CARGO) build --release --locked -p node -p chaos

@@ -25,10 +25,15 @@ const MEDIA_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 /// More concurrent non-WebSocket connections than an edge accepts.
 const CONNECTIONS: usize = 4_400;
 
-/// The scenario names that `--only` accepts, in running order.
-const SCENARIOS: &[&str] = &[
-    "death", "majority", "cut", "blind", "diverged", "leaders", "lag", "damage", "cold", "frozen", "slow", "late",
-    "stalled", "disk", "crowd", "work", "forged", "papers", "stuck", "roll",
+/// The scenarios in running order, each with its name and its name in release 0.1.0. `--only` accepts both.
+#[rustfmt::skip]
+const SCENARIOS: &[(&str, &str)] = &[
+    ("node-crash", "death"), ("quorum-loss", "majority"), ("partition", "cut"), ("no-targets", "blind"),
+    ("diverged", "diverged"), ("leader-churn", "leaders"), ("replica-lag", "lag"), ("wal-corruption", "damage"),
+    ("cold-corruption", "cold"), ("clock-stall", "frozen"), ("slow-fsync", "slow"), ("late-close", "late"),
+    ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
+    ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
+    ("rolling-upgrade", "roll"),
 ];
 
 /// Runs the selected scenarios and returns their failures.
@@ -40,37 +45,37 @@ pub(super) async fn run_all(
 ) -> Result<Vec<String>> {
     for name in only {
         ensure!(
-            SCENARIOS.contains(&name.as_str()),
+            SCENARIOS.iter().any(|(new, old)| name == new || name == old),
             "unknown scenario {name}; choose from: {}",
-            SCENARIOS.join(", ")
+            SCENARIOS.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
         );
     }
     let mut failures = Vec::new();
-    for name in SCENARIOS
+    for (name, _) in SCENARIOS
         .iter()
-        .filter(|name| only.is_empty() || only.iter().any(|o| o == *name))
+        .filter(|(new, old)| only.is_empty() || only.iter().any(|name| name == new || name == old))
     {
         tracing::info!(scenario = name, "starting");
         let result = match *name {
-            "death" => node_crash(test).await,
-            "majority" => quorum_loss(test).await,
-            "cut" => partition(test, proxy).await,
-            "blind" => no_targets(test).await,
+            "node-crash" => node_crash(test).await,
+            "quorum-loss" => quorum_loss(test).await,
+            "partition" => partition(test, proxy).await,
+            "no-targets" => no_targets(test).await,
             "diverged" => diverged(test).await,
-            "leaders" => leader_churn(test).await,
-            "lag" => replica_lag(test).await,
-            "damage" => wal_corruption(test).await,
-            "cold" => cold_corruption(test).await,
-            "frozen" => clock_stall(test).await,
-            "slow" => slow_fsync(test).await,
-            "late" => late_close(test).await,
-            "stalled" => stalled_fsync(test).await,
-            "disk" => full_disk(test, disk).await,
-            "crowd" => connection_limit(test).await,
-            "work" => failed_media_job(test).await,
-            "forged" => clamped_timestamps(test).await,
-            "papers" => expiring_certificate(test).await,
-            "stuck" => stuck_move(test).await,
+            "leader-churn" => leader_churn(test).await,
+            "replica-lag" => replica_lag(test).await,
+            "wal-corruption" => wal_corruption(test).await,
+            "cold-corruption" => cold_corruption(test).await,
+            "clock-stall" => clock_stall(test).await,
+            "slow-fsync" => slow_fsync(test).await,
+            "late-close" => late_close(test).await,
+            "stalled-fsync" => stalled_fsync(test).await,
+            "full-disk" => full_disk(test, disk).await,
+            "connection-limit" => connection_limit(test).await,
+            "failed-media-job" => failed_media_job(test).await,
+            "clamped-timestamps" => clamped_timestamps(test).await,
+            "expiring-certificate" => expiring_certificate(test).await,
+            "stuck-move" => stuck_move(test).await,
             _ => rolling_upgrade(test).await,
         };
         if let Err(error) = result {

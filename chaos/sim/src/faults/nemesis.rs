@@ -32,12 +32,12 @@ enum Fault {
         at: usize,
     },
     /// CPU starvation: the process runs for 1 ms in every `nth`.
-    Stutter {
+    Starve {
         at: usize,
         nth: u64,
     },
     /// Partitions the machine from the other nodes.
-    Cut {
+    Partition {
         at: usize,
     },
     /// Partitions a leader long enough to be replaced, then kills it shortly after the partition heals, while it is
@@ -46,11 +46,11 @@ enum Fault {
         at: usize,
     },
     /// Partitions the machine from the other nodes and from the edges.
-    Alone {
+    Isolate {
         at: usize,
     },
     /// Delays all messages between the machine and the other nodes until the fault ends.
-    Held {
+    HoldMessages {
         at: usize,
     },
     /// An asymmetric partition: drops messages from `from` to `to`.
@@ -59,7 +59,7 @@ enum Fault {
         to: usize,
     },
     /// Sets the latency of all the machine's links to `ms`.
-    Far {
+    Latency {
         at: usize,
         ms: u64,
     },
@@ -76,12 +76,12 @@ enum Fault {
         ms: u64,
     },
     /// An fsync fails. The node must stop itself.
-    BadDisk {
+    FsyncError {
         at: usize,
     },
     /// Bit rot: corrupts one byte in the cold store. When the fault ends, the node is scrubbed and restarted. The
     /// corrupt replica then stays offline and is replaced.
-    Rot {
+    BitRot {
         at: usize,
     },
     /// The machine restarts with an empty disk and its usual config.
@@ -97,18 +97,18 @@ impl Fault {
             Fault::Kill { power: true, .. } => "power",
             Fault::Blackout => "blackout",
             Fault::Freeze { .. } => "freeze",
-            Fault::Stutter { .. } => "stutter",
-            Fault::Cut { .. } => "cut",
+            Fault::Starve { .. } => "starve",
+            Fault::Partition { .. } => "partition",
             Fault::Depose { .. } => "depose",
-            Fault::Alone { .. } => "alone",
-            Fault::Held { .. } => "held-messages",
+            Fault::Isolate { .. } => "isolate",
+            Fault::HoldMessages { .. } => "held-messages",
             Fault::OneWay { .. } => "one-way",
-            Fault::Far { .. } => "far",
+            Fault::Latency { .. } => "latency",
             Fault::ClockRate { .. } => "clock-rate",
             Fault::WallStep { .. } => "wall-step",
             Fault::SlowDisk { .. } => "slow-disk",
-            Fault::BadDisk { .. } => "bad-disk",
-            Fault::Rot { .. } => "rot",
+            Fault::FsyncError { .. } => "fsync-error",
+            Fault::BitRot { .. } => "bit-rot",
             Fault::DiskLoss { .. } => "disk-loss",
         }
     }
@@ -116,12 +116,12 @@ impl Fault {
     fn is_network(self) -> bool {
         matches!(
             self,
-            Fault::Cut { .. }
+            Fault::Partition { .. }
                 | Fault::Depose { .. }
-                | Fault::Alone { .. }
-                | Fault::Held { .. }
+                | Fault::Isolate { .. }
+                | Fault::HoldMessages { .. }
                 | Fault::OneWay { .. }
-                | Fault::Far { .. }
+                | Fault::Latency { .. }
         )
     }
 
@@ -131,9 +131,9 @@ impl Fault {
             Fault::Kill { at, .. }
             | Fault::Depose { at }
             | Fault::Freeze { at }
-            | Fault::Stutter { at, .. }
+            | Fault::Starve { at, .. }
             | Fault::DiskLoss { at }
-            | Fault::BadDisk { at } => at == machine,
+            | Fault::FsyncError { at } => at == machine,
             Fault::Blackout => true,
             _ => false,
         }
@@ -155,9 +155,9 @@ struct ActiveFault {
 /// only remaining copy of the newest writes, stays down until after the second has restarted.
 #[derive(Clone, Copy)]
 enum DiskLossPlan {
-    /// Cut a member off at this time, or as soon after it as no other fault is active.
+    /// Partition a member at this time, or as soon after it as no other fault is active.
     Isolate { from_ms: u64 },
-    /// Crash the two other members when the cut ends.
+    /// Crash the two other members when the partition ends.
     Crash { at_ms: u64, lagging: usize },
 }
 
@@ -213,7 +213,9 @@ impl Nemesis {
 
     /// Whether an active fault explains a process exit. Bit rot does not, because it must stop only the replica.
     pub(crate) fn explains_exit(&self, at: usize) -> bool {
-        self.active.iter().any(|active| active.fault == Fault::BadDisk { at })
+        self.active
+            .iter()
+            .any(|active| active.fault == Fault::FsyncError { at })
     }
 
     /// Starts the fault phase at `ms`.
@@ -255,7 +257,7 @@ impl Nemesis {
         let at = self.rng.below(cluster.booted as u64) as usize;
         if cluster.machines[at].spec.disk.corrupt_cold_record() {
             (self.rot_at_ms, self.rotted) = (None, Some(at));
-            self.start(cluster, Fault::Rot { at });
+            self.start(cluster, Fault::BitRot { at });
         } else {
             self.rot_at_ms = Some(now + ROT_RETRY_MS);
         }
@@ -269,7 +271,7 @@ impl Nemesis {
             Some(DiskLossPlan::Isolate { from_ms }) if from_ms <= now => {
                 if self.is_idle() {
                     let (lagging, length) = (self.rng.below(members as u64) as usize, self.rng.between(500, 2_000));
-                    self.start_for(cluster, Fault::Cut { at: lagging }, length);
+                    self.start_for(cluster, Fault::Partition { at: lagging }, length);
                     let at_ms = now + length;
                     self.disk_loss = Some(DiskLossPlan::Crash { at_ms, lagging });
                 }
@@ -314,7 +316,7 @@ impl Nemesis {
 
     /// Ends all faults.
     pub(crate) fn heal(&mut self, cluster: &mut Cluster) -> Result<(), String> {
-        self.stop_due(cluster, |active| !matches!(active.fault, Fault::Rot { .. }))?;
+        self.stop_due(cluster, |active| !matches!(active.fault, Fault::BitRot { .. }))?;
         // Bit rot ends last, because the scrub needs its machine to be up.
         self.stop_due(cluster, |_| true)?;
         (self.deposed, self.rot_at_ms, self.disk_loss) = (None, None, None);
@@ -337,7 +339,7 @@ impl Nemesis {
     fn stop_due(&mut self, cluster: &mut Cluster, due: impl Fn(&ActiveFault) -> bool) -> Result<(), String> {
         let taken = |at: usize| self.active.iter().any(|active| active.fault.stops_process(at));
         // Do not end bit rot, which restarts the machine, while another fault has it down or frozen.
-        let due = |active: &ActiveFault| due(active) && !matches!(active.fault, Fault::Rot { at } if taken(at));
+        let due = |active: &ActiveFault| due(active) && !matches!(active.fault, Fault::BitRot { at } if taken(at));
         let all = self.active.iter().map(due).collect::<Vec<_>>();
         let mut due = all.into_iter();
         let (expired, active): (Vec<_>, Vec<_>) = std::mem::take(&mut self.active)
@@ -366,18 +368,18 @@ impl Nemesis {
             12..24 => Fault::Kill { at, power: true },
             24..27 => Fault::Blackout,
             27..37 => Fault::Freeze { at },
-            37..41 => Fault::Stutter {
+            37..41 => Fault::Starve {
                 at,
                 nth: self.rng.between(10, 60),
             },
-            41..47 => Fault::Cut { at },
+            41..47 => Fault::Partition { at },
             47..50 => Fault::Depose {
                 at: leader(cluster).unwrap_or(at),
             },
-            50..56 => Fault::Alone { at },
-            56..63 => Fault::Held { at },
+            50..56 => Fault::Isolate { at },
+            56..63 => Fault::HoldMessages { at },
             63..71 => Fault::OneWay { from: at, to: other },
-            71..76 => Fault::Far {
+            71..76 => Fault::Latency {
                 at,
                 ms: self.rng.between(15, 120),
             },
@@ -390,7 +392,7 @@ impl Nemesis {
                 at,
                 ms: self.rng.between(20, 400),
             },
-            _ => Fault::BadDisk { at },
+            _ => Fault::FsyncError { at },
         };
         let clash = self.active.iter().any(|active| {
             (active.fault.is_network() && fault.is_network())
@@ -406,8 +408,8 @@ impl Nemesis {
             Fault::ClockRate { .. } | Fault::WallStep { .. } => self.rng.between(1_000, 6_000),
             Fault::Blackout | Fault::DiskLoss { .. } => self.rng.between(200, 900),
             Fault::Depose { .. } => self.rng.between(300, 800),
-            Fault::BadDisk { .. } => self.rng.between(1_000, 2_500),
-            Fault::Rot { .. } => self.rng.between(500, 6_000),
+            Fault::FsyncError { .. } => self.rng.between(1_000, 2_500),
+            Fault::BitRot { .. } => self.rng.between(500, 6_000),
             _ => match self.rng.below(3) {
                 0 => self.rng.between(20, 250),
                 1 => self.rng.between(200, 1_200),
@@ -422,17 +424,17 @@ impl Nemesis {
             Fault::Kill { at, power } => cluster.kill(at, power),
             Fault::Blackout => all.for_each(|at| cluster.kill(at, true)),
             Fault::Freeze { at } => cluster.machines[at].frozen = true,
-            Fault::Stutter { at, nth } => cluster.machines[at].stutter = Some(nth),
-            Fault::Cut { at } | Fault::Depose { at } => {
+            Fault::Starve { at, nth } => cluster.machines[at].stutter = Some(nth),
+            Fault::Partition { at } | Fault::Depose { at } => {
                 for_each_link(cluster, at, &[], |net, a, b| net.partition(a, b));
             }
-            Fault::Alone { at } => for_each_link(cluster, at, &self.edges, |net, a, b| net.partition(a, b)),
-            Fault::Held { at } => for_each_link(cluster, at, &[], |net, a, b| net.hold(a, b)),
+            Fault::Isolate { at } => for_each_link(cluster, at, &self.edges, |net, a, b| net.partition(a, b)),
+            Fault::HoldMessages { at } => for_each_link(cluster, at, &[], |net, a, b| net.hold(a, b)),
             Fault::OneWay { from, to } => {
                 let (from, to) = (cluster.machines[from].spec.node, cluster.machines[to].spec.node);
                 cluster.net.partition_oneway(host_name(from), host_name(to));
             }
-            Fault::Far { at, ms } => for_each_link(cluster, at, &self.edges, |net, a, b| {
+            Fault::Latency { at, ms } => for_each_link(cluster, at, &self.edges, |net, a, b| {
                 net.set_link_latency(a, b, Duration::from_millis(ms));
             }),
             Fault::ClockRate { at, ppm } => cluster.machines[at].rate_ppm = ppm,
@@ -441,13 +443,13 @@ impl Nemesis {
                 let lag = Duration::from_millis(ms);
                 cluster.machines[at].spec.disk.set_sync_latency(lag / 4, lag);
             }
-            Fault::BadDisk { at } => cluster.machines[at].spec.disk.fail_next_sync(),
+            Fault::FsyncError { at } => cluster.machines[at].spec.disk.fail_next_sync(),
             Fault::DiskLoss { at } => {
                 cluster.kill(at, true);
                 cluster.machines[at].spec.disk = raft_store::storage::SimulatedDisk::new(self.rng.next_u64());
             }
             // `inject_rot` has already corrupted the disk.
-            Fault::Rot { .. } => {}
+            Fault::BitRot { .. } => {}
         }
     }
 
@@ -462,25 +464,25 @@ impl Nemesis {
                 }
             }
             Fault::Freeze { at } => cluster.machines[at].frozen = false,
-            Fault::Stutter { at, .. } => cluster.machines[at].stutter = None,
-            Fault::Cut { at } | Fault::Depose { at } => {
+            Fault::Starve { at, .. } => cluster.machines[at].stutter = None,
+            Fault::Partition { at } | Fault::Depose { at } => {
                 for_each_link(cluster, at, &[], |net, a, b| net.repair(a, b));
                 cluster.machines[at].spec.nic.reset();
                 if let Fault::Depose { at } = fault {
                     self.deposed = Some((at, cluster.now_ms + self.rng.between(2, 90)));
                 }
             }
-            Fault::Alone { at } => {
+            Fault::Isolate { at } => {
                 for_each_link(cluster, at, &self.edges, |net, a, b| net.repair(a, b));
                 cluster.machines[at].spec.nic.reset();
             }
-            Fault::Held { at } => for_each_link(cluster, at, &[], |net, a, b| net.release(a, b)),
+            Fault::HoldMessages { at } => for_each_link(cluster, at, &[], |net, a, b| net.release(a, b)),
             Fault::OneWay { from, to } => {
                 let [a, b] = [from, to].map(|at| cluster.machines[at].spec.node);
                 cluster.net.repair_oneway(host_name(a), host_name(b));
                 cluster.machines[from].spec.nic.reset();
             }
-            Fault::Far { at, .. } => for_each_link(cluster, at, &self.edges, |net, a, b| {
+            Fault::Latency { at, .. } => for_each_link(cluster, at, &self.edges, |net, a, b| {
                 net.set_link_latency(a, b, Duration::from_millis(2));
             }),
             Fault::ClockRate { at, .. } => cluster.machines[at].rate_ppm = 0,
@@ -489,12 +491,12 @@ impl Nemesis {
                 let (least, most) = (Duration::from_micros(500), Duration::from_millis(2));
                 cluster.machines[at].spec.disk.set_sync_latency(least, most);
             }
-            Fault::BadDisk { at } => {
+            Fault::FsyncError { at } => {
                 // The node has stopped itself, unless it never synced during the fault. Kill it in either case.
                 cluster.kill(at, true);
                 cluster.restart(at, true).map_err(boot_error)?;
             }
-            Fault::Rot { at } => {
+            Fault::BitRot { at } => {
                 scrub(cluster, at);
                 cluster.kill(at, false);
                 cluster.restart(at, false).map_err(boot_error)?;

@@ -272,10 +272,10 @@ impl HotAuction {
         );
         let _ = writeln!(
             text,
-            "neighbours' bids took {baseline} ms at most in the quiet, {loaded} in the storm"
+            "longest bid on other auctions: {baseline} ms without load, {loaded} ms under load"
         );
-        let _ = writeln!(text, "the crowd's: {decided} judged, {shed} turned away");
-        let _ = writeln!(text, "closes were late by, ms: {:?}", stats.close_delays.lock());
+        let _ = writeln!(text, "bids on the hot auction: {decided} decided, {shed} shed");
+        let _ = writeln!(text, "close delays in ms: {:?}", stats.close_delays.lock());
         text
     }
 }

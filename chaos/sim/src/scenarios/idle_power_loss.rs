@@ -187,7 +187,11 @@ impl IdlePowerLoss {
                 ms((raft.quiesced_detection_time() - raft.election_max) / 2),
             )
         });
-        self.log(&format!("node {} goes dark, and led {} shards", victim + 1, led.len()));
+        self.log(&format!(
+            "node {} lost power while leading {} shards",
+            victim + 1,
+            led.len()
+        ));
         // Hold the network first, so that peers do not even see the connections close.
         nemesis::for_each_link(&self.cluster, victim, &[], |net, a, b| net.hold(a, b));
         self.cluster.kill(victim, true);
@@ -257,7 +261,7 @@ impl IdlePowerLoss {
                 ));
             }
             if inherited && all_detected && request.as_ref().is_none_or(|request| request.served_ms.is_some()) {
-                self.log("all its shards are led");
+                self.log("all its shards have new leaders");
                 break;
             }
         }
@@ -276,7 +280,7 @@ impl IdlePowerLoss {
             let Some(alive) = alive else { continue };
             if !alive[victim] && !detected_at.contains_key(&at) {
                 detected_at.insert(at, self.cluster.now_ms);
-                self.log(&format!("node {} holds it for lost", at + 1));
+                self.log(&format!("node {} declared it dead", at + 1));
             }
             let others = (0..NODES as usize).filter(|other| *other != at && *other != victim);
             for other in others.filter(|other| !alive[*other]) {
@@ -292,7 +296,7 @@ impl IdlePowerLoss {
         let mut count: BTreeMap<u64, usize> = BTreeMap::new();
         for (node, shard) in raft_store::testing::take_campaigns() {
             *count.entry(node).or_default() += 1;
-            self.log(&format!("node {node} stands in shard {shard}"));
+            self.log(&format!("node {node} campaigns in shard {shard}"));
         }
         for (node, n) in count.into_iter().filter(|(_, n)| *n > ELECTIONS_PER_TICK) {
             self.violations.push(format!(
@@ -310,7 +314,7 @@ impl IdlePowerLoss {
         let (shard, edge) = (request.shard, request.edge as u64 + 1);
         if !request.started {
             request.started = true;
-            self.log(&format!("node {edge} wants shard {}", shard.0));
+            self.log(&format!("node {edge} requests shard {}", shard.0));
         }
         self.cluster
             .query_hosts(|node, host| (node == edge).then(|| host.note_forwarded_command(shard)));

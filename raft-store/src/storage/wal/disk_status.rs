@@ -82,8 +82,8 @@ impl DiskStatus {
     }
 
     /// Marks the start or end of a batch write.
-    pub(super) fn set_in_flight(&self, set_in_flight: bool) {
-        *self.in_flight.lock() = set_in_flight.then(Instant::now);
+    pub(super) fn set_in_flight(&self, in_flight: bool) {
+        *self.in_flight.lock() = in_flight.then(Instant::now);
     }
 
     /// Sets whether the disk is degraded.
