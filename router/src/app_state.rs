@@ -22,10 +22,12 @@ use crate::{
     chat::service::ChatService,
     history::HistoryState,
     http::extract::ExtractorConfig,
-    item_media::{ItemMediaState, worker},
+    item_media::{ItemMediaState, gallery, worker},
+    live_updates::LiveUpdates,
     options::Options,
     orders::{handlers::OrdersState, payments::Payments, service::OrderService, settlement},
     ports::{Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, ShardClocks, Streams},
+    public_pages::{PublicPagesState, snapshot},
     push::{self, PushSender, PushService},
     rate_limits::RateLimits,
     recordings::cache::RecordingsState,
@@ -36,6 +38,7 @@ use crate::{
     routing::ShardRouter,
     search::SearchState,
     util::cache_capacity::CacheCapacity,
+    util::shared_cache::SharedCache,
     util::time::Uptime,
     video::VideoState,
     ws::SocketState,
@@ -171,6 +174,7 @@ pub(crate) struct Features {
     history: Arc<HistoryState>,
     my_auctions: Arc<MyAuctionsState>,
     orders: Arc<OrdersState>,
+    public_pages: Arc<PublicPagesState>,
     recordings: Arc<RecordingsState>,
     redis_sync: Arc<RedisSync>,
     video: Arc<VideoState>,
@@ -212,6 +216,10 @@ impl AppState {
             searches: Default::default(), active_cache: Default::default(),
             scan_permits: Semaphore::new(1),
             closed_bodies: Cache::new(CacheCapacity::of(options.cache_bytes).summaries));
+        let item_media = wire!(ItemMediaState:
+            options, routes, limits, signer, audit, rooms, jobs, store; galleries: SharedCache::new(gallery::CAPACITY));
+        let live_updates = wire!(LiveUpdates:
+            options, routes, item_media, orders; topics: Mutex::default(), next_watch: Default::default());
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
                 options, routes, limits, tokens, signer, providers, redis, audit, accounts, auctions),
@@ -221,18 +229,21 @@ impl AppState {
                 proxies: options.proxies.clone(),
                 body_max: options.body_max,
             },
-            item_media: wire!(ItemMediaState: options, routes, limits, signer, audit, jobs, store),
-            my_auctions: wire!(MyAuctionsState: routes, accounts, orders),
+            my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
             orders: wire!(OrdersState: limits, orders),
             probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
-            recordings: wire!(RecordingsState: routes, recordings; cache: Default::default()),
+            public_pages: wire!(PublicPagesState:
+                options, routes, accounts, rooms, item_media, search;
+                home: Default::default(), snapshots: SharedCache::new(snapshot::CAPACITY)),
+            recordings: wire!(RecordingsState: routes, rooms, recordings; cache: Default::default()),
             redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
-            video: wire!(VideoState: options, routes, limits, tokens, accounts, streams),
+            video: wire!(VideoState: options, routes, limits, tokens, accounts, rooms, streams),
             ws: wire!(SocketState:
-                options, routes, limits, tokens, uptime, rooms, submitter, chat, streams, draining;
+                options, routes, limits, tokens, uptime, rooms, live_updates, submitter, chat, streams, draining;
                 sockets: AtomicUsize::new(0), address_sockets: Mutex::default()),
             auctions,
             history,
+            item_media,
             search,
             services,
         }))
@@ -298,6 +309,7 @@ substates! {
     ItemMediaState => item_media,
     MyAuctionsState => my_auctions,
     OrdersState => orders,
+    PublicPagesState => public_pages,
     PushService => services.push,
     RecordingsState => recordings,
     SearchState => search,

@@ -311,6 +311,52 @@ impl From<&ChatMessage> for ChatBody {
 /// Reaction names, in the order of [`crate::ports::ReactionCounts`].
 pub(crate) const REACTIONS: [&str; 4] = ["heart", "clap", "fire", "wow"];
 
+/// An image or video of an item.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ItemMedia)]
+pub(crate) struct MediaBody {
+    pub(crate) id: String,
+    /// `picture` or `film`.
+    pub(crate) kind: &'static str,
+    /// The uploaded file's name.
+    pub(crate) name: String,
+    /// `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
+    /// `given_up` (an operator can retry it).
+    pub(crate) work: &'static str,
+    /// Progress in parts per million.
+    pub(crate) done_ppm: u32,
+    /// The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) why: Option<String>,
+    /// Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video.
+    pub(crate) at: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) shown: Option<MediaInfoBody>,
+}
+
+/// The metadata needed to display an image or video.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct MediaInfo {
+    /// Width of the largest rendition. `h` is its height.
+    pub(crate) w: u32,
+    pub(crate) h: u32,
+    /// The available widths.
+    pub(crate) sizes: Vec<u32>,
+    /// A blurred placeholder, as a `data:` URL.
+    pub(crate) blur: String,
+    /// A video's duration in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) film_ms: Option<u64>,
+}
+
+with_standard_names! {
+    /// The metadata of an image or video, as the API returns it.
+    struct MediaInfoBody(MediaInfo) {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        duration_ms: Option<u64> = film_ms,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]

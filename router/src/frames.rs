@@ -1,7 +1,7 @@
 //! The WebSocket frames that the server sends (`docs/api/websocket.md`).
 
 use crate::{
-    dto::{AuctionBody, ChatBody, ChatSettingsBody, EventBody, VerdictBody},
+    dto::{AuctionBody, ChatBody, ChatSettingsBody, EventBody, MediaBody, VerdictBody},
     http::problem::Problem,
 };
 use axum::extract::ws::Utf8Bytes;
@@ -111,6 +111,18 @@ pub(crate) enum ServerFrame<'a> {
     Names {
         a: &'a str,
         names: std::collections::BTreeMap<&'a str, &'a str>,
+    },
+    /// An item's images and videos that are ready, in display order. Sent after `watch`, and on each change.
+    Media {
+        a: &'a str,
+        items: Vec<MediaBody>,
+    },
+    /// A watched private topic changed for this user, who should fetch it again.
+    Invalidate {
+        /// `order`, `bidders` or `me`.
+        what: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        a: Option<&'a str>,
     },
     Pong {
         #[schema(value_type = f64)]

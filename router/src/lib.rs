@@ -17,8 +17,8 @@
 //!
 //! 1. `util`, `metrics`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
 //! 2. `routing`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`
-//! 3. The features, each with its own state: `room`, `chat`, `auctions`, `ws`, `video`, `recordings`, `item_media`,
-//!    `push`, `orders`, `search`, `history`, `accounts`, `admin`, `redis_sync`
+//! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
+//!    `orders`, `live_updates`, `ws`, `search`, `public_pages`, `history`, `accounts`, `admin`, `redis_sync`
 //! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
 
 mod account_store;
@@ -35,11 +35,13 @@ mod frames;
 mod history;
 mod http;
 mod item_media;
+mod live_updates;
 pub mod metrics;
 mod options;
 mod orders;
 pub mod ports;
 pub mod presence;
+mod public_pages;
 mod push;
 mod rate_limits;
 mod recordings;

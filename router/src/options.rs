@@ -196,6 +196,13 @@ impl Options {
     }
 }
 
+impl Options {
+    /// How long the home page's list, a snapshot and an item's public media are cached: a second by default.
+    pub(crate) fn public_cache_ttl(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.list_cache_ms.saturating_mul(4))
+    }
+}
+
 impl Default for Options {
     fn default() -> Options {
         Options {

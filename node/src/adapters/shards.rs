@@ -95,6 +95,13 @@ impl Auctions for ShardAdapter {
         self.peers.get(node)?.list(shard).await
     }
 
+    async fn top(&self, node: NodeId, shards: &[ShardId], limit: usize) -> Result<Vec<AuctionView>, PortError> {
+        if node == self.me {
+            return self.local.top(shards, limit).await;
+        }
+        self.peers.get(node)?.top(shards, limit).await
+    }
+
     async fn closed_ids(
         &self,
         node: NodeId,

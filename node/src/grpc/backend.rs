@@ -59,6 +59,14 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
     async fn read(&self, shard: ShardId, auction: &AuctionId, fresh: Freshness) -> Result<AuctionView, PortError>;
     /// Lists the auctions that have not closed.
     async fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
+    /// Ranks the auctions of several shards for the home page.
+    async fn top(&self, shards: &[ShardId], limit: usize) -> Result<Vec<AuctionView>, PortError> {
+        let mut views = Vec::new();
+        for shard in shards {
+            views.extend(self.list(*shard).await?);
+        }
+        Ok(router::ports::top_auctions(views, limit))
+    }
     /// Lists a page of closed auctions' ids, in order.
     fn closed_ids(&self, shard: ShardId, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>, PortError>;
     /// Reads up to `limit` events with a sequence number above `after`.

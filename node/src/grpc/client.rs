@@ -154,6 +154,17 @@ impl PeerClient {
         views.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
     }
 
+    /// Ranks the auctions of several shards for the home page. A node of release 0.1.0 fails the call.
+    pub(crate) async fn top(&self, shards: &[ShardId], limit: usize) -> Result<Vec<AuctionView>, PortError> {
+        let request = self.request(pb::TopRequest {
+            shards: shards.iter().map(|shard| shard.0).collect(),
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
+        });
+        let reply = self.shards().top(request).await.map_err(|s| self.port_error(&s))?;
+        let views = reply.into_inner().views.into_iter().map(AuctionView::from_proto);
+        views.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
+    }
+
     /// Lists a page of closed auctions' ids, in order.
     pub(crate) async fn closed_ids(
         &self,

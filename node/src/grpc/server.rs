@@ -130,6 +130,15 @@ impl Shards for ShardsService {
         }))
     }
 
+    async fn top(&self, request: Request<pb::TopRequest>) -> Result<Response<pb::ListReply>, Status> {
+        let request = request.into_inner();
+        let shards: Vec<ShardId> = request.shards.into_iter().map(ShardId).collect();
+        let top = self.local.top(&shards, request.limit.min(EVENTS_MAX) as usize).await;
+        Ok(Response::new(pb::ListReply {
+            views: top.map_err(to_status)?.iter().map(|v| v.to_proto()).collect(),
+        }))
+    }
+
     async fn over(&self, request: Request<pb::ListFinishedRequest>) -> Result<Response<pb::ListFinishedReply>, Status> {
         let request = request.into_inner();
         let after = (!request.after.is_empty())

@@ -16,6 +16,7 @@ use crate::{
     },
     orders::{self, service::OrderService},
     ports::Freshness,
+    room::Rooms,
     routing::{RouteError, ShardRouter},
 };
 use auction::{Id, Outcome, Phase};
@@ -36,6 +37,7 @@ const MAX_CONCURRENT_READS: usize = 8;
 pub(crate) struct MyAuctionsState {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) rooms: Arc<Rooms>,
     pub(crate) orders: Arc<OrderService>,
 }
 
@@ -139,7 +141,11 @@ async fn read_row(
     id: &Id,
     relations: Relations,
 ) -> Result<MyAuctionRow, Option<String>> {
-    let view = match state.routes.read(id, Freshness::AtLeast(0)).await {
+    let view = match state.rooms.current_view(id).await {
+        Some(view) => Ok(view),
+        None => state.routes.read(id, Freshness::AtLeast(0)).await,
+    };
+    let view = match view {
         Ok(view) => view,
         // A deleted draft that is about to leave the index.
         Err(RouteError::NotFound) => return Err(None),

@@ -25,6 +25,10 @@ pub(super) enum ClientFrame {
     },
     /// Unsubscribes from an auction.
     Leave { a: String },
+    /// Watches `me`, or the `media`, `order` or `bidders` of auction `a`. Only `media` needs no token.
+    Watch { what: String, a: Option<String> },
+    /// Ends a watch.
+    Unwatch { what: String, a: Option<String> },
     /// Places a bid. Repeating an `id` returns the same verdict.
     Bid {
         a: String,

@@ -21,7 +21,9 @@ use crate::{
         static_files,
     },
     item_media::{self, jobs, tus},
-    orders, push,
+    orders,
+    public_pages::{home, snapshot},
+    push,
     rate_limits::rate_limit_headers,
     recordings::{self, receipt},
     search,
@@ -167,10 +169,18 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
             get(recordings::handlers::file),
         )
         .route("/ws", get(ws::handshake::connect))
+        .merge(public_page_routes())
         .merge(video_routes())
         .merge(account_routes())
         .merge(item_media_routes())
         .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
+}
+
+/// Routes whose responses a CDN may share.
+fn public_page_routes() -> Router<AppState> {
+    Router::new()
+        .route("/api/v1/home", get(home::home))
+        .route("/api/v1/auctions/{id}/snapshot", get(snapshot::snapshot))
 }
 
 /// Routes that start a live video session.

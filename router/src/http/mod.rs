@@ -3,6 +3,7 @@
 pub(crate) mod extract;
 pub(crate) mod pagination;
 pub(crate) mod problem;
+pub(crate) mod public_json;
 pub(crate) mod range;
 pub(crate) mod static_files;
 pub(crate) mod trusted_proxies;

@@ -4,9 +4,14 @@
 //! an expiring signature. It is part of the path, so that relative URLs in a playlist inherit it, and it is the same on
 //! all nodes for hours, so that caches stay effective.
 
-use super::{ItemMediaState, worker};
+use super::{
+    ItemMediaState,
+    gallery::{self, signing_purpose},
+    worker,
+};
 use crate::{
     auth::{AuthUser, Caller, visibility::read_visible},
+    dto::MediaBody,
     http::{
         AuctionPath, Json,
         problem::{EdgeCode, Problem},
@@ -15,7 +20,7 @@ use crate::{
         },
     },
     ports::Freshness,
-    util::{renamed_fields::with_standard_names, time::wall_ms},
+    util::time::wall_ms,
 };
 use auction::{Id, Reason, Rights};
 use axum::{
@@ -24,7 +29,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
+use marketplace::item_media::{ItemMedia, MediaAction};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -35,52 +40,6 @@ const COVER_CACHE: &str = "public, max-age=60";
 /// Cache policy of the WebP fallback for an AVIF file, which may appear within a second or never.
 const FALLBACK_CACHE: &str = "public, max-age=3600";
 
-/// An image or video of an item.
-#[derive(Serialize, ToSchema)]
-#[schema(as = ItemMedia)]
-pub(crate) struct MediaBody {
-    id: String,
-    /// `picture` or `film`.
-    kind: &'static str,
-    /// The uploaded file's name.
-    name: String,
-    /// `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
-    /// `given_up` (an operator can retry it).
-    work: &'static str,
-    /// Progress in parts per million.
-    done_ppm: u32,
-    /// The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    why: Option<String>,
-    /// Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video.
-    at: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    shown: Option<MediaInfoBody>,
-}
-
-/// The metadata needed to display an image or video.
-#[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) struct MediaInfo {
-    /// Width of the largest rendition. `h` is its height.
-    w: u32,
-    h: u32,
-    /// The available widths.
-    sizes: Vec<u32>,
-    /// A blurred placeholder, as a `data:` URL.
-    blur: String,
-    /// A video's duration in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    film_ms: Option<u64>,
-}
-
-with_standard_names! {
-    /// The metadata of an image or video, as the API returns it.
-    struct MediaInfoBody(MediaInfo) {
-        #[serde(skip_serializing_if = "Option::is_none")]
-        duration_ms: Option<u64> = film_ms,
-    }
-}
-
 /// An item's images and videos.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Gallery {
@@ -89,60 +48,11 @@ pub(crate) struct Gallery {
 }
 
 impl Gallery {
-    fn of(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia], own: bool) -> Gallery {
-        let shared = state.store.as_ref().is_none_or(goods::MediaStore::is_shared);
-        let (map, me) = (state.routes.map(), state.routes.me());
-        let items = gallery
-            .iter()
-            .filter(|media| media.status == JobStatus::Ready || own && media.status != JobStatus::Deleted)
-            .map(|media| {
-                // Without a shared store, only the node that processed it has the files.
-                let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id.0 == media.node;
-                let node = map.nodes.values().find(is_remote_holder);
-                let host = match node {
-                    Some(node) => node.http.as_str(),
-                    None if shared => state.options.media_cdn_url.as_str(),
-                    None => "",
-                };
-                let is_ready = media.status == JobStatus::Ready;
-                MediaBody {
-                    id: String::from(&media.id),
-                    kind: media.kind.as_str(),
-                    name: media.name.clone(),
-                    work: media.status.as_str(),
-                    done_ppm: media.progress_ppm,
-                    why: Some(media.detail.clone()).filter(|why| !is_ready && !why.is_empty()),
-                    at: base_url(state, host, auction, &media.id),
-                    shown: is_ready
-                        .then(|| serde_json::from_str(&media.detail).ok())
-                        .flatten()
-                        .map(MediaInfoBody),
-                }
-            });
-        Gallery { items: items.collect() }
+    /// The seller's view, which includes what is not ready.
+    fn own(state: &ItemMediaState, auction: &Id, media: &[ItemMedia]) -> axum::Json<Gallery> {
+        let items = gallery::bodies(state, auction, media, true);
+        axum::Json(Gallery { items })
     }
-}
-
-/// The base URL of an image's or video's files, signed if URLs expire.
-fn base_url(state: &ItemMediaState, host: &str, auction: &Id, media: &Id) -> String {
-    // CDNs are configured to fetch and cache this prefix, so URLs use it instead of `/item-media/`.
-    let plain = format!("{}/goods/{auction}/{media}", host.trim_end_matches('/'));
-    let period_ms = u64::from(state.options.signed_url_hours) * 3_600_000;
-    if period_ms == 0 {
-        return plain;
-    }
-    // Rounding keeps the URL stable for one period and valid for one to two.
-    let end_ms = (wall_ms() / period_ms + 2) * period_ms;
-    let signature = state.signer.sign(
-        &signing_purpose(auction.as_str(), media.as_str()),
-        &format!("{end_ms:x}"),
-    );
-    format!("{plain}/until/{signature}")
-}
-
-/// The purpose string that binds a signature to one image or video.
-fn signing_purpose(auction: &str, media: &str) -> String {
-    format!("goods {auction}/{media}")
 }
 
 /// List an item's images and videos. The seller also sees those that are not ready.
@@ -153,10 +63,15 @@ pub(crate) async fn list(
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<Gallery>, Problem> {
-    let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
-    let own = user.is_some_and(|user| user.id == view.definition.seller);
-    let gallery = worker::read_gallery(&state, &auction).await?;
-    Ok(axum::Json(Gallery::of(&state, &auction, &gallery, own)))
+    let seller = gallery::authorize(&state, &auction, user.as_ref()).await?;
+    // Sellers must see their own changes, so they bypass the cache.
+    if user.is_some_and(|user| user.id == seller) {
+        let media = worker::read_gallery(&state, &auction).await?;
+        return Ok(Gallery::own(&state, &auction, &media));
+    }
+    let max_age = state.options.public_cache_ttl();
+    let items = gallery::public(&state, &auction, max_age).await?;
+    Ok(axum::Json(Gallery { items }))
 }
 
 /// A display order.
@@ -187,7 +102,7 @@ pub(crate) async fn arrange(
     let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();
     let gallery = worker::command(&state, &auction, user.actor(), MediaAction::Reorder { ids }).await?;
     let gallery = gallery.map_err(Problem::reason)?;
-    Ok(axum::Json(Gallery::of(&state, &auction, &gallery, true)))
+    Ok(Gallery::own(&state, &auction, &gallery))
 }
 
 /// Delete an image or video. For the seller, moderators and operators.
@@ -216,11 +131,12 @@ pub(crate) async fn delete(
         }
         result => result.map_err(Problem::reason)?,
     };
+    state.galleries.invalidate(&auction);
     // Without a shared store, the node that has the files deletes them on its next poll.
     if let Some(store) = &state.store {
         worker::delete_files(store, &auction, &id).await;
     }
-    Ok(axum::Json(Gallery::of(&state, &auction, &gallery, true)))
+    Ok(Gallery::own(&state, &auction, &gallery))
 }
 
 /// Redirect to an auction's cover image. Returns 204 if it has none.
@@ -232,16 +148,15 @@ pub(crate) async fn cover(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     // Drafts have no public cover. Their seller uses the media list.
-    read_visible(&state.routes, &auction, Freshness::AtLeast(0), None).await?;
-    let gallery = worker::read_gallery(&state, &auction).await?;
-    let first = Gallery::of(&state, &auction, &gallery, false).items.into_iter().next();
+    gallery::authorize(&state, &auction, None).await?;
+    let max_age = state.options.public_cache_ttl();
+    let items = gallery::public(&state, &auction, max_age).await?;
     let accepts = headers.get(header::ACCEPT).and_then(|accepts| accepts.to_str().ok());
     let kind = match accepts {
         Some(accepts) if accepts.contains("image/avif") => "avif",
         _ => "webp",
     };
-    let at = first.and_then(|media| Some(format!("{}/w{}.{kind}", media.at, cover_width(&media.shown?.0)?)));
-    let mut response = match at {
+    let mut response = match gallery::cover_url(&items, kind) {
         Some(at) => (StatusCode::FOUND, [(header::LOCATION, at)]).into_response(),
         None => StatusCode::NO_CONTENT.into_response(),
     };
@@ -249,12 +164,6 @@ pub(crate) async fn cover(
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     Ok(response)
-}
-
-/// The smallest width that is sharp enough for a card on a phone.
-fn cover_width(shown: &MediaInfo) -> Option<u32> {
-    let enough = shown.sizes.iter().copied().find(|width| *width >= 600);
-    enough.or_else(|| shown.sizes.last().copied())
 }
 
 /// Get a file of an image or video.

@@ -1,12 +1,13 @@
 //! Images and videos of auction items: resumable uploads, processing jobs and delivery.
 
+pub(crate) mod gallery;
 pub(crate) mod handlers;
 pub(crate) mod jobs;
 pub(crate) mod tus;
 pub(crate) mod worker;
 
 use crate::{
-    auth::signer::Signer, options::Options, ports::MediaJobs, rate_limits::RateLimits, records::AuditLog,
+    auth::signer::Signer, options::Options, ports::MediaJobs, rate_limits::RateLimits, records::AuditLog, room::Rooms,
     routing::ShardRouter,
 };
 use std::sync::Arc;
@@ -18,6 +19,8 @@ pub(crate) struct ItemMediaState {
     pub(crate) limits: Arc<RateLimits>,
     pub(crate) signer: Arc<Signer>,
     pub(crate) audit: AuditLog,
+    pub(crate) rooms: Arc<Rooms>,
+    pub(crate) galleries: gallery::GalleryCache,
     pub(crate) jobs: Arc<dyn MediaJobs>,
     /// `None` disables uploads and downloads on this node.
     pub(crate) store: Option<goods::MediaStore>,

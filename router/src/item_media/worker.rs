@@ -84,6 +84,7 @@ pub(crate) async fn command(
         async move { port.media_command(node, shard, auction, request).await }
     });
     let result = response.await?;
+    state.galleries.invalidate(auction);
     if let (Ok(gallery), Some(store)) = (&result, &state.store) {
         save_manifest(store, auction, gallery).await;
     }

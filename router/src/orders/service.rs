@@ -149,8 +149,12 @@ impl OrderService {
         applied.ok_or(OrderError::Rejected(reason))
     }
 
-    /// Applies the command, if any, at the shard's leader and returns the order.
-    async fn execute(&self, auction: &AuctionId, command: Option<OrderCommand>) -> Result<Arc<Order>, OrderError> {
+    /// Applies the command, if any, at the shard's leader and returns the order. Does no authorization.
+    pub(crate) async fn execute(
+        &self,
+        auction: &AuctionId,
+        command: Option<OrderCommand>,
+    ) -> Result<Arc<Order>, OrderError> {
         let shard = self.routes.shard_of(auction);
         let request = |node| self.port.order_command(node, shard, auction, command.clone());
         let result = self.routes.at_leader(shard, request).await.map_err(OrderError::Route)?;

@@ -4,6 +4,7 @@
 
 mod admin;
 mod chat;
+mod ranking;
 mod recordings;
 mod shards;
 mod streams;
@@ -11,6 +12,7 @@ mod streams;
 pub use crate::presence::ReactionCounts;
 pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, RestoreRequest, ShardBackup};
 pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats};
+pub use ranking::top_auctions;
 pub use recordings::{ClockMark, InitSegment, Recording, Recordings, Segment};
 pub use shards::{
     Accounts, AuctionHead, Auctions, ClockEstimate, ClusterMapSource, Freshness, MediaJobs, Orders, ShardClocks,

@@ -1,6 +1,6 @@
 //! The ports to the replicated state. A method that takes a `node` calls that node, which may be this one.
 
-use super::{PortError, Subscribed};
+use super::{PortError, Subscribed, top_auctions};
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ShardTime, Verdict};
 use futures_util::stream::BoxStream;
@@ -84,6 +84,16 @@ pub trait Auctions: Send + Sync + 'static {
 
     /// Lists the auctions in `node`'s replica that are not closed, sorted by id.
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
+
+    /// The [`top_auctions`] of `node`'s replicas of `shards`. Fails if one is missing, or if the node's release cannot
+    /// rank.
+    async fn top(&self, node: NodeId, shards: &[ShardId], limit: usize) -> Result<Vec<AuctionView>, PortError> {
+        let mut views = Vec::new();
+        for shard in shards {
+            views.extend(self.list(node, *shard).await?);
+        }
+        Ok(top_auctions(views, limit))
+    }
 
     /// Lists up to `limit` ids of closed auctions in `node`'s replica, sorted and starting after `after`.
     async fn closed_ids(

@@ -5,16 +5,12 @@ use crate::{
     auth::User,
     http::problem::{EdgeCode, Problem},
     ports::{Freshness, PortError, Recording, Recordings, Segment},
+    room::Rooms,
     routing::ShardRouter,
-    util::time::wall_ms,
+    util::{shared_cache::SharedCache, time::wall_ms},
 };
 use auction::{AuctionId, AuctionView, Event, Phase, Rights};
-use parking_lot::Mutex;
-use std::{
-    collections::HashMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
 const CAPACITY: usize = 64;
@@ -37,47 +33,22 @@ pub(crate) struct AuctionRecordings {
 /// State of the recording and receipt endpoints.
 pub(crate) struct RecordingsState {
     pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) rooms: Arc<Rooms>,
     pub(crate) recordings: Arc<dyn Recordings>,
     pub(crate) cache: RecordingCache,
 }
 
 pub(crate) struct RecordingCache {
-    loaded: Mutex<HashMap<AuctionId, (Instant, Arc<AuctionRecordings>)>>,
+    loaded: SharedCache<AuctionId, Arc<AuctionRecordings>, Problem>,
     permits: Semaphore,
 }
 
 impl Default for RecordingCache {
     fn default() -> RecordingCache {
         RecordingCache {
-            loaded: Mutex::default(),
+            loaded: SharedCache::new(CAPACITY),
             permits: Semaphore::new(MAX_CONCURRENT_LOADS),
         }
-    }
-}
-
-impl RecordingCache {
-    fn get(&self, auction: &AuctionId, at_least: u64) -> Option<Arc<AuctionRecordings>> {
-        let mut all = self.loaded.lock();
-        let fresh = |(at, loaded): &(Instant, Arc<AuctionRecordings>)| {
-            let is_final = matches!(loaded.view.phase, Phase::Closed(_))
-                && loaded
-                    .recordings
-                    .iter()
-                    .all(|recording| recording.status(now_us()) != RecordingStatus::Live);
-            at.elapsed() < if is_final { FINAL_TTL } else { LIVE_TTL }
-        };
-        all.retain(|_, entry| fresh(entry));
-        let (_, loaded) = all.get(auction)?;
-        (loaded.view.seq >= at_least).then(|| loaded.clone())
-    }
-
-    fn insert(&self, auction: &AuctionId, loaded: &Arc<AuctionRecordings>) {
-        let mut all = self.loaded.lock();
-        if all.len() >= CAPACITY {
-            let oldest = all.iter().min_by_key(|(_, (at, _))| *at).map(|(id, _)| id.clone());
-            oldest.and_then(|id| all.remove(&id));
-        }
-        all.insert(auction.clone(), (Instant::now(), loaded.clone()));
     }
 }
 
@@ -91,40 +62,34 @@ pub(crate) async fn load(
     auction: &AuctionId,
     at_least: u64,
 ) -> Result<Arc<AuctionRecordings>, Problem> {
-    let cache = &state.cache;
-    if let Some(loaded) = cache.get(auction, at_least) {
-        return Ok(loaded);
-    }
-    // Wait for a requested version before taking a permit, so that a bogus version blocks only its own request.
-    // Players, which come in large numbers, request none.
-    let at_least = match at_least {
-        0 => 0,
-        named => state
-            .routes
-            .read(auction, Freshness::AtLeast(named))
-            .await?
-            .seq
-            .min(named),
+    // Wait for a version that this edge has not seen before joining the shared load, so that a bogus version blocks only
+    // its own request.
+    let at_least = if at_least <= state.rooms.latest_seq(auction).unwrap_or(0) {
+        at_least
+    } else {
+        let view = state.routes.read(auction, Freshness::AtLeast(at_least)).await?;
+        view.seq.min(at_least)
     };
+    let is_fresh = |loaded: &Arc<AuctionRecordings>, age: Duration| loaded.view.seq >= at_least && age < loaded.ttl();
+    let read = Box::pin(read(state, auction, at_least));
+    state.cache.loaded.get(auction, is_fresh, read).await
+}
+
+async fn read(state: &RecordingsState, auction: &AuctionId, at_least: u64) -> Result<Arc<AuctionRecordings>, Problem> {
     // The semaphore is never closed.
-    let _permit = cache.permits.acquire().await.ok();
-    if let Some(loaded) = cache.get(auction, at_least) {
-        return Ok(loaded);
-    }
+    let _permit = state.cache.permits.acquire().await.ok();
     let view = state.routes.read(auction, Freshness::AtLeast(at_least)).await?;
     let first = state.routes.events(auction, 0, 1, view.seq.min(1)).await?;
     let before = view.seq.saturating_sub(TAIL as u64);
     let tail = state.routes.events(auction, before, TAIL, view.seq).await?;
     let recordings = state.recordings.list(auction).await.map_err(store_error)?;
     let all = first.iter().chain(&tail).map(|event| &**event);
-    let loaded = Arc::new(AuctionRecordings {
+    Ok(Arc::new(AuctionRecordings {
         timeline: Timeline::of(all),
         view,
         tail,
         recordings,
-    });
-    cache.insert(auction, &loaded);
-    Ok(loaded)
+    }))
 }
 
 pub(crate) fn store_error(error: PortError) -> Problem {
@@ -141,6 +106,12 @@ pub(crate) fn store_error(error: PortError) -> Problem {
 }
 
 impl AuctionRecordings {
+    fn ttl(&self) -> Duration {
+        let has_ended = |recording: &Recording| recording.status(now_us()) != RecordingStatus::Live;
+        let is_final = matches!(self.view.phase, Phase::Closed(_)) && self.recordings.iter().all(has_ended);
+        if is_final { FINAL_TTL } else { LIVE_TTL }
+    }
+
     /// Whether the user is the seller or an operator, who see the whole recording.
     pub(crate) fn is_own(&self, user: Option<&User>) -> bool {
         user.is_some_and(|user| {

@@ -16,6 +16,7 @@ mod fanout;
 mod feed;
 mod names;
 mod publish;
+mod shared_view;
 mod ticker;
 pub(crate) mod users;
 

@@ -49,7 +49,7 @@ pub(crate) struct ShardRouter {
     map: watch::Receiver<Arc<ClusterMap>>,
     roster: watch::Receiver<Arc<Roster>>,
     me: NodeId,
-    request_timeout: Duration,
+    pub(crate) request_timeout: Duration,
     deadline: Duration,
     leaders: RwLock<BTreeMap<ShardId, CachedLeader>>,
 }

@@ -274,6 +274,13 @@ pub(crate) async fn search(
     Ok(([(header::CONTENT_TYPE, "application/json")], found).into_response())
 }
 
+/// The latest closed auctions.
+pub(crate) async fn latest_closed(state: &Arc<SearchState>, limit: u32) -> Result<Vec<api::Auction>, Problem> {
+    let found = page(state, &QueryPlan::all("closed".into()), Some(limit), None).await?;
+    let parse = |item: &SearchResult| serde_json::from_str(item.auction.get()).ok();
+    Ok(found.items.iter().filter_map(parse).collect())
+}
+
 /// List all closed auctions that the caller bid on.
 #[utoipa::path(get, path = "/api/v1/me/history", params(PageQuery),
     responses((status = 200, body = SearchPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]

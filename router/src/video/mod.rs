@@ -13,6 +13,7 @@ use crate::{
     options::Options,
     ports::Streams,
     rate_limits::RateLimits,
+    room::Rooms,
     routing::ShardRouter,
     util::ids::is_registered,
 };
@@ -31,6 +32,7 @@ pub(crate) struct VideoState {
     pub(crate) limits: Arc<RateLimits>,
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) rooms: Arc<Rooms>,
     pub(crate) streams: Arc<dyn Streams>,
 }
 

@@ -85,7 +85,11 @@ async fn offer(
     let OfferQuery { region } = query(Query::try_from_uri(request.uri()))?;
     let sdp = text(state, request, "application/sdp").await?;
     let check = |view: &AuctionView| authorize(view, user, action);
-    let view = authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?;
+    let view = if action == Access::Publish {
+        authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?
+    } else {
+        state.rooms.authorize_shared(auction, check).await?
+    };
     let tag = ice_session::tag(&sdp);
     let streams = &state.streams;
     let result = if action == Access::Publish {

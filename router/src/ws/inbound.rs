@@ -57,12 +57,16 @@ impl Session {
             Some("hello") => self.hello(&fields),
             Some("join") => self.join(&fields),
             Some("leave") => self.leave(&fields),
+            Some("watch") => self.set_watch(&fields, true),
+            Some("unwatch") => self.set_watch(&fields, false),
             Some("bid") => self.slow_bid(&fields),
             Some("chat") => self.chat(&fields),
             Some("capture") => self.capture(&fields),
             Some("latency" | "seen") => self.record_latency(&fields),
             Some("react") => self.react(&fields),
-            _ => self.strike("t must be one of hello, join, leave, bid, chat, react, ping, capture, latency"),
+            _ => self.strike(
+                "t must be one of hello, join, leave, watch, unwatch, bid, chat, react, ping, capture, latency",
+            ),
         }
     }
 

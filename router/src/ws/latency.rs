@@ -20,7 +20,7 @@ use serde_json::{Map, Value};
 use std::time::Duration;
 
 /// Optional client frames, advertised in `hello` so that a page never sends them to an older edge.
-pub(super) const CAPABILITIES: &[&str] = &["capture", "latency", "seen", "react"];
+pub(super) const CAPABILITIES: &[&str] = &["capture", "latency", "seen", "react", "watch"];
 /// The measured stages, their sum (`whole`), and the age of the frame on screen at the close (`hammer`).
 const LEGS: [&str; 8] = [
     "uplink", "hops", "receive", "buffer", "decode", "display", "whole", "hammer",

@@ -18,12 +18,14 @@ pub(crate) mod handshake;
 mod inbound;
 mod latency;
 mod reply_queue;
+mod watches;
 
 use crate::{
     auctions::submit::CommandSubmitter,
     auth::{Tokens, User},
     chat::service::ChatService,
     frames::{ServerFrame, encode},
+    live_updates::{LiveUpdates, Watch},
     metrics,
     options::Options,
     ports::{ChatMessage, Streams},
@@ -59,6 +61,7 @@ pub(crate) struct SocketState {
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) uptime: Uptime,
     pub(crate) rooms: Arc<Rooms>,
+    pub(crate) live_updates: Arc<LiveUpdates>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) chat: Arc<ChatService>,
     pub(crate) streams: Arc<dyn Streams>,
@@ -159,6 +162,7 @@ struct Session {
     replies: Arc<ReplyQueue>,
     joined: Vec<Joined>,
     joins: u64,
+    watches: Vec<Watch>,
     /// Queue of the chat task, which is spawned on first use.
     chat_sender: Option<mpsc::Sender<(AuctionId, ChatMessage)>>,
     /// Queue of the bid task, which is spawned on first use.
@@ -189,6 +193,7 @@ impl Session {
             replies,
             joined: Vec::new(),
             joins: 0,
+            watches: Vec::new(),
             chat_sender: None,
             bid_sender: None,
             strikes: 0,

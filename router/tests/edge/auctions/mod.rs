@@ -1,6 +1,8 @@
-//! Auctions: drafts, orders, search, and routing of commands to shard leaders.
+//! Auctions: drafts, orders, search, public pages, live updates, and routing of commands to shard leaders.
 
 pub(crate) mod drafts;
+pub(crate) mod live_updates;
 pub(crate) mod orders;
+pub(crate) mod public_pages;
 pub(crate) mod routing;
 pub(crate) mod search;

@@ -61,6 +61,32 @@ impl FakeMedia {
         }
     }
 
+    /// Adds an image that is ready, in widths of 320, 640 and 1,280.
+    pub(crate) fn add_ready(&self, auction: &str, seller: &str, item: &str) {
+        let add = MediaAction::Add {
+            id: id(item),
+            kind: MediaKind::Image,
+            name: "a.png".into(),
+            node: 1,
+            lease_ms: 60_000,
+        };
+        let complete = MediaAction::Complete {
+            id: id(item),
+            node: 1,
+            detail: r#"{"w":1280,"h":720,"sizes":[320,640,1280],"blur":""}"#.into(),
+        };
+        for (who, rights, action) in [(seller, Rights::SELLER, add), ("system", Rights::SYSTEM, complete)] {
+            let command = MediaCommand {
+                auction: id(auction),
+                actor: Actor { id: id(who), rights },
+                now_ms: NOW_MS,
+                action,
+            };
+            let applied = self.galleries.lock().apply(&command, |_| Some(&command.actor.id));
+            applied.unwrap();
+        }
+    }
+
     pub(crate) fn apply<'s>(
         &self,
         command: MediaCommand,

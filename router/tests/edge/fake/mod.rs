@@ -79,6 +79,10 @@ pub(crate) struct Fake {
     closed_page_requests: watch::Sender<Vec<Option<AuctionId>>>,
     /// Requests for closed auctions with this cursor block.
     blocked_cursor: watch::Sender<Option<AuctionId>>,
+    /// Reads of auctions, lists and media so far.
+    reads: watch::Sender<usize>,
+    /// Wakes every watch after any media, order or account command.
+    topics: watch::Sender<()>,
     pub(crate) accounts: Arc<FakeAccounts>,
     pub(crate) media: Arc<media::FakeMedia>,
 }
@@ -127,12 +131,30 @@ impl Fake {
             slow: Arc::default(),
             closed_page_requests: watch::Sender::default(),
             blocked_cursor: watch::Sender::default(),
+            reads: watch::Sender::default(),
+            topics: watch::Sender::default(),
             accounts: Arc::default(),
             media: Arc::default(),
         }
     }
 
+    fn count_read(&self) {
+        self.reads.send_modify(|reads| *reads += 1);
+    }
+
     // Test controls.
+
+    pub(crate) fn reads(&self) -> usize {
+        *self.reads.borrow()
+    }
+
+    pub(crate) async fn wait_for_reads(&self, count: usize) {
+        self.reads.subscribe().wait_for(|reads| *reads >= count).await.unwrap();
+    }
+
+    pub(crate) async fn wait_until_unwatched(&self) {
+        self.topics.closed().await;
+    }
 
     pub(crate) fn script(&self, reply: Reply, after_applying: bool) {
         self.inner.lock().scripted.push_back((reply, after_applying));

@@ -11,6 +11,7 @@ use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, Order, OrderResult},
+    topic::Topic,
 };
 use placement::{NodeId, ShardId};
 use router::ports::{
@@ -62,6 +63,7 @@ impl Auctions for Fake {
         auction: &AuctionId,
         fresh: Freshness,
     ) -> Result<AuctionView, PortError> {
+        self.count_read();
         let mut inner = self.inner.lock();
         match fresh {
             Freshness::Linearizable => inner.leads(node)?,
@@ -82,6 +84,7 @@ impl Auctions for Fake {
     }
 
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
+        self.count_read();
         let inner = self.inner.lock();
         inner.reach(node)?;
         let map = self.map.borrow().clone();
@@ -144,6 +147,17 @@ impl Auctions for Fake {
         Ok(stream::iter(first).chain(UnboundedReceiverStream::new(rx)).boxed())
     }
 
+    async fn watch(&self, node: NodeId, _: ShardId, _: &Topic) -> Result<Option<BoxStream<'static, ()>>, PortError> {
+        self.inner.lock().reach(node)?;
+        let mut changes = self.topics.subscribe();
+        changes.mark_changed();
+        let changes = stream::unfold(changes, |mut changes| async move {
+            changes.changed().await.ok()?;
+            Some(((), changes))
+        });
+        Ok(Some(changes.boxed()))
+    }
+
     async fn events(
         &self,
         node: NodeId,
@@ -170,6 +184,9 @@ impl Accounts for Fake {
         command: AccountOp,
     ) -> Result<AccountResult, PortError> {
         self.inner.lock().leads(node)?;
+        if !matches!(command, AccountOp::Read) {
+            self.topics.send_replace(());
+        }
         Ok(self.accounts.apply(person, command))
     }
 
@@ -193,6 +210,7 @@ impl Orders for Fake {
         let Inner { orders, shard, .. } = &mut *inner;
         if let Some(request) = request {
             let request = order::OrderCommand { now_ms, ..request };
+            self.topics.send_replace(());
             return Ok(orders.apply(&request, |auction| shard.sale(auction)));
         }
         let known = orders.get(auction).cloned();
@@ -217,9 +235,11 @@ impl MediaJobs for Fake {
         let inner = self.inner.lock();
         let Some(request) = request else {
             inner.reach(node)?;
+            self.count_read();
             return Ok(self.media.of(auction));
         };
         inner.leads(node)?;
+        self.topics.send_replace(());
         Ok(self
             .media
             .apply(request, |auction| inner.shard.seller(auction, Access::ItemMedia)))

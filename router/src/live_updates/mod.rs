@@ -1,0 +1,150 @@
+//! Pushes changes of item media, orders, bidder approvals and accounts to the sockets that watch them.
+//!
+//! ```text
+//!   shard --change--> one task per topic --reads it once--> the watchers whom it concerns
+//! ```
+//!
+//! All watchers of a topic on this edge share one task, so the shard's work does not depend on their number. Item media
+//! is public and is sent as a value. The other topics are private: a user whose part changed gets `invalidate`, and
+//! fetches it through the HTTP API, which authorizes the read.
+
+mod source;
+
+use crate::{
+    item_media::ItemMediaState, options::Options, orders::service::OrderService, room::users::FrameQueue,
+    routing::ShardRouter,
+};
+use auction::{AuctionId, Id};
+use axum::extract::ws::Utf8Bytes;
+use parking_lot::Mutex;
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+use tokio::task::AbortHandle;
+
+/// What a socket can watch.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(crate) enum WatchTopic {
+    Media(AuctionId),
+    Order(AuctionId),
+    Bidders(AuctionId),
+    Account(Id),
+}
+
+/// One version of a topic.
+struct Update {
+    frame: Utf8Bytes,
+    /// For a private topic, a fingerprint of what each user concerned would read.
+    parties: Option<HashMap<Id, u64>>,
+}
+
+impl Update {
+    /// Whether this version changes anything for `user`, who knows `before`.
+    fn concerns(&self, user: Option<&Id>, before: Option<&Update>) -> bool {
+        let fingerprint = |update: &Update| update.parties.as_ref()?.get(user?).copied();
+        match self.parties {
+            Some(_) => fingerprint(self) != before.and_then(fingerprint),
+            None => before.is_none_or(|before| before.frame != self.frame),
+        }
+    }
+}
+
+struct Watcher {
+    user: Option<Id>,
+    queue: Arc<dyn FrameQueue>,
+}
+
+/// A topic that has watchers.
+pub(crate) struct WatchedTopic {
+    /// The number of the first watch. It keeps an aborted task from publishing to a successor.
+    generation: u64,
+    watchers: HashMap<u64, Watcher>,
+    latest: Option<Update>,
+    task: AbortHandle,
+}
+
+/// The watched topics of an edge.
+pub(crate) struct LiveUpdates {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) item_media: Arc<ItemMediaState>,
+    pub(crate) orders: Arc<OrderService>,
+    pub(crate) topics: Mutex<HashMap<WatchTopic, WatchedTopic>>,
+    pub(crate) next_watch: AtomicU64,
+}
+
+impl LiveUpdates {
+    /// Sends the topic's current version, if it concerns `user`, and then each change. `None` if this edge watches too
+    /// many topics.
+    pub(crate) fn watch(
+        self: &Arc<Self>,
+        topic: WatchTopic,
+        user: Option<Id>,
+        queue: Arc<dyn FrameQueue>,
+    ) -> Option<Watch> {
+        let number = self.next_watch.fetch_add(1, Ordering::Relaxed);
+        // Enough for the media of every room, and for an account and an order on every socket.
+        let topics_max = self.options.sockets_max.saturating_mul(2);
+        let mut topics = self.topics.lock();
+        if topics.len() >= topics_max.saturating_add(self.options.rooms_max) && !topics.contains_key(&topic) {
+            return None;
+        }
+        let watched = topics.entry(topic.clone()).or_insert_with(|| WatchedTopic {
+            generation: number,
+            watchers: HashMap::new(),
+            latest: None,
+            task: tokio::spawn(source::follow(self.clone(), topic.clone(), number)).abort_handle(),
+        });
+        let latest = watched.latest.as_ref();
+        if let Some(latest) = latest.filter(|latest| latest.concerns(user.as_ref(), None)) {
+            queue.enqueue_frame(latest.frame.clone());
+        }
+        watched.watchers.insert(number, Watcher { user, queue });
+        Some(Watch {
+            updates: self.clone(),
+            topic,
+            number,
+        })
+    }
+
+    fn publish(&self, topic: &WatchTopic, generation: u64, update: Update) {
+        let mut topics = self.topics.lock();
+        let Some(watched) = topics.get_mut(topic).filter(|watched| watched.generation == generation) else {
+            return;
+        };
+        let concerned = watched.watchers.values();
+        let concerned = concerned.filter(|watcher| update.concerns(watcher.user.as_ref(), watched.latest.as_ref()));
+        let queues: Vec<_> = concerned.map(|watcher| watcher.queue.clone()).collect();
+        let frame = update.frame.clone();
+        watched.latest = Some(update);
+        drop(topics);
+        for queue in queues {
+            queue.enqueue_frame(frame.clone());
+        }
+    }
+}
+
+/// One socket's watch of a topic. It ends when it is dropped.
+pub(crate) struct Watch {
+    updates: Arc<LiveUpdates>,
+    pub(crate) topic: WatchTopic,
+    number: u64,
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let mut topics = self.updates.topics.lock();
+        let Some(watched) = topics.get_mut(&self.topic) else {
+            return;
+        };
+        watched.watchers.remove(&self.number);
+        if watched.watchers.is_empty() {
+            watched.task.abort();
+            topics.remove(&self.topic);
+        }
+    }
+}

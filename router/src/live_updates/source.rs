@@ -1,0 +1,118 @@
+//! The task behind a watched topic: waits for a change at the shard, reads the new version and publishes it.
+
+use super::{LiveUpdates, Update, WatchTopic};
+use crate::{
+    frames::{ServerFrame, encode},
+    http::problem::Problem,
+    item_media::gallery,
+    orders::service::OrderError,
+    ports::Freshness,
+};
+use auction::{ApprovalStatus, AuctionId, Id};
+use futures_util::{StreamExt as _, stream};
+use marketplace::topic::Topic;
+use placement::NodeId;
+use std::{
+    collections::HashMap,
+    hash::{DefaultHasher, Hash, Hasher as _},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time;
+
+/// Minimum time between two reads of a topic. Changes in between merge.
+const MIN_INTERVAL: Duration = Duration::from_millis(200);
+/// Item media is read again without a change, because its signed URLs expire.
+const MEDIA_REFRESH: Duration = Duration::from_secs(600);
+/// Shards do not report changes of approvals, so the edge polls once for all of its watchers.
+const BIDDERS_REFRESH: Duration = Duration::from_secs(2);
+const RETRY_MAX: Duration = Duration::from_secs(10);
+
+/// Runs until the topic's last watch aborts it.
+pub(super) async fn follow(updates: Arc<LiveUpdates>, topic: WatchTopic, generation: u64) {
+    let routes = &updates.routes;
+    let (mut changes, refresh) = match &topic {
+        WatchTopic::Media(id) => (routes.changes(Topic::Media(id.clone())), Some(MEDIA_REFRESH)),
+        WatchTopic::Order(id) => (routes.changes(Topic::Order(id.clone())), None),
+        WatchTopic::Account(id) => (routes.changes(Topic::Account(id.clone())), None),
+        WatchTopic::Bidders(_) => {
+            let at_once = stream::iter([routes.me()]).chain(stream::pending());
+            (at_once.boxed(), Some(BIDDERS_REFRESH))
+        }
+    };
+    let (mut changed_at, mut backoff, mut version) = (changes.next().await, MIN_INTERVAL, 0);
+    while let Some(node) = changed_at {
+        version += 1;
+        let read_again = match read(&updates, &topic, node, version).await {
+            Ok(update) => {
+                updates.publish(&topic, generation, update);
+                backoff = MIN_INTERVAL;
+                refresh
+            }
+            Err(problem) => {
+                tracing::debug!(?topic, code = problem.code, "failed to read a watched topic");
+                backoff = (backoff * 2).min(RETRY_MAX);
+                Some(backoff)
+            }
+        };
+        time::sleep(MIN_INTERVAL).await;
+        changed_at = match read_again {
+            Some(delay) => time::timeout(delay, changes.next()).await.unwrap_or(changed_at),
+            None => changes.next().await,
+        };
+    }
+}
+
+/// Reads a topic after `node` reported a change.
+async fn read(updates: &LiveUpdates, topic: &WatchTopic, node: NodeId, version: u64) -> Result<Update, Problem> {
+    let (what, a, parties) = match topic {
+        WatchTopic::Media(auction) => {
+            let items = gallery::public_after_change(&updates.item_media, auction, node).await?;
+            let a = auction.as_str();
+            return Ok(Update {
+                frame: encode(&ServerFrame::Media { a, items }),
+                parties: None,
+            });
+        }
+        WatchTopic::Order(auction) => ("order", Some(auction), order_parties(updates, auction).await?),
+        WatchTopic::Bidders(auction) => ("bidders", Some(auction), bidders(updates, auction).await?),
+        WatchTopic::Account(user) => ("me", None, HashMap::from([(user.clone(), version)])),
+    };
+    let a = a.map(Id::as_str);
+    Ok(Update {
+        frame: encode(&ServerFrame::Invalidate { what, a }),
+        parties: Some(parties),
+    })
+}
+
+/// The seller and the current buyer.
+async fn order_parties(updates: &LiveUpdates, auction: &AuctionId) -> Result<HashMap<Id, u64>, Problem> {
+    let order = match updates.orders.execute(auction, None).await {
+        Ok(order) => order,
+        Err(OrderError::NotSold) => return Ok(HashMap::new()),
+        Err(error) => return Err(error.into()),
+    };
+    let visible = fingerprint((order.offer, order.status.as_str(), order.due_ms));
+    Ok(HashMap::from([
+        (order.seller.clone(), visible),
+        (order.buyer.clone(), visible),
+    ]))
+}
+
+/// The users that have an approval status.
+async fn bidders(updates: &LiveUpdates, auction: &AuctionId) -> Result<HashMap<Id, u64>, Problem> {
+    let view = updates.routes.read(auction, Freshness::AtLeast(0)).await?;
+    let visible = |status: ApprovalStatus| match status {
+        ApprovalStatus::Requested => fingerprint("requested"),
+        ApprovalStatus::Approved { up_to } => fingerprint(up_to),
+        ApprovalStatus::Banned { .. } => fingerprint("banned"),
+    };
+    let bidders = view.bidders.into_iter();
+    Ok(bidders.map(|(user, status)| (user, visible(status))).collect())
+}
+
+fn fingerprint(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}

@@ -1,0 +1,51 @@
+//! An auction's public state, for clients that poll through a CDN instead of holding a WebSocket.
+
+use super::PublicPagesState;
+use crate::{
+    auctions::queries::auction_body,
+    auth::visibility::authorize_view,
+    dto::AuctionBody,
+    http::{AuctionPath, problem::Problem, public_json::PublicJson},
+    ports::Freshness,
+    routing::RouteError,
+    util::shared_cache::SharedCache,
+};
+use auction::AuctionId;
+use axum::{extract::State, http::HeaderMap, response::Response};
+use std::sync::Arc;
+
+/// Auctions whose snapshots are cached.
+pub(crate) const CAPACITY: usize = 1_024;
+
+/// The inner error means that the auction is private or does not exist. It is cached too.
+type Snapshot = Result<Arc<PublicJson>, Problem>;
+
+pub(crate) type SnapshotCache = SharedCache<AuctionId, Snapshot, Problem>;
+
+/// Get an auction's public state, up to a second old. A CDN may cache it for another second.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/snapshot", params(("id" = String, Path)),
+    responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-None-Match`"))),
+        (status = 304), (status = 404, body = Problem), (status = 409, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn snapshot(
+    State(state): State<Arc<PublicPagesState>>,
+    AuctionPath(auction): AuctionPath,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let cached = state
+        .snapshots
+        .get(&auction, |_, age| state.is_fresh(age), load(&state, &auction));
+    Ok(cached.await??.respond(&headers))
+}
+
+async fn load(state: &PublicPagesState, auction: &AuctionId) -> Result<Snapshot, Problem> {
+    let view = match state.rooms.current_view(auction).await {
+        Some(view) => view,
+        None => match state.routes.read(auction, Freshness::AtLeast(0)).await {
+            Ok(view) => view,
+            Err(RouteError::NotFound) => return Ok(Err(RouteError::NotFound.into())),
+            Err(why) => return Err(why.into()),
+        },
+    };
+    let body = authorize_view(&view, None).and_then(|()| PublicJson::encode(&auction_body(&state.routes, &view)));
+    Ok(body.map(Arc::new))
+}

@@ -1,0 +1,101 @@
+//! A bounded read-through cache with request coalescing (single flight), for values that a whole audience asks for.
+//!
+//! Unlike [`super::single_flight`] it keeps many keys, supports invalidation, and does not cache failures.
+
+use quick_cache::sync::Cache;
+use std::{
+    convert::Infallible,
+    hash::Hash,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::sync::Mutex;
+
+struct Loaded<V, E> {
+    result: Result<V, E>,
+    at: Instant,
+}
+
+/// Locked while its value is loaded.
+type Slot<V, E> = Arc<Mutex<Option<Loaded<V, E>>>>;
+
+pub(crate) struct SharedCache<K, V, E>(Cache<K, Slot<V, E>>);
+
+impl<K: Eq + Hash + Clone, V: Clone, E: Clone> SharedCache<K, V, E> {
+    pub(crate) fn new(capacity: usize) -> SharedCache<K, V, E> {
+        SharedCache(Cache::new(capacity))
+    }
+
+    /// Returns the cached value if `is_fresh` accepts it at its age, and loads it otherwise. A failure is returned only
+    /// to the callers that were already waiting for that load.
+    pub(crate) async fn get(
+        &self,
+        key: &K,
+        is_fresh: impl Fn(&V, Duration) -> bool,
+        load: impl Future<Output = Result<V, E>>,
+    ) -> Result<V, E> {
+        let arrived = Instant::now();
+        let Ok(slot) = self.0.get_or_insert_with(key, || Ok::<_, Infallible>(Slot::default()));
+        let mut slot = slot.lock().await;
+        let is_usable = |loaded: &&Loaded<V, E>| match &loaded.result {
+            Ok(value) => is_fresh(value, arrived.saturating_duration_since(loaded.at)),
+            Err(_) => loaded.at > arrived,
+        };
+        if let Some(loaded) = slot.as_ref().filter(is_usable) {
+            return loaded.result.clone();
+        }
+        let result = load.await;
+        *slot = Some(Loaded {
+            result: result.clone(),
+            at: Instant::now(),
+        });
+        result
+    }
+
+    /// Later callers get neither the cached value nor the result of a load that is already in flight.
+    pub(crate) fn invalidate(&self, key: &K) {
+        self.0.remove(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::future::ready;
+    use tokio::sync::oneshot;
+
+    type Answer = Result<&'static str, &'static str>;
+
+    fn get(cache: &SharedCache<u8, &'static str, &'static str>, answer: Answer) -> Option<Answer> {
+        cache.get(&0, |_, _| true, ready(answer)).now_or_never()
+    }
+
+    #[test]
+    fn waiters_share_a_load_and_only_they_share_its_failure() {
+        for (answer, later) in [(Ok("first"), Ok("first")), (Err("failed"), Ok("later"))] {
+            let (cache, (finish, loading)) = (SharedCache::new(64), oneshot::channel::<Answer>());
+            let load = loading.map(|answer| answer.unwrap_or(Err("dropped")));
+            let mut first = Box::pin(cache.get(&0, |_, _| true, load));
+            let mut waiter = Box::pin(cache.get(&0, |_, _| true, ready(Ok("waiter"))));
+            assert_eq!(first.as_mut().now_or_never(), None);
+            assert_eq!(waiter.as_mut().now_or_never(), None);
+            assert_eq!(finish.send(answer), Ok(()));
+            assert_eq!(first.now_or_never(), Some(answer));
+            assert_eq!(waiter.now_or_never(), Some(answer));
+            assert_eq!(get(&cache, Ok("later")), Some(later));
+        }
+    }
+
+    #[test]
+    fn invalidation_discards_a_load_in_flight() {
+        let (cache, (finish, loading)) = (SharedCache::new(64), oneshot::channel::<Answer>());
+        let load = loading.map(|answer| answer.unwrap_or(Err("dropped")));
+        let mut stale = Box::pin(cache.get(&0, |_, _| true, load));
+        assert_eq!(stale.as_mut().now_or_never(), None);
+        cache.invalidate(&0);
+        assert_eq!(finish.send(Ok("old")), Ok(()));
+        assert_eq!(stale.now_or_never(), Some(Ok("old")));
+        assert_eq!(get(&cache, Ok("new")), Some(Ok("new")));
+    }
+}

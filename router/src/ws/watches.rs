@@ -1,0 +1,57 @@
+//! The `watch` and `unwatch` frames, which subscribe a socket to [`crate::live_updates`].
+
+use super::{Flow, Session};
+use crate::{
+    frames::ServerFrame,
+    http::problem::{EdgeCode, Problem},
+    live_updates::WatchTopic,
+};
+use auction::{Id, Reason};
+use serde_json::{Map, Value};
+
+/// Topics that one socket may watch.
+const WATCHES_MAX: usize = 100;
+
+impl Session {
+    /// Starts a watch, or ends it. Starting one again sends the current version again.
+    pub(super) fn set_watch(&mut self, fields: &Map<String, Value>, is_wanted: bool) -> Flow {
+        let text = |name: &str| fields.get(name).and_then(Value::as_str);
+        let user = self.user.as_ref().map(|user| user.id.clone());
+        let topic = match (text("what"), text("a").and_then(Id::parse)) {
+            (Some("media"), Some(a)) => Some(WatchTopic::Media(a)),
+            (Some("order"), Some(a)) => user.is_some().then_some(WatchTopic::Order(a)),
+            (Some("bidders"), Some(a)) => user.is_some().then_some(WatchTopic::Bidders(a)),
+            (Some("me"), _) => user.clone().map(WatchTopic::Account),
+            _ => return self.strike("what must be me, or media, order or bidders with an auction id a"),
+        };
+        let Some(topic) = topic else {
+            return self.refuse_watch(Problem::unauthenticated("send hello with a token first"));
+        };
+        // The old watch ends last, so that its topic keeps its subscription.
+        let old = self.watches.iter().position(|watch| watch.topic == topic);
+        let _old = old.map(|index| self.watches.swap_remove(index));
+        if !is_wanted {
+            return Flow::Continue;
+        }
+        if self.watches.len() >= WATCHES_MAX {
+            return self.refuse_watch(Problem::reason(Reason::Rate).with_detail("at most 100 watches on one socket"));
+        }
+        let Some(watch) = self.state.live_updates.watch(topic, user, self.replies.clone()) else {
+            return self
+                .refuse_watch(Problem::edge(EdgeCode::Unavailable).with_detail("this edge has too many watches"));
+        };
+        // Most sockets have one watch.
+        self.watches.reserve_exact(1);
+        self.watches.push(watch);
+        Flow::Continue
+    }
+
+    fn refuse_watch(&self, problem: Problem) -> Flow {
+        self.send(&ServerFrame::Problem {
+            problem,
+            a: None,
+            id: None,
+        });
+        Flow::Continue
+    }
+}
