@@ -143,7 +143,7 @@ impl Services {
                 options, routes;
                 active_list: Default::default(), closed_pages: Default::default(),
                 page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
-            chat: wire!(ChatService: routes, limits, chats),
+            chat: wire!(ChatService: routes, limits, chats, rooms),
             orders: wire!(OrderService:
                 options, routes, push, payments;
                 port: ports.orders.clone(), uncleared: AtomicUsize::new(0)),

@@ -1,4 +1,4 @@
-//! Viewer counts that edges exchange through the auction's leader. With Redis available, they use that instead.
+//! Viewer counts that edges exchange through the auction's leader.
 //!
 //! The current viewer count is the sum of the edges' latest reports. Unique viewers cannot be summed, because viewers
 //! move between edges, so they are estimated with a HyperLogLog. Merging is commutative and idempotent, so both sides

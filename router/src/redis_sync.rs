@@ -1,4 +1,4 @@
-//! The periodic task that synchronizes rate limits, revocations and viewer counts with Redis.
+//! The periodic task that synchronizes rate limits, revocations and unique viewers with Redis.
 
 use crate::{
     auth::Tokens,
@@ -11,7 +11,6 @@ use crate::{
 use auction::Id;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
-use placement::NodeId;
 use std::{
     hash::Hash,
     net::IpAddr,
@@ -124,27 +123,20 @@ async fn sync_limiter<K: Hash + Eq + Clone>(
     }
 }
 
+/// Shares the unique viewers, so that their count outlives the rooms. The leader sums the current viewers. This edge's
+/// own count is still written, because edges of release 0.1.0 read it.
 async fn sync_viewers(state: &Arc<RedisSync>) {
     let me = state.routes.me();
-    let nodes: Vec<NodeId> = state.routes.map().nodes.keys().copied().collect();
-    let rooms = state.rooms.watched().into_iter().map(|room| {
-        let nodes = &nodes;
-        async move {
-            let (here, viewers_seen) = (room.people(), room.take_new_viewers());
-            let all = state
-                .redis
-                .sync_viewers(&room.id, (me, here), nodes, &viewers_seen)
-                .await;
-            match all {
-                Some(ViewerCounts {
-                    viewers,
-                    unique_viewers: viewers_seen,
-                }) => {
-                    room.set_remote_counts(viewers.saturating_sub(here as u64), viewers_seen);
-                }
-                // Report them in the next round.
-                None => viewers_seen.iter().for_each(|who| room.add_viewer(*who)),
-            }
+    let rooms = state.rooms.watched().into_iter().map(|room| async move {
+        let (here, new_viewers, nodes) = (room.people(), room.take_new_viewers(), [me]);
+        match state
+            .redis
+            .sync_viewers(&room.id, (me, here), &nodes, &new_viewers)
+            .await
+        {
+            Some(ViewerCounts { unique_viewers, .. }) => room.raise_unique_viewers(unique_viewers),
+            // Report them in the next round.
+            None => new_viewers.iter().for_each(|who| room.add_viewer(*who)),
         }
     });
     stream::iter(rooms)

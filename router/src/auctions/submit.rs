@@ -1,7 +1,7 @@
 //! The path of a bid or any other auction command from this edge to its shard, shared by HTTP and WebSockets.
 //!
-//! A bid that the local replica can already decide is answered here. Any other passes admission control and goes to the
-//! shard's leader through the [`ShardRouter`], which retries until there is a verdict.
+//! A bid that the local replica or the auction's room can already decide is answered here. Any other passes admission
+//! control and goes to the shard's leader through the [`ShardRouter`], which retries until there is a verdict.
 
 use crate::{
     account_store::AccountStore,
@@ -70,12 +70,10 @@ impl CommandSubmitter {
         verdict
     }
 
-    /// Returns a bid's verdict if the local replica already determines it. Under load, most bids are too low on
-    /// arrival.
+    /// Returns a bid's verdict if this edge can already determine it. Under load, most bids are too low on arrival.
     pub(crate) fn local_verdict(&self, command: &Command) -> Option<Verdict> {
         let started = Instant::now();
-        let shard = self.routes.shard_of(&command.auction);
-        let verdict = self.routes.auctions.local_verdict(shard, command)?;
+        let verdict = self.final_verdict(command)?;
         let outcome = verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted");
         if verdict.outcome.is_ok() {
             // This is a retry. The edge that took the first attempt may have died before it updated the index.
@@ -83,6 +81,20 @@ impl CommandSubmitter {
                 .index_auction(&command.actor.id, &command.auction, account::Relations::BIDS);
         }
         metrics::bid(outcome, started.elapsed());
+        Some(verdict)
+    }
+
+    /// Asks the local replica, or the auction's room if this node has none.
+    fn final_verdict(&self, command: &Command) -> Option<Verdict> {
+        let shard = self.routes.shard_of(&command.auction);
+        let from_room = || {
+            let has_replica = self.routes.map().replica_on(shard, self.routes.me()).is_some();
+            if has_replica {
+                return None;
+            }
+            self.rooms.get(&command.auction)?.screen_bid(command)
+        };
+        let verdict = self.routes.auctions.local_verdict(shard, command).or_else(from_room)?;
         metrics::local_verdict();
         Some(verdict)
     }
@@ -96,10 +108,18 @@ impl CommandSubmitter {
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
         command.first_sent = self.first_sent(&command);
-        let _permit = match command.action {
-            Action::Bid { .. } | Action::MaxBid { .. } => Some(self.admit(&command.auction).await?),
+        let permit = match command.action {
+            Action::Bid { amount } | Action::MaxBid { maximum: amount, .. } => {
+                Some(self.admit(&command.auction, amount).await?)
+            }
             _ => None,
         };
+        // Higher bids have gone ahead of a bid that was queued.
+        if permit.as_ref().is_some_and(Permit::was_queued)
+            && let Some(verdict) = self.final_verdict(&command)
+        {
+            return Ok(verdict);
+        }
         let room = self.rooms.get(&command.auction);
         let verdict = self.routes.submit(command).await?;
         if let Some(room) = room {
@@ -109,13 +129,17 @@ impl CommandSubmitter {
     }
 
     /// Waits for a permit to send a bid to the auction's shard. See [`crate::routing::admission`].
-    async fn admit(&self, auction: &AuctionId) -> Result<Permit, Problem> {
+    async fn admit(&self, auction: &AuctionId, amount: Money) -> Result<Permit, Problem> {
         let shard = self.routes.shard_of(auction);
         let credit = match self.routes.auctions.admission_credit(shard) {
-            Some(granted) => (granted as usize / self.routes.map().nodes.len().max(1)).min(self.options.shard_bids_max),
+            Some(granted) => {
+                let reported = self.routes.auctions.admission_edges(shard);
+                let edges = reported.map_or_else(|| self.routes.map().nodes.len(), |edges| edges as usize);
+                (granted as usize / edges.max(1)).min(self.options.shard_bids_max)
+            }
             None => self.options.shard_bids_max,
         };
-        let permit = self.admission.acquire(shard, auction, credit).await;
+        let permit = self.admission.acquire(shard, auction, amount, credit).await;
         permit.map_err(|busy| {
             metrics::bid_shed();
             busy.into()

@@ -14,12 +14,13 @@
 mod evict;
 mod history_cache;
 pub(crate) mod moderation;
+mod reactions;
 pub(crate) mod service;
 pub mod word_filter;
 
 use crate::{
-    ports::{ChatEvent, ChatMessage, PortError, ReactionCounts},
-    presence::{PresenceReport, PresenceTally, RemotePresence},
+    ports::{ChatEvent, ChatMessage, PortError, ROOM_MESSAGES_PER_S, ReactionCounts},
+    presence::PresenceTally,
     redis_state::RedisState,
 };
 use auction::{AuctionId, Id};
@@ -67,7 +68,7 @@ impl Default for ChatLimits {
             history: 200,
             per_window: 10,
             window_ms: 10_000,
-            room_per_s: 500,
+            room_per_s: ROOM_MESSAGES_PER_S,
             senders: 10_000,
             rooms_max: 10_000,
             subscriber_lag_max: 256,
@@ -310,6 +311,8 @@ fn control_event(by: &Id, event: ChatEvent) -> ChatMessage {
 struct OpenChat {
     room: ChatRoom,
     reactions: ReactionCounts,
+    /// The totals last broadcast, while a cooldown is running.
+    cooling_reactions: Option<ReactionCounts>,
     presence: PresenceTally,
     subscribers: broadcast::Sender<ChatMessage>,
     /// Since when it has had no subscriber, from `ChatRegistry::started`. While it is set, `lines` has a buffer of one.
@@ -374,26 +377,6 @@ impl ChatRegistry {
         self.redis.save_message(auction, &event);
         let _ = chat.subscribers.send(event);
         Some(deleted)
-    }
-
-    /// Records an edge's presence report, broadcasts new reaction totals, and returns the other edges' counts. It does
-    /// not open a room: that would skip loading the history, and there would be no subscriber anyway.
-    pub fn report_presence(&self, auction: &AuctionId, epoch: u64, report: &PresenceReport) -> RemotePresence {
-        let now_ms = self.started.elapsed().as_millis() as u64;
-        let mut chats = self.chats.lock();
-        let Some(chat) = chats.get_mut(auction).filter(|chat| chat.room.epoch == epoch) else {
-            return RemotePresence::default();
-        };
-        if report.reactions != ReactionCounts::default() {
-            chat.reactions
-                .iter_mut()
-                .zip(report.reactions)
-                .for_each(|(sum, more)| *sum = sum.saturating_add(more));
-            let _ = chat
-                .subscribers
-                .send(control_event(auction, ChatEvent::Reactions(chat.reactions)));
-        }
-        chat.presence.record(report, now_ms)
     }
 
     /// Broadcasts changed moderation settings.
@@ -471,6 +454,7 @@ impl ChatRegistry {
         Some(chats.entry(auction.clone()).or_insert_with(|| OpenChat {
             room: ChatRoom::new(epoch, limits),
             reactions: ReactionCounts::default(),
+            cooling_reactions: None,
             presence: PresenceTally::default(),
             subscribers: broadcast::channel(1).0,
             idle_since: Some(self.started.elapsed()),

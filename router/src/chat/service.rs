@@ -1,9 +1,10 @@
-//! The edge's side of chat: rate-limits a message and forwards it to the leader that sequences it.
+//! The edge's side of chat: rejects a message if it can, and otherwise forwards it to the leader that sequences it.
 
 use crate::{
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Chats, PortError, parse_reason},
     rate_limits::RateLimits,
+    room::{ChatRefusal, Rooms},
     routing::{RouteError, ShardRouter},
 };
 use auction::AuctionId;
@@ -14,12 +15,20 @@ pub(crate) struct ChatService {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) limits: Arc<RateLimits>,
     pub(crate) chats: Arc<dyn Chats>,
+    pub(crate) rooms: Arc<Rooms>,
 }
 
 impl ChatService {
     /// Sends a chat message to the shard leader for sequencing.
     pub(crate) async fn post(&self, auction: &AuctionId, message: ChatMessage) -> Result<ChatMessage, Problem> {
         self.limits.check_chat(&message.from)?;
+        let room = self.rooms.get(auction);
+        let admitted = room.as_ref().map(|room| room.screen_chat(&message)).transpose();
+        let _in_flight = admitted.map_err(|refusal| match refusal {
+            ChatRefusal::Muted => Problem::edge(EdgeCode::Muted),
+            ChatRefusal::SlowMode => Problem::edge(EdgeCode::SlowMode),
+            ChatRefusal::Rate => Problem::rate(1_000),
+        })?;
         let shard = self.routes.shard_of(auction);
         let chats = &self.chats;
         let response = self.routes.at_leader(shard, |node| {

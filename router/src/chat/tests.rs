@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 use super::*;
+use crate::presence::PresenceReport;
 
 const NO_RULES: SenderRules = SenderRules {
     muted: false,
@@ -23,6 +24,23 @@ fn line(from: &str, id: &str, text: &str) -> ChatMessage {
         is_announcement: false,
         at_ms: 0,
     }
+}
+
+#[tokio::test]
+async fn the_reactions_of_many_edges_share_one_broadcast() {
+    let registry = ChatRegistry::new(ChatLimits::default(), RedisState::default());
+    let tea = Id::parse("tea").unwrap();
+    let subscriber = registry.follow(&tea, 1, None, None);
+    for edge in 0..200 {
+        let report = PresenceReport {
+            edge: placement::NodeId(edge),
+            reactions: [1, 0, 0, 0],
+            ..PresenceReport::default()
+        };
+        registry.report_presence(&tea, 1, &report);
+    }
+    let received: Vec<_> = subscriber.take(2).map(|line| line.event).collect().await;
+    assert_eq!(received, [1, 200].map(|n| Some(ChatEvent::Reactions([n, 0, 0, 0]))));
 }
 
 #[tokio::test]

@@ -10,6 +10,9 @@ use marketplace::moderation::{self, ChatModeration, ModerationResult};
 use placement::NodeId;
 use std::sync::Arc;
 
+/// Messages that the leader accepts per second in one room. More would be unreadable.
+pub const ROOM_MESSAGES_PER_S: usize = 500;
+
 /// A chat message or control event, sequenced by the shard's leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChatMessage {

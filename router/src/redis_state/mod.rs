@@ -135,11 +135,6 @@ impl RedisState {
         self.0.is_some()
     }
 
-    /// Whether Redis is configured and its last request succeeded.
-    pub(crate) fn is_healthy(&self) -> bool {
-        self.0.as_ref().is_some_and(|inner| inner.last_error.lock().is_none())
-    }
-
     /// Changes after each outage, in which data may have been lost. `None` without Redis.
     pub(crate) fn recoveries(&self) -> Option<watch::Receiver<u64>> {
         Some(self.0.as_ref()?.recoveries.subscribe())

@@ -2,12 +2,20 @@
 //!
 //! The feed comes from the nearest replica. If it ends, the room resumes from its last position on the next replica,
 //! and viewers notice nothing. A partitioned replica keeps its stream open but silent. The room detects that when
-//! verdicts or a periodic leader read show a version that the feed does not reach within a second, and then switches
+//! verdicts or the leader's head show a version that the feed does not reach within a second, and then switches
 //! replicas.
 
+mod bid_screen;
+mod chat_screen;
+mod leader;
+mod screens;
+
+pub(crate) use chat_screen::ChatRefusal;
+pub(super) use screens::Screens;
+
 use super::{
-    Room, RoomStatus, names,
-    publish::{publish_change, publish_chat, publish_event, publish_snapshot},
+    Room, names,
+    publish::{publish_change, publish_event, publish_snapshot},
     ticker::tick,
 };
 use crate::{
@@ -27,20 +35,16 @@ use tokio::{sync::mpsc, time};
 const TICK: Duration = Duration::from_millis(100);
 /// How long the feed may lag a known version.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often the feed is compared with the leader.
-const LAG_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How often an edge reports its viewer count to the leader.
-const PRESENCE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Spawns the tasks. They end when the room stops.
 pub(super) fn open(room: &Arc<Room>, name_lookups: mpsc::Receiver<Id>) {
     spawn(room, follow(room.clone()));
-    spawn(room, follow_chat(room.clone()));
+    spawn(room, leader::follow_chat(room.clone()));
     spawn(room, tick(room.clone()));
-    spawn(room, check_lag(room.clone()));
+    spawn(room, leader::follow_head(room.clone()));
     spawn(room, names::publish_names(room.clone(), name_lookups));
-    spawn(room, report_presence(room.clone()));
+    spawn(room, leader::exchange_presence(room.clone()));
     let shared = room.clone();
     spawn(room, async move { shared.fanout.run().await });
 }
@@ -74,7 +78,12 @@ async fn follow(room: Arc<Room>) {
             let wait = Duration::from_millis(registry.options.node_timeout_ms);
             let followed = time::timeout(wait, shards.follow(*node, room.shard, &room.id, from)).await;
             let end = match followed.unwrap_or(Err(PortError::Unreachable(node.0))) {
-                Ok(items) => drain(&room, items).await,
+                Ok(items) => {
+                    room.screens.is_following.store(true, Ordering::Relaxed);
+                    let end = drain(&room, items).await;
+                    room.screens.is_following.store(false, Ordering::Relaxed);
+                    end
+                }
                 Err(PortError::NotFound) => FeedEnd::Missing,
                 Err(PortError::Refused(why)) if why == Reason::Lost.code() => FeedEnd::Missing,
                 Err(error) => {
@@ -129,11 +138,20 @@ async fn drain(room: &Arc<Room>, mut items: futures_util::stream::BoxStream<'sta
 async fn apply_item(room: &Arc<Room>, item: FeedItem) -> bool {
     match item {
         FeedItem::Snapshot { position, view } => {
+            room.screens.bids.lock().restart(&view);
+            let previous = room.buffers.lock().events.position();
+            if previous.is_some_and(|previous| previous.epoch != position.epoch) {
+                // A restore has truncated the history, so the old versions will not come again.
+                room.expected.store(0, Ordering::Relaxed);
+            }
             let recent = history(room, position.offset).await;
             publish_snapshot(room, position, *view, &recent);
         }
         FeedItem::Changed(view) => publish_change(room, *view),
-        FeedItem::Event(event) => return publish_event(room, event),
+        FeedItem::Event(event) => {
+            room.screens.bids.lock().observe(&event);
+            return publish_event(room, event);
+        }
     }
     true
 }
@@ -148,79 +166,4 @@ async fn history(room: &Room, offset: u64) -> Vec<Arc<Event>> {
     let request = |node| shards.events(node, room.shard, &room.id, offset - n, n as usize);
     let events = room.registry.routes.nearest(room.shard, request).await;
     events.unwrap_or_default()
-}
-
-/// Follows the chat at the shard's leader, resuming after the last message.
-async fn follow_chat(room: Arc<Room>) {
-    let registry = room.registry.clone();
-    let mut status = room.status.subscribe();
-    if status.wait_for(|d| *d != RoomStatus::Opening).await.is_err() {
-        return;
-    }
-    loop {
-        if let Some(node) = registry.routes.leader(room.shard) {
-            let after = room.buffers.lock().chat.last;
-            if let Ok(mut messages) = registry.chats.follow(node, &room.id, after).await {
-                loop {
-                    match time::timeout(STALL_TIMEOUT, messages.next()).await {
-                        Ok(Some(message)) => publish_chat(&room, &message),
-                        Ok(None) => break,
-                        // The stream is idle and the leader has changed.
-                        Err(_) if registry.routes.leader(room.shard) != Some(node) => break,
-                        Err(_) => {}
-                    }
-                }
-            }
-        }
-        time::sleep(RETRY_DELAY * 4).await;
-    }
-}
-
-/// Periodically reports reactions to the leader, and also viewer counts while Redis is unavailable.
-async fn report_presence(room: Arc<Room>) {
-    let registry = room.registry.clone();
-    let (mut counted, mut reported) = (None::<Instant>, 0);
-    loop {
-        time::sleep(Duration::from_millis(registry.options.counts_interval_ms)).await;
-        let (reactions, viewers) = (room.take_reactions(), room.viewers());
-        let counts = !registry.redis.is_healthy();
-        // An empty room is reported only once.
-        let due = counts && viewers + reported > 0 && counted.is_none_or(|at| at.elapsed() >= PRESENCE_INTERVAL);
-        if reactions.is_none() && !due {
-            continue;
-        }
-        if let Some(node) = registry.routes.leader(room.shard) {
-            // Reactions are best effort and are not retried.
-            let report = room.presence_report(reactions.unwrap_or_default());
-            let request = registry.chats.report_presence(node, &room.id, report);
-            let response = time::timeout(Duration::from_millis(registry.options.node_timeout_ms), request).await;
-            if let Ok(Ok(others)) = response
-                && counts
-            {
-                room.merge_presence(&others);
-                (counted, reported) = (Some(Instant::now()), viewers);
-            }
-        }
-    }
-}
-
-/// Reads the leader's version while a live auction has viewers, to detect a stale feed. The read is local to the leader
-/// and needs no quorum.
-async fn check_lag(room: Arc<Room>) {
-    let registry = room.registry.clone();
-    loop {
-        time::sleep(LAG_CHECK_INTERVAL).await;
-        let watched = room.live.load(Ordering::Relaxed) && room.viewers() > 0;
-        let Some(node) = registry.routes.leader(room.shard).filter(|_| watched) else {
-            continue;
-        };
-        let read = registry
-            .routes
-            .auctions
-            .read(node, room.shard, &room.id, Freshness::AtLeast(0));
-        if let Ok(Ok(view)) = time::timeout(Duration::from_millis(registry.options.node_timeout_ms), read).await {
-            room.expect(view.seq);
-            *room.reserve_met.lock() = view.reserve_met;
-        }
-    }
 }

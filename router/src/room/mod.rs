@@ -20,6 +20,8 @@ mod shared_view;
 mod ticker;
 pub(crate) mod users;
 
+pub(crate) use feed::ChatRefusal;
+
 use self::audience::{Audience, Viewer};
 use crate::{
     account_store::AccountStore,
@@ -126,6 +128,7 @@ pub(crate) struct Room {
     reactions: [AtomicU64; 4],
     /// Queue of users whose names need a lookup.
     name_lookups: mpsc::Sender<Id>,
+    screens: feed::Screens,
 }
 
 impl Room {
@@ -167,6 +170,7 @@ impl Room {
             new_viewers: Mutex::default(),
             reactions: Default::default(),
             name_lookups,
+            screens: feed::Screens::default(),
         }
     }
 
@@ -210,12 +214,10 @@ impl Room {
         self.fanout.len()
     }
 
-    /// Sets the counts from other edges. The local estimate is a lower bound, because the shared one may have been
-    /// reset.
-    pub(crate) fn set_remote_counts(&self, viewers: u64, unique_viewers: u64) {
+    /// Raises the estimate of unique viewers. It never falls, because the shared one may have been reset.
+    pub(crate) fn raise_unique_viewers(&self, shared: u64) {
         let known = self.sketch.lock().estimate();
-        self.remote_viewers.store(viewers, Ordering::Relaxed);
-        self.unique_viewers.store(unique_viewers.max(known), Ordering::Relaxed);
+        self.unique_viewers.fetch_max(shared.max(known), Ordering::Relaxed);
     }
 
     /// This edge's presence report for the leader.
@@ -231,7 +233,8 @@ impl Room {
     /// Merges the leader's response to a presence report.
     fn merge_presence(&self, others: &RemotePresence) {
         self.sketch.lock().merge(&others.unique_viewers);
-        self.set_remote_counts(others.viewers, 0);
+        self.remote_viewers.store(others.viewers, Ordering::Relaxed);
+        self.raise_unique_viewers(0);
     }
 
     /// Counts a viewer, given as a hash, towards the unique viewers.

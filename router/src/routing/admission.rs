@@ -2,7 +2,7 @@
 //!
 //! Bids are timestamped at the leader, so a backlog on the way there would delay the timestamps of every auction in the
 //! shard. Excess bids therefore queue on the edge, in one queue per auction, and only `credit` of them are in flight.
-//! The leader grants what the shard can process in `queue_ms`, divided among the edges.
+//! The leader grants what the shard can process in `queue_ms`, divided among the edges that use the shard.
 //!
 //! ```text
 //!   auction a (hot)   [||||||||||   <- full: `busy`, with a retry delay
@@ -14,6 +14,9 @@
 //! at least one. Each of k hot auctions gets 1/(k+1) of the space, and a quiet auction's bid waits for only one bid of
 //! each.
 //!
+//! **The highest amount goes first** within an auction, and displaces the lowest from a full queue, so that a crowd of
+//! lower bids cannot keep out the one that would win. Equal amounts keep their order of arrival.
+//!
 //! **The retry delay grows with the rejection rate**, so that retries arrive at about `RETRIES_PER_S` however many
 //! bidders there are.
 //!
@@ -24,11 +27,12 @@ use crate::{
     http::problem::{EdgeCode, Problem},
     metrics,
 };
-use auction::AuctionId;
+use auction::{AuctionId, Money};
 use parking_lot::Mutex;
 use placement::ShardId;
 use std::{
-    collections::{HashMap, VecDeque},
+    cmp::Reverse,
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -55,7 +59,13 @@ pub(crate) struct AdmissionControl {
 
 impl AdmissionControl {
     /// Waits for a permit to send a bid. `credit` is this edge's share of the leader's current grant.
-    pub(crate) async fn acquire(&self, shard: ShardId, auction: &AuctionId, credit: usize) -> Result<Permit, Busy> {
+    pub(crate) async fn acquire(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        amount: Money,
+        credit: usize,
+    ) -> Result<Permit, Busy> {
         let gate = self.gates.lock().entry(shard).or_default().clone();
         let waiter = {
             let mut state = gate.state.lock();
@@ -64,12 +74,15 @@ impl AdmissionControl {
                 state.in_flight += 1;
                 drop(state);
                 metrics::admission_wait(Duration::ZERO);
-                return Ok(Permit(Some(gate)));
+                return Ok(Permit {
+                    gate: Some(gate),
+                    was_queued: false,
+                });
             }
-            if !state.has_room(auction) {
+            if !state.has_room(auction) && !state.displace_lower(auction, amount) {
                 return Err(state.reject(Instant::now()));
             }
-            state.push(auction)
+            state.push(auction, amount)
         };
         // The credit may have grown since the last dispatch.
         gate.dispatch();
@@ -79,7 +92,7 @@ impl AdmissionControl {
                 metrics::admission_wait(since.elapsed());
                 Ok(permit)
             }
-            // Senders are never dropped unused. If one were, its bid would not have been applied.
+            // A higher bid has displaced this one.
             Err(_) => Err(gate.state.lock().reject(Instant::now())),
         }
     }
@@ -91,12 +104,17 @@ struct ShardGate {
     state: Mutex<GateState>,
 }
 
+/// Waiting bids by amount and order of arrival. The first is sent next.
+type BidQueue = BTreeMap<(Reverse<Money>, u64), oneshot::Sender<Permit>>;
+
 #[derive(Default)]
 struct GateState {
     credit: usize,
     in_flight: usize,
     waiting: usize,
-    queues: HashMap<AuctionId, VecDeque<oneshot::Sender<Permit>>>,
+    arrivals: u64,
+    /// Has exactly the auctions in `round_robin`.
+    queues: HashMap<AuctionId, BidQueue>,
     round_robin: VecDeque<AuctionId>,
     /// Recent rejections, decaying exponentially with a time constant of one second.
     rejections: f64,
@@ -107,18 +125,30 @@ impl GateState {
     /// Queue space equals the credit, so a bid waits for about two round trips at most.
     fn has_room(&self, auction: &AuctionId) -> bool {
         let free = self.credit.saturating_sub(self.waiting).max(1);
-        let depth = self.queues.get(auction).map_or(0, VecDeque::len);
+        let depth = self.queues.get(auction).map_or(0, BidQueue::len);
         // The second condition bounds the total when many auctions each use their guaranteed slot.
         depth < free && self.waiting < self.credit * 2
     }
 
-    fn push(&mut self, auction: &AuctionId) -> oneshot::Receiver<Permit> {
+    /// Drops the auction's lowest waiting bid if it is below `amount`. The caller must then `push`.
+    fn displace_lower(&mut self, auction: &AuctionId, amount: Money) -> bool {
+        let lowest = self.queues.get_mut(auction).and_then(BidQueue::last_entry);
+        let Some(lowest) = lowest.filter(|lowest| lowest.key().0 > Reverse(amount)) else {
+            return false;
+        };
+        lowest.remove();
+        self.waiting -= 1;
+        true
+    }
+
+    fn push(&mut self, auction: &AuctionId, amount: Money) -> oneshot::Receiver<Permit> {
         let (permit, waiter) = oneshot::channel();
-        let queue = self.queues.entry(auction.clone()).or_default();
-        if queue.is_empty() {
+        if !self.queues.contains_key(auction) {
             self.round_robin.push_back(auction.clone());
         }
-        queue.push_back(permit);
+        self.arrivals += 1;
+        let queue = self.queues.entry(auction.clone()).or_default();
+        queue.insert((Reverse(amount), self.arrivals), permit);
         self.waiting += 1;
         waiter
     }
@@ -130,7 +160,7 @@ impl GateState {
         }
         let auction = self.round_robin.pop_front()?;
         let queue = self.queues.get_mut(&auction)?;
-        let next = queue.pop_front();
+        let next = queue.pop_first().map(|(_, waiter)| waiter);
         if queue.is_empty() {
             self.queues.remove(&auction);
         } else {
@@ -160,8 +190,11 @@ impl ShardGate {
         loop {
             let Some(next) = self.state.lock().next() else { return };
             // The waiter is gone. Release the permit here, because its `Drop` would recurse once per cancelled waiter.
-            if let Err(mut permit) = next.send(Permit(Some(self.clone()))) {
-                permit.0 = None;
+            if let Err(mut permit) = next.send(Permit {
+                gate: Some(self.clone()),
+                was_queued: true,
+            }) {
+                permit.gate = None;
                 self.state.lock().in_flight -= 1;
             }
         }
@@ -169,11 +202,20 @@ impl ShardGate {
 }
 
 /// The right to have one bid in flight. Released on drop.
-pub(crate) struct Permit(Option<Arc<ShardGate>>);
+pub(crate) struct Permit {
+    gate: Option<Arc<ShardGate>>,
+    was_queued: bool,
+}
+
+impl Permit {
+    pub(crate) fn was_queued(&self) -> bool {
+        self.was_queued
+    }
+}
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        if let Some(gate) = self.0.take() {
+        if let Some(gate) = self.gate.take() {
             gate.state.lock().in_flight -= 1;
             gate.dispatch();
         }
@@ -211,7 +253,7 @@ mod tests {
         auction: &'a AuctionId,
         credit: usize,
     ) -> (Option<Result<Permit, Busy>>, Acquiring<'a>) {
-        let mut acquiring: Acquiring<'a> = Box::pin(gates.acquire(SHARD, auction, credit));
+        let mut acquiring: Acquiring<'a> = Box::pin(gates.acquire(SHARD, auction, 100, credit));
         (acquiring.as_mut().now_or_never(), acquiring)
     }
 
@@ -256,6 +298,34 @@ mod tests {
         assert!(second.is_ok(), "second, after one of the hot auction's five");
         let out: Vec<_> = waiting.iter_mut().filter_map(|w| w.as_mut().now_or_never()).collect();
         assert_eq!(out.len(), 1, "and no more than were given back");
+    }
+
+    #[test]
+    fn the_highest_bid_goes_first_and_displaces_the_lowest() {
+        let (gates, a) = (AdmissionControl::default(), id("a"));
+        let mut in_flight: Vec<Permit> = (0..8)
+            .map(|_| poll_acquire(&gates, &a, 8).0.unwrap().ok().unwrap())
+            .collect();
+        // The queue holds four bids.
+        let mut waiting: Vec<(usize, Acquiring<'_>)> = Vec::new();
+        for (arrival, amount) in [30, 10, 20, 30, 900].into_iter().enumerate() {
+            let mut acquiring: Acquiring<'_> = Box::pin(gates.acquire(SHARD, &a, amount, 8));
+            assert!(acquiring.as_mut().now_or_never().is_none(), "{amount} waits");
+            waiting.push((arrival, acquiring));
+        }
+        assert!(waiting.remove(1).1.now_or_never().unwrap().is_err(), "10 was displaced");
+        let equal = gates.acquire(SHARD, &a, 20, 8).now_or_never();
+        assert!(equal.unwrap().is_err(), "an equal amount displaces nothing");
+        let mut admitted = Vec::new();
+        for _ in 0..4 {
+            in_flight.pop();
+            waiting.retain_mut(|(arrival, acquiring)| {
+                let permit = acquiring.as_mut().now_or_never();
+                permit.map(|permit| admitted.push((*arrival, permit))).is_none()
+            });
+        }
+        let order: Vec<usize> = admitted.iter().map(|(arrival, _)| *arrival).collect();
+        assert_eq!(order, [4, 0, 3, 2]);
     }
 
     #[test]

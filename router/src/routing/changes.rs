@@ -1,9 +1,10 @@
-//! Change notifications for item media, orders and accounts that survive reconnects and leader changes.
+//! Subscriptions that follow a shard's leader, and change notifications built on them.
 //!
-//! The watch runs at the shard's leader, because a partitioned follower would stay silent. Every new watch starts with
-//! a notification, so a change during a gap is never missed.
+//! A watch runs at the leader, because a partitioned follower would stay silent. Every new watch starts with a
+//! notification, so a change during a gap is never missed.
 
 use super::ShardRouter;
+use crate::ports::Subscribed;
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
@@ -15,12 +16,23 @@ use tokio::time;
 
 /// Interval of notifications while the node's release has no watches. The caller then polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(20);
-/// Mean delay before a watch is reopened. It is jittered, because all watches on a node end together.
-const RETRY_DELAY: Duration = Duration::from_millis(300);
+
+/// The delay before a subscription is reopened. It is jittered, because all subscriptions to a node end together.
+pub(crate) fn retry_delay() -> Duration {
+    Duration::from_millis(rand::random_range(100..300))
+}
+
+/// The response of the node that took a subscription.
+pub(crate) enum LeaderSubscription<T> {
+    /// The stream ends when the node fails or the shard gets another leader.
+    Open(NodeId, BoxStream<'static, T>),
+    /// The node must be polled.
+    Unsupported(NodeId),
+}
 
 impl ShardRouter {
     /// Yields once the watch is in place, after each change of `topic`, and after each gap in the watch. Read the value
-    /// after every item, including the first. Items that the caller has not taken merge, and the stream never ends.
+    /// after every item, including the first. The stream never ends.
     ///
     /// An item is a node whose replica has applied the change. Send a read that is not linearizable to that node.
     /// Each call costs the leader a subscription, so share one stream among all sockets that need a topic.
@@ -30,40 +42,59 @@ impl ShardRouter {
             let (routes, topic) = (routes.clone(), topic.clone());
             async move {
                 if round > 0 {
-                    time::sleep(RETRY_DELAY.mul_f64(0.5 + rand::random::<f64>())).await;
+                    time::sleep(retry_delay()).await;
                 }
-                routes.watch_once(shard, &topic).await
+                let open = |node| routes.auctions.watch(node, shard, &topic);
+                match routes.subscribe_at_leader(shard, open).await {
+                    Some(LeaderSubscription::Open(node, changes)) => changes.map(move |()| node).boxed(),
+                    Some(LeaderSubscription::Unsupported(node)) => {
+                        let once = stream::iter([node]).chain(stream::pending());
+                        once.take_until(time::sleep(POLL_INTERVAL)).boxed()
+                    }
+                    None => stream::empty().boxed(),
+                }
             }
         });
         watches.flatten().boxed()
     }
 
-    /// Watches the leader, or another replica if it is unreachable, until that node fails or the leader changes.
-    async fn watch_once(self: Arc<Self>, shard: ShardId, topic: &Topic) -> BoxStream<'static, NodeId> {
+    /// Offers a subscription to the presumed leader and then to the other replicas, until one takes it.
+    pub(crate) async fn subscribe_at_leader<T, F, Fut>(
+        self: &Arc<Self>,
+        shard: ShardId,
+        open: F,
+    ) -> Option<LeaderSubscription<T>>
+    where
+        T: Send + 'static,
+        F: Fn(NodeId) -> Fut,
+        Fut: Future<Output = Subscribed<T>>,
+    {
         let (reported, leader) = (self.clocks.leader(shard), self.leader(shard));
         let mut nodes = self.replicas_by_preference(shard);
         nodes.sort_by_key(|node| Some(*node) != leader);
         for node in nodes {
-            let changes = match time::timeout(self.request_timeout, self.auctions.watch(node, shard, topic)).await {
-                Ok(Ok(Some(changes))) => changes,
-                Ok(Ok(None)) => {
-                    let wait = stream::once(time::sleep(POLL_INTERVAL)).filter_map(|()| std::future::ready(None));
-                    stream::iter([()]).chain(wait).boxed()
+            match time::timeout(self.request_timeout, open(node)).await {
+                Ok(Ok(Some(items))) => {
+                    let moved = self.clone().leader_moved(shard, node, reported);
+                    return Some(LeaderSubscription::Open(node, items.take_until(moved).boxed()));
                 }
-                Ok(Err(_)) | Err(_) => continue,
-            };
-            let moved = async move { self.leader_moved(shard, node, reported).await };
-            return changes.map(move |()| node).take_until(moved).boxed();
+                Ok(Ok(None)) => return Some(LeaderSubscription::Unsupported(node)),
+                Ok(Err(_)) | Err(_) => {}
+            }
         }
-        stream::empty().boxed()
+        None
     }
 
-    /// Resolves when a node other than `node` is reported as the shard's leader. `reported` is the report from before
-    /// `node` was chosen, and does not count.
-    pub(crate) async fn leader_moved(&self, shard: ShardId, node: NodeId, reported: Option<NodeId>) {
+    /// Resolves when a node other than `node` is reported as the shard's leader. `stale` is the report from before
+    /// `node` was chosen, which counts only after a different one.
+    async fn leader_moved(self: Arc<Self>, shard: ShardId, node: NodeId, mut stale: Option<NodeId>) {
         let mut changes = self.clocks.clock_changes_of(shard);
-        let is_successor = |leader: NodeId| leader != node && Some(leader) != reported;
-        while !self.clocks.leader(shard).is_some_and(is_successor) {
+        loop {
+            match self.clocks.leader(shard) {
+                Some(leader) if leader == node => stale = None,
+                Some(leader) if Some(leader) != stale => return,
+                _ => {}
+            }
             if changes.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }

@@ -53,6 +53,39 @@ async fn a_low_bid_is_rejected_by_the_local_replica() {
 }
 
 #[tokio::test]
+async fn an_edge_without_a_replica_rejects_low_bids_but_not_retries_of_accepted_ones() {
+    let kit = TestEdge::new().await;
+    kit.fake.elsewhere(2);
+    let (seller, ann, bob) = (kit.guest("seller").await, kit.member("ann"), kit.member("bob"));
+    kit.live(&seller, "tea").await;
+    // These two are accepted before the room opens.
+    assert_eq!(kit.bid("tea", &ann, "early", 2_000).await.0, 200);
+    assert_eq!(kit.bid("tea", &bob, "b1", 3_000).await.0, 200);
+    let mut ws = kit.authed_socket(&ann).await;
+    ws.join("tea").await;
+    // Bids go to the leader until the room has loaded the earlier events.
+    for n in 0.. {
+        let before = kit.fake.command_count();
+        let (_, problem) = kit.bid("tea", &ann, &format!("low{n}"), 1_500).await;
+        assert_eq!(problem["code"], "low", "{problem}");
+        if kit.fake.command_count() == before {
+            break;
+        }
+    }
+    assert_eq!(kit.bid("tea", &ann, "late", 4_000).await.0, 200);
+    assert_eq!(kit.bid("tea", &bob, "b2", 5_000).await.0, 200);
+    while ws.until(&["event"]).await["event"]["price"] != 5_000 {}
+    let before = kit.fake.command_count();
+    let verdict = ws.bid("tea", "outbid", 4_500).await["verdict"].clone();
+    assert_eq!((&verdict["code"], &verdict["price"]), (&json!("low"), &json!(5_000)));
+    assert_eq!(kit.fake.command_count(), before, "no leader received the bid");
+    for (id, amount) in [("early", 2_000), ("late", 4_000)] {
+        let verdict = ws.bid("tea", id, amount).await["verdict"].clone();
+        assert_eq!((&verdict["ok"], &verdict["dup"]), (&json!(true), &json!(true)), "{id}");
+    }
+}
+
+#[tokio::test]
 async fn a_registered_users_bid_costs_one_shard_request() {
     let kit = TestEdge::new().await;
     let (seller, guest, ann) = (kit.guest("seller").await, kit.guest("bidder").await, kit.member("ann"));
