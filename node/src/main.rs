@@ -1,4 +1,4 @@
-//! The `rushroom` binary, which runs every role and is the composition root of the workspace.
+//! The `rushroom` binary, which can run every role and is the composition root of the workspace.
 //!
 //! Shards (`raft-store`), the edge (`router`) and media (`sfu`) do not depend on each other. This crate assembles them
 //! into a node. Each module imports only from the rows below it:
@@ -9,8 +9,8 @@
 //!   admin           the admin API, for gRPC and HTTP
 //!   tasks           background tasks: archiver, stream reaper, readiness, joining
 //!   adapters        the edge's ports, over local components or another node
-//!   grpc            node-to-node calls
 //!   roster          the roles and load of all nodes; a stateless node's view of the cluster
+//!   grpc            node-to-node calls
 //!   observability   logs, traces, health endpoints
 //!   config          keys, sources and validation
 //!   storage, tls    object stores; mutual TLS and authorization

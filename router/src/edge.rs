@@ -4,10 +4,12 @@ use crate::{
     api,
     app_state::{AppState, Ports},
     auth::Tokens,
+    http::problem::{EdgeCode, Problem},
     options::{Options, Secret},
     room::RoomStats,
     server,
 };
+use axum::response::{IntoResponse as _, Response};
 use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
@@ -52,8 +54,30 @@ impl Edge {
         tls: Option<Arc<rustls::ServerConfig>>,
         extra: axum::Router,
     ) -> std::io::Result<()> {
+        self.spawn_background_tasks();
+        self.serve_routes(listener, tls, self.app(extra)).await
+    }
+
+    /// Like [`Edge::serve_with_tls`], but serves exactly `routes` and starts no background task.
+    pub async fn serve_routes(
+        &self,
+        listener: tokio::net::TcpListener,
+        tls: Option<Arc<rustls::ServerConfig>>,
+        routes: axum::Router,
+    ) -> std::io::Result<()> {
+        server::serve(self.state.ws.clone(), listener, tls, routes).await
+    }
+
+    /// Starts the background tasks, such as push notifications, settlement and item media jobs for the shards that this
+    /// node leads. Call it once, and only with [`Edge::serve_routes`].
+    pub fn spawn_background_tasks(&self) {
         self.state.spawn_background_tasks();
-        server::serve(self.state.ws.clone(), listener, tls, self.app(extra)).await
+    }
+
+    /// The API's 503 response, for middleware outside this crate.
+    #[must_use]
+    pub fn unavailable(detail: &'static str) -> Response {
+        Problem::edge(EdgeCode::Unavailable).with_detail(detail).into_response()
     }
 
     /// The token signer and verifier, also used to mint operator tokens.

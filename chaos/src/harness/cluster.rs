@@ -118,7 +118,7 @@ impl Cluster {
             .map(|node| node.grpc.as_str());
         let join = local_cluster::join_line(&seeds.collect::<Vec<_>>());
         if self.options.tls {
-            local_cluster::issue_node_certificate(&self.binary, &self.options.dir.join("tls"), id)?;
+            local_cluster::issue_stateless_certificate(&self.binary, &self.options.dir.join("tls"), id)?;
         }
         let member = Member { id, zone: "a", region };
         self.write_config(member, Ports::random(1, PORT_RANGE)?[0], &join, &[role])?;

@@ -104,10 +104,10 @@ pub fn issue_certificates(binary: &Path, dir: &Path, operator: Option<&str>, day
     operator.map_or(Ok(()), |name| run(&["cert", "--ca", &ca, "--operator", name]))
 }
 
-/// Issues the certificate of one more node from the CA in `dir`.
-pub fn issue_node_certificate(binary: &Path, dir: &Path, id: u64) -> Result<()> {
+/// Issues the certificate of a stateless node from the CA in `dir`.
+pub fn issue_stateless_certificate(binary: &Path, dir: &Path, id: u64) -> Result<()> {
     let (ca, id) = (dir.display().to_string(), id.to_string());
-    run_certificate_command(binary, dir, &["cert", "--ca", &ca, "--node", &id], None)
+    run_certificate_command(binary, dir, &["cert", "--ca", &ca, "--node", &id, "--stateless"], None)
 }
 
 fn run_certificate_command(binary: &Path, dir: &Path, args: &[&str], days: Option<u32>) -> Result<()> {

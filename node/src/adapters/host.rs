@@ -1,6 +1,7 @@
 //! Adapts `raft_store::Host` to the shard backend trait, and caches the leader of each local shard.
 
 use crate::grpc::{ClockReading, EdgeCensus, ShardBackend};
+use crate::roster::Leaders;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Verdict};
@@ -215,27 +216,36 @@ impl LeaderCache {
         let mut changes = host.leadership_changes();
         loop {
             changes.borrow_and_update();
-            let newest: BTreeMap<_, _> = host
-                .leaders()
-                .into_iter()
-                .map(|(shard, term, leader)| (shard, Leadership { term, leader }))
-                .collect();
-            let old = self.0.load_full();
-            if *old != newest {
-                let shards = old
-                    .keys()
-                    .chain(newest.keys().filter(|shard| !old.contains_key(*shard)));
-                let shards: Vec<_> = shards
-                    .copied()
-                    .filter(|shard| old.get(shard) != newest.get(shard))
-                    .collect();
-                self.0.store(Arc::new(newest));
-                changed(&shards);
-            }
+            let replicas = host.leaders().into_iter();
+            let newest = replicas.map(|(shard, term, leader)| (shard, (term, leader)));
+            self.replace(newest.collect(), &changed);
             tokio::time::sleep(REFRESH_INTERVAL).await;
             if changes.changed().await.is_err() {
                 return;
             }
+        }
+    }
+
+    /// Like `run`, on a stateless node, which learns the leaders of all shards from a shard node.
+    pub(crate) async fn follow(self, mut leaders: watch::Receiver<Leaders>, changed: impl Fn(&[ShardId]) + Send) {
+        loop {
+            let newest = leaders.borrow_and_update().clone();
+            self.replace(newest, &changed);
+            if leaders.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn replace(&self, leaders: Leaders, changed: &impl Fn(&[ShardId])) {
+        let entry = |(shard, (term, leader))| (shard, Leadership { term, leader });
+        let newest: Arc<BTreeMap<ShardId, Leadership>> = Arc::new(leaders.into_iter().map(entry).collect());
+        let old = self.0.swap(newest.clone());
+        let dropped = old.keys().filter(|shard| !newest.contains_key(*shard));
+        let differing = newest.keys().filter(|shard| old.get(*shard) != newest.get(*shard));
+        let shards: Vec<ShardId> = dropped.chain(differing).copied().collect();
+        if !shards.is_empty() {
+            changed(&shards);
         }
     }
 }

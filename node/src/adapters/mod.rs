@@ -13,6 +13,7 @@
 mod chats;
 mod host;
 mod map;
+mod no_replicas;
 mod recordings;
 mod session_router;
 mod sfu_ranking;
@@ -22,6 +23,7 @@ mod streams;
 pub(crate) use chats::ChatAdapter;
 pub(crate) use host::{HostBackend, LeaderCache};
 pub(crate) use map::MapAdapter;
+pub(crate) use no_replicas::NoReplicas;
 pub(crate) use recordings::RecordingAdapter;
 pub(crate) use session_router::SessionRouter;
 pub(crate) use shards::ShardAdapter;

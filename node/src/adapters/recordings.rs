@@ -65,7 +65,7 @@ impl RecordingAdapter {
         let mut calls = Vec::new();
         // One late ping must not hide a recording. Where recording is off, a receipt must not wait for a dead node.
         let is_worth_asking = |node: &NodeId| self.store.is_some() || self.peers.is_alive(*node);
-        for node in self.peers.others().into_iter().filter(is_worth_asking) {
+        for node in self.peers.recording_nodes().into_iter().filter(is_worth_asking) {
             calls.push(async move { self.peers.get(node)?.list_recordings(auction).await });
         }
         let mut all = Vec::new();
@@ -200,7 +200,7 @@ impl Recordings for RecordingAdapter {
         }
         // A stream's id starts with the node that ingested and recorded it.
         let (node, _) = split_owner(stream).ok_or(PortError::NotFound)?;
-        if !self.peers.others().contains(&node) {
+        if !self.peers.recording_nodes().contains(&node) {
             return Err(PortError::NotFound);
         }
         self.read_remote(node, path.map(String::from), part).await

@@ -1,6 +1,7 @@
 //! Conversions between the admin API's protobuf messages and the `placement` types.
 
-use placement::{ClusterMap, MapChange, NodeId, Plan, ShardId};
+use crate::roster::{decode_member, encode_member};
+use placement::{ClusterMap, MapChange, NodeId, Plan, ShardId, roster::Roster};
 use proto::cluster::v1::{self as pb, change_request::Change as Pb};
 use raft_store::codec::{DecodeError, ProtoCodec as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,8 @@ pub(crate) struct ClusterOverview {
     pub(crate) may_be_stale: bool,
     /// Problems with the configuration of the nodes.
     pub(crate) warnings: Vec<String>,
+    /// The roles and load of all nodes, including the stateless ones.
+    pub(crate) roster: Roster,
 }
 
 pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
@@ -41,6 +44,7 @@ pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
         waits: waits.collect(),
         may_be_old: overview.may_be_stale,
         warnings: overview.warnings.clone(),
+        roster: overview.roster.members.values().map(encode_member).collect(),
     }
 }
 
@@ -48,6 +52,7 @@ pub(crate) fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOvervie
     let map = ClusterMap::from_proto(proto.map.ok_or(DecodeError::Missing("overview.map"))?)?;
     Ok(ClusterOverview {
         node: NodeId(proto.node),
+        roster: Roster::new(&map, proto.roster.into_iter().map(decode_member)),
         map,
         alive: proto.alive.into_iter().map(NodeId).collect(),
         leaders: proto

@@ -1,4 +1,4 @@
-//! The `cluster.v1.Admin` gRPC service, which every node serves to operators.
+//! The `cluster.v1.Admin` gRPC service, which every shard node serves to operators.
 //!
 //! `tls::authz` has already authorized the call by the role in the client certificate. The audit log records that
 //! certificate's identity next to the name that the caller claims. Without TLS it has only the claimed name. A node

@@ -1,6 +1,7 @@
 //! JSON form of admin responses, shared by `rushroom admin --json` and `/api/v1/admin/*`.
 
 use super::convert::ClusterOverview;
+use placement::roster::{Load, Member, Roster};
 use placement::{ClusterMap, PlacementExplanation, ReplicaMove, ShardId};
 use proto::cluster::v1 as pb;
 use serde_json::{Value, json};
@@ -47,10 +48,24 @@ pub(crate) fn overview(overview: &ClusterOverview) -> Value {
         "node": overview.node.0, "epoch": map.epoch, "version": map.rebalance.version, "paused": map.rebalance.paused,
         "may_be_old": overview.may_be_stale, "warnings": overview.warnings,
         "nodes": nodes.collect::<Vec<_>>(), "shards": shards.collect::<Vec<_>>(), "moves": moves.collect::<Vec<_>>(),
+        "roster": roster(&overview.roster),
         "sealed": fenced_shards(map),
         "waits": overview.blocked.iter().map(|(s, why)| json!({"shard": s.0, "why": why})).collect::<Vec<_>>(),
         "overrides": overrides(&map.rebalance.overrides), "history": history(map), "audit": audit(map),
     })
+}
+
+/// All nodes with their roles and load. A load is `null` if the node lacks the role or has not reported.
+pub(crate) fn roster(roster: &Roster) -> Vec<Value> {
+    let load = |load: Load| (load.capacity > 0).then(|| json!({"used": load.used, "capacity": load.capacity}));
+    let one = |member: &Member| {
+        json!({
+            "id": member.id.0, "roles": member.roles.names().collect::<Vec<_>>(), "zone": member.zone,
+            "region": member.region, "http": member.http, "grpc": member.grpc, "draining": member.draining,
+            "sockets": load(member.sockets), "viewers": load(member.viewers), "publishers": load(member.publishers),
+        })
+    };
+    roster.members.values().map(one).collect()
 }
 
 /// Shards that are fenced for a restore or unsafe recovery. No node may open them.
@@ -116,14 +131,19 @@ pub(crate) fn refusal_json(refusal_json: &pb::Rejection) -> Value {
     json!({"refused": {"code": refusal_json.code, "why": refusal_json.why, "may_be_forced": refusal_json.may_be_forced}})
 }
 
+/// A rejection that cannot be forced.
+pub(crate) fn refusal(code: &str, why: String) -> Value {
+    refusal_json(&pb::Rejection {
+        code: code.to_owned(),
+        why,
+        may_be_forced: false,
+    })
+}
+
 /// Converts an error message of the form `[code] reason`. Returns `None` for any other text.
 pub(crate) fn parse_refusal(text: &str) -> Option<Value> {
     let (code, why) = text.strip_prefix('[')?.split_once("] ")?;
-    Some(refusal_json(&pb::Rejection {
-        code: code.to_owned(),
-        why: why.to_owned(),
-        may_be_forced: false,
-    }))
+    Some(refusal(code, why.to_owned()))
 }
 
 /// The explanation of a shard's placement.

@@ -6,16 +6,20 @@
 //!   /api/v1/admin/* (the edge) -------------+
 //! ```
 //!
-//! Every node serves it. The command line is in `crate::cli::admin`, and shares the protobuf conversions (`convert`)
-//! and the JSON output (`json`).
+//! Every shard node serves it, and a stateless edge forwards its HTTP requests to one (`stateless`, `forwarding`). The
+//! command line is in `crate::cli::admin`, and shares the protobuf conversions (`convert`) and the JSON output (`json`).
 
 mod backup_restore;
 pub(crate) mod convert;
+mod forwarding;
 mod grpc;
 pub(crate) mod json;
 mod leaders;
 mod node_admin;
+mod stateless;
 mod wildcard;
 
+pub(crate) use forwarding::ForwardingService;
 pub(crate) use grpc::AdminService;
 pub(crate) use node_admin::NodeAdmin;
+pub(crate) use stateless::{Forwarder, StatelessAdmin};

@@ -11,7 +11,7 @@ use crate::wall_clock::wall_ms;
 use async_trait::async_trait;
 use auction::ShardTime;
 use futures_util::stream::BoxStream;
-use placement::{ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS};
+use placement::{ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS, roster::Roster};
 use proto::cluster::v1::{Replica, SettingsReport, StatusReply, Stream};
 use raft_store::{ChangeError, ChangeRequest, Host};
 use router::ports::{
@@ -41,12 +41,14 @@ pub(crate) struct NodeAdmin {
     pub(crate) demo: bool,
     /// The local shard replicas.
     pub(crate) host: Host,
-    /// The local media plane.
-    pub(crate) media: Media,
+    /// The local media plane, if this node has the `sfu` role.
+    pub(crate) media: Option<Media>,
     /// Access to all shards, local or remote.
     pub(crate) shards: ShardAdapter,
     /// The cluster map.
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
+    /// The roles and load of all nodes.
+    pub(crate) roster: watch::Receiver<Arc<Roster>>,
     /// The other nodes.
     pub(crate) peers: Arc<PeerPool>,
     /// Configuration problems of this node and its peers.
@@ -54,12 +56,26 @@ pub(crate) struct NodeAdmin {
 }
 
 /// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.
-fn kill_self() {
+pub(super) fn stop_in_demo(demo: bool) -> Result<(), PortError> {
+    if !demo {
+        return Err(PortError::Refused("allowed only in demo mode".into()));
+    }
     tracing::warn!("killing this node, as requested from the demo's cluster page");
     tokio::spawn(async {
         tokio::time::sleep(KILL_DELAY).await;
         let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
     });
+    Ok(())
+}
+
+/// The streams that this node carries.
+pub(super) fn stream_statuses(media: Option<&Media>) -> Vec<Stream> {
+    let streams = media.into_iter().flat_map(Media::stats).map(|stream| Stream {
+        auction: stream.auction,
+        viewers: stream.viewers as u32,
+        origin: stream.origin,
+    });
+    streams.collect()
 }
 
 /// Options of a leadership transfer.
@@ -128,6 +144,7 @@ impl NodeAdmin {
                 .filter(|node| self.peers.is_alive(*node))
                 .collect(),
             warnings: self.settings.cluster_warnings(&map),
+            roster: Roster::clone(&self.roster.borrow()),
             map: (*map).clone(),
             leaders,
             blocked,
@@ -280,16 +297,11 @@ impl NodeAdmin {
                 last: s.last_log,
             });
         }
-        let streams = self.media.stats().into_iter().map(|s| Stream {
-            auction: s.auction,
-            viewers: s.viewers as u32,
-            origin: s.origin,
-        });
         StatusReply {
             node: self.shards.me.0,
             map_epoch: self.map.borrow().epoch,
             replicas,
-            streams: streams.collect(),
+            streams: stream_statuses(self.media.as_ref()),
             clock: Some(clock_status(&self.host)),
             settings: None,
         }
@@ -350,8 +362,11 @@ impl Admin for NodeAdmin {
             })
             .collect();
         // A hung peer must not block the page, so its streams are omitted after a timeout.
+        let roster = self.roster.borrow().clone();
+        let sfus = roster.sfus().filter(|member| !member.roles.shard);
+        let polled: Vec<NodeId> = map.nodes.keys().copied().chain(sfus.map(|member| member.id)).collect();
         let (others, reports) = tokio::join!(
-            self.peer_statuses(map.nodes.keys().copied(), PEER_TIMEOUT),
+            self.peer_statuses(polled, PEER_TIMEOUT),
             self.remote_reports(&map, map.placement.keys().copied()),
         );
         let shards: Vec<Value> = (0..=map.shards)
@@ -368,7 +383,7 @@ impl Admin for NodeAdmin {
         json!({
             "me": own.node, "demo": self.demo, "epoch": map.epoch,
             "nodes": nodes, "shards": shards, "streams": streams,
-            "clocks": clocks,
+            "clocks": clocks, "roster": admin_json::roster(&roster),
         })
     }
 
@@ -434,12 +449,8 @@ impl Admin for NodeAdmin {
     }
 
     async fn stop_node(&self, node: NodeId) -> Result<(), PortError> {
-        if !self.demo {
-            return Err(PortError::Refused("allowed only in demo mode".into()));
-        }
-        if node == self.shards.me {
-            kill_self();
-            return Ok(());
+        if node == self.shards.me || !self.demo {
+            return stop_in_demo(self.demo);
         }
         self.peers.get(node)?.stop().await
     }
@@ -481,10 +492,6 @@ impl crate::grpc::AdminBackend for NodeAdmin {
         Some(self.settings.report())
     }
     fn stop(&self) -> Result<(), PortError> {
-        if !self.demo {
-            return Err(PortError::Refused("allowed only in demo mode".into()));
-        }
-        kill_self();
-        Ok(())
+        stop_in_demo(self.demo)
     }
 }

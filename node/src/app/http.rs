@@ -2,18 +2,21 @@
 
 use super::listen::listen;
 use crate::config::Config;
+use crate::roster::Membership;
 use crate::tls::HttpsCertificate;
 use anyhow::{Context as _, Result};
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
+use placement::{ClusterMap, roster::Roles};
 use router::Edge;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 /// Bound listeners that do not accept yet.
@@ -42,8 +45,16 @@ impl HttpListeners {
         })
     }
 
-    /// Serves the edge and the `health` routes. Returns the public listener's task, and adds the others to `tasks`.
-    pub(super) fn serve(self, edge: Edge, mut health: Router, tasks: &mut JoinSet<()>) -> JoinHandle<io::Result<()>> {
+    /// Serves `health`, and the API if `roles` has `edge`. Returns the public listener's task, and adds the others
+    /// to `tasks`.
+    pub(super) fn serve(
+        self,
+        edge: Edge,
+        roles: Roles,
+        membership: &Membership,
+        mut health: Router,
+        tasks: &mut JoinSet<()>,
+    ) -> JoinHandle<io::Result<()>> {
         if let Some(certificate) = self.certificate {
             tasks.spawn(certificate.watch_files(self.reload_interval));
         }
@@ -57,8 +68,28 @@ impl HttpListeners {
             health = health.route_layer(middleware::from_fn(hide_metrics));
         }
         let (listener, tls) = (self.public, self.tls);
-        tokio::spawn(async move { edge.serve_with_tls(listener, tls, health).await })
+        if roles.edge || roles.shard {
+            edge.spawn_background_tasks();
+        }
+        let routes = match (roles.edge, membership) {
+            (false, _) => health,
+            (true, Membership::Shard(..)) => edge.app(health),
+            (true, Membership::Stateless(_)) => {
+                let gate = middleware::from_fn_with_state(membership.map(), require_map);
+                edge.app(health).layer(gate)
+            }
+        };
+        tokio::spawn(async move { edge.serve_routes(listener, tls, routes).await })
     }
+}
+
+/// Returns 503 until a stateless node has its first cluster map. Without one, the cluster would appear to be empty.
+async fn require_map(State(map): State<watch::Receiver<Arc<ClusterMap>>>, request: Request, next: Next) -> Response {
+    let has_map = map.borrow().shards > 0;
+    if has_map || ["/healthz", "/readyz", "/metrics"].contains(&request.uri().path()) {
+        return next.run(request).await;
+    }
+    Edge::unavailable("this node has not reached the cluster yet")
 }
 
 /// Returns 404 for `/metrics`. Without a route, the path would get the web app.

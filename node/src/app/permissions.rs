@@ -35,13 +35,17 @@ pub(crate) fn set_node_umask(config: &Config) {
 /// Makes the node's own subdirectories of `node.dir` private. `node.dir` itself may hold other files, and keeps its mode.
 pub(crate) fn restrict_data_directory(config: &Config) {
     let shared = shared_directories(config);
+    let (has_shards, has_sfu) = (config.node_roles.shard, config.node_roles.sfu);
     let subdirectories = [
-        ("raft", true),
+        ("raft", has_shards),
         ("notes", true),
         ("workshop", true),
-        ("archive", config.archive_url.is_empty()),
-        ("items", config.items_store.is_empty()),
-        ("recordings", config.media_record && config.media_record_to.is_empty()),
+        ("archive", has_shards && config.archive_url.is_empty()),
+        ("items", has_shards && config.items_store.is_empty()),
+        (
+            "recordings",
+            has_sfu && config.media_record && config.media_record_to.is_empty(),
+        ),
     ];
     for (name, is_used) in subdirectories {
         let path = config.node_dir.join(name);

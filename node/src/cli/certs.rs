@@ -35,6 +35,9 @@ pub(super) struct CertArgs {
     ca: PathBuf,
     #[command(flatten)]
     subject: SubjectArgs,
+    /// With --node: issue it to a node without the shard role, which may not take part in Raft.
+    #[arg(long, conflicts_with_all = ["operator", "auditor"])]
+    stateless: bool,
     /// The directory to write the certificate, its key and a copy of ca.crt to.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
@@ -69,8 +72,15 @@ pub(super) fn run(command: &CertCommand) -> Result<String> {
                 out.join("ca.key").display()
             ))
         }
-        CertCommand::Cert(CertArgs { ca, subject, out, days }) => {
+        CertCommand::Cert(CertArgs {
+            ca,
+            subject,
+            stateless,
+            out,
+            days,
+        }) => {
             let subject = match (subject.node, &subject.operator, &subject.auditor) {
+                (Some(id), _, _) if *stateless => Identity::StatelessNode(id),
                 (Some(id), _, _) => Identity::Node(id),
                 (_, Some(name), _) => Identity::Operator(name.clone()),
                 (_, _, Some(name)) => Identity::Auditor(name.clone()),

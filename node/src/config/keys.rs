@@ -72,7 +72,7 @@ keys! {
     node_roles: Roles = "node.roles", "shard\nedge\nsfu", "", "What this node runs: `shard` holds Raft replicas, `edge` serves HTTP and WebSockets, `sfu` forwards video. A node without `shard` is stateless and needs cluster.join.";
     node_zone: String = "node.zone", "a", "", "Failure domain. The replicas of a shard are placed in different zones.";
     node_region: String = "node.region", "local", "", "Media region. A stream is relayed into each region once.";
-    node_dir: PathBuf = "node.dir", "data", "", "Data directory for the write-ahead log (WAL) and snapshots.";
+    node_dir: PathBuf = "node.dir", "data", "", "Data directory for the write-ahead log (WAL) and snapshots. A stateless node keeps only scratch files there, and uses a temporary directory unless this is set.";
     node_drain_ms: u64 = "node.drain_ms", "5000", "ms", "Maximum duration of a graceful shutdown after SIGTERM or SIGINT.";
     http_listen: SocketAddr = "http.listen", "127.0.0.1:8080", "", "Listen address for the HTTP API, WebSockets, /healthz, /readyz and /metrics.";
     http_url: String = "http.url", "", "", "Base URL advertised to clients. Empty: derived from http.listen.";
@@ -112,7 +112,7 @@ keys! {
     turn_ttl_s: u64 = "turn.ttl_s", "3600", "s", "Lifetime of TURN credentials. Existing allocations outlive it.";
     cluster_shards: u32 = "cluster.shards", "128", "", "Number of auction shards. Fixed at bootstrap.";
     cluster_initial_members: InitialMembers = "cluster.initial_members" or "cluster.founders", "", "", "Nodes that bootstrap the cluster. The list must be identical on all of them. Empty: this node alone.";
-    cluster_join: String = "cluster.join", "", "", "gRPC HOST:PORT of any node of an existing cluster to join. Empty: this node is an initial member.";
+    cluster_join: String = "cluster.join", "", "", "Comma-separated gRPC HOST:PORT addresses of shard nodes of the cluster to join. One must respond. Empty: this node is an initial member.";
     cluster_dead_after_ms: u64 = "cluster.dead_after_ms", "300000", "ms", "Time without heartbeats after which a node is declared dead and its replicas are replaced.";
     cluster_quiet_wait_ms: u64 = "cluster.quiet_wait_ms", "60000", "ms", "Longest total time for which imminent closes delay the planned moves of a shard. Repairs never wait.";
     cluster_secret: String = "cluster.secret", "", "", "Seed of the token signing keys: 64 hex digits, identical on all nodes. Empty: generated once in node.dir (single node only). Reloaded from the config file without a restart, together with cluster.secrets_old. Sensitive.";

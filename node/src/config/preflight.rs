@@ -51,6 +51,7 @@ fn certificates(config: &Config) -> Result<()> {
     if !config.tls_cert.is_empty() {
         let [ca, cert, key] = [&config.tls_ca, &config.tls_cert, &config.tls_key].map(PathBuf::from);
         Tls::open(ca, cert, key, Some(config.node_id))
+            .and_then(|tls| tls.check_roles(config.node_roles.shard))
             .context("fix tls.ca, tls.cert and tls.key, or issue the files with `rushroom node cert`")?;
     }
     Ok(())

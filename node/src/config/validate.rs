@@ -275,8 +275,13 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["cluster.join", "node.roles"],
-        is_valid: |c| c.node_roles.shard || !c.cluster_join.is_empty(),
+        is_valid: |c| c.node_roles.shard || split_list(&c.cluster_join).next().is_some(),
         message: "must name a shard node, because a node without the shard role cannot form a cluster",
+    },
+    Rule {
+        keys: &["media.record_to", "media.record", "node.roles"],
+        is_valid: |c| c.node_roles.shard || !c.node_roles.sfu || !c.media_record || !c.media_record_to.is_empty(),
+        message: "must be set on a stateless node that records, or the recordings would be lost with the node",
     },
     Rule {
         keys: &["cluster.secret", "cluster.join"],

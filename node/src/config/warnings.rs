@@ -108,8 +108,8 @@ fn addresses(config: &Config) -> Vec<Warning> {
         true => ("grpc.advertise", "http.url"),
         false => ("cluster.initial_members", "cluster.initial_members"),
     };
-    let members = config.cluster_initial_members.0.iter().map(|node| &node.grpc);
-    let mut peers = members.chain([&config.cluster_join]).filter(|peer| !peer.is_empty());
+    let members = config.cluster_initial_members.0.iter().map(|node| node.grpc.as_str());
+    let mut peers = members.chain(split_list(&config.cluster_join));
     let has_remote_peer = peers.any(|peer| !is_loopback(peer));
     let grpc = format!(
         "this node advertises the gRPC address {}, which other machines cannot reach; set a routable HOST:PORT",
@@ -126,9 +126,9 @@ fn addresses(config: &Config) -> Vec<Warning> {
             grpc_key,
             &grpc,
         ),
-        (is_wildcard(&row.http), http_key, &http),
+        (config.node_roles.edge && is_wildcard(&row.http), http_key, &http),
         (
-            has_no_public_media && config.media_secondary_ip.is_none() && config.is_public(),
+            config.node_roles.sfu && has_no_public_media && config.media_secondary_ip.is_none() && config.is_public(),
             "media.ip",
             "is a loopback address, so browsers on other machines get no video; set a routable address",
         ),

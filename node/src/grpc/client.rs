@@ -1,4 +1,4 @@
-//! gRPC clients for the other nodes in the cluster map, with a lazily connected channel and a ping loop for each.
+//! The gRPC client for one other node, with a lazily connected channel and a ping loop.
 
 use super::command_stream::CommandStream;
 use super::subscriptions::Multiplexer;
@@ -13,8 +13,7 @@ use marketplace::{
     moderation::ModerationResult,
     order::{self, OrderResult},
 };
-use parking_lot::{Mutex, RwLock};
-use placement::{ClusterMap, Node, NodeId, ShardId};
+use placement::{NodeId, ShardId};
 use proto::cluster::v1::admin_client::AdminClient;
 use proto::cluster::v1::cluster_client::ClusterClient;
 use proto::cluster::v1::{OverviewReply, OverviewRequest, SettingsReport, StatusReply, StatusRequest, StopRequest};
@@ -24,11 +23,9 @@ use router::{
     ports::{ChatCommand, ChatMessage, Freshness, PortError},
     presence::{PresenceReport, RemotePresence},
 };
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
@@ -46,7 +43,7 @@ const MAX_LIST_BYTES: usize = 64 << 20;
 #[derive(Clone)]
 pub(crate) struct PeerClient {
     node: NodeId,
-    address: String,
+    pub(super) address: String,
     pub(super) channel: Channel,
     commands: CommandStream,
     pub(super) subscriptions: Multiplexer,
@@ -56,9 +53,9 @@ pub(crate) struct PeerClient {
 }
 
 impl PeerClient {
-    fn new(node: &Node, limits: GrpcLimits, dial: &Connector) -> Option<PeerClient> {
-        let endpoint = Endpoint::from_shared(format!("http://{}", node.grpc))
-            .inspect_err(|error| tracing::error!(node = node.id.0, %error, "invalid gRPC address in the cluster map"))
+    pub(super) fn new(node: NodeId, address: &str, limits: GrpcLimits, dial: &Connector) -> Option<PeerClient> {
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .inspect_err(|error| tracing::error!(node = node.0, %error, "a peer has an invalid gRPC address"))
             .ok()?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
@@ -67,17 +64,22 @@ impl PeerClient {
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE)
             .keep_alive_while_idle(true);
-        let channel = dial.channel(node.id, &endpoint);
+        let channel = dial.channel(node, &endpoint);
         let link = CommandStream::spawn(channel.clone(), limits);
         Some(PeerClient {
-            node: node.id,
-            address: node.grpc.clone(),
+            node,
+            address: address.to_owned(),
             subscriptions: Multiplexer::new(channel.clone(), limits.deadline),
             channel,
             commands: link,
             limits,
             alive_until: Arc::default(),
         })
+    }
+
+    /// The connection, for the clients of other services.
+    pub(crate) fn channel(&self) -> Channel {
+        self.channel.clone()
     }
 
     fn shards(&self) -> ShardsClient<Channel> {
@@ -438,7 +440,7 @@ impl PeerClient {
     }
 
     /// Pings for clock readings until the stream breaks. The pongs also serve as liveness heartbeats.
-    async fn ping(&self, clocks: &ClockEstimates) -> Result<(), Status> {
+    async fn ping(&self, clocks: &ClockEstimates, interval: Duration) -> Result<(), Status> {
         let (out, pings) = tokio::sync::mpsc::channel(1);
         out.try_send(pb::Ping { n: 0 }).map_err(|_| Status::internal("full"))?;
         let mut sent = clocks.local_us();
@@ -461,17 +463,17 @@ impl PeerClient {
                 let next = if readings.is_empty() {
                     QUIESCED_PONG_DELAY
                 } else {
-                    PING_INTERVAL
+                    interval
                 };
-                let timeout_us = (CONNECT_TIMEOUT + PING_INTERVAL + next).as_micros() as u64;
+                let timeout_us = (CONNECT_TIMEOUT + interval + next).as_micros() as u64;
                 self.alive_until.store(received + timeout_us, Ordering::Relaxed);
                 if !readings.is_empty() {
                     metrics::clock_round_trip(received - sent);
                 }
             }
             // A quiesced peer delays its pong. Ping again at once, to get the first reading as soon as it wakes.
-            if Duration::from_micros(received - sent) < PING_INTERVAL {
-                tokio::time::sleep(PING_INTERVAL).await;
+            if Duration::from_micros(received - sent) < interval {
+                tokio::time::sleep(interval).await;
             }
             n += 1;
             sent = clocks.local_us();
@@ -480,116 +482,22 @@ impl PeerClient {
             }
         }
     }
-}
 
-/// The pool of clients for all other nodes.
-pub(crate) struct PeerPool {
-    me: NodeId,
-    limits: GrpcLimits,
-    dial: Connector,
-    clocks: Arc<ClockEstimates>,
-    peers: RwLock<HashMap<NodeId, (PeerClient, tokio::task::AbortHandle)>>,
-    map: watch::Receiver<Arc<ClusterMap>>,
-    // Serializes changes, so that two callers don't open two channels to one node.
-    changing: Mutex<()>,
-}
-
-impl PeerPool {
-    /// Creates the pool, and spawns a task that keeps it in sync with the cluster map.
-    pub(crate) fn start(
-        me: NodeId,
-        limits: GrpcLimits,
-        dial: Connector,
-        clocks: Arc<ClockEstimates>,
-        mut map: watch::Receiver<Arc<ClusterMap>>,
-    ) -> Arc<PeerPool> {
-        let peers = Arc::new(PeerPool {
-            me,
-            limits,
-            dial,
-            clocks,
-            peers: RwLock::default(),
-            map: map.clone(),
-            changing: Mutex::default(),
-        });
-        let weak = Arc::downgrade(&peers);
-        tokio::spawn(async move {
-            loop {
-                let newest = map.borrow_and_update().clone();
-                let Some(peers) = weak.upgrade() else { return };
-                peers.sync_with(&newest);
-                drop(peers);
-                if map.changed().await.is_err() {
-                    return;
-                }
+    /// Pings every `interval`, and reconnects after a failure. Never returns.
+    pub(super) async fn ping_forever(self, clocks: Arc<ClockEstimates>, interval: Duration) {
+        loop {
+            if let Err(error) = self.ping(&clocks, interval).await {
+                tracing::debug!(node = self.node.0, %error, "the ping stream to a peer failed");
             }
-        });
-        peers
-    }
-
-    fn sync_with(&self, map: &ClusterMap) {
-        let _one = self.changing.lock();
-        let gone = |id: &NodeId, peer: &PeerClient| map.nodes.get(id).is_none_or(|n| n.grpc != peer.address);
-        self.peers.write().retain(|id, (peer, pinger)| {
-            let gone = gone(id, peer);
-            if gone {
-                pinger.abort();
-            }
-            !gone
-        });
-        for node in map.nodes.values().filter(|n| n.id != self.me) {
-            if self.peers.read().contains_key(&node.id) {
-                continue;
-            }
-            let Some(peer) = PeerClient::new(node, self.limits, &self.dial) else {
-                continue;
-            };
-            let pinger = tokio::spawn(ping_loop(peer.clone(), self.clocks.clone())).abort_handle();
-            self.peers.write().insert(node.id, (peer, pinger));
+            // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
+            let soon = clocks.local_us() + CONNECT_TIMEOUT.as_micros() as u64;
+            self.alive_until.fetch_min(soon, Ordering::Relaxed);
+            tokio::time::sleep(PING_INTERVAL).await;
         }
     }
 
-    /// Returns the client for `node`.
-    pub(crate) fn get(&self, node: NodeId) -> Result<PeerClient, PortError> {
-        if let Some((peer, _)) = self.peers.read().get(&node) {
-            return Ok(peer.clone());
-        }
-        // The caller may have seen a newer map than the background task has.
-        let map = self.map.borrow().clone();
-        self.sync_with(&map);
-        self.peers
-            .read()
-            .get(&node)
-            .map(|(peer, _)| peer.clone())
-            .ok_or(PortError::Unreachable(node.0))
-    }
-
-    /// The other nodes in the cluster map.
-    pub(crate) fn others(&self) -> Vec<NodeId> {
-        let map = self.map.borrow();
-        map.nodes.keys().copied().filter(|node| *node != self.me).collect()
-    }
-
-    /// Whether the node responded to a recent ping. This node always counts as alive.
-    pub(crate) fn is_alive(&self, node: NodeId) -> bool {
-        let now = self.clocks.local_us();
-        let until = self
-            .peers
-            .read()
-            .get(&node)
-            .map(|(peer, _)| peer.alive_until.load(Ordering::Relaxed));
-        node == self.me || until.is_some_and(|until| now <= until)
-    }
-}
-
-async fn ping_loop(peer: PeerClient, clocks: Arc<ClockEstimates>) {
-    loop {
-        if let Err(error) = peer.ping(&clocks).await {
-            tracing::debug!(node = peer.node.0, %error, "the ping stream to a peer failed");
-        }
-        // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
-        let soon = clocks.local_us() + CONNECT_TIMEOUT.as_micros() as u64;
-        peer.alive_until.fetch_min(soon, Ordering::Relaxed);
-        tokio::time::sleep(PING_INTERVAL).await;
+    /// Whether the latest pong still counts at the local time `now_us`.
+    pub(super) fn is_alive_at(&self, now_us: u64) -> bool {
+        now_us <= self.alive_until.load(Ordering::Relaxed)
     }
 }

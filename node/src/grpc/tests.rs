@@ -260,7 +260,9 @@ async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::R
     };
     let (sender, map) = watch::channel(Arc::new(map));
     let clocks = Arc::new(ClockEstimates::new(limits.clock_stale_after));
-    let peers = PeerPool::start(NodeId(1), limits, raft_store::Connector::default(), clocks.clone(), map);
+    let (dial, roster) = (raft_store::Connector::default(), watch::channel(Arc::default()).1);
+    let directory = super::PeerDirectory { map, roster };
+    let peers = PeerPool::start(NodeId(1), limits, dial, clocks.clone(), super::PING_INTERVAL, directory);
     Pair {
         peers,
         clocks,

@@ -10,7 +10,7 @@
 //!
 //! Joining assigns no shards. The reconciler does that once the node responds.
 
-use crate::config::Config;
+use crate::config::{Config, split_list};
 use crate::tls::{self, Tls};
 use anyhow::{Context as _, Result, bail};
 use placement::{ClusterMap, Node, NodeId, ReplicaId};
@@ -55,8 +55,8 @@ pub(crate) async fn ensure_joined(config: &Config, tls: Option<&Tls>) -> Result<
 
 async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
     let me = config.own_member().context("this node has no address")?;
-    let id = me.id;
-    match change(&config.cluster_join, tls, Change::Join(me.to_proto()), id).await {
+    let (id, address) = (me.id, reachable_seed(config, tls).await);
+    match change(address, tls, Change::Join(me.to_proto()), id).await {
         Ok(map) => map
             .newest_meta_replica(id)
             .context("the returned cluster map does not contain this node"),
@@ -66,13 +66,25 @@ async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
                 .downcast_ref()
                 .is_some_and(|Refused(refusal)| refusal.code == "taken") =>
         {
-            let channel = connect(&config.cluster_join, tls).await?;
+            let channel = connect(address, tls).await?;
             raft_store::request_rejoin(channel, &me)
                 .await
                 .map_err(anyhow::Error::msg)
         }
         Err(error) => Err(error),
     }
+}
+
+/// The first address in `cluster.join` that accepts a connection, or else the last one.
+async fn reachable_seed<'a>(config: &'a Config, tls: Option<&Tls>) -> &'a str {
+    let mut seeds: Vec<&str> = split_list(&config.cluster_join).collect();
+    let last = seeds.pop().unwrap_or_default();
+    for seed in seeds {
+        if connect(seed, tls).await.is_ok() {
+            return seed;
+        }
+    }
+    last
 }
 
 #[derive(Debug, thiserror::Error)]

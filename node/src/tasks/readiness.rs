@@ -2,8 +2,8 @@
 
 use super::settings_monitor::SettingsMonitor;
 use crate::observability::health::ReadinessState;
+use crate::roster::Membership;
 use parking_lot::Mutex;
-use raft_store::Host;
 use router::Edge;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,16 +30,16 @@ impl LeaderGrace {
 }
 
 pub(crate) struct Readiness {
-    host: Host,
+    membership: Membership,
     edge: Edge,
     settings: Arc<SettingsMonitor>,
     grace: Mutex<LeaderGrace>,
 }
 
 impl Readiness {
-    pub(crate) fn new(host: Host, edge: Edge, settings: Arc<SettingsMonitor>) -> Arc<Readiness> {
+    pub(crate) fn new(membership: Membership, edge: Edge, settings: Arc<SettingsMonitor>) -> Arc<Readiness> {
         Arc::new(Readiness {
-            host,
+            membership,
             edge,
             settings,
             grace: Mutex::default(),
@@ -49,7 +49,7 @@ impl Readiness {
     /// Samples the shards' leaders, so that the grace period does not depend on how often the node is probed.
     pub(crate) async fn sample(self: Arc<Self>) {
         loop {
-            let all_led = self.host.ready();
+            let all_led = self.membership.is_connected();
             self.grace.lock().observe(all_led, Instant::now());
             tokio::time::sleep(if all_led {
                 SAMPLE_INTERVAL
@@ -62,10 +62,15 @@ impl Readiness {
 
     pub(crate) fn state(&self) -> ReadinessState {
         let mut state = self.settings.state();
-        let all_led = self.host.ready();
+        let all_led = self.membership.is_connected();
         let led = self.grace.lock().observe(all_led, Instant::now());
-        if let Some(problem) = self.host.admission_problem() {
+        let host = self.membership.host();
+        if let Some(problem) = host.and_then(raft_store::Host::admission_problem) {
             state.reasons.push(problem);
+        } else if !led && host.is_none() {
+            state
+                .reasons
+                .push("no shard node is reachable; check cluster.join and this node's log".into());
         } else if !led {
             state.reasons.push("a shard on this node has no leader".into());
         }
@@ -74,7 +79,8 @@ impl Readiness {
                 .reasons
                 .push("this node is comparing its settings with its peers".into());
         }
-        for problem in self.host.health_problems().borrow().iter() {
+        let problems = host.map(|host| host.health_problems().borrow().clone());
+        for problem in problems.unwrap_or_default() {
             let list = if problem.affects_readiness() {
                 &mut state.reasons
             } else {

@@ -1,12 +1,13 @@
 //! Role-based authorization of gRPC calls: a tower layer that checks the client certificate against one table.
 //!
-//! | service | nodes | operators | auditors |
-//! |---|---|---|---|
-//! | raft, moves, shards, chats, peer media, relay | yes | | |
-//! | `Admin` reads, `Cluster.Status` | yes | yes | yes |
-//! | `Admin.Change` | own join or address only (`admin::grpc`) | yes | |
-//! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | yes | |
-//! | `Cluster.Stop` (demo) | yes | yes | |
+//! | service | shard nodes | stateless nodes | operators | auditors |
+//! |---|---|---|---|---|
+//! | raft, moves, `Roster.Follow` | yes | | | |
+//! | shards, chats, peer media, relay, forwarding, `Roster.Attach` | yes | yes | | |
+//! | `Admin` reads, `Cluster.Status` | yes | yes | yes | yes |
+//! | `Admin.Change` | own join or address only (`admin::grpc`) | | yes | |
+//! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | | yes | |
+//! | `Cluster.Stop` (demo) | yes | yes | yes | |
 //!
 //! Paths that are not in the table are denied, so a new service must declare its roles. Without TLS there are no
 //! identities and every call is allowed, which is why plaintext beyond loopback requires `grpc.allow_plaintext`.
@@ -21,67 +22,36 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct AllowedRoles {
-    nodes: bool,
-    operators: bool,
-    auditors: bool,
-}
+/// A set of the bits below.
+type AllowedRoles = u8;
 
-const NODES: AllowedRoles = AllowedRoles {
-    nodes: true,
-    operators: false,
-    auditors: false,
-};
-const READ: AllowedRoles = AllowedRoles {
-    nodes: true,
-    operators: true,
-    auditors: true,
-};
-const WRITE: AllowedRoles = AllowedRoles {
-    nodes: true,
-    operators: true,
-    auditors: false,
-};
+const SHARD_NODES: AllowedRoles = 1;
+const STATELESS_NODES: AllowedRoles = 1 << 1;
+const OPERATORS: AllowedRoles = 1 << 2;
+const AUDITORS: AllowedRoles = 1 << 3;
+const NODES: AllowedRoles = SHARD_NODES | STATELESS_NODES;
+const READ: AllowedRoles = NODES | OPERATORS | AUDITORS;
 
 /// Path prefixes and the roles allowed to call them. The first match wins, so longer prefixes must come first.
 const TABLE: &[(&str, AllowedRoles)] = &[
-    ("/rushroom.raft.v1.Raft/", NODES),
-    ("/rushroom.cluster.v1.Moves/", NODES),
+    ("/rushroom.raft.v1.Raft/", SHARD_NODES),
+    ("/rushroom.cluster.v1.Moves/", SHARD_NODES),
+    ("/rushroom.cluster.v1.Roster/Follow", SHARD_NODES),
+    ("/rushroom.cluster.v1.Roster/Attach", NODES),
+    ("/rushroom.cluster.v1.Forwarding/", NODES),
     ("/rushroom.shard.v1.Shards/", NODES),
     ("/rushroom.shard.v1.Chats/", NODES),
     ("/rushroom.shard.v1.PeerMedia/", NODES),
     ("/rushroom.relay.v1.Relay/", NODES),
     ("/rushroom.cluster.v1.Cluster/Status", READ),
-    ("/rushroom.cluster.v1.Cluster/Stop", WRITE),
+    ("/rushroom.cluster.v1.Cluster/Stop", NODES | OPERATORS),
     ("/rushroom.cluster.v1.Admin/Overview", READ),
     ("/rushroom.cluster.v1.Admin/Watch", READ),
     ("/rushroom.cluster.v1.Admin/Versions", READ),
-    ("/rushroom.cluster.v1.Admin/Change", WRITE),
-    (
-        "/rushroom.cluster.v1.Admin/Image",
-        AllowedRoles {
-            nodes: false,
-            operators: true,
-            auditors: false,
-        },
-    ),
-    (
-        "/rushroom.cluster.v1.Admin/Refound",
-        AllowedRoles {
-            nodes: false,
-            operators: true,
-            auditors: false,
-        },
-    ),
-    (
-        "/rushroom.cluster.v1.Admin/Transfer",
-        AllowedRoles {
-            nodes: false,
-            operators: true,
-            auditors: false,
-        },
-    ),
+    ("/rushroom.cluster.v1.Admin/Change", SHARD_NODES | OPERATORS),
+    ("/rushroom.cluster.v1.Admin/Image", OPERATORS),
+    ("/rushroom.cluster.v1.Admin/Refound", OPERATORS),
+    ("/rushroom.cluster.v1.Admin/Transfer", OPERATORS),
 ];
 
 /// Checks that `identity` may call `path`. The error is the message for the client.
@@ -91,12 +61,13 @@ fn authorize(identity: Option<&Identity>, path: &str) -> Result<(), String> {
         .iter()
         .find(|(prefix, _)| path.starts_with(prefix))
         .map(|(_, roles)| *roles);
-    let allowed = roles.is_some_and(|roles| match identity {
-        Identity::Node(_) => roles.nodes,
-        Identity::Operator(_) => roles.operators,
-        Identity::Auditor(_) => roles.auditors,
-    });
-    if allowed {
+    let role = match identity {
+        Identity::Node(_) => SHARD_NODES,
+        Identity::StatelessNode(_) => STATELESS_NODES,
+        Identity::Operator(_) => OPERATORS,
+        Identity::Auditor(_) => AUDITORS,
+    };
+    if roles.is_some_and(|roles| roles & role != 0) {
         return Ok(());
     }
     Err(format!("[not_allowed] {identity} may not call {path}"))
@@ -142,7 +113,7 @@ where
             tracing::warn!(%why, "denied an unauthorized gRPC call");
             return Either::Right(ready(Ok(Status::permission_denied(why).into_http())));
         }
-        if let Some(Identity::Node(node)) = identity {
+        if let Some(node) = identity.as_ref().and_then(Identity::node_id) {
             request
                 .extensions_mut()
                 .insert(raft_store::PeerIdentity(placement::NodeId(node)));
@@ -182,6 +153,25 @@ mod tests {
             }
         }
         assert!(calls >= 20, "{calls} calls were found");
+    }
+
+    #[test]
+    fn a_stateless_node_may_serve_clients_but_not_take_part_in_replication() {
+        for (path, is_allowed) in [
+            ("/rushroom.raft.v1.Raft/Control", false),
+            ("/rushroom.raft.v1.Raft/Snapshot", false),
+            ("/rushroom.cluster.v1.Moves/Store", false),
+            ("/rushroom.cluster.v1.Admin/Change", false),
+            ("/rushroom.cluster.v1.Admin/Image", false),
+            ("/rushroom.cluster.v1.Roster/Follow", false),
+            ("/rushroom.cluster.v1.Roster/Attach", true),
+            ("/rushroom.cluster.v1.Forwarding/PutRecords", true),
+            ("/rushroom.shard.v1.Shards/Commands", true),
+            ("/rushroom.relay.v1.Relay/Subscribe", true),
+        ] {
+            let outcome = authorize(Some(&Identity::StatelessNode(9)), path);
+            assert_eq!(outcome.is_ok(), is_allowed, "{path}");
+        }
     }
 
     #[test]

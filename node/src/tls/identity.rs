@@ -3,6 +3,7 @@
 //! | holder | SANs |
 //! |---|---|
 //! | node 3 | DNS `node-3.rushroom.internal`, and `node.rushroom.internal` for clients that do not know its id |
+//! | stateless node 3 | the same, and URI `rushroom:stateless` |
 //! | the operator alice | URI `rushroom:operator:alice` |
 //! | the auditor bob | URI `rushroom:auditor:bob` |
 //!
@@ -13,14 +14,18 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 const DOMAIN: &str = "rushroom.internal";
+/// Marks a node certificate as that of a stateless node.
+const STATELESS_URI: &str = "rushroom:stateless";
 /// Maximum length of an operator's or auditor's name.
 const NAME_MAX: usize = 64;
 
 /// An authenticated principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Identity {
-    /// A node, by its id.
+    /// A shard node, by its id.
     Node(u64),
+    /// A node without the `shard` role, which may not take part in Raft.
+    StatelessNode(u64),
     /// A person who may change the cluster.
     Operator(String),
     /// A person with read-only access.
@@ -31,6 +36,7 @@ impl std::fmt::Display for Identity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Identity::Node(id) => write!(f, "node {id}"),
+            Identity::StatelessNode(id) => write!(f, "stateless node {id}"),
             Identity::Operator(name) => write!(f, "operator {name}"),
             Identity::Auditor(name) => write!(f, "auditor {name}"),
         }
@@ -43,6 +49,14 @@ pub(super) fn dns_name(node: Option<u64>) -> String {
 }
 
 impl Identity {
+    /// The id, if this is a node of either kind.
+    pub(crate) fn node_id(&self) -> Option<u64> {
+        match self {
+            Identity::Node(id) | Identity::StatelessNode(id) => Some(*id),
+            Identity::Operator(_) | Identity::Auditor(_) => None,
+        }
+    }
+
     /// Validates a person's name for use in certificates and the audit log.
     pub(crate) fn validate_name(text: &str) -> Result<String, String> {
         let good = |c: char| c.is_ascii_alphanumeric() || "-_.@+".contains(c);
@@ -58,6 +72,7 @@ impl Identity {
     pub(super) fn subject_alt_names(&self) -> (Vec<String>, Vec<String>) {
         match self {
             Identity::Node(id) => (vec![dns_name(Some(*id)), dns_name(None)], Vec::new()),
+            Identity::StatelessNode(id) => (vec![dns_name(Some(*id)), dns_name(None)], vec![STATELESS_URI.into()]),
             Identity::Operator(name) => (Vec::new(), vec![format!("rushroom:operator:{name}")]),
             Identity::Auditor(name) => (Vec::new(), vec![format!("rushroom:auditor:{name}")]),
         }
@@ -95,8 +110,11 @@ impl Identity {
             GeneralName::URI(uri) => Identity::from_uri(uri),
             _ => None,
         });
+        let is_stateless = names.iter().any(|name| matches!(name, GeneralName::URI(STATELESS_URI)));
+        let not_after = parsed.validity().not_after.timestamp();
         match (found.next(), found.next()) {
-            (Some(one), None) => Ok((one, parsed.validity().not_after.timestamp())),
+            (Some(Identity::Node(id)), None) if is_stateless => Ok((Identity::StatelessNode(id), not_after)),
+            (Some(one), None) => Ok((one, not_after)),
             (None, _) => Err(TlsError::new(
                 "tls_nobody",
                 "the certificate names no node, operator or auditor; issue it with `rushroom node cert`",

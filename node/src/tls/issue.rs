@@ -57,9 +57,9 @@ pub(crate) fn issue_certificate(
     params.distinguished_name = common_name(&subject.to_string());
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = match subject {
-        Identity::Node(_) => vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
-        _ => vec![ExtendedKeyUsagePurpose::ClientAuth],
+    params.extended_key_usages = match subject.node_id() {
+        Some(_) => vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
+        None => vec![ExtendedKeyUsagePurpose::ClientAuth],
     };
     for name in dns {
         params
@@ -71,7 +71,10 @@ pub(crate) fn issue_certificate(
     }
     let signed = params.signed_by(&pair, &issuer).context("signing")?;
     std::fs::create_dir_all(out).with_context(|| format!("creating {}", out.display()))?;
-    let stem = subject.to_string().replace(' ', "-");
+    let stem = match subject.node_id() {
+        Some(id) => format!("node-{id}"),
+        None => subject.to_string().replace(' ', "-"),
+    };
     let (crt, key) = (out.join(format!("{stem}.crt")), out.join(format!("{stem}.key")));
     write_atomically(&out.join("ca.crt"), ca_crt.as_bytes(), 0o644)?;
     write_atomically(&key, pair.serialize_pem().as_bytes(), 0o600)?;

@@ -60,7 +60,7 @@ impl LoadedCerts {
             .map_err(|error| TlsError::new("tls_file", format!("{}: {error}", files.key.display())))?;
         let (identity, not_after) = Identity::from_certificate(&chain[0])?;
         if let Some(node) = files.node
-            && identity != Identity::Node(node)
+            && identity.node_id() != Some(node)
         {
             let message = format!("{} was issued to {identity}, not to node {node}", files.cert.display());
             return Err(TlsError::new("tls_wrong_name", message));

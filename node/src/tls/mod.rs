@@ -66,6 +66,17 @@ impl Tls {
         })
     }
 
+    /// Checks that the certificate is of the kind that the node's roles need.
+    pub(crate) fn check_roles(&self, has_shard_role: bool) -> Result<(), TlsError> {
+        let advice = match (&self.current().identity, has_shard_role) {
+            (Identity::StatelessNode(_), true) => "is for a stateless node; issue it without --stateless",
+            (Identity::Node(_), false) => "would let this stateless node take part in Raft; issue it with --stateless",
+            _ => return Ok(()),
+        };
+        let message = format!("{} {advice}", self.files.cert.display());
+        Err(TlsError::new("tls_wrong_name", message))
+    }
+
     /// Polls the files every `interval` and reloads them when they change. Never returns.
     pub(crate) async fn watch_files(self, interval: Duration) {
         let mut every = tokio::time::interval(interval);
@@ -99,6 +110,10 @@ impl Tls {
             return Ok(());
         }
         let new = LoadedCerts::read(&self.files)?;
+        if self.files.node.is_some() && new.identity != current.identity {
+            let message = format!("the certificate is for {}, not for {}", new.identity, current.identity);
+            return Err(TlsError::new("tls_wrong_name", message));
+        }
         tracing::info!(identity = %new.identity, expires = %new.expiry_date(), "reloaded the TLS certificates");
         new.update_gauges();
         self.loaded.store(Arc::new(new));

@@ -113,6 +113,25 @@ pub struct Member {
     pub publishers: Load,
 }
 
+impl Member {
+    /// The load of its sockets, viewers and publishers.
+    #[must_use]
+    pub fn loads(&self) -> [Load; 3] {
+        [self.sockets, self.viewers, self.publishers]
+    }
+
+    /// Whether the entries are equal except for how much of each capacity is in use.
+    #[must_use]
+    pub fn eq_ignoring_load(&self, other: &Member) -> bool {
+        let fixed = |m: &Member| (m.id, m.roles, m.draining, m.loads().map(|load| load.capacity));
+        fixed(self) == fixed(other) && self.location() == other.location()
+    }
+
+    fn location(&self) -> [&str; 5] {
+        [&self.zone, &self.region, &self.grpc, &self.http, &self.trunk].map(String::as_str)
+    }
+}
+
 impl From<&Node> for Member {
     /// The entry of a shard node that has not reported: all roles, and an unknown load.
     fn from(node: &Node) -> Member {
@@ -139,13 +158,24 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// Combines the cluster map with the entries that nodes have reported. The map decides which ids are shard nodes.
+    /// Combines the cluster map with the entries that nodes have reported. The map decides which ids are shard nodes,
+    /// and where those are.
     #[must_use]
     pub fn new(map: &ClusterMap, reports: impl IntoIterator<Item = Member>) -> Roster {
         let unreported = map.nodes.values().map(Member::from);
         let is_consistent = |member: &Member| member.roles.shard == map.nodes.contains_key(&member.id);
         let mut members = BTreeMap::new();
         for mut member in unreported.chain(reports.into_iter().filter(is_consistent)) {
+            if let Some(node) = map.nodes.get(&member.id) {
+                member = Member {
+                    roles: member.roles,
+                    draining: member.draining,
+                    sockets: member.sockets,
+                    viewers: member.viewers,
+                    publishers: member.publishers,
+                    ..Member::from(node)
+                };
+            }
             member.draining |= map.node_state(member.id) != NodeState::Active;
             members.insert(member.id, member);
         }

@@ -22,6 +22,7 @@ mod metrics;
 mod outbox;
 mod poison;
 mod projection;
+mod remote;
 mod sellers;
 mod terms;
 
@@ -29,6 +30,7 @@ pub use self::metrics::report_skipped;
 pub use outbox::Outbox;
 pub use poison::write_isolating;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
+pub use remote::RecordSink;
 pub use sellers::{NAME_LIST_PREFIX, SellerIndex};
 pub use terms::{INDEX_VERSION, TextQuery, lowercase};
 
@@ -205,6 +207,11 @@ impl Archive {
     pub fn cql_with_cache(url: &str, cache_bytes: usize) -> Result<Archive, ArchiveError> {
         let store = Arc::new(cql::Cql::new(url, cache_bytes)?);
         Ok(Archive::with_store(store, true, Arc::default()))
+    }
+
+    /// Creates the archive of a node without storage. It sends records to `sink`, and its reads find nothing.
+    pub fn remote(sink: impl RecordSink) -> Archive {
+        Archive::with_store(Arc::new(remote::Remote(sink)), false, Arc::default())
     }
 
     fn with_store(store: Arc<dyn Store>, shared: bool, reopen_count: Arc<watch::Sender<u64>>) -> Archive {

@@ -71,6 +71,14 @@ impl Outbox {
         })))
     }
 
+    /// Waits until every record has been archived or dropped. A node whose directory will not survive calls it last.
+    pub async fn flushed(&self) {
+        let Some(queue) = &self.0 else { return };
+        while queue.spool.pending.load(Ordering::Relaxed) > 0 {
+            sleep(FLUSH_INTERVAL / 20).await;
+        }
+    }
+
     /// Enqueues a record without blocking. Drops it if the backlog is full.
     pub fn push(&self, record: Record) {
         let Some(Queue {

@@ -114,7 +114,10 @@ fn file_name(headers: &HeaderMap) -> Option<String> {
 }
 
 fn store(state: &ItemMediaState) -> Result<&MediaStore, Problem> {
-    let none = || Problem::edge(EdgeCode::Unavailable).with_detail("this node does not accept uploads");
+    let none = || {
+        Problem::edge(EdgeCode::Unavailable)
+            .with_detail("this node does not accept uploads, because it has no shared items.store")
+    };
     state.store.as_ref().ok_or_else(none)
 }
 

@@ -82,6 +82,7 @@ impl NodeClient {
         use tonic::Code::{InvalidArgument, PermissionDenied};
         match status.code() {
             PermissionDenied | InvalidArgument => RequestError::Denied(status.message().to_owned()),
+            tonic::Code::Unimplemented => self.unreachable("it does not serve the admin API; name a shard node"),
             _ => self.unreachable(status.message()),
         }
     }

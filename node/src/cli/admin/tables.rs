@@ -1,6 +1,7 @@
 //! Human-readable output of `rushroom admin`: aligned tables and relative times.
 
 use crate::admin::convert::ClusterOverview;
+use placement::roster::{Load, Member, Roles};
 use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
 use proto::cluster::v1 as pb;
 use std::fmt::Write as _;
@@ -126,11 +127,41 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
         out += "\n";
     }
     out += &nodes(o);
+    if o.roster.members.values().any(|member| member.roles != Roles::ALL) {
+        out += "\n";
+        out += &roster(o);
+    }
     if !map.rebalance.moves.is_empty() || !o.blocked.is_empty() {
         out += "\n";
         out += &moves(o);
     }
     out
+}
+
+/// The roles and load of all nodes, including the stateless ones.
+fn roster(o: &ClusterOverview) -> String {
+    let load = |load: Load| match load.capacity {
+        0 => "-".to_owned(),
+        capacity => format!("{}/{capacity}", load.used),
+    };
+    let row = |member: &Member| {
+        let draining = if member.draining { "yes" } else { "no" };
+        let mut row = vec![member.id.0.to_string(), member.roles.to_string(), member.region.clone()];
+        row.extend(member.loads().map(load));
+        row.push(draining.into());
+        row
+    };
+    let rows: Vec<Vec<String>> = o.roster.members.values().map(row).collect();
+    let head = [
+        "node",
+        "roles",
+        "region",
+        "sockets",
+        "viewers",
+        "publishers",
+        "draining",
+    ];
+    table(&head, &rows)
 }
 
 pub(crate) fn nodes(o: &ClusterOverview) -> String {

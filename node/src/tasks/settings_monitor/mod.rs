@@ -1,6 +1,6 @@
 //! Compares this node's settings with its peers' and with the cluster map, for `/readyz` and `admin status`.
 //!
-//! Each node polls its peers for a `SettingsReport`. A peer that is down, or runs a release that sends none, is left out.
+//! Each node polls the shard nodes for a `SettingsReport`. A peer that is down, or runs a release that sends none, is left out.
 
 mod fingerprints;
 
@@ -12,7 +12,6 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, NodeState};
 use proto::cluster::v1::SettingsReport;
-use raft_store::Host;
 use router::Secret;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,10 +47,14 @@ pub(crate) struct SettingsMonitor {
 
 impl SettingsMonitor {
     /// Call `set_secrets` before `run`.
-    pub(crate) fn new(config: &Config, host: &Host, peers: Arc<PeerPool>) -> Arc<SettingsMonitor> {
+    pub(crate) fn new(
+        config: &Config,
+        map: watch::Receiver<Arc<ClusterMap>>,
+        peers: Arc<PeerPool>,
+    ) -> Arc<SettingsMonitor> {
         Arc::new(SettingsMonitor {
             config: config.clone(),
-            map: host.map(),
+            map,
             peers,
             fingerprints: Mutex::default(),
             secrets_changed: Notify::new(),
@@ -71,11 +74,11 @@ impl SettingsMonitor {
         self.has_compared.load(Ordering::Relaxed)
     }
 
-    /// Polls the peers and logs each new finding.
-    pub(crate) async fn run(self: Arc<Self>, host: Host) {
+    /// Polls the peers and logs each new finding. `is_connected` tells whether the node has found its cluster.
+    pub(crate) async fn run(self: Arc<Self>, is_connected: impl Fn() -> bool + Send + Sync) {
         let mut logged = Vec::new();
         loop {
-            let has_leaders = host.ready();
+            let has_leaders = is_connected();
             let poll = self.poll().await;
             let interval = if poll.mismatch.is_some() {
                 MISMATCH_POLL_INTERVAL
@@ -91,7 +94,7 @@ impl SettingsMonitor {
             }
             logged = findings;
             let first_leaders = async {
-                while !host.ready() {
+                while !is_connected() {
                     sleep(STARTUP_CHECK_INTERVAL).await;
                 }
             };

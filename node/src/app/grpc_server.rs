@@ -1,0 +1,88 @@
+//! The node's gRPC server, with the services of its roles behind the authorization layer.
+
+use super::options::grpc_limits;
+use crate::adapters::ChatAdapter;
+use crate::admin::{AdminService, ForwardingService, NodeAdmin};
+use crate::config::Config;
+use crate::grpc::{AdminBackend, ChatsService, ClusterService, Metered, PeerMediaService, ShardsService};
+use crate::roster::{RosterHub, RosterService};
+use crate::tls::{AuthzLayer, Incoming};
+use placement::NodeId;
+use proto::cluster::v1::admin_server::AdminServer;
+use proto::cluster::v1::cluster_server::ClusterServer;
+use proto::cluster::v1::forwarding_server::ForwardingServer;
+use proto::cluster::v1::roster_server::RosterServer;
+use proto::shard::v1::chats_server::ChatsServer;
+use proto::shard::v1::peer_media_server::PeerMediaServer;
+use proto::shard::v1::shards_server::ShardsServer;
+use sfu::Media;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tonic::service::RoutesBuilder;
+
+/// HTTP/2 stream window.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+
+/// The backends of a shard node's services.
+pub(super) struct PeerServices {
+    pub(super) hub: Arc<RosterHub>,
+    pub(super) chats: ChatAdapter,
+    pub(super) admin: Arc<NodeAdmin>,
+}
+
+pub(super) fn add_shard_services(routes: &mut RoutesBuilder, config: &Config, services: PeerServices) {
+    let (PeerServices { hub, chats, admin }, limits) = (services, grpc_limits(config));
+    let max = limits.message_max;
+    let forwarding = ForwardingService {
+        admin: admin.clone(),
+        allows_changes: config.admin_http || config.demo_enabled,
+        archive: chats.archive.clone(),
+    };
+    let shards = ShardsService::new(chats.local.clone(), limits).with_chats(Arc::new(chats.clone()));
+    let shards = ShardsServer::new(shards).max_decoding_message_size(max);
+    let chats = ChatsServer::new(ChatsService(Arc::new(chats))).max_decoding_message_size(max);
+    routes
+        .add_service(admin.host.raft_service())
+        .add_service(admin.host.moves_service())
+        .add_service(Metered::new(shards))
+        .add_service(Metered::new(chats))
+        .add_service(RosterServer::new(RosterService(hub)))
+        .add_service(ForwardingServer::new(forwarding))
+        .add_service(AdminServer::new(AdminService(admin)));
+}
+
+/// Adds the services of every node, and the relay service of an SFU.
+pub(super) fn add_common_services(
+    routes: &mut RoutesBuilder,
+    me: NodeId,
+    node: Arc<dyn AdminBackend>,
+    peer_media: PeerMediaService,
+    media: Option<&Media>,
+) {
+    routes.add_service(ClusterServer::new(ClusterService { me, node }));
+    routes.add_service(PeerMediaServer::new(peer_media));
+    if let Some(media) = media {
+        routes.add_service(media.relay_service());
+    }
+}
+
+/// Serves gRPC until the sender is used or dropped.
+pub(super) fn serve(routes: RoutesBuilder, incoming: Incoming) -> oneshot::Sender<()> {
+    let server = tonic::transport::Server::builder()
+        .layer(AuthzLayer)
+        .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        // Only frees the resources of vanished clients. Clients detect a dead connection with their own keepalive.
+        .http2_keepalive_interval(Some(Duration::from_secs(10)))
+        .http2_keepalive_timeout(Some(Duration::from_secs(5)))
+        .add_routes(routes.routes());
+    let (stop, stopped) = oneshot::channel::<()>();
+    tokio::spawn(async move {
+        let stopped = async { stopped.await.unwrap_or_default() };
+        if let Err(error) = server.serve_with_incoming_shutdown(incoming, stopped).await {
+            tracing::error!(%error, "the gRPC server failed");
+        }
+    });
+    stop
+}

@@ -1,0 +1,63 @@
+//! Opens the optional services. The node keeps running auctions while they are unavailable.
+
+use crate::admin::Forwarder;
+use crate::config::Config;
+use crate::storage::location;
+use anyhow::{Context as _, Result};
+use archive::{Archive, Outbox};
+use router::RedisState;
+
+pub(super) struct OptionalServices {
+    /// Ephemeral state that nodes share through Redis.
+    pub(super) redis: RedisState,
+    /// The archive for search and history.
+    pub(super) archive: Archive,
+    /// The outbox for chat and audit records on their way to the archive.
+    pub(super) outbox: Outbox,
+    /// The store for item media.
+    pub(super) item_media: Option<goods::MediaStore>,
+}
+
+impl OptionalServices {
+    /// A stateless node passes its `forwarder`, which takes the place of an embedded archive.
+    pub(super) fn open(config: &Config, forwarder: Option<Forwarder>) -> Result<OptionalServices> {
+        let redis = match config.redis_url.as_str() {
+            "" => RedisState::default(),
+            url => RedisState::open(url).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
+        };
+        let archive = match (config.archive_url.as_str(), forwarder) {
+            ("", Some(forwarder)) => Ok(Archive::remote(forwarder)),
+            ("", None) => {
+                Archive::embedded_with_cache(&config.node_dir.join("archive"), config.archive_cache_bytes as usize)
+            }
+            (url, _) => Archive::cql_with_cache(url, config.archive_cql_cache_bytes as usize),
+        };
+        let archive = archive.context("opening the archive (archive.url)")?;
+        let notes = config.node_dir.join("notes");
+        let outbox = Outbox::start(archive.clone(), &notes, config.archive_backlog as usize);
+        Ok(OptionalServices {
+            item_media: open_item_media(config)?,
+            redis,
+            outbox: outbox.with_context(|| notes.display().to_string())?,
+            archive,
+        })
+    }
+}
+
+/// A stateless node has no store of its own, because the files would be lost with it.
+fn open_item_media(config: &Config) -> Result<Option<goods::MediaStore>> {
+    let (roles, dir) = (
+        config.node_roles,
+        std::path::absolute(&config.node_dir).context("node.dir")?,
+    );
+    let own = format!("file://{}", dir.join("items").display());
+    let store = match config.items_store.as_str() {
+        "" if roles.shard => location::open_item_media(&own, false, config.items_free_bytes),
+        url if !url.is_empty() && (roles.shard || roles.edge) => {
+            location::open_item_media(url, true, config.items_free_bytes)
+        }
+        _ => return Ok(None),
+    };
+    let store = store.context("opening items.store")?;
+    Ok(Some(store.with_scratch_dir(&dir.join("workshop")).context("node.dir")?))
+}

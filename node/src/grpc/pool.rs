@@ -1,0 +1,148 @@
+//! The pool of clients for all other nodes.
+//!
+//! Each node of the cluster map has a client with a ping loop, for its shards' clocks and its liveness. A stateless node
+//! has no clock to read and is alive while the roster lists it, so it gets a client only on demand and is never pinged.
+
+use super::{ClockEstimates, GrpcLimits, PeerClient};
+use parking_lot::RwLock;
+use placement::{ClusterMap, NodeId, roster::Roster};
+use raft_store::Connector;
+use router::ports::PortError;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+
+/// The nodes that a pool reaches.
+#[derive(Clone)]
+pub(crate) struct PeerDirectory {
+    pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
+    pub(crate) roster: watch::Receiver<Arc<Roster>>,
+}
+
+struct Peer {
+    client: PeerClient,
+    /// Set for a node of the cluster map.
+    pinger: Option<AbortHandle>,
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        if let Some(pinger) = &self.pinger {
+            pinger.abort();
+        }
+    }
+}
+
+pub(crate) struct PeerPool {
+    me: NodeId,
+    limits: GrpcLimits,
+    dial: Connector,
+    clocks: Arc<ClockEstimates>,
+    ping_interval: Duration,
+    directory: PeerDirectory,
+    peers: RwLock<HashMap<NodeId, Peer>>,
+}
+
+impl PeerPool {
+    /// Creates the pool, and spawns a task that keeps it in sync with `directory`.
+    pub(crate) fn start(
+        me: NodeId,
+        limits: GrpcLimits,
+        dial: Connector,
+        clocks: Arc<ClockEstimates>,
+        ping_interval: Duration,
+        mut directory: PeerDirectory,
+    ) -> Arc<PeerPool> {
+        let pool = Arc::new(PeerPool {
+            me,
+            limits,
+            dial,
+            clocks,
+            ping_interval,
+            directory: directory.clone(),
+            peers: RwLock::default(),
+        });
+        let weak = Arc::downgrade(&pool);
+        tokio::spawn(async move {
+            loop {
+                let Some(pool) = weak.upgrade() else { return };
+                pool.sync(None);
+                drop(pool);
+                tokio::select! {
+                    Ok(()) = directory.map.changed() => {}
+                    Ok(()) = directory.roster.changed() => {}
+                    else => return,
+                }
+            }
+        });
+        pool
+    }
+
+    /// Drops the clients of nodes that have left or moved, and creates those for the cluster map and for `wanted`.
+    fn sync(&self, wanted: Option<NodeId>) {
+        let mut peers = self.peers.write();
+        let (map, roster) = (
+            self.directory.map.borrow().clone(),
+            self.directory.roster.borrow().clone(),
+        );
+        let address = |node: NodeId| match map.nodes.get(&node) {
+            Some(known) => Some(known.grpc.as_str()),
+            None => roster.get(node).map(|member| member.grpc.as_str()),
+        };
+        let needs_pings = |node: NodeId| map.nodes.contains_key(&node);
+        peers.retain(|node, peer| {
+            address(*node) == Some(peer.client.address.as_str()) && peer.pinger.is_some() == needs_pings(*node)
+        });
+        for node in map.nodes.keys().copied().chain(wanted) {
+            if node != self.me
+                && !peers.contains_key(&node)
+                && let Some(address) = address(node)
+                && let Some(client) = PeerClient::new(node, address, self.limits, &self.dial)
+            {
+                let ping = || tokio::spawn(client.clone().ping_forever(self.clocks.clone(), self.ping_interval));
+                let pinger = needs_pings(node).then(|| ping().abort_handle());
+                peers.insert(node, Peer { client, pinger });
+            }
+        }
+    }
+
+    /// Returns the client for `node`.
+    pub(crate) fn get(&self, node: NodeId) -> Result<PeerClient, PortError> {
+        let existing = || self.peers.read().get(&node).map(|peer| peer.client.clone());
+        // Users can name any id in a session's URL, so an unknown one must not take the write lock.
+        let created = || {
+            if self.is_in_map(node) || self.is_in_roster(node) {
+                self.sync(Some(node));
+            }
+            existing()
+        };
+        existing().or_else(created).ok_or(PortError::Unreachable(node.0))
+    }
+
+    fn is_in_map(&self, node: NodeId) -> bool {
+        self.directory.map.borrow().nodes.contains_key(&node)
+    }
+
+    fn is_in_roster(&self, node: NodeId) -> bool {
+        self.directory.roster.borrow().get(node).is_some()
+    }
+
+    /// The other nodes that may store recordings: all shard nodes, whatever their roles are now, and all SFUs.
+    pub(crate) fn recording_nodes(&self) -> Vec<NodeId> {
+        let roster = self.directory.roster.borrow();
+        let members = roster.members.values().filter(|member| member.id != self.me);
+        let holders = members.filter(|member| member.roles.shard || member.roles.sfu);
+        holders.map(|member| member.id).collect()
+    }
+
+    /// Whether a shard node responded to a recent ping, or a stateless node is in the roster. This node is always alive.
+    pub(crate) fn is_alive(&self, node: NodeId) -> bool {
+        if !self.is_in_map(node) {
+            return node == self.me || self.is_in_roster(node);
+        }
+        let (now_us, peers) = (self.clocks.local_us(), self.peers.read());
+        node == self.me || peers.get(&node).is_some_and(|peer| peer.client.is_alive_at(now_us))
+    }
+}
