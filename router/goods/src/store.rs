@@ -12,9 +12,10 @@ use object_store::{
 };
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::HashMap,
     future, io,
     ops::Range,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 use tempfile::TempDir;
@@ -26,6 +27,8 @@ const CHUNK_BYTES: usize = 4 << 20;
 const CONCURRENT_WRITES: usize = 2;
 /// Timeout for small requests. Bulk transfers use the store client's own timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Most unfinished uploads whose offsets a node remembers.
+const KNOWN_OFFSETS_MAX: usize = 4_096;
 /// Result of an object store operation.
 type Result<T> = object_store::Result<T>;
 
@@ -100,6 +103,8 @@ pub struct MediaStore {
     space_check: Option<SpaceCheck>,
     /// Parent of the temporary directories used for processing.
     scratch_root: Arc<std::path::Path>,
+    /// Where this node's last append to each unfinished upload ended.
+    known_offsets: Arc<Mutex<HashMap<String, u64>>>,
 }
 
 impl MediaStore {
@@ -120,6 +125,7 @@ impl MediaStore {
             shared,
             space_check: None,
             scratch_root: std::env::temp_dir().into(),
+            known_offsets: Arc::default(),
         }
     }
 
@@ -210,11 +216,23 @@ impl MediaStore {
         self.path(&["uploads", upload, &name])
     }
 
-    /// The chunks that form a contiguous prefix of the upload. Among overlapping chunks, picks the one that reaches
-    /// furthest.
+    /// The chunks that form a contiguous prefix of the upload.
     async fn contiguous_chunks(&self, upload: &str) -> Result<Vec<Chunk>> {
+        self.contiguous_chunks_from(upload, 0).await
+    }
+
+    /// The chunks that continue the upload from `start` without a gap. Among overlapping chunks, picks the one that
+    /// reaches furthest.
+    async fn contiguous_chunks_from(&self, upload: &str, start: u64) -> Result<Vec<Chunk>> {
         let dir = self.path(&["uploads", upload]);
-        let found: Vec<_> = with_timeout(self.objects.list(Some(&dir)).try_collect()).await?;
+        let listing = match start {
+            0 => self.objects.list(Some(&dir)),
+            _ => {
+                let after = self.path(&["uploads", upload, &format!("{start:016x}")]);
+                self.objects.list_with_offset(Some(&dir), &after)
+            }
+        };
+        let found: Vec<_> = with_timeout(listing.try_collect()).await?;
         let locate = |meta: object_store::ObjectMeta| {
             let (from, _) = meta.location.filename()?.split_once('-')?;
             let from = u64::from_str_radix(from, 16).ok()?;
@@ -222,7 +240,7 @@ impl MediaStore {
         };
         let mut found: Vec<(Range<u64>, Path)> = found.into_iter().filter_map(locate).collect();
         found.sort_unstable_by_key(|(span, _)| span.start);
-        let (mut found, mut chunks, mut end) = (found.into_iter().peekable(), Vec::new(), 0);
+        let (mut found, mut chunks, mut end) = (found.into_iter().peekable(), Vec::new(), start);
         loop {
             let reachable = std::iter::from_fn(|| found.next_if(|(span, _)| span.start <= end));
             match reachable.max_by_key(|(span, _)| span.end) {
@@ -248,8 +266,33 @@ impl MediaStore {
             .map_or(0, |chunk| chunk.end))
     }
 
-    /// Stores up to `max_bytes` of `body` at `offset` and returns the new offset. If the connection breaks, the bytes
-    /// received so far are kept.
+    /// Like [`MediaStore::offset`], for a client that is about to append at `expected`. If it is right, the chunks that
+    /// this node has already seen are not listed again.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn offset_for_append(&self, upload: &str, expected: u64) -> Result<u64> {
+        // The entry is removed because an append that is cancelled stores chunks without recording its end.
+        let known = self.known_offsets().remove(upload);
+        if let Some(mut end) = known {
+            // Other nodes and presigned URLs can add chunks too.
+            if self.shared || self.signer.is_some() {
+                let newer = self.contiguous_chunks_from(upload, end).await?;
+                end = newer.last().map_or(end, |chunk| chunk.end);
+            }
+            if end == expected {
+                return Ok(end);
+            }
+        }
+        self.offset(upload).await
+    }
+
+    fn known_offsets(&self) -> MutexGuard<'_, HashMap<String, u64>> {
+        self.known_offsets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores up to `max_bytes` of `body` at `offset`, which must be the upload's offset, and returns the new one. If
+    /// the connection breaks, the bytes received so far are kept.
     ///
     /// # Errors
     /// Fails if the store does.
@@ -275,7 +318,16 @@ impl MediaStore {
         });
         // Receive the next chunk while earlier ones are being written.
         let written = chunks.map(put).buffered(CONCURRENT_WRITES);
-        written.try_fold(offset, |_, end| future::ready(Ok(end))).await
+        let end = written.try_fold(offset, |_, end| future::ready(Ok(end))).await?;
+        if end < offset + max_bytes {
+            let mut known = self.known_offsets();
+            // Abandoned uploads leave their entries behind. Losing an entry costs one full listing.
+            if known.len() >= KNOWN_OFFSETS_MAX {
+                known.clear();
+            }
+            known.insert(upload.to_owned(), end);
+        }
+        Ok(end)
     }
 
     /// A presigned PUT URL for the chunk at `offset`, valid for an hour. `None` if the store has no signer.

@@ -129,8 +129,9 @@ fn store_unavailable(why: object_store::Error) -> Problem {
     Problem::edge(EdgeCode::Unavailable).with_detail("the media store is unavailable")
 }
 
-/// Start uploading an image (JPEG, PNG, GIF, WebP; 30 MB) or a video (MP4, QuickTime, WebM, Matroska; 2 GB, 10
-/// minutes). For the seller. `Location` is the tus 1.0.0 upload URL.
+/// Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
+/// (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes, 8192x4352). For the seller. `Location` is the tus 1.0.0 upload
+/// URL.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/media",
     params(("id" = String, Path), ("upload-length" = u64, Header, minimum = 1, maximum = 2147483648_u64), ("upload-metadata" = Option<String>, Header)),
     responses((status = 201), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
@@ -196,15 +197,13 @@ async fn own_upload(store: &MediaStore, upload: &str, user: &User) -> Result<Upl
     meta.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such upload"))
 }
 
-/// The upload's offset. Deletes an upload that exceeds its declared length, which a direct `PUT` to the bucket can
-/// cause.
-async fn current_offset(store: &MediaStore, upload: &str, meta: &UploadMeta) -> Result<u64, Problem> {
-    let position = store.offset(upload).await.map_err(store_unavailable)?;
+/// Deletes an upload that exceeds its declared length, which a direct `PUT` to the bucket can cause.
+async fn check_length(store: &MediaStore, upload: &str, meta: &UploadMeta, position: u64) -> Result<(), Problem> {
     if position > meta.bytes {
         store.delete_upload(upload).await.map_err(store_unavailable)?;
         return Err(Problem::edge(EdgeCode::TooLarge).with_detail("the upload exceeds Upload-Length"));
     }
-    Ok(position)
+    Ok(())
 }
 
 /// Get the offset at which an upload resumes.
@@ -217,7 +216,8 @@ pub(crate) async fn offset(
 ) -> Result<Response, Problem> {
     let store = store(&state)?;
     let meta = own_upload(store, &upload, &user).await?;
-    let mut position = current_offset(store, &upload, &meta).await?;
+    let mut position = store.offset(&upload).await.map_err(store_unavailable)?;
+    check_length(store, &upload, &meta, position).await?;
     if position == meta.bytes {
         complete(&state, store, &upload, &meta, &user).await?;
     } else if position == 0 && is_registered(&state, &upload, &meta).await? {
@@ -252,7 +252,12 @@ pub(crate) async fn append(
     {
         return Err(Problem::edge(EdgeCode::Unsupported).with_detail(format!("send {BYTES}")));
     }
-    let (from, position) = (number(&headers, &OFFSET)?, current_offset(store, &upload, &meta).await?);
+    let from = number(&headers, &OFFSET)?;
+    let position = store
+        .offset_for_append(&upload, from)
+        .await
+        .map_err(store_unavailable)?;
+    check_length(store, &upload, &meta, position).await?;
     if from != position {
         return Err(Problem::reason(Reason::Stale).with_detail(format!("the upload continues at offset {position}")));
     }
@@ -283,9 +288,8 @@ async fn sniff_kind(store: &MediaStore, upload: &str, meta: &UploadMeta) -> Resu
             Problem::edge(EdgeCode::TooLarge).with_detail(format!("an image may have at most {IMAGE_BYTES_MAX} bytes"))
         }
         Some(kind) => return Ok(kind),
-        None => {
-            Problem::edge(EdgeCode::Unsupported).with_detail("JPEG, PNG, GIF, WebP; MP4, QuickTime, WebM, Matroska")
-        }
+        None => Problem::edge(EdgeCode::Unsupported)
+            .with_detail("JPEG, PNG, GIF, WebP, HEIC, AVIF; MP4, QuickTime, WebM, Matroska"),
     };
     store.delete_upload(upload).await.map_err(store_unavailable)?;
     Err(refused)
