@@ -8,7 +8,7 @@
 //! - A WebP is a list of chunks. Each embedded image has its own dimensions, and the decoder allocates whatever length
 //!   a chunk declares.
 //!
-//! The PNG and GIF decoders respect the limits that `resize` sets.
+//! The PNG and GIF decoders respect the limits that `decode` sets.
 
 use image::ImageFormat;
 use std::iter;
@@ -22,6 +22,10 @@ pub(crate) struct DecodeCost {
     pub(crate) passes: u64,
     /// Pixel count of the largest embedded image, or 0 if there is none.
     pub(crate) pixels: u64,
+    /// A JPEG with four colour components.
+    pub(crate) is_cmyk: bool,
+    /// A JPEG without its end marker. The decoder would fill the missing part with grey.
+    pub(crate) is_truncated: bool,
 }
 
 impl DecodeCost {
@@ -29,6 +33,8 @@ impl DecodeCost {
         extra_bytes_per_pixel: 0,
         passes: 1,
         pixels: 0,
+        is_cmyk: false,
+        is_truncated: false,
     };
 }
 
@@ -48,12 +54,17 @@ pub(crate) fn estimate(format: ImageFormat, file: &[u8]) -> Option<(&[u8], Decod
 
 fn jpeg(file: &[u8]) -> DecodeCost {
     let (mut rest, mut scans, mut components, mut is_progressive) = (file, 0, 3, false);
+    let mut is_truncated = true;
     while let Some(at) = rest.iter().position(|byte| *byte == 0xff) {
         rest = &rest[at + 1..];
         match *rest {
             // Markers without a length: a stuffed or fill byte, TEM, restart markers and SOI.
             [0x00 | 0x01 | 0xd0..=0xd8 | 0xff, ..] => {}
-            [0xd9, ..] | [] | [_] | [_, _] => break,
+            [0xd9, ..] => {
+                is_truncated = false;
+                break;
+            }
+            [] | [_] | [_, _] => break,
             [marker, high, low, ..] => {
                 // A start-of-frame marker gives the number of colour components.
                 if matches!(marker, 0xc0..=0xcf) && !matches!(marker, 0xc4 | 0xc8 | 0xcc) {
@@ -74,6 +85,8 @@ fn jpeg(file: &[u8]) -> DecodeCost {
         },
         passes: scans.max(1),
         pixels: 0,
+        is_cmyk: components == 4,
+        is_truncated,
     }
 }
 

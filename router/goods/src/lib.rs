@@ -7,21 +7,27 @@
 //!
 //! Uploaded bytes are never served. Every rendition is re-encoded from decoded pixels, which defeats polyglot files and
 //! strips metadata such as GPS positions. An image's decoding cost is checked from its headers before memory is
-//! allocated (`resize`, `decode_cost`). Videos are decoded by ffmpeg, which has a history of vulnerabilities and so
-//! runs in a `sandbox`.
+//! allocated (`decode`, `decode_cost`). Decoders that are not memory-safe run in a `sandbox`: ffmpeg for videos, and
+//! `vips` for HEIC, AVIF, CMYK and very large images.
 //!
 //! An upload's only state is its stored chunks, so it can resume after any failure on any node that shares the store.
 //!
 //! Authorization and the assignment of jobs to nodes are in `marketplace::item_media`.
 
 mod avif;
+mod color;
+mod container;
+mod decode;
 mod decode_cost;
+mod heif;
+mod photo;
 mod resize;
 mod sandbox;
 mod store;
 mod transcode;
+mod vips;
 
-pub use resize::IMAGE_BYTES_MAX;
+pub use decode::IMAGE_BYTES_MAX;
 pub use store::{MediaStore, UploadMeta, content_type};
 
 use serde::{Deserialize, Serialize};
@@ -76,7 +82,7 @@ pub struct MediaInfo {
 /// The type of an upload, detected from its magic bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MediaKind {
-    /// JPEG, PNG, GIF or WebP.
+    /// JPEG, PNG, GIF, WebP, HEIC or AVIF.
     Image,
     /// MP4, QuickTime, WebM or Matroska.
     Video,
@@ -91,12 +97,8 @@ pub fn sniff(first: &[u8]) -> Option<MediaKind> {
     let is = |at: usize, magic: &[u8]| first.get(at..at + magic.len()) == Some(magic);
     let image =
         is(0, b"\xff\xd8\xff") || is(0, b"\x89PNG\r\n\x1a\n") || is(0, b"GIF8") || is(0, b"RIFF") && is(8, b"WEBP");
-    // HEIF and AVIF images use the same container format as MP4.
-    let heif = [b"heic", b"heix", b"mif1", b"msf1", b"avif", b"avis"]
-        .iter()
-        .any(|brand| is(8, *brand));
-    let video = is(4, b"ftyp") && !heif || is(0, b"\x1a\x45\xdf\xa3");
-    if image {
+    let video = is(4, b"ftyp") || is(0, &container::MATROSKA_MAGIC);
+    if image || heif::is_heif(first) {
         Some(MediaKind::Image)
     } else {
         video.then_some(MediaKind::Video)
@@ -116,13 +118,7 @@ pub async fn process(
     on_progress: impl Fn(u32) + Send + Sync,
 ) -> Result<MediaInfo, ProcessError> {
     let renditions = match kind {
-        MediaKind::Image => {
-            let bytes = store
-                .read_upload(upload, IMAGE_BYTES_MAX)
-                .await
-                .map_err(ProcessError::transient)?;
-            resize::render(bytes).await?
-        }
+        MediaKind::Image => photo::render_upload(store, upload).await?,
         MediaKind::Video => {
             let dir = store.scratch_dir().map_err(ProcessError::transient)?;
             store

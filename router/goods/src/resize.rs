@@ -1,102 +1,33 @@
-//! Image renditions: decodes an upload within memory and CPU limits, applies its EXIF orientation, scales it down and
-//! encodes it as WebP.
+//! Image renditions: scales a decoded image down, converts it to sRGB and encodes it as WebP.
 
-use crate::{MediaInfo, ProcessError, Renditions, avif::AvifInput, decode_cost};
+use crate::{MediaInfo, ProcessError, Renditions, avif::AvifInput, color};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use fast_image_resize::{FilterType, ResizeAlg, ResizeOptions, Resizer};
-use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader, Limits, metadata::Orientation};
-use std::io::Cursor;
-use tokio::sync::Semaphore;
+use image::DynamicImage;
+use moxcms::ColorProfile;
 
-/// Maximum size of an uploaded image in bytes.
-pub const IMAGE_BYTES_MAX: u64 = 30 << 20;
-/// Maximum pixel count and side length. These cover current cameras, and the side length is WebP's own limit.
-const PIXELS_MAX: u64 = 65_000_000;
-const SIDE_MAX: u32 = 16_383;
-/// Memory limit for one image. The largest photo takes 3 bytes per pixel, plus 6 for the coefficients of a progressive
-/// JPEG.
-pub(crate) const BYTES_MAX: u64 = 9 * PIXELS_MAX;
-/// Memory limit for a PNG's ICC profile and text chunks, which can be compressed a thousandfold.
-const METADATA_BYTES_MAX: u64 = 16 << 20;
-/// Limit on pixels times scans, which bounds decoding time. Cameras write about ten scans.
-const SCANNED_PIXELS_MAX: u64 = 20 * PIXELS_MAX;
-/// Rendition widths, largest first.
-const WIDTHS: [u32; 3] = [1_920, 960, 320];
+/// Maximum width of a rendition.
+pub(crate) const WIDTH_MAX: u32 = 1_920;
+/// Maximum height of a rendition, which is WebP's limit. It is far above the width so that text in a tall image stays
+/// readable.
+pub(crate) const HEIGHT_MAX: u32 = 16_383;
+/// Widths of the smaller renditions, largest first.
+const SMALLER_WIDTHS: [u32; 2] = [960, 320];
 const QUALITY: f32 = 80.0;
 /// libwebp's `method`, from 0 (fastest) to 6 (smallest).
 const EFFORT: i32 = 2;
 /// Width and maximum height of the placeholder image. It is tiny because it is stored in the shard's log.
 const PLACEHOLDER_SIZE: (u32, u32) = (16, 48);
-/// Limits how many images are decoded concurrently.
-static DECODE_SLOTS: Semaphore = Semaphore::const_new(2);
 
-/// Produces all renditions of an image on a blocking thread.
-pub(crate) async fn render(bytes: Bytes) -> Result<Renditions, ProcessError> {
-    // The semaphore is never closed, so this cannot fail.
-    let _permit = DECODE_SLOTS.acquire().await.ok();
-    // A decoder panic counts as a corrupt file.
-    let result = tokio::task::spawn_blocking(move || render_blocking(&bytes)).await;
-    result.unwrap_or_else(|_| Err(ProcessError::permanent("damaged")))
-}
-
-/// Like [`render`], on the caller's thread.
-pub(crate) fn render_blocking(bytes: &[u8]) -> Result<Renditions, ProcessError> {
-    scale_and_encode(&decode(bytes)?)
-}
-
-fn decode(bytes: &[u8]) -> Result<DynamicImage, ProcessError> {
-    let (damaged, too_large) = (
-        || ProcessError::permanent("damaged"),
-        || ProcessError::permanent("too_large"),
-    );
-    let classify = |error| match error {
-        ImageError::Limits(_) => too_large(),
-        _ => damaged(),
-    };
-    let supported = [ImageFormat::Jpeg, ImageFormat::Png, ImageFormat::Gif, ImageFormat::WebP];
-    let format = image::guess_format(bytes)
-        .ok()
-        .filter(|format| supported.contains(format));
-    let format = format.ok_or_else(|| ProcessError::permanent("kind"))?;
-    let (bytes, cost) = decode_cost::estimate(format, bytes).ok_or_else(damaged)?;
-    let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
-    reader.limits(alloc_limit(METADATA_BYTES_MAX));
-    let mut decoder = reader.into_decoder().map_err(classify)?;
-    // Only the header has been read so far.
-    let (w, h) = decoder.dimensions();
-    if w == 0 || h == 0 {
-        return Err(damaged());
-    }
-    let pixels = cost.pixels.max(u64::from(w) * u64::from(h));
-    if w.max(h) > SIDE_MAX || pixels > PIXELS_MAX || pixels * cost.passes > SCANNED_PIXELS_MAX {
-        return Err(too_large());
-    }
-    // Rotation needs a second copy of the image.
-    let image_bytes = decoder.total_bytes();
-    let remaining = BYTES_MAX.checked_sub(image_bytes + image_bytes.max(cost.extra_bytes_per_pixel * pixels));
-    decoder
-        .set_limits(alloc_limit(remaining.ok_or_else(too_large)?))
-        .map_err(classify)?;
-    let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
-    let mut decoded = DynamicImage::from_decoder(decoder).map_err(classify)?;
-    decoded.apply_orientation(orientation);
-    Ok(decoded)
-}
-
-/// Decoder limits that allow `bytes` of allocations.
-fn alloc_limit(bytes: u64) -> Limits {
-    let mut limits = Limits::no_limits();
-    limits.max_alloc = Some(bytes);
-    limits
-}
-
-fn scale_and_encode(decoded: &DynamicImage) -> Result<Renditions, ProcessError> {
-    let (w, h) = (decoded.width(), decoded.height());
-    let mut widths: Vec<u32> = WIDTHS.into_iter().filter(|width| *width < w).collect();
-    if widths.len() < WIDTHS.len() {
-        widths.insert(0, w);
-    }
+/// Produces all renditions of an image whose colours are in `profile`, or else in sRGB.
+pub(crate) fn scale_and_encode(
+    source: DynamicImage,
+    profile: Option<&ColorProfile>,
+) -> Result<Renditions, ProcessError> {
+    let (w, h) = (source.width(), source.height());
+    let fitting_width = u64::from(w) * u64::from(HEIGHT_MAX) / u64::from(h);
+    let largest_width = u32::try_from(fitting_width).unwrap_or(w).clamp(1, w.min(WIDTH_MAX));
     let mut resizer = Resizer::new();
     let mut scaled = |from: &DynamicImage, width: u32, height_max: u32| {
         let height = (u64::from(h) * u64::from(width)).div_ceil(u64::from(w));
@@ -108,35 +39,36 @@ fn scale_and_encode(decoded: &DynamicImage) -> Result<Renditions, ProcessError> 
             .map_err(ProcessError::transient)?;
         Ok::<_, ProcessError>(to)
     };
-    let (mut files, mut images) = (Vec::new(), Vec::<DynamicImage>::new());
-    for width in &widths {
-        // Scale each rendition from the previous one, so that only the first reads the full image.
-        let next = if *width == w {
-            decoded.clone()
-        } else {
-            scaled(images.last().unwrap_or(decoded), *width, SIDE_MAX)?
-        };
-        files.push((format!("w{width}.webp"), encode(&next)?));
+    let mut largest = source;
+    if largest_width < w || h > HEIGHT_MAX {
+        largest = scaled(&largest, largest_width, HEIGHT_MAX)?;
+    }
+    // Converting after scaling touches far fewer pixels.
+    if let Some(converted) = profile.and_then(|profile| color::to_srgb(&largest, profile)) {
+        largest = converted;
+    }
+    // Each rendition is scaled from the previous one.
+    let mut images = vec![largest];
+    for width in SMALLER_WIDTHS.into_iter().filter(|width| *width < largest_width) {
+        let next = scaled(&images[images.len() - 1], width, HEIGHT_MAX)?;
         images.push(next);
     }
-    let placeholder = scaled(
-        images.last().unwrap_or(decoded),
-        PLACEHOLDER_SIZE.0.min(w),
-        PLACEHOLDER_SIZE.1,
-    )?;
-    let blur = format!("data:image/webp;base64,{}", STANDARD.encode(encode(&placeholder)?));
-    let largest = widths.first().copied().unwrap_or(w);
-    widths.reverse();
+    let smallest = &images[images.len() - 1];
+    let placeholder = scaled(smallest, PLACEHOLDER_SIZE.0.min(w), PLACEHOLDER_SIZE.1)?;
+    let mut files = Vec::new();
+    for image in &images {
+        files.push((format!("w{}.webp", image.width()), encode(image)?));
+    }
     Ok(Renditions {
         files,
         avif_input: AvifInput::new(&images),
         info: MediaInfo {
-            w: largest,
-            h: u32::try_from(u64::from(h) * u64::from(largest) / u64::from(w))
+            w: largest_width,
+            h: u32::try_from(u64::from(h) * u64::from(largest_width) / u64::from(w))
                 .unwrap_or(h)
-                .max(1),
-            sizes: widths,
-            blur,
+                .clamp(1, HEIGHT_MAX),
+            sizes: images.iter().rev().map(DynamicImage::width).collect(),
+            blur: format!("data:image/webp;base64,{}", STANDARD.encode(encode(&placeholder)?)),
             film_ms: None,
         },
     })

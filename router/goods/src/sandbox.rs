@@ -1,4 +1,4 @@
-//! The sandbox for ffmpeg and ffprobe: a single process that sees only the system's binaries and one working directory.
+//! The sandbox for ffmpeg and vips: a single process that sees only the system's binaries and one working directory.
 //!
 //! `bwrap` (bubblewrap) gives it its own namespaces, so it has no network and sees no other process. Only the working
 //! directory is writable. `prlimit` limits memory, CPU time and files. These limits are per process, so the `seccomp`
@@ -45,6 +45,16 @@ const READ_ONLY_MOUNTS: [&str; 6] = [
     "/bin",
     "/etc/alternatives",
     "/etc/ld.so.cache",
+];
+
+/// The whole environment of a sandboxed process.
+const ENVIRONMENT: [(&str, &str); 4] = [
+    ("PATH", "/usr/bin:/bin"),
+    // Each malloc arena reserves 64 MiB of address space, and the default is one per thread.
+    ("MALLOC_ARENA_MAX", "4"),
+    ("VIPS_CONCURRENCY", "2"),
+    // Disables the libvips loaders that are not fuzzed, such as those for PDF, SVG and ImageMagick.
+    ("VIPS_BLOCK_UNTRUSTED", "1"),
 ];
 
 /// Resource limits of a sandboxed process, shared by all its threads.
@@ -96,6 +106,9 @@ fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -
     for path in READ_ONLY_MOUNTS {
         command.args(["--ro-bind-try", path, path]);
     }
+    for (name, value) in ENVIRONMENT {
+        command.args(["--setenv", name, value]);
+    }
     command
         .args(["--proc", "/proc", "--dev", "/dev", "--bind"])
         .arg(dir)
@@ -104,7 +117,7 @@ fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -
         .arg("/work/in")
         // Both are tmpfs mounts, which could otherwise grow to half of the machine's memory.
         .args(["--remount-ro", "/dev", "--remount-ro", "/"])
-        .args(["--chdir", "/work", "--setenv", "PATH", "/usr/bin:/bin", "--", program])
+        .args(["--chdir", "/work", "--", program])
         .args(args)
         .stdin(filter)
         .stdout(Stdio::piped())
@@ -206,7 +219,8 @@ fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> Proces
     tracing::debug!(%status, stderr, "{program} rejected the file");
     // `bwrap` exits with 128 + signal. SIGKILL means the CPU limit (or the OOM killer), SIGXFSZ the file size limit.
     let limit_codes = [libc::SIGKILL, libc::SIGXFSZ].map(|signal| Some(128 + signal));
-    let exceeded_limit = limit_codes.contains(&status.code()) || stderr.contains("allocate memory");
+    let is_out_of_memory = stderr.contains("allocate memory") || stderr.contains("out of memory");
+    let exceeded_limit = limit_codes.contains(&status.code()) || is_out_of_memory;
     ProcessError::permanent(if exceeded_limit { "too_large" } else { "damaged" })
 }
 
@@ -272,30 +286,55 @@ pub(crate) async fn read_output(file: &Path) -> Result<Bytes, ProcessError> {
         .map_err(ProcessError::transient)
 }
 
-/// Checks that ffmpeg runs in the sandbox on this machine. Success is cached.
-pub(crate) async fn ready() -> Result<(), String> {
-    static READY: AtomicBool = AtomicBool::new(false);
-    if READY.load(Ordering::Relaxed) {
-        return Ok(());
+/// A program that the host provides.
+pub(crate) struct Tool {
+    program: &'static str,
+    version_flag: &'static str,
+    debian_package: &'static str,
+    is_ready: AtomicBool,
+}
+
+pub(crate) static FFMPEG: Tool = Tool::new("ffmpeg", "-version", "ffmpeg");
+pub(crate) static VIPS: Tool = Tool::new("vips", "--version", "libvips-tools");
+
+impl Tool {
+    const fn new(program: &'static str, version_flag: &'static str, debian_package: &'static str) -> Tool {
+        Tool {
+            program,
+            version_flag,
+            debian_package,
+            is_ready: AtomicBool::new(false),
+        }
     }
-    let limits = Limits::with_cpu_s(10);
-    let probe = async {
-        let dir = tempfile::tempdir()?;
-        let version = ["-version".to_owned()];
-        sandbox_command(dir.path(), limits, "ffmpeg", &version)?.output().await
-    };
-    let output = match time::timeout(limits.timeout, probe).await {
-        Ok(output) => output.map_err(|error| format!("cannot start the sandbox: {error}"))?,
-        Err(elapsed) => return Err(format!("cannot start the sandbox: {elapsed}")),
-    };
-    if !output.status.success() {
-        return Err(format!(
-            "cannot run ffmpeg in the sandbox: {}",
-            String::from_utf8_lossy(&output.stderr)
-        ));
+
+    /// Checks that the program runs in the sandbox on this machine. Success is cached.
+    pub(crate) async fn ready(&self) -> Result<(), String> {
+        if self.is_ready.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let limits = Limits::with_cpu_s(10);
+        let probe = async {
+            let dir = tempfile::tempdir()?;
+            let version = [self.version_flag.to_owned()];
+            sandbox_command(dir.path(), limits, self.program, &version)?
+                .output()
+                .await
+        };
+        let output = match time::timeout(limits.timeout, probe).await {
+            Ok(output) => output.map_err(|error| format!("cannot start the sandbox: {error}"))?,
+            Err(elapsed) => return Err(format!("cannot start the sandbox: {elapsed}")),
+        };
+        if !output.status.success() {
+            return Err(format!(
+                "cannot run {} in the sandbox (it needs the Debian packages {} and bubblewrap): {}",
+                self.program,
+                self.debian_package,
+                String::from_utf8_lossy(&output.stderr).trim_end()
+            ));
+        }
+        self.is_ready.store(true, Ordering::Relaxed);
+        Ok(())
     }
-    READY.store(true, Ordering::Relaxed);
-    Ok(())
 }
 
 #[cfg(test)]

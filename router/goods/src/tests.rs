@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod malicious;
+mod phone_media;
 
 use super::*;
 use bytes::Bytes;
@@ -124,7 +125,7 @@ async fn avif_is_smaller_than_webp_and_looks_the_same() {
         "-",
     ];
     let source = Bytes::from(ffmpeg(&source));
-    let renditions = resize::render(source.clone()).await.unwrap();
+    let renditions = crate::photo::render(source.clone()).await.unwrap();
     for (name, bytes) in renditions.files {
         store.put("lot", "a", &name, bytes).await.unwrap();
     }
@@ -157,7 +158,7 @@ async fn avif_is_smaller_than_webp_and_looks_the_same() {
     }
     // An image that is deleted during encoding leaves no AVIF behind.
     store.delete_media("lot", "a").await.unwrap();
-    let again = resize::render(source).await.unwrap().avif_input.unwrap();
+    let again = crate::photo::render(source).await.unwrap().avif_input.unwrap();
     avif::encode(&store, "lot", "a", again).await.unwrap();
     assert_eq!(store.size("lot", "a", "w1200.avif").await.unwrap(), None);
 }
@@ -246,6 +247,27 @@ async fn an_upload_resumes_despite_missing_and_overlapping_chunks() {
 }
 
 #[tokio::test]
+async fn appending_does_not_list_the_chunks_that_this_node_has_seen() {
+    let dir = tempfile::tempdir().unwrap();
+    let (here, elsewhere) = (store(dir.path()), store(dir.path()));
+    let ten_bytes = || stream::iter([Ok::<_, ()>(Bytes::from(vec![7; 10]))]);
+    for (node, at) in [(&here, 0), (&here, 10), (&elsewhere, 20)] {
+        assert_eq!(node.offset_for_append("u", at).await.unwrap(), at);
+        assert_eq!(node.append("u", at, 100 - at, ten_bytes()).await.unwrap(), at + 10);
+    }
+    // A client that repeats its last request learns of the other node's chunk.
+    assert_eq!(here.offset_for_append("u", 20).await.unwrap(), 30);
+    here.append("u", 30, 70, ten_bytes()).await.unwrap();
+    // Without the first chunk, any listing from the start finds the offset 0.
+    let chunks = std::fs::read_dir(dir.path().join("uploads/u")).unwrap();
+    std::fs::remove_file(chunks.map(|chunk| chunk.unwrap().path()).min().unwrap()).unwrap();
+    assert_eq!(here.offset("u").await.unwrap(), 0);
+    for node in [&here, &elsewhere] {
+        assert_eq!(node.offset_for_append("u", 40).await.unwrap(), 40);
+    }
+}
+
+#[tokio::test]
 async fn magic_bytes_are_read_across_tiny_chunks() {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
@@ -266,7 +288,7 @@ fn ftyp(rest: &[u8]) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_video_is_transcoded_in_an_isolated_sandbox() {
     assert_eq!(
-        sandbox::ready().await,
+        sandbox::FFMPEG.ready().await,
         Ok(()),
         "ffmpeg and bubblewrap must be installed"
     );

@@ -1,119 +1,27 @@
 //! Transcodes a video to HLS with four-second segments in up to three renditions, and extracts a poster image.
 
 mod hls_output;
+mod input;
+mod probe;
 
 use crate::{
-    MediaStore, ProcessError, Renditions, resize,
+    MediaStore, ProcessError, Renditions, photo, resize,
     sandbox::{self, Limits, read_output},
-    sniff,
 };
-use serde::Deserialize;
+use input::{DURATION_MAX_S, THREADS, input_args, max_pixels_args, strings};
+use probe::{Timeline, VideoInfo};
 use std::path::Path;
 
-/// Maximum duration.
-const DURATION_MAX_S: f64 = 600.0;
-/// Maximum width or height. Frames can be larger than the container declares, and those are not decoded.
-const SIDE_MAX: u32 = 4_096;
-/// Allowlist of the decoders needed for camera and editor output. ffmpeg has hundreds more, and most of its
-/// vulnerabilities were in those.
-const CODECS: &str = "h264,hevc,libdav1d,libaom-av1,vp8,vp9,prores,mjpeg,mpeg4,mpeg2video,h263,aac,mp3float,mp3,opus,libopus,vorbis,\
-    flac,alac,ac3,eac3,dca,amrnb,amrwb,pcm_s16le,pcm_s16be,pcm_s24le,pcm_s24be,pcm_s32le,pcm_f32le,pcm_u8,pcm_mulaw,pcm_alaw";
-/// Codecs of cover art and subtitles. They are never transcoded, but `ffprobe` opens them and fails if they are not
-/// allowed.
-const ATTACHMENT_CODECS: &str = "png,mov_text,srt,subrip,ass,ssa,webvtt,text";
-/// Maximum number of streams, including audio, subtitles and camera telemetry.
-const STREAMS_MAX: &str = "64";
-/// Threads per decoder, filter graph and encoder. The default is one per core, each with its own buffers, which exceeds
-/// the sandbox's memory limit on a large machine.
-const THREADS: &str = "4";
 /// The bitrate ladder: height and video bitrate in kbit/s.
 const LADDER: [(u32, u32); 3] = [(1_080, 4_500), (720, 2_500), (360, 800)];
-/// Resource limits for `ffprobe`, and the most output kept from it.
-const PROBE_LIMITS: Limits = Limits::with_cpu_s(20);
-const PROBE_OUTPUT_MAX: usize = 64 << 10;
-/// CPU seconds allowed per second of video. A 2160p60 input measured 8.
+/// Caps the frame rate at 30. Frames of a slideshow are repeated, because players stall on gaps between frames.
+const FRAME_RATE_FILTER: &str = "fps=fps='if(gte(source_fps,10),min(30,source_fps),30)'";
+/// If the file ends more than this after its last frame appears, that frame is repeated until the end.
+const LAST_FRAME_GAP_MAX_S: f64 = 0.5;
+/// CPU seconds allowed per second of video up to 4K, and proportionally more above. A 2160p60 input measured 8, and
+/// tone mapping adds 3.
 const CPU_S_PER_VIDEO_S: f64 = 20.0;
-
-#[derive(Deserialize)]
-struct ProbeOutput {
-    #[serde(default)]
-    streams: Vec<ProbeStream>,
-    format: ProbeFormat,
-}
-
-#[derive(Deserialize)]
-struct ProbeStream {
-    codec_type: Option<String>,
-    width: Option<u32>,
-    height: Option<u32>,
-}
-
-#[derive(Deserialize)]
-struct ProbeFormat {
-    duration: Option<String>,
-}
-
-/// Validated properties of the input, from `ffprobe`.
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct VideoInfo {
-    seconds: f64,
-    /// The shorter of width and height.
-    short_side: u32,
-    has_audio: bool,
-}
-
-fn strings(args: &[&str]) -> Vec<String> {
-    args.iter().map(|arg| (*arg).to_owned()).collect()
-}
-
-/// Input arguments that restrict ffmpeg to one demuxer, the given decoders and the local file `in`.
-fn input_args(demuxer: &str, codecs: &str) -> Vec<String> {
-    [
-        strings(&["-protocol_whitelist", "file", "-codec_whitelist", codecs]),
-        strings(&["-max_streams", STREAMS_MAX, "-threads", THREADS]),
-        strings(&["-f", demuxer, "-i", "in"]),
-    ]
-    .concat()
-}
-
-/// Arguments that cap the decoded frame size, whatever the container declares.
-fn max_pixels_args() -> Vec<String> {
-    vec!["-max_pixels".into(), (SIDE_MAX * SIDE_MAX).to_string()]
-}
-
-fn parse_probe(probe_json: &str) -> Result<VideoInfo, ProcessError> {
-    let damaged = || ProcessError::permanent("damaged");
-    let probed: ProbeOutput = serde_json::from_str(probe_json).map_err(|_| damaged())?;
-    let first_of = |kind: &str| {
-        probed
-            .streams
-            .iter()
-            .find(|stream| stream.codec_type.as_deref() == Some(kind))
-    };
-    let video = first_of("video").ok_or_else(damaged)?;
-    let (Some(w), Some(h)) = (video.width, video.height) else {
-        return Err(damaged());
-    };
-    let seconds: f64 = match &probed.format.duration {
-        Some(text) => text.parse().map_err(|_| damaged())?,
-        // Browser recordings have no duration in their header. `hls_args` cuts them at the maximum.
-        None => DURATION_MAX_S,
-    };
-    if !seconds.is_finite() || seconds <= 0.0 {
-        return Err(damaged());
-    }
-    if w.max(h) > SIDE_MAX || w.min(h) < 16 {
-        return Err(ProcessError::permanent("too_large"));
-    }
-    if seconds > DURATION_MAX_S {
-        return Err(ProcessError::permanent("too_long"));
-    }
-    Ok(VideoInfo {
-        seconds,
-        short_side: w.min(h),
-        has_audio: first_of("audio").is_some(),
-    })
-}
+const PIXELS_4K: f64 = 3_840.0 * 2_160.0;
 
 /// The rungs of the ladder to encode: those that need no upscaling, or else the source's own size.
 fn ladder(short_side: u32) -> Vec<(u32, u32)> {
@@ -124,18 +32,40 @@ fn ladder(short_side: u32) -> Vec<(u32, u32)> {
     rungs
 }
 
+/// A filter that scales to square pixels with this shorter side, for both portrait and landscape.
+fn scale_filter(short_side: u32) -> String {
+    format!("scale=w='2*round({short_side}*max(dar,1)/2)':h='2*round({short_side}/min(dar,1)/2)',setsar=1")
+}
+
+/// The filters that all renditions share. Scaling comes before the colour conversion, which is costly per pixel.
+fn source_filters(info: VideoInfo, timeline: Timeline, short_side: u32) -> String {
+    let is_held = timeline.end_s - timeline.last_frame_s > LAST_FRAME_GAP_MAX_S;
+    // A single frame may be shorter than one output frame, and must not be dropped.
+    let eof_action = if is_held { "pass" } else { "round" };
+    let mut filters = format!(
+        "{FRAME_RATE_FILTER}:eof_action={eof_action},{}",
+        scale_filter(short_side)
+    );
+    if let Some(to_sdr) = info.cicp.ffmpeg_filter() {
+        filters += &format!(",{to_sdr},scale=out_color_matrix=bt709:out_range=tv");
+        filters += ",setparams=colorspace=bt709:color_trc=bt709";
+    }
+    filters += ",format=yuv420p";
+    if is_held {
+        filters += &format!(",tpad=stop=-1:stop_mode=clone,trim=end={:.3}", timeline.end_s);
+    }
+    filters
+}
+
 /// ffmpeg arguments that encode all renditions in one pass.
-fn hls_args(demuxer: &str, info: VideoInfo) -> Vec<String> {
+fn hls_args(demuxer: &str, info: VideoInfo, timeline: Timeline) -> Vec<String> {
     let rungs = ladder(info.short_side);
     let split: String = (0..rungs.len()).map(|n| format!("[in{n}]")).collect();
-    let mut graph = format!(
-        "[0:v:0]fps=fps='min(30,source_fps)',format=yuv420p,split={}{split}",
-        rungs.len()
-    );
+    let source = source_filters(info, timeline, rungs[0].0);
+    let mut graph = format!("[0:{}]{source},split={}{split}", info.video_stream, rungs.len());
     let (mut maps, mut rates, mut streams) = (Vec::new(), Vec::new(), Vec::new());
     for (n, (short_side, kbps)) in rungs.iter().enumerate() {
-        // Scale by the shorter side, for both portrait and landscape.
-        graph += &format!(";[in{n}]scale=w='if(gt(iw,ih),-2,{short_side})':h='if(gt(iw,ih),{short_side},-2)'[v{n}]");
+        graph += &format!(";[in{n}]{}[v{n}]", scale_filter(*short_side));
         maps.extend(["-map".into(), format!("[v{n}]")]);
         let rate = |name: &str, kbps: u32| [format!("-{name}:v:{n}"), format!("{kbps}k")];
         rates.extend(
@@ -146,14 +76,14 @@ fn hls_args(demuxer: &str, info: VideoInfo) -> Vec<String> {
             ]
             .concat(),
         );
-        streams.push(if info.has_audio {
+        streams.push(if info.audio_stream.is_some() {
             format!("v:{n},a:{n}")
         } else {
             format!("v:{n}")
         });
     }
-    if info.has_audio {
-        maps.extend(rungs.iter().flat_map(|_| ["-map".into(), "0:a:0".into()]));
+    if let Some(audio) = info.audio_stream {
+        maps.extend(rungs.iter().flat_map(|_| ["-map".into(), format!("0:{audio}")]));
     }
     [
         strings(&["-nostdin", "-v", "error", "-progress", "pipe:1"]),
@@ -161,7 +91,7 @@ fn hls_args(demuxer: &str, info: VideoInfo) -> Vec<String> {
         max_pixels_args(),
         // The declared duration may be false.
         strings(&["-t", &DURATION_MAX_S.to_string()]),
-        input_args(demuxer, CODECS),
+        input_args(demuxer),
         strings(&["-map_metadata", "-1", "-map_chapters", "-1", "-filter_complex", &graph]),
         maps,
         strings(&["-threads", THREADS, "-c:v", "libx264", "-preset", "veryfast"]),
@@ -176,6 +106,25 @@ fn hls_args(demuxer: &str, info: VideoInfo) -> Vec<String> {
     .concat()
 }
 
+/// ffmpeg arguments that write a frame from the first tenth of the video to `still.png`.
+fn poster_args(demuxer: &str, info: VideoInfo, timeline: Timeline) -> Vec<String> {
+    let width_max = resize::WIDTH_MAX;
+    let mut filters = format!("scale=w='min({width_max},round(ih*dar))':h='round(ow/dar)',setsar=1");
+    if let Some(to_sdr) = info.cicp.ffmpeg_filter() {
+        filters += &format!(",{to_sdr}");
+    }
+    [
+        strings(&["-nostdin", "-v", "error", "-filter_threads", THREADS]),
+        strings(&["-ss", &format!("{:.3}", timeline.last_frame_s / 10.0)]),
+        max_pixels_args(),
+        input_args(demuxer),
+        strings(&["-map", &format!("0:{}", info.video_stream), "-vf", &filters]),
+        strings(&["-frames:v", "1", "-threads", "1", "-c:v", "png", "-pix_fmt", "rgb24"]),
+        strings(&["-f", "image2", "still.png"]),
+    ]
+    .concat()
+}
+
 /// Transcodes the file `in` in `dir` and stores the HLS output. Returns the poster's renditions for the caller to
 /// store.
 pub(crate) async fn to_hls(
@@ -185,53 +134,30 @@ pub(crate) async fn to_hls(
     dir: &Path,
     on_progress: impl Fn(u32) + Send + Sync,
 ) -> Result<Renditions, ProcessError> {
-    sandbox::ready().await.map_err(ProcessError::transient)?;
-    let demuxer = demuxer(&dir.join("in")).await?;
-    let mut probe_json = String::new();
-    // Tags are not requested, because there can be any number of them.
-    let entries = "stream=codec_type,width,height:format=duration";
-    let probe_args = ["-v", "error", "-of", "json", "-show_entries", entries].map(str::to_owned);
-    let input = input_args(demuxer, &format!("{CODECS},{ATTACHMENT_CODECS}"));
-    let probe_args = [probe_args.to_vec(), input].concat();
-    sandbox::run(dir, PROBE_LIMITS, "ffprobe", &probe_args, |line| {
-        if probe_json.len() < PROBE_OUTPUT_MAX {
-            probe_json += line;
-        }
-    })
-    .await?;
-    let info = parse_probe(&probe_json)?;
+    sandbox::FFMPEG.ready().await.map_err(ProcessError::transient)?;
+    let demuxer = input::demuxer(&dir.join("in")).await?;
+    let (info, timeline) = probe::inspect(dir, demuxer).await?;
     tokio::fs::create_dir(dir.join("out"))
         .await
         .map_err(ProcessError::transient)?;
-    let limits = Limits::with_cpu_s(60 + (CPU_S_PER_VIDEO_S * info.seconds) as u64);
+    let cpu_s = CPU_S_PER_VIDEO_S * timeline.end_s * (f64::from(info.frame_pixels) / PIXELS_4K).max(1.0);
+    let limits = Limits::with_cpu_s(60 + cpu_s as u64);
     let on_line = |line: &str| {
         let time = line.strip_prefix("out_time_us=").and_then(|us| us.parse::<f64>().ok());
         if let Some(us) = time {
-            on_progress((us / info.seconds).clamp(0.0, 990_000.0) as u32);
+            on_progress((us / timeline.end_s).clamp(0.0, 990_000.0) as u32);
         }
     };
-    sandbox::run(dir, limits, "ffmpeg", &hls_args(demuxer, info), on_line).await?;
-    let out = dir.join("out");
-    let (_, seconds) = hls_output::validate(&out).await?;
-    let poster_args = [
-        strings(&["-nostdin", "-v", "error", "-ss", &format!("{:.3}", seconds / 10.0)]),
-        max_pixels_args(),
-        input_args(demuxer, CODECS),
-        strings(&["-frames:v", "1", "-c:v", "png", "-pix_fmt", "rgb24"]),
-        strings(&["-f", "image2", "still.png"]),
-    ];
+    sandbox::run(dir, limits, "ffmpeg", &hls_args(demuxer, info, timeline), on_line).await?;
     // Seeking may decode from the first frame on, with no output meanwhile.
-    let idle_timeout = limits.timeout;
-    sandbox::run(
-        dir,
-        Limits { idle_timeout, ..limits },
-        "ffmpeg",
-        &poster_args.concat(),
-        |_| {},
-    )
-    .await?;
-    let mut renditions = resize::render(read_output(&dir.join("still.png")).await?).await?;
-    // A compromised poster run could have changed the HLS output, so validate it again now that nothing else will run.
+    let limits = Limits {
+        idle_timeout: limits.timeout,
+        ..limits
+    };
+    sandbox::run(dir, limits, "ffmpeg", &poster_args(demuxer, info, timeline), |_| {}).await?;
+    let mut renditions = photo::render(read_output(&dir.join("still.png")).await?).await?;
+    // A compromised poster run could have changed the HLS output, so validate it only now that nothing else will run.
+    let out = dir.join("out");
     let (names, seconds) = hls_output::validate(&out).await?;
     renditions.info.film_ms = Some((seconds * 1_000.0).round() as u64);
     for name in names {
@@ -242,24 +168,8 @@ pub(crate) async fn to_hls(
     Ok(renditions)
 }
 
-/// Chooses the demuxer from the magic bytes, so that ffmpeg never probes other formats.
-async fn demuxer(file: &Path) -> Result<&'static str, ProcessError> {
-    use tokio::io::AsyncReadExt as _;
-    let mut first = [0; crate::SNIFF_BYTES];
-    let mut file = tokio::fs::File::open(file).await.map_err(ProcessError::transient)?;
-    file.read_exact(&mut first)
-        .await
-        .map_err(|_| ProcessError::permanent("damaged"))?;
-    match sniff(&first) {
-        Some(crate::MediaKind::Video) if first.starts_with(b"\x1a\x45\xdf\xa3") => Ok("matroska"),
-        Some(crate::MediaKind::Video) => Ok("mov"),
-        _ => Err(ProcessError::permanent("kind")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]
@@ -274,25 +184,5 @@ mod tests {
             [heights(2_160), heights(1_079), heights(240), heights(241)],
             [vec![1_080, 720, 360], vec![720, 360], vec![240], vec![240]]
         );
-    }
-
-    #[test]
-    fn probe_output_is_checked_against_the_limits() {
-        let parse = |seconds: &str, w: u32, kind: &str| {
-            let text = format!(
-                r#"{{"streams":[{{"codec_type":"{kind}","width":{w},"height":480}}],"format":{{"duration":"{seconds}"}}}}"#
-            );
-            parse_probe(&text)
-                .map(|info| info.short_side)
-                .map_err(|failed| failed.code)
-        };
-        let rejected = |reason: &str| Err(reason.to_owned());
-        assert_eq!(parse("2.5", 640, "video"), Ok(480));
-        assert_eq!(parse("601", 640, "video"), rejected("too_long"));
-        assert_eq!(parse("inf", 640, "video"), rejected("damaged"));
-        assert_eq!(parse("-1", 640, "video"), rejected("damaged"));
-        assert_eq!(parse("1", 5_000, "video"), rejected("too_large"));
-        assert_eq!(parse("1", 640, "audio"), rejected("damaged"));
-        assert_eq!(parse_probe("{}").map_err(|failed| failed.code), Err("damaged".into()));
     }
 }

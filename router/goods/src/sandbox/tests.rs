@@ -152,6 +152,13 @@ fn being_killed_at_shutdown_is_transient() {
     assert!(!classify_failure("ffmpeg", stopped, String::new()).permanent);
 }
 
+#[tokio::test]
+async fn a_missing_program_is_reported_with_its_package() {
+    let missing = Tool::new("no-such-decoder", "--version", "decoder-tools");
+    let error = missing.ready().await.unwrap_err();
+    assert!(error.contains("packages decoder-tools and bubblewrap"), "{error}");
+}
+
 /// Prints each operation that succeeds: new processes, uncharged memory, files that evade measuring or deletion, and
 /// sockets.
 const TRY_ESCAPES: &str = "

@@ -106,10 +106,11 @@ fn image_cases() -> Vec<Case> {
         ("a billion pixels wide", png_bomb(1 << 30, 1, RGB), Err("too_large")),
         ("no pixels", png_bomb(0, 5, RGB), Err("damaged")),
         ("too many in a square", png_bomb(16_000, 16_000, RGB), Err("too_large")),
+        // Too large for this process, so it is the sandboxed decoder that finds the data missing.
         (
             "eight bytes for each of 63,992,000 pixels",
             png_bomb(8_000, 7_999, [16, 6]),
-            Err("too_large"),
+            Err("damaged"),
         ),
         // The size of a 64-megapixel phone photo, which is within the limits.
         ("a truncated photo", png_bomb(9_248, 6_944, RGB), Err("damaged")),
@@ -376,9 +377,9 @@ async fn malicious_files_are_rejected_or_sanitized() {
 fn no_image_exceeds_the_memory_limit() {
     for (what, bytes, _) in image_cases() {
         // A decoder panic counts as a rejection.
-        let make = || drop(std::panic::catch_unwind(|| resize::render_blocking(&bytes)));
+        let make = || drop(std::panic::catch_unwind(|| crate::photo::render_blocking(&bytes, None)));
         let peak = allocation_counter::measure(make).bytes_max;
-        assert!(peak <= resize::BYTES_MAX, "{what}: {peak} bytes");
+        assert!(peak <= decode::BYTES_MAX, "{what}: {peak} bytes");
     }
 }
 

@@ -93,7 +93,7 @@ export function Goods({ auction, over }: { auction: string; over: boolean }) {
       {!over && (
         <label class="button soft file">
           {t('goods.add')}
-          <input type="file" multiple accept="image/jpeg,image/png,image/gif,image/webp,video/mp4,video/quicktime,video/webm,.mkv" data-testid="add-goods" onChange={(e) => {
+          <input type="file" multiple accept="image/jpeg,image/png,image/gif,image/webp,image/avif,image/heic,image/heif,.heic,.heif,.hif,video/mp4,video/quicktime,video/webm,.mkv" data-testid="add-goods" onChange={(e) => {
             void send([...(e.currentTarget.files ?? [])]);
             e.currentTarget.value = '';
           }} />
