@@ -119,6 +119,15 @@ impl RtpMunger {
         Some((number - CYCLE, outgoing))
     }
 
+    /// Notes that the newest outgoing packet also carried the source's packets up to `sequence`, which has `timestamp`.
+    /// The next one continues the outgoing numbers without a gap. Earlier ones can no longer be rewritten, because they
+    /// would reuse an SRTP index.
+    pub fn skip_merged(&mut self, sequence: u64, timestamp: u32) {
+        let Some((newest, _)) = self.newest else { return };
+        self.newest = Some((newest, self.timestamp(timestamp)));
+        (self.source_start, self.sequence_offset) = (newest + 1, newest.wrapping_sub(sequence));
+    }
+
     /// Maps a NACKed sequence number back to the source's. `None` if it is outside the range sent from the current
     /// source.
     pub fn source_sequence(&self, number: u16) -> Option<u64> {
@@ -144,6 +153,18 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use std::vec::Vec;
+
+    #[test]
+    fn merged_packets_leave_no_gap_and_are_never_rewritten_again() {
+        let mut munger = RtpMunger::starting_at(500);
+        munger.splice(100, 0, 960, None);
+        assert_eq!(munger.rewrite(100, 0), Some((500, 0)));
+        assert_eq!(munger.rewrite(101, 960), Some((501, 960)));
+        munger.skip_merged(103, 2_880);
+        assert_eq!(munger.rewrite(104, 3_840), Some((502, 3_840)));
+        assert!((100..=103).all(|sequence| munger.rewrite(sequence, 0).is_none()));
+        assert_eq!([501, 502].map(|n| munger.source_sequence(n)), [None, Some(104)]);
+    }
 
     #[test]
     fn a_new_source_continues_the_outgoing_stream() {
