@@ -30,9 +30,13 @@ pub struct Options {
     pub tcp_buffer: usize,
     /// UDP port for trunks to other nodes. 0 picks a free port.
     pub trunk_port: u16,
-    /// Threads that send to viewers. An additional thread runs handshakes, so that a burst of joins cannot delay
-    /// frames.
+    /// Threads that send to viewers, each with its own socket on `udp_port`. For every four, an additional thread runs
+    /// handshakes, so that a burst of joins cannot delay frames.
     pub send_threads: usize,
+    /// A send worker with at least this many viewers is busy: it accepts small delays to save system calls.
+    pub busy_worker_viewers: usize,
+    /// How long audio may wait on a busy worker, to be sent with the next video frame. Zero sends it as it arrives.
+    pub audio_wait: Duration,
     /// Capacity of each worker's input queue. Inputs beyond it are dropped and counted.
     pub worker_queue: usize,
     /// A worker is overloaded if, for several seconds, most frames take longer than this to reach all its viewers. Its
@@ -84,6 +88,8 @@ impl Default for Options {
             tcp_buffer: 128 * 1024,
             trunk_port: 0,
             send_threads: 1,
+            busy_worker_viewers: 32,
+            audio_wait: Duration::from_millis(40),
             worker_queue: 4096,
             overload_latency: Duration::from_millis(50),
             viewers_max: 2000,

@@ -18,7 +18,7 @@
 //! | `media` | the public handle, which starts and connects everything else |
 //! | `publisher` | WHIP sessions: ports, ICE restarts, sender reports |
 //! | `relay` | leases and trunks between nodes |
-//! | `worker` | threads that own viewers, and the demultiplexer that feeds them |
+//! | `worker` | threads that own viewers and sockets, and the routes between them |
 //! | `subscriber` | per-viewer forwarding: downtracks, simulcast layers, RTCP |
 //! | `transport` | per-viewer ICE-lite, DTLS and SRTP |
 //! | `record` | remuxing to fragmented MP4 |

@@ -7,7 +7,6 @@ pub(crate) mod relay_service;
 
 use crate::error::unavailable;
 use crate::media::relay_service::RelayServer;
-use crate::net::tcp::TcpConnections;
 use crate::net::udp::Socket;
 use crate::publisher::port_pool::PortPool;
 use crate::publisher::session::Publisher;
@@ -26,14 +25,13 @@ use crate::transport::IceCredentials;
 use crate::transport::ice_lite::{DtlsIdentity, IceLiteTransport, secret};
 use crate::worker::listeners::{self, Listeners};
 use crate::worker::mux::ViewerMux;
-use crate::worker::{Input, Worker};
+use crate::worker::{Input, pool};
 use crate::{MediaError, Options, Peer, metrics};
 use parking_lot::Mutex;
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -127,45 +125,6 @@ pub(crate) struct Inner {
     trunk: SocketAddr,
 }
 
-fn start_workers(
-    options: &Arc<Options>,
-    sockets: &Listeners,
-    clock: MediaClock,
-) -> Result<(Arc<ViewerMux>, Vec<JoinHandle<()>>), MediaError> {
-    let send_workers = options.send_threads.max(1);
-    let (senders, receivers): (Vec<_>, Vec<_>) = (0..=send_workers)
-        .map(|_| sync_channel::<Input>(options.worker_queue.max(16)))
-        .unzip();
-    let tcp = Arc::new(TcpConnections::new(options));
-    let mux = Arc::new(ViewerMux::new(senders, options.viewers_max, tcp.clone()));
-    let egress = Arc::new(sockets.egress(tcp).map_err(unavailable)?);
-    let mut threads = Vec::new();
-    for (index, inputs) in receivers.into_iter().enumerate() {
-        let is_handshaker = index == send_workers;
-        let name = if is_handshaker {
-            "media-joins".to_string()
-        } else {
-            format!("media-lane-{index}")
-        };
-        let worker = Worker::new(
-            index,
-            is_handshaker,
-            inputs,
-            egress.clone(),
-            mux.clone(),
-            options.clone(),
-            clock,
-        );
-        threads.push(
-            std::thread::Builder::new()
-                .name(name)
-                .spawn(move || worker.run())
-                .map_err(unavailable)?,
-        );
-    }
-    Ok((mux, threads))
-}
-
 impl Media {
     /// Binds the sockets and starts the workers, the relay socket and the sweeper. `peers` follows the roster, and
     /// `control` reaches the peers' relay services (normally a `TonicControl`).
@@ -184,7 +143,7 @@ impl Media {
         let udp = sockets.address().map_err(unavailable)?;
         let candidates = sockets.candidates(&options).map_err(unavailable)?;
         let trunk_addr = trunk.local_addr().map_err(unavailable)?;
-        let (mux, workers) = start_workers(&options, &sockets, clock)?;
+        let (mux, workers) = pool::start(&options, &sockets, clock).map_err(unavailable)?;
         let wakers = (0..mux.send_workers())
             .map(|worker| {
                 let mux = mux.clone();
@@ -413,8 +372,8 @@ impl Media {
         let mux = self.inner.mux.clone();
         let workers = std::mem::take(&mut *self.inner.workers.lock());
         let ended = tokio::task::spawn_blocking(move || {
-            // The handshake worker stops first, because it passes viewers to the others.
-            for worker in (0..=mux.send_workers()).rev() {
+            // The handshake workers stop first, because they pass viewers to the others.
+            for worker in (0..workers.len()).rev() {
                 mux.send(worker, Input::Stop);
             }
             for worker in workers {
@@ -595,10 +554,7 @@ impl Inner {
         let viewer = Viewer::new(number, Box::new(transport), guard, negotiated, now);
         self.mux.set_timeline(number, &viewer.timeline);
         // Do not block: a full handshake queue means that the node is at capacity.
-        if !self
-            .mux
-            .try_send(self.mux.send_workers(), Input::Adopt(Box::new(viewer)))
-        {
+        if !self.mux.send_to_viewer(number, Input::Adopt(Box::new(viewer))) {
             self.mux.remove(number);
             return Err(MediaError::Busy("handshake queue"));
         }

@@ -64,7 +64,7 @@ fn describe_sessions() {
     describe_histogram!(JOIN, "Time from a viewer's offer to the end of its DTLS handshake");
     describe_histogram!(
         RESIDENCE,
-        "Time from a packet's arrival at this node until it is sent to a viewer; samples the oldest packet of one send in 17"
+        "Time from a packet's arrival at this node until it is sent to a viewer, without the wait of batched audio; samples the oldest packet of one send in 17"
     );
     describe_histogram!(TRUNK_ROUND_TRIP, "Round-trip time to a parent relay");
     describe_histogram!(

@@ -1,8 +1,8 @@
 //! Publishing and viewing on a single node: join order, takeover, packet loss and session cleanup.
 
-use crate::support::{DirectSignal, LossyProxy, is_media, more_frames, nodes, until, within};
+use crate::support::{DirectSignal, LossyProxy, Node, is_media, more_frames, nodes, until, within};
 use client::media::{Publisher, PublisherOptions, Viewer, ViewerOptions};
-use sfu::StreamEvent;
+use sfu::{Options, StreamEvent, TonicControl};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -34,6 +34,31 @@ async fn frames_flow_and_the_end_raises_an_event() {
     );
     viewer.stop().await;
     nodes[0].stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn busy_workers_share_one_port_and_batch_audio() {
+    let options = Options {
+        node: 1,
+        // Five send workers come with two handshake workers.
+        send_threads: 5,
+        busy_worker_viewers: 1,
+        ..Options::default()
+    };
+    let mut node = Node::start_as(options, Arc::new(TonicControl::plain())).await;
+    let publisher = node.publish("lamp");
+    node.up().await;
+    let viewers = [(); 4].map(|()| node.view("lamp", 1));
+    for viewer in viewers {
+        let seen = until(&viewer, "video, and audio with sender reports", |s| {
+            s.frames >= 40 && s.audio_packets >= 40 && s.audio_late_us.is_some()
+        })
+        .await;
+        assert_eq!((seen.missing, seen.connections), (0, 1), "{seen:?}");
+        viewer.stop().await;
+    }
+    publisher.stop().await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -88,6 +88,7 @@ pub(super) fn media_options(config: &Config, record: Option<sfu::record::Recordi
         secondary_ip: config.media_secondary_ip,
         announce: config.media_announce,
         udp_port: config.media_udp_port,
+        audio_wait: Duration::from_millis(config.media_audio_wait_ms),
         tcp_port: config.media_tcp.then_some(config.media_tcp_port),
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,

@@ -131,6 +131,11 @@ const RULES: &[Rule] = &[
         message: "must be a comma-separated list of account ids",
     },
     Rule {
+        keys: &["media.audio_wait_ms"],
+        is_valid: |c| c.media_audio_wait_ms <= 100,
+        message: "must be at most 100",
+    },
+    Rule {
         keys: &["media.send_threads"],
         is_valid: |c| c.media_send_threads <= 64,
         message: "must be at most 64",

@@ -91,13 +91,27 @@ impl SendBatch {
         })
     }
 
+    /// The size of the largest datagram that could join the last GSO batch, and so needs no system call of its own.
+    pub(crate) fn gso_room(&self) -> usize {
+        let last = self.gso_batches(usize::MAX).last();
+        let open = last.filter(|batch| batch.segment <= SEGMENT_MAX && batch.bytes.len().is_multiple_of(batch.segment));
+        open.map_or(0, |batch| batch.segment)
+    }
+
     pub(crate) fn clear(&mut self) {
         self.bytes.clear();
         self.datagrams.clear();
     }
 }
 
-/// The sending side of the viewers' UDP sockets and TCP connections.
+/// The kernel's support for GSO and batched receiving. It probes a throwaway socket, because probing enables GRO, with
+/// which a reader would receive coalesced datagrams.
+pub(crate) fn offload_state() -> std::io::Result<UdpSocketState> {
+    let probe = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+    UdpSocketState::new(UdpSockRef::from(&probe))
+}
+
+/// One send worker's UDP sockets, and the sending side of the TCP connections.
 pub(crate) struct Egress {
     socket: UdpSocket,
     is_v4: bool,
@@ -109,9 +123,7 @@ pub(crate) struct Egress {
 
 impl Egress {
     pub(crate) fn new(socket: UdpSocket) -> std::io::Result<Egress> {
-        // Probe a throwaway socket. Probing enables GRO, which would make the reader receive coalesced datagrams.
-        let probe = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let offload = UdpSocketState::new(UdpSockRef::from(&probe))?;
+        let offload = offload_state()?;
         let is_v4 = socket.local_addr()?.is_ipv4();
         Ok(Egress {
             socket,
@@ -129,6 +141,11 @@ impl Egress {
             tcp: Some(tcp),
             ..self
         }
+    }
+
+    /// The UDP socket of each address family.
+    pub(crate) fn sockets(&self) -> impl Iterator<Item = &UdpSocket> {
+        std::iter::once(&self.socket).chain(&self.secondary)
     }
 
     fn socket(&self, to: SocketAddr) -> Option<&UdpSocket> {
@@ -219,6 +236,23 @@ mod tests {
         let mut send_batch = SendBatch::default();
         (0..3).for_each(|_| send_batch.push(address(1), &[0; 9]));
         assert_eq!(send_batch.gso_batches(1).count(), 3, "without GSO");
+    }
+
+    #[test]
+    fn gso_room_is_the_segment_size_of_an_open_batch() {
+        for (lengths, expect) in [
+            (vec![], 0),
+            (vec![900, 900], 900),
+            (vec![900, 300], 0),
+            (vec![300, 900], 900),
+            (vec![1_233], 0),
+        ] {
+            let mut send_batch = SendBatch::default();
+            lengths
+                .iter()
+                .for_each(|length| send_batch.push(address(1), &vec![0; *length]));
+            assert_eq!(send_batch.gso_room(), expect, "{lengths:?}");
+        }
     }
 
     #[test]

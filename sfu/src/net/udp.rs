@@ -1,7 +1,7 @@
 //! A UDP socket with one async reader and any number of sending threads.
 //!
 //! It is registered for readability only. Tokio's `UdpSocket` also registers for writability, which would wake the
-//! reader after every send: once per frame and viewer.
+//! reader after every send: once per packet and child relay.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

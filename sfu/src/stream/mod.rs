@@ -345,10 +345,12 @@ impl LiveStream {
 /// Why a worker is woken. A higher value supersedes a pending lower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wakeup {
+    /// Audio has arrived. A busy worker lets it wait for the next frame.
+    Audio = 1,
     /// Part of a video frame has arrived. The worker waits briefly for the rest, to send it in one batch.
-    FrameStarted = 1,
-    /// A frame is complete, audio has arrived, or the stream has changed.
-    Immediate = 2,
+    FrameStarted = 2,
+    /// A frame is complete, or the stream has changed.
+    Immediate = 3,
 }
 
 /// Wakes one worker. Returns false if its queue is full.
@@ -470,11 +472,10 @@ impl StreamHub {
         {
             self.children.forward(nodes, live, track.number, sequence, &stored);
         }
-        let is_partial_frame = track.codec.is_video() && !stored.header.marker;
-        self.wake_workers(if is_partial_frame {
-            Wakeup::FrameStarted
-        } else {
-            Wakeup::Immediate
+        self.wake_workers(match (track.codec.is_video(), stored.header.marker) {
+            (false, _) => Wakeup::Audio,
+            (true, false) => Wakeup::FrameStarted,
+            (true, true) => Wakeup::Immediate,
         });
     }
 

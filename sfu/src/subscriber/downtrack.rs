@@ -11,14 +11,18 @@
 //!   target    . . . . . . | K P P P      sequence numbers, timestamps and picture ids continue across the switch
 //! ```
 
+pub(crate) mod audio;
+
 use crate::metrics;
 use crate::net::send_batch::SendBatch;
 use crate::signaling::subscriber_answer::NegotiatedMedia;
 use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track, TrackGuard};
+use crate::subscriber::downtrack::audio::AudioBatching;
 use crate::subscriber::layer_allocator::LayerAllocator;
 use crate::subscriber::{ReadCache, SendOutcome};
 use crate::transport::{OutgoingPacket, ViewerTransport};
-use forward::rtp::HeaderRewrite;
+use forward::Codec;
+use forward::rtp::{Header, HeaderRewrite};
 use forward::stream::gop::ReplayPlan;
 use forward::subscriber::codec_munger::CodecMunger;
 use forward::subscriber::pacer::Pacer;
@@ -73,6 +77,8 @@ pub(crate) struct DownTrack {
     position: Position,
     pace: Pacer,
     missing: Vec<u64>,
+    /// Audio before this sequence number is not merged.
+    merge_from: u64,
     sent_at: Option<Instant>,
     /// Whether the last packet sent ended a frame.
     at_frame_end: bool,
@@ -86,6 +92,8 @@ pub(crate) struct SendContext<'a> {
     pub(crate) allocator: &'a mut LayerAllocator,
     pub(crate) out: &'a mut SendBatch,
     pub(crate) clock: MediaClock,
+    /// `None` if audio is sent as it arrives.
+    pub(crate) audio_batching: Option<AudioBatching>,
 }
 
 impl DownTrack {
@@ -103,6 +111,7 @@ impl DownTrack {
             position: Position::Unbound,
             pace: Pacer::default(),
             missing: Vec::new(),
+            merge_from: 0,
             sent_at: None,
             at_frame_end: true,
             packets: 0,
@@ -144,6 +153,7 @@ impl DownTrack {
         self.track = Some(TrackGuard::new(hub, track));
         self.target = None;
         self.missing.clear();
+        self.merge_from = 0;
         let age_max = hub.replay_age_ms;
         self.position = if track.codec.is_video() {
             Position::Waiting(track.read(|state| {
@@ -326,6 +336,10 @@ impl DownTrack {
         }
         self.send_late_packets(&track, ctx);
         let was_past = self.pace.is_replay(cursor);
+        if let (Some(batching), Codec::Opus, false) = (ctx.audio_batching, track.codec, waited || was_past) {
+            self.forward_batched(&track, batch, batching, ctx, outcome);
+            return false;
+        }
         let now = if was_past { ctx.clock.ms() } else { 0 };
         let (mut next, mut end) = (cursor, batch.until);
         for (number, stored) in &batch.packets {
@@ -343,7 +357,7 @@ impl DownTrack {
         }
         // Replayed packets were cached on purpose, so they do not count towards residence time.
         if let (false, Some((_, first))) = (waited || was_past, batch.packets.first()) {
-            outcome.oldest = Some(outcome.oldest.map_or(first.at, |oldest| oldest.min(first.at)));
+            outcome.note_arrival(first.at);
         }
         let excess = self.missing.len().saturating_sub(MISSING_MAX);
         self.missing.drain(..excess);
@@ -365,7 +379,18 @@ impl DownTrack {
     }
 
     fn send(&mut self, track: &Track, number: u64, stored: &StoredPacket, ctx: &mut SendContext<'_>) -> bool {
-        let Some((index, timestamp)) = self.offsets.rewrite(number, stored.header.timestamp) else {
+        self.send_parsed(track, number, &stored.raw, &stored.header, ctx)
+    }
+
+    fn send_parsed(
+        &mut self,
+        track: &Track,
+        number: u64,
+        raw: &[u8],
+        header: &Header,
+        ctx: &mut SendContext<'_>,
+    ) -> bool {
+        let Some((index, timestamp)) = self.offsets.rewrite(number, header.timestamp) else {
             return false;
         };
         let stamp = HeaderRewrite {
@@ -373,20 +398,22 @@ impl DownTrack {
             sequence: index as u16,
             timestamp,
             ssrc: self.negotiated.ssrc,
-            twcc: self.twcc_sequence(track, stored.raw.len(), ctx),
+            twcc: self.twcc_sequence(track, raw.len(), ctx),
         };
+        let payload = raw.get(header.payload.clone()).unwrap_or(&[]);
         let packet = OutgoingPacket {
-            stored,
+            raw,
+            header,
             stamp,
             index,
             rtx_sequence: None,
             codec: track.codec,
-            picture_ids: self.picture_ids.on_packet(track.codec, payload(stored)),
+            picture_ids: self.picture_ids.on_packet(track.codec, payload),
         };
         let sent = ctx.transport.send_rtp(packet, ctx.out);
         if sent {
             self.packets = self.packets.wrapping_add(1);
-            self.octets = self.octets.wrapping_add(stored.header.payload.len() as u32);
+            self.octets = self.octets.wrapping_add(payload.len() as u32);
         }
         sent
     }
@@ -415,7 +442,8 @@ impl DownTrack {
             twcc: self.twcc_sequence(track, stored.raw.len(), ctx),
         };
         let packet = OutgoingPacket {
-            stored,
+            raw: &stored.raw,
+            header: &stored.header,
             stamp,
             index,
             rtx_sequence: Some(first as u16),

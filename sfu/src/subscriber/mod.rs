@@ -7,6 +7,8 @@ mod downtrack;
 pub(crate) mod layer_allocator;
 pub(crate) mod rtcp;
 
+pub(crate) use downtrack::audio::AudioBatching;
+
 use crate::metrics::{self, PeerKind};
 use crate::net::send_batch::SendBatch;
 use crate::signaling::subscriber_answer::NegotiatedMedia;
@@ -14,7 +16,7 @@ use crate::stream::capture_time::ViewerTimeline;
 use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track};
 use crate::subscriber::downtrack::{DownTrack, SendContext};
 use crate::subscriber::layer_allocator::{LayerAllocator, LayerPreference};
-use crate::subscriber::rtcp::{SenderInfo, sender_report};
+use crate::subscriber::rtcp::{NackList, RtcpMessage, SenderInfo, sender_report};
 use crate::transport::ViewerTransport;
 use forward::congestion::simulcast::Layer;
 use forward::congestion::twcc::TwccFeedback;
@@ -83,6 +85,13 @@ impl PacketRange {
     }
 }
 
+/// A worker's reused buffers for incoming RTCP.
+#[derive(Default)]
+pub(crate) struct RtcpBuffers {
+    compound: Vec<u8>,
+    twcc: TwccFeedback,
+}
+
 /// The result of `Viewer::send_pending`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SendOutcome {
@@ -92,6 +101,22 @@ pub(crate) struct SendOutcome {
     pub(crate) oldest: Option<Instant>,
     /// Whether a paced GOP replay has more to send.
     pub(crate) has_more: bool,
+    /// When the audio that is still waiting for video must be sent.
+    pub(crate) audio_due: Option<Instant>,
+}
+
+impl SendOutcome {
+    fn note_arrival(&mut self, at: Instant) {
+        self.oldest = Some(self.oldest.map_or(at, |oldest| oldest.min(at)));
+    }
+
+    /// Adds another viewer's outcome.
+    pub(crate) fn include(&mut self, other: SendOutcome) {
+        self.sent += other.sent;
+        self.oldest = self.oldest.into_iter().chain(other.oldest).min();
+        self.has_more |= other.has_more;
+        self.audio_due = self.audio_due.into_iter().chain(other.audio_due).min();
+    }
 }
 
 /// One WHEP session.
@@ -137,9 +162,11 @@ impl Viewer {
         number: u64,
         transport: Box<dyn ViewerTransport>,
         guard: ViewerGuard,
-        negotiated: Vec<NegotiatedMedia>,
+        mut negotiated: Vec<NegotiatedMedia>,
         now: Instant,
     ) -> Viewer {
+        // Video goes first, because only the last datagram of a GSO batch may be shorter.
+        negotiated.sort_by_key(|media| !media.video);
         let has_twcc = negotiated.iter().any(NegotiatedMedia::has_twcc);
         Viewer {
             number,
@@ -214,6 +241,7 @@ impl Viewer {
     pub(crate) fn send_pending(
         &mut self,
         clock: MediaClock,
+        audio_batching: Option<AudioBatching>,
         reads: &mut ReadCache,
         out: &mut SendBatch,
     ) -> SendOutcome {
@@ -232,6 +260,7 @@ impl Viewer {
             allocator,
             out,
             clock,
+            audio_batching,
         };
         let mut outcome = SendOutcome::default();
         for downtrack in downtracks {
@@ -253,8 +282,42 @@ impl Viewer {
         self.select_layer(clock);
     }
 
+    /// Decrypts and handles an SRTCP datagram. Returns true if it contains a BYE.
+    pub(crate) fn on_srtcp(
+        &mut self,
+        datagram: &[u8],
+        buffers: &mut RtcpBuffers,
+        clock: MediaClock,
+        out: &mut SendBatch,
+    ) -> bool {
+        let RtcpBuffers { compound, twcc } = buffers;
+        if !self.transport.receive_rtcp(Instant::now(), datagram, compound) {
+            return false;
+        }
+        let mut is_leaving = false;
+        for message in rtcp::read(compound) {
+            match message {
+                RtcpMessage::Nack { ssrc, list } => self.on_nack(ssrc, list, clock, out),
+                RtcpMessage::ReceptionReport {
+                    ssrc,
+                    fraction_lost,
+                    lsr,
+                    dlsr,
+                } => self.on_reception_report(ssrc, fraction_lost, lsr, dlsr),
+                RtcpMessage::Twcc(body) => {
+                    if twcc.parse(body) {
+                        self.on_twcc(twcc, clock);
+                    }
+                }
+                RtcpMessage::Keyframe { ssrc } => self.on_keyframe_request(ssrc),
+                RtcpMessage::Bye => is_leaving = true,
+            }
+        }
+        is_leaving
+    }
+
     /// Updates the bandwidth estimate and reconsiders the layer.
-    pub(crate) fn on_twcc(&mut self, feedback: &TwccFeedback, clock: MediaClock) {
+    fn on_twcc(&mut self, feedback: &TwccFeedback, clock: MediaClock) {
         let Some(estimate) = self.allocator.on_twcc(feedback) else {
             return;
         };
@@ -301,7 +364,7 @@ impl Viewer {
     }
 
     /// Serves a NACK from the shared ring.
-    pub(crate) fn on_nack(&mut self, ssrc: u32, numbers: &[u16], clock: MediaClock, out: &mut SendBatch) {
+    fn on_nack(&mut self, ssrc: u32, list: NackList<'_>, clock: MediaClock, out: &mut SendBatch) {
         let Viewer {
             downtracks,
             transport,
@@ -315,6 +378,7 @@ impl Viewer {
             allocator,
             out,
             clock,
+            audio_batching: None,
         };
         let now = clock.ms();
         let Some(downtrack) = downtracks
@@ -327,12 +391,12 @@ impl Viewer {
             return;
         };
         let mut sent = 0;
-        for number in numbers {
+        for number in list.numbers() {
             if *retransmits >= RETRANSMITS_MAX {
                 metrics::dropped("retransmits");
                 break;
             }
-            let Some(source) = downtrack.offsets.source_sequence(*number) else {
+            let Some(source) = downtrack.offsets.source_sequence(number) else {
                 continue;
             };
             let Some(stored) = track.read(|state| state.ring.get(source).cloned()) else {
@@ -352,21 +416,20 @@ impl Viewer {
         metrics::retransmitted(PeerKind::Viewer, sent);
     }
 
-    /// Updates the round-trip time from a reception report block (RFC 3550, section 6.4.1).
-    pub(crate) fn on_reception_report(&mut self, ssrc: u32, lsr: u32, dlsr: u32) {
-        let is_known_ssrc = self
-            .downtracks
-            .iter()
-            .any(|downtrack| downtrack.negotiated.ssrc == ssrc);
-        if let (true, Some(now)) = (is_known_ssrc, ntp_now())
-            && let Some(trip) = round_trip((now >> 16) as u32, lsr, dlsr)
-        {
+    /// Updates the loss and round-trip time from a reception report block (RFC 3550, section 6.4.1).
+    fn on_reception_report(&mut self, ssrc: u32, fraction_lost: u8, lsr: u32, dlsr: u32) {
+        let mut downtracks = self.downtracks.iter_mut();
+        let Some(downtrack) = downtracks.find(|downtrack| downtrack.negotiated.ssrc == ssrc) else {
+            return;
+        };
+        downtrack.on_loss_report(fraction_lost);
+        if let Some(trip) = ntp_now().and_then(|now| round_trip((now >> 16) as u32, lsr, dlsr)) {
             self.rtt_ms = trip;
         }
     }
 
     /// Handles a PLI or FIR.
-    pub(crate) fn on_keyframe_request(&self, ssrc: u32) {
+    fn on_keyframe_request(&self, ssrc: u32) {
         let downtrack = self
             .downtracks
             .iter()

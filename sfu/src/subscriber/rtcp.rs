@@ -3,21 +3,41 @@
 //! `forward::congestion::twcc` parses the body of TWCC feedback. Parsing stops at the first malformed part of a compound
 //! packet, and keeps the parts before it.
 
-use forward::congestion::twcc::TwccFeedback;
-
-/// One RTCP message from a viewer.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum RtcpMessage {
+/// One RTCP message from a viewer. It borrows from the compound packet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum RtcpMessage<'a> {
     /// Generic NACK.
-    Nack { ssrc: u32, numbers: Vec<u16> },
+    Nack { ssrc: u32, list: NackList<'a> },
     /// PLI or FIR.
     Keyframe { ssrc: u32 },
-    /// A reception report block. `lsr` and `dlsr` are the last sender report's time and the delay since, in 1/65536 s.
-    ReceptionReport { ssrc: u32, lsr: u32, dlsr: u32 },
-    /// Transport-wide congestion control feedback.
-    Twcc(TwccFeedback),
+    /// A reception report block. `fraction_lost` is in 256ths. `lsr` and `dlsr` are the last sender report's time and
+    /// the delay since, in 1/65536 s.
+    ReceptionReport {
+        ssrc: u32,
+        fraction_lost: u8,
+        lsr: u32,
+        dlsr: u32,
+    },
+    /// The body of transport-wide congestion control feedback.
+    Twcc(&'a [u8]),
     /// The viewer is leaving.
     Bye,
+}
+
+/// The entries of a generic NACK: each a sequence number and a bitmask of the 16 that follow it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct NackList<'a>(&'a [u8]);
+
+impl NackList<'_> {
+    /// The requested sequence numbers.
+    pub(crate) fn numbers(self) -> impl Iterator<Item = u16> {
+        self.0.chunks_exact(4).flat_map(|entry| {
+            let first = u16::from_be_bytes([entry[0], entry[1]]);
+            let mask = u16::from_be_bytes([entry[2], entry[3]]);
+            let following = (0..16u16).filter(move |bit| mask & (1 << bit) != 0);
+            std::iter::once(first).chain(following.map(move |bit| first.wrapping_add(bit + 1)))
+        })
+    }
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
@@ -27,56 +47,52 @@ fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
         .map(u32::from_be_bytes)
 }
 
-fn nack(body: &[u8]) -> Option<RtcpMessage> {
-    let ssrc = u32_at(body, 8)?;
-    let mut numbers = Vec::new();
-    for item in body.get(12..)?.chunks_exact(4) {
-        let first = u16::from_be_bytes([item[0], item[1]]);
-        let mask = u16::from_be_bytes([item[2], item[3]]);
-        numbers.push(first);
-        numbers.extend(
-            (0..16)
-                .filter(|bit| mask & (1 << bit) != 0)
-                .map(|bit| first.wrapping_add(bit + 1)),
-        );
-    }
-    Some(RtcpMessage::Nack { ssrc, numbers })
+/// The reception report blocks of a sender or receiver report.
+fn reception_reports(packet: &[u8]) -> impl Iterator<Item = RtcpMessage<'_>> {
+    let blocks = match packet[1] {
+        200 => packet.get(28..),
+        201 => packet.get(8..),
+        _ => None,
+    };
+    let blocks = blocks.unwrap_or(&[]).chunks_exact(24);
+    blocks.take(usize::from(packet[0] & 0x1f)).filter_map(|block| {
+        Some(RtcpMessage::ReceptionReport {
+            ssrc: u32_at(block, 0)?,
+            fraction_lost: block[4],
+            lsr: u32_at(block, 16)?,
+            dlsr: u32_at(block, 20)?,
+        })
+    })
 }
 
-/// Parses the reception report blocks that start at offset `at`.
-fn reception_reports(body: &[u8], at: usize, messages: &mut Vec<RtcpMessage>) {
-    let blocks = body.get(at..).unwrap_or(&[]).chunks_exact(24);
-    for block in blocks.take(usize::from(body[0] & 0x1f)) {
-        if let (Some(ssrc), Some(lsr), Some(dlsr)) = (u32_at(block, 0), u32_at(block, 16), u32_at(block, 20)) {
-            messages.push(RtcpMessage::ReceptionReport { ssrc, lsr, dlsr });
-        }
+/// The message of a feedback or BYE packet.
+fn feedback(packet: &[u8]) -> Option<RtcpMessage<'_>> {
+    match (packet[1], packet[0] & 0x1f) {
+        (205, 1) => Some(RtcpMessage::Nack {
+            ssrc: u32_at(packet, 8)?,
+            list: NackList(packet.get(12..)?),
+        }),
+        (205, 15) => packet.get(12..).map(RtcpMessage::Twcc),
+        (206, 1) => u32_at(packet, 8).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
+        // A FIR names its target SSRC in the first FCI entry.
+        (206, 4) => u32_at(packet, 12).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
+        (203, _) => Some(RtcpMessage::Bye),
+        _ => None,
     }
 }
 
 /// Parses a compound packet.
-pub(crate) fn read(mut bytes: &[u8]) -> Vec<RtcpMessage> {
-    let mut messages = Vec::new();
-    while bytes.len() >= 8 && bytes[0] >> 6 == 2 {
-        let length = (usize::from(u16::from_be_bytes([bytes[2], bytes[3]])) + 1) * 4;
-        let Some(body) = bytes.get(..length) else { break };
-        match body[1] {
-            200 => reception_reports(body, 28, &mut messages),
-            201 => reception_reports(body, 8, &mut messages),
-            _ => {}
+pub(crate) fn read(mut bytes: &[u8]) -> impl Iterator<Item = RtcpMessage<'_>> {
+    let packets = std::iter::from_fn(move || {
+        if bytes.len() < 8 || bytes[0] >> 6 != 2 {
+            return None;
         }
-        let message = match (body[1], body[0] & 0x1f) {
-            (205, 1) => nack(body),
-            (205, 15) => body.get(12..).and_then(TwccFeedback::parse).map(RtcpMessage::Twcc),
-            (206, 1) => u32_at(body, 8).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
-            // A FIR names its target SSRC in the first FCI entry.
-            (206, 4) => u32_at(body, 12).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
-            (203, _) => Some(RtcpMessage::Bye),
-            _ => None,
-        };
-        messages.extend(message);
-        bytes = &bytes[length..];
-    }
-    messages
+        let length = (usize::from(u16::from_be_bytes([bytes[2], bytes[3]])) + 1) * 4;
+        let (packet, rest) = bytes.split_at_checked(length)?;
+        bytes = rest;
+        Some(packet)
+    });
+    packets.flat_map(|packet| reception_reports(packet).chain(feedback(packet)))
 }
 
 /// The fields of a sender report.
@@ -114,6 +130,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use bytes::Bytes;
+    use forward::congestion::twcc::TwccFeedback;
     use rtc::rtcp::packet::unmarshal;
     use rtc::rtcp::payload_feedbacks::picture_loss_indication::PictureLossIndication;
     use rtc::rtcp::sender_report::SenderReport;
@@ -139,19 +156,13 @@ mod tests {
         };
         let mut bytes = nack.marshal().unwrap().to_vec();
         bytes.extend_from_slice(&pli.marshal().unwrap());
-        let messages = read(&bytes);
-        assert_eq!(
-            messages,
-            [
-                RtcpMessage::Nack {
-                    ssrc: 7,
-                    numbers: numbers.to_vec()
-                },
-                RtcpMessage::Keyframe { ssrc: 8 }
-            ]
-        );
+        let messages: Vec<_> = read(&bytes).collect();
+        let [RtcpMessage::Nack { ssrc: 7, list }, RtcpMessage::Keyframe { ssrc: 8 }] = messages[..] else {
+            panic!("{messages:?}")
+        };
+        assert_eq!(list.numbers().collect::<Vec<_>>(), numbers);
         for end in 0..bytes.len() {
-            assert!(read(&bytes[..end]).len() <= 1);
+            assert!(read(&bytes[..end]).count() <= 1);
         }
     }
 
@@ -186,7 +197,14 @@ mod tests {
             first: 65_535,
             arrivals,
         };
-        assert_eq!(read(&feedback.marshal().unwrap()), [RtcpMessage::Twcc(expect)]);
+        let bytes = feedback.marshal().unwrap();
+        let messages: Vec<_> = read(&bytes).collect();
+        let [RtcpMessage::Twcc(body)] = messages[..] else {
+            panic!("{messages:?}")
+        };
+        let mut parsed = TwccFeedback::default();
+        assert!(parsed.parse(body));
+        assert_eq!(parsed, expect);
     }
 
     #[test]

@@ -69,7 +69,7 @@ pub fn send(workload: &Workload) -> Result<Measurement, MediaError> {
         for frame in 0..total_frames {
             begins.wait();
             for viewer in &mut viewers {
-                let outcome = viewer.send_pending(clock, &mut reads, &mut send_batch);
+                let outcome = viewer.send_pending(clock, None, &mut reads, &mut send_batch);
                 packets += if frame < WARMUP_FRAMES { 0 } else { outcome.sent };
                 egress.flush(&mut send_batch);
             }

@@ -67,6 +67,33 @@ pub(crate) fn packet_of(sequence: u16, keyframe: bool, last: bool, length: usize
     Bytes::from(raw)
 }
 
+/// 20 ms of Opus, whose 80-byte frame is filled with the low byte of `sequence`.
+#[cfg(test)]
+pub(crate) fn audio_packet(sequence: u64) -> Bytes {
+    let mut raw = vec![0x80, 111];
+    raw.extend_from_slice(&(sequence as u16).to_be_bytes());
+    raw.extend_from_slice(&(sequence as u32 * 960).to_be_bytes());
+    raw.extend_from_slice(&[0, 0, 0, 3, 0xf8]);
+    raw.extend_from_slice(&[sequence as u8; 80]);
+    Bytes::from(raw)
+}
+
+/// Adds an Opus track to the stream.
+#[cfg(test)]
+pub(crate) fn audio_track(live: &LiveStream) -> Arc<Track> {
+    let track = Arc::new(Track::new(1, Codec::Opus, String::new(), 64, 0));
+    live.add(track.clone());
+    track
+}
+
+/// The far end of a `viewer`'s SRTP session, for one direction.
+#[cfg(test)]
+pub(crate) fn srtp_peer() -> rtc::srtp::context::Context {
+    let provider = rtc::crypto::default_provider().unwrap();
+    let profile = rtc::srtp::protection_profile::ProtectionProfile::AeadAes128Gcm;
+    rtc::srtp::context::Context::new(&[7; 16], &[7; 12], profile, None, None, provider.crypto()).unwrap()
+}
+
 /// A hub with a live stream of one video track.
 pub(crate) fn hub() -> (Arc<StreamHub>, Arc<LiveStream>, Arc<Track>, Arc<Counts>) {
     hub_with_layer("")

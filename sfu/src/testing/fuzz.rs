@@ -233,9 +233,8 @@ proptest! {
 
     #[test]
     fn rtcp_output_is_bounded_by_input_size(bytes in mutated(compounds())) {
-        let messages = rtcp::read(&bytes);
-        let numbers = |message: &RtcpMessage| if let RtcpMessage::Nack { numbers, .. } = message { numbers.len() } else { 1 };
-        let sum: usize = messages.iter().map(numbers).sum();
+        let numbers = |message: RtcpMessage<'_>| if let RtcpMessage::Nack { list, .. } = message { list.numbers().count() } else { 1 };
+        let sum: usize = rtcp::read(&bytes).map(numbers).sum();
         // A four-byte NACK entry covers at most 17 packets.
         prop_assert!(sum <= bytes.len() / 4 * 17, "{} of {} bytes", sum, bytes.len());
     }

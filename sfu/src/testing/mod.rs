@@ -1,5 +1,7 @@
 //! Fixtures, crate-wide tests and the send path benchmark.
 
+#[cfg(test)]
+mod audio_batching;
 #[cfg(feature = "bench")]
 pub mod bench;
 pub(crate) mod fixtures;

@@ -46,7 +46,7 @@ fn check(layer: &str) {
         }
         let counted = measure(|| {
             for viewer in &mut viewers {
-                let outcome = viewer.send_pending(clock, &mut reads, &mut send_batch);
+                let outcome = viewer.send_pending(clock, None, &mut reads, &mut send_batch);
                 assert_eq!(outcome.sent, 6);
                 egress.flush(&mut send_batch);
             }

@@ -9,7 +9,7 @@
 //! NACKs from the caller. This transport uses only that library's `rtc::dtls` and `rtc::srtp`.
 
 use super::path_validation::PathValidator;
-use super::srtp::SrtpGcm;
+use super::srtp::{SrtcpGcm, SrtpGcm, srtcp_replay_window};
 use super::stun;
 use super::{IceCredentials, OutgoingPacket, TransportState, ViewerTransport};
 use crate::MediaError;
@@ -26,12 +26,10 @@ use rtc::dtls::extension::extension_use_srtp::SrtpProtectionProfile;
 use rtc::dtls::state::State;
 use rtc::shared::TransportProtocol;
 use rtc::shared::error::Error;
-use rtc::shared::replay_detector::SlidingWindowDetector;
 use rtc::srtp::config::{Config as SrtpConfig, LABEL_EXTRACTOR_DTLS_SRTP};
 use rtc::srtp::context::Context;
-use rtc::srtp::option::{ContextOption, srtp_replay_protection};
+use rtc::srtp::option::ContextOption;
 use rtc::srtp::protection_profile::ProtectionProfile;
-use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -40,8 +38,6 @@ use std::time::{Duration, Instant};
 const DTLS_PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
 /// DTLS retransmission interval. It is short because the peer may not be ready for the first flight.
 const FLIGHT_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum decrypted RTCP packets queued for the worker.
-const RTCP_MAX: usize = 32;
 
 /// The DTLS certificate that this node presents to all viewers.
 pub(crate) struct DtlsIdentity {
@@ -107,7 +103,12 @@ struct Keys {
     /// In-place RTP protection for AES-GCM profiles. `None` for AES-CM, which uses `send`.
     gcm: Option<SrtpGcm>,
     send: Context,
-    receive: Context,
+    receive: SrtcpReceiver,
+}
+
+enum SrtcpReceiver {
+    Gcm(SrtcpGcm),
+    AesCm(Box<Context>),
 }
 
 fn keys(state: &State, provider: &Arc<dyn RTCCryptoProvider>) -> Result<Keys, Error> {
@@ -126,13 +127,6 @@ fn keys(state: &State, provider: &Arc<dyn RTCCryptoProvider>) -> Result<Keys, Er
     Keys::new(&config, provider)
 }
 
-/// SRTCP replay detection. The library's `srtcp_replay_protection` starts its window at the first index it sees, even a
-/// forged one, and then rejects the viewer's real packets.
-fn srtcp_replay_detector() -> ContextOption {
-    const NUMBER_MAX: u64 = 0x7fff_ffff;
-    Box::new(|| Box::new(SlidingWindowDetector::new(64, NUMBER_MAX)))
-}
-
 impl Keys {
     fn new(config: &SrtpConfig, provider: &Arc<dyn RTCCryptoProvider>) -> Result<Keys, Error> {
         let (crypto, keys, profile) = (provider.crypto(), &config.keys, config.profile);
@@ -144,15 +138,14 @@ impl Keys {
             None,
             crypto,
         )?;
-        let window = (Some(srtp_replay_protection(64)), Some(srtcp_replay_detector()));
-        let receive = Context::new(
-            &keys.remote_master_key,
-            &keys.remote_master_salt,
-            profile,
-            window.0,
-            window.1,
-            crypto,
-        )?;
+        let (key, salt) = (&keys.remote_master_key, &keys.remote_master_salt);
+        let receive = match SrtcpGcm::new(crypto, key, salt) {
+            Some(gcm) => SrtcpReceiver::Gcm(gcm),
+            None => {
+                let window: ContextOption = Box::new(|| Box::new(srtcp_replay_window()));
+                SrtcpReceiver::AesCm(Box::new(Context::new(key, salt, profile, None, Some(window), crypto)?))
+            }
+        };
         let gcm = SrtpGcm::new(crypto, &keys.local_master_key, &keys.local_master_salt);
         Ok(Keys { gcm, send, receive })
     }
@@ -181,7 +174,6 @@ pub(crate) struct IceLiteTransport {
     validator: PathValidator,
     state: TransportState,
     last_received: Instant,
-    rtcp: VecDeque<BytesMut>,
 }
 
 impl IceLiteTransport {
@@ -208,7 +200,6 @@ impl IceLiteTransport {
             validator: PathValidator::default(),
             state: TransportState::Handshaking,
             last_received: now,
-            rtcp: VecDeque::new(),
         })
     }
 
@@ -318,15 +309,6 @@ impl ViewerTransport for IceLiteTransport {
         match bytes.first() {
             Some(0..=3) => return self.on_stun(now, from, bytes, out),
             Some(20..=63) if self.state != TransportState::Closed => self.on_dtls(now, bytes, out),
-            Some(128..=191) => {
-                if let Some(keys) = &mut self.keys
-                    && self.rtcp.len() < RTCP_MAX
-                    && let Ok(plain) = keys.receive.decrypt_rtcp(bytes)
-                {
-                    self.last_received = now;
-                    self.rtcp.push_back(plain);
-                }
-            }
             _ => {}
         }
         false
@@ -354,8 +336,20 @@ impl ViewerTransport for IceLiteTransport {
         self.last_received
     }
 
-    fn next_rtcp(&mut self) -> Option<BytesMut> {
-        self.rtcp.pop_front()
+    fn receive_rtcp(&mut self, now: Instant, bytes: &[u8], compound: &mut Vec<u8>) -> bool {
+        let Some(keys) = &mut self.keys else { return false };
+        compound.clear();
+        let is_authentic = match &mut keys.receive {
+            SrtcpReceiver::Gcm(gcm) => gcm.unprotect(bytes, compound),
+            SrtcpReceiver::AesCm(context) => {
+                let plain = context.decrypt_rtcp(bytes);
+                plain.map(|plain| compound.extend_from_slice(&plain)).is_ok()
+            }
+        };
+        if is_authentic {
+            self.last_received = now;
+        }
+        is_authentic
     }
 
     fn send_rtp(&mut self, packet: OutgoingPacket<'_>, out: &mut SendBatch) -> bool {
@@ -363,7 +357,8 @@ impl ViewerTransport for IceLiteTransport {
             return false;
         };
         let OutgoingPacket {
-            stored,
+            raw,
+            header: read,
             stamp,
             index,
             rtx_sequence,
@@ -372,7 +367,6 @@ impl ViewerTransport for IceLiteTransport {
         } = packet;
         out.write(remote, |out| {
             let start = out.len();
-            let (raw, read) = (&stored.raw, &stored.header);
             let header = match rtx_sequence {
                 None => rewrite(raw, read, stamp, &ExtensionMap::NONE, out),
                 Some(first) => rewrite_rtx(raw, read, stamp, first, out),

@@ -12,17 +12,17 @@ pub(crate) mod stun;
 
 use crate::net::path::Path;
 use crate::net::send_batch::SendBatch;
-use crate::stream::StoredPacket;
-use bytes::BytesMut;
 use forward::Codec;
-use forward::rtp::HeaderRewrite;
+use forward::rtp::{Header, HeaderRewrite};
 use forward::subscriber::codec_munger::PictureIdOffset;
 use std::time::Instant;
 
-/// A cached packet with the rewrites to apply for one viewer.
+/// A packet with the rewrites to apply for one viewer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutgoingPacket<'a> {
-    pub(crate) stored: &'a StoredPacket,
+    /// The bytes that `header`'s ranges index.
+    pub(crate) raw: &'a [u8],
+    pub(crate) header: &'a Header,
     pub(crate) stamp: HeaderRewrite,
     /// The SRTP packet index: the outgoing sequence number, extended by its rollover counter.
     pub(crate) index: u64,
@@ -51,9 +51,14 @@ pub(crate) enum TransportState {
     Closed,
 }
 
+/// Whether a viewer's datagram is SRTCP, as opposed to STUN or DTLS (RFC 7983). Viewers send no RTP.
+pub(crate) fn is_srtcp(datagram: &[u8]) -> bool {
+    matches!(datagram.first(), Some(128..=191))
+}
+
 /// One viewer's encrypted connection.
 pub(crate) trait ViewerTransport: Send {
-    /// Handles a datagram. Returns true if it authenticated `from` as a path to this viewer.
+    /// Handles a STUN or DTLS datagram. Returns true if it authenticated `from` as a path to this viewer.
     fn receive(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut SendBatch) -> bool;
     /// Runs the timers. Call it when `deadline` has passed.
     fn timeout(&mut self, now: Instant, out: &mut SendBatch);
@@ -62,8 +67,8 @@ pub(crate) trait ViewerTransport: Send {
     fn state(&self) -> TransportState;
     /// When the last authenticated packet arrived.
     fn last_received(&self) -> Instant;
-    /// The next decrypted compound RTCP packet.
-    fn next_rtcp(&mut self) -> Option<BytesMut>;
+    /// Decrypts an SRTCP datagram into `compound`. Returns false if it is not authentic or is a replay.
+    fn receive_rtcp(&mut self, now: Instant, bytes: &[u8], compound: &mut Vec<u8>) -> bool;
     /// Rewrites, encrypts and queues an RTP packet, and returns whether it succeeded. Must not allocate, except to grow
     /// `out`.
     fn send_rtp(&mut self, packet: OutgoingPacket<'_>, out: &mut SendBatch) -> bool;

@@ -3,8 +3,14 @@
 //! The stream comes first because a frame is work for all its viewers at once. If they shared one worker, they would
 //! queue there while the others idle, even with equal totals. Viewers are counted when they are assigned, not when they
 //! reach the worker, so that a burst of joins is spread too. Overloaded workers are chosen last.
+//!
+//! The worker whose socket receives the viewer's datagrams is preferred, unless it is overloaded or an eighth above the
+//! least loaded one. This is hashing with bounded loads: a large audience stays almost entirely with its readers.
 
 use std::collections::HashMap;
+
+/// The preferred worker may exceed the least loaded one's viewers of the stream by one in this many.
+const SLACK_ONE_IN: u64 = 8;
 
 /// Viewer counts per worker, in total and per auction.
 #[derive(Debug)]
@@ -33,17 +39,20 @@ impl WorkerBalancer {
         self.overloaded.iter().all(|overloaded| *overloaded)
     }
 
-    /// Picks the worker for a new viewer of `auction`.
-    pub(crate) fn assign(&mut self, auction: &str) -> usize {
+    /// Picks the worker for a new viewer of `auction`, whose datagrams arrive at the worker `reader`.
+    pub(crate) fn assign(&mut self, auction: &str, reader: Option<usize>) -> usize {
         let WorkerBalancer {
             totals,
             auctions,
             overloaded,
         } = self;
         let counts = auctions.entry(auction.into()).or_insert_with(|| vec![0; totals.len()]);
-        let worker = (0..totals.len())
+        let least = (0..totals.len())
             .min_by_key(|worker| (overloaded[*worker], counts[*worker], totals[*worker]))
             .unwrap_or(0);
+        let limit = counts[least] + counts[least] / SLACK_ONE_IN;
+        let preferred = reader.filter(|reader| !overloaded[*reader] && counts[*reader] <= limit);
+        let worker = preferred.unwrap_or(least);
         counts[worker] += 1;
         totals[worker] += 1;
         worker
@@ -68,6 +77,7 @@ impl WorkerBalancer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     /// Each lowercase letter is a viewer joining that auction. An uppercase letter is its earliest viewer leaving.
     #[track_caller]
@@ -78,7 +88,7 @@ mod tests {
         for letter in script.chars() {
             let auction = letter.to_ascii_lowercase();
             if letter.is_ascii_lowercase() {
-                let worker = balancer.assign(&auction.to_string());
+                let worker = balancer.assign(&auction.to_string(), None);
                 present.push((auction, worker));
                 assigned.push(worker);
             } else if let Some(at) = present.iter().position(|(a, _)| *a == auction) {
@@ -108,22 +118,43 @@ mod tests {
     }
 
     #[test]
+    fn large_audience_stays_with_its_readers() {
+        let (mut balancer, mut rng) = (WorkerBalancer::new(8), StdRng::seed_from_u64(1));
+        let readers = (0..10_000).map(|_| rng.random_range(0..8usize));
+        let moved = readers
+            .filter(|reader| balancer.assign("a", Some(*reader)) != *reader)
+            .count();
+        assert!(moved < 500, "{moved} of 10,000 viewers are not with their readers");
+    }
+
+    #[test]
+    fn uneven_readers_do_not_unbalance_the_workers() {
+        let mut balancer = WorkerBalancer::new(2);
+        assert_eq!([1, 1].map(|reader| balancer.assign("a", Some(reader))), [1, 0]);
+        for _ in 0..1_700 {
+            balancer.assign("a", Some(1));
+        }
+        let totals = &balancer.totals;
+        assert!(totals[1] <= totals[0] + totals[0] / SLACK_ONE_IN + 1, "{totals:?}");
+    }
+
+    #[test]
     fn overloaded_worker_gets_no_new_viewers() {
         let mut balancer = WorkerBalancer::new(2);
         balancer.set_overloaded(0, true);
-        assert_eq!([balancer.assign("a"), balancer.assign("a")], [1, 1]);
+        assert_eq!([balancer.assign("a", None), balancer.assign("a", Some(0))], [1, 1]);
         assert!(!balancer.is_overloaded());
         balancer.set_overloaded(1, true);
         assert!(balancer.is_overloaded());
         balancer.set_overloaded(0, false);
-        assert_eq!((balancer.assign("a"), balancer.is_overloaded()), (0, false));
+        assert_eq!((balancer.assign("a", None), balancer.is_overloaded()), (0, false));
     }
 
     #[test]
     fn releasing_an_unassigned_viewer_has_no_effect() {
         let mut balancer = WorkerBalancer::new(2);
         balancer.release("a", 0);
-        balancer.assign("a");
+        balancer.assign("a", None);
         balancer.release("a", 1);
         balancer.release("a", 9);
         assert_eq!(balancer.totals, [1, 0]);

@@ -2,9 +2,12 @@
 //!
 //! ```text
 //!   bind --> candidates (advertised in SDP answers)
-//!        --> egress     (used by workers to send)
-//!        --> serve      (a reader task per UDP socket, an accept task per TCP port)
+//!        --> egresses   (the UDP sockets of each send worker)
+//!        --> serve      (an accept task per TCP port)
 //! ```
+//!
+//! The workers' sockets share one port with `SO_REUSEPORT`. A connected socket per viewer would steer exactly, but it
+//! takes a file descriptor and sends no faster.
 //!
 //! With two families, the IPv6 sockets are `IPV6_V6ONLY` so that both can use the same port. A single IPv6 socket keeps
 //! the system default and may be dual-stack.
@@ -13,9 +16,9 @@ use crate::config::Options;
 use crate::net::send_batch::Egress;
 use crate::net::tcp::TcpConnections;
 use crate::signaling::candidates::Candidates;
-use crate::worker::mux::{self, ViewerMux};
+use crate::worker::mux::ViewerMux;
 use crate::worker::tcp_listener;
-use socket2::{Domain, Socket, Type};
+use socket2::{Domain, SockRef, Socket, Type};
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
@@ -24,13 +27,14 @@ use tokio_util::task::TaskTracker;
 
 /// All sockets that viewers connect to. The family of `Options::ip` comes first.
 pub(crate) struct Listeners {
-    udp: UdpSocket,
-    also: Option<UdpSocket>,
+    /// One socket per send worker.
+    udp: Vec<UdpSocket>,
+    /// The same for the other family, or empty.
+    also: Vec<UdpSocket>,
     tcp: Vec<TcpListener>,
 }
 
-/// Binds a non-blocking UDP socket. Port 0 picks a free port.
-pub(crate) fn bind_udp(address: SocketAddr, buffer: usize, v6_only: bool) -> io::Result<UdpSocket> {
+fn unbound_udp(address: SocketAddr, buffer: usize, v6_only: bool) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
     if v6_only && address.is_ipv6() {
         socket.set_only_v6(true)?;
@@ -39,8 +43,30 @@ pub(crate) fn bind_udp(address: SocketAddr, buffer: usize, v6_only: bool) -> io:
     let _ = socket.set_recv_buffer_size(buffer);
     let _ = socket.set_send_buffer_size(buffer);
     socket.set_nonblocking(true)?;
+    Ok(socket)
+}
+
+/// Binds a non-blocking UDP socket. Port 0 picks a free port.
+pub(crate) fn bind_udp(address: SocketAddr, buffer: usize, v6_only: bool) -> io::Result<UdpSocket> {
+    let socket = unbound_udp(address, buffer, v6_only)?;
     socket.bind(&address.into())?;
     Ok(socket.into())
+}
+
+/// Binds a socket for each send worker to the same port. The first binds without `SO_REUSEPORT`, so that a second node
+/// on this port fails to start instead of taking a share of the datagrams.
+fn bind_udp_group(address: SocketAddr, options: &Options, v6_only: bool) -> io::Result<Vec<UdpSocket>> {
+    let first = bind_udp(address, options.socket_buffer, v6_only)?;
+    let address = first.local_addr()?;
+    SockRef::from(&first).set_reuse_port(options.send_threads > 1)?;
+    let mut sockets = vec![first];
+    for _ in 1..options.send_threads {
+        let socket = unbound_udp(address, options.socket_buffer, v6_only)?;
+        socket.set_reuse_port(true)?;
+        socket.bind(&address.into())?;
+        sockets.push(socket.into());
+    }
+    Ok(sockets)
 }
 
 /// Adds the protocol and address to a bind error, since several ports are configured.
@@ -70,24 +96,24 @@ impl Listeners {
         };
         let datagrams = |ip| {
             let address = SocketAddr::new(ip, options.udp_port);
-            bind_udp(address, options.socket_buffer, v6_only).map_err(|error| bind_error("UDP", address, &error))
+            bind_udp_group(address, options, v6_only).map_err(|error| bind_error("UDP", address, &error))
         };
         Ok(Listeners {
             udp: datagrams(options.ip)?,
-            also: options.secondary_ip.map(datagrams).transpose()?,
+            also: options.secondary_ip.map(datagrams).transpose()?.unwrap_or_default(),
             tcp,
         })
     }
 
     /// Address of the primary UDP socket.
     pub(crate) fn address(&self) -> io::Result<SocketAddr> {
-        self.udp.local_addr()
+        self.udp[0].local_addr()
     }
 
     /// The ICE candidates to advertise.
     pub(crate) fn candidates(&self, options: &Options) -> io::Result<Candidates> {
         let mut candidates = Candidates::default();
-        for socket in std::iter::once(&self.udp).chain(&self.also) {
+        for socket in self.udp.first().into_iter().chain(self.also.first()) {
             candidates.udp.push(options.announced(socket.local_addr()?));
         }
         for listener in &self.tcp {
@@ -96,13 +122,17 @@ impl Listeners {
         Ok(candidates)
     }
 
-    /// The sending side of the sockets.
-    pub(crate) fn egress(&self, tcp_connections: Arc<TcpConnections>) -> io::Result<Egress> {
-        let also = self.also.as_ref().map(UdpSocket::try_clone).transpose()?;
-        Ok(Egress::new(self.udp.try_clone()?)?.with(also, tcp_connections))
+    /// The sockets of each send worker.
+    pub(crate) fn egresses(&self, tcp_connections: &Arc<TcpConnections>) -> io::Result<Vec<Egress>> {
+        let mut egresses = Vec::new();
+        for (index, socket) in self.udp.iter().enumerate() {
+            let also = self.also.get(index).map(UdpSocket::try_clone).transpose()?;
+            egresses.push(Egress::new(socket.try_clone()?)?.with(also, tcp_connections.clone()));
+        }
+        Ok(egresses)
     }
 
-    /// Spawns the reader and accept tasks, which run until `stop` is cancelled.
+    /// Spawns the accept tasks, which run until `stop` is cancelled.
     pub(crate) fn serve(
         self,
         mux: &Arc<ViewerMux>,
@@ -110,10 +140,6 @@ impl Listeners {
         stop: &CancellationToken,
         tasks: &TaskTracker,
     ) -> io::Result<()> {
-        for socket in std::iter::once(self.udp).chain(self.also) {
-            let socket = crate::net::udp::Socket::new(socket)?;
-            tasks.spawn(mux::read(socket, mux.clone(), stop.clone()));
-        }
         for listener in self.tcp {
             let listener = tokio::net::TcpListener::from_std(listener)?;
             let listening = tcp_listener::listen(listener, mux.clone(), options.clone(), stop.clone(), tasks.clone());
@@ -137,6 +163,7 @@ mod tests {
             ip,
             secondary_ip,
             tcp_port: tcp.then_some(0),
+            send_threads: 3,
             ..Options::default()
         }
     }

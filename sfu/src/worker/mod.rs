@@ -2,56 +2,71 @@
 //!
 //! ```text
 //!   Input::Wake(hub) --> for each viewer of the hub: ring[cursor..] --> rewrite --> encrypt --> socket
-//!   Input::Datagram  --> transport --> RTCP --> NACK: retransmit from the ring;  PLI: throttled keyframe request
+//!   socket or Input::Datagram --> transport --> RTCP --> NACK: retransmit from the ring;  PLI: keyframe request
 //! ```
 //!
-//! A send worker blocks only on its own queue. If the socket is full, the packet is dropped and the viewer NACKs it.
-//! One additional worker runs the handshakes and passes each connected viewer to a send worker.
+//! A send worker blocks only in one `poll` of its queue and sockets. If a socket is full, the packet is dropped and the
+//! viewer NACKs it. Additional workers run the handshakes and pass each connected viewer to a send worker.
 //!
 //! The cost of sending is per system call, not per packet. A worker therefore sends a frame when it is complete, or
-//! `FRAME_WAIT` after its first packet.
+//! `FRAME_WAIT` after its first packet. A busy worker waits longer, and sends audio together with video.
 
 mod balancer;
+mod inbox;
 pub(crate) mod listeners;
 pub(crate) mod mux;
+pub(crate) mod pool;
+mod receive;
+mod route_cache;
 pub(crate) mod tcp_listener;
 
 use crate::config::Options;
 use crate::metrics::{self, ResidenceSampler};
 use crate::net::path::Path;
+use crate::net::receive_batch::ReceiveBatch;
 use crate::net::send_batch::{Egress, SendBatch};
 use crate::stream::{MediaClock, StreamHub, Wakeup};
 use crate::subscriber::layer_allocator::LayerPreference;
-use crate::subscriber::rtcp::{self, RtcpMessage};
-use crate::subscriber::{ReadCache, Viewer};
+use crate::subscriber::{AudioBatching, ReadCache, RtcpBuffers, SendOutcome, Viewer};
 use crate::transport::{IceCredentials, TransportState};
+use crate::worker::inbox::Inbox;
 use crate::worker::mux::ViewerMux;
+use crate::worker::route_cache::RouteCache;
 use bytes::Bytes;
 use forward::congestion::overload::OverloadDetector;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 /// Inputs handled between two rounds of timers and flushing.
 const INPUT_BATCH: usize = 256;
-/// Tick intervals. The handshake worker ticks faster because it drives DTLS retransmissions.
+/// Tick intervals. A handshake worker ticks faster because it drives DTLS retransmissions.
 const SEND_TICK: Duration = Duration::from_millis(250);
 const HANDSHAKE_TICK: Duration = Duration::from_millis(20);
 
 /// How long the start of a frame waits for the rest, to be sent in one batch. An unpaced encoder delivers a whole frame
 /// within this time. A browser paces its packets, which are then forwarded as they arrive.
 const FRAME_WAIT: Duration = Duration::from_micros(500);
+/// The same on a busy worker, where it also spans several of a browser's bursts. The last packet ends the wait, so the
+/// frame leaves this node no later.
+const BUSY_FRAME_WAIT: Duration = Duration::from_millis(10);
+/// Viewers served between two reads of the sockets, so that a long round does not overflow their buffers.
+const VIEWERS_PER_READ: usize = 128;
 /// Interval between bursts of a new viewer's GOP replay (see `forward::subscriber::pacer`).
 const REPLAY_BURST_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A message to a worker.
 pub(crate) enum Input {
-    /// A datagram from a viewer.
-    Datagram { viewer: u64, from: Path, bytes: Bytes },
+    /// A datagram from a viewer. `reader` is the worker on whose socket it arrived, or `None` for ICE-TCP.
+    Datagram {
+        viewer: u64,
+        from: Path,
+        bytes: Bytes,
+        reader: Option<usize>,
+    },
     /// The hub has new packets or a new stream.
     Wake(Arc<StreamHub>, Wakeup),
-    /// Transfers a viewer to this worker, from `Media::watch` or from the handshake worker.
+    /// Transfers a viewer to this worker, from `Media::watch` or from a handshake worker.
     Adopt(Box<Viewer>),
     /// ICE restart with new credentials.
     Restart {
@@ -67,24 +82,45 @@ pub(crate) enum Input {
     Stop,
 }
 
+impl Input {
+    /// The viewer that this input is addressed to.
+    fn viewer(&self) -> Option<u64> {
+        match self {
+            Input::Datagram { viewer, .. }
+            | Input::Restart { viewer, .. }
+            | Input::SetLayer { viewer, .. }
+            | Input::Close { viewer } => Some(*viewer),
+            Input::Wake(..) | Input::Adopt(_) | Input::Stop => None,
+        }
+    }
+}
+
 /// The state of one worker thread.
-pub(crate) struct Worker {
-    pub(crate) index: usize,
-    /// Whether this is the handshake worker.
-    pub(crate) is_handshaker: bool,
-    pub(crate) inputs: Receiver<Input>,
+struct Worker {
+    index: usize,
+    /// Whether this is a handshake worker.
+    is_handshaker: bool,
+    inbox: Inbox,
     egress: Arc<Egress>,
-    pub(crate) mux: Arc<ViewerMux>,
-    pub(crate) options: Arc<Options>,
-    pub(crate) clock: MediaClock,
+    /// `None` for a handshake worker, which reads no socket.
+    receive_batch: Option<Box<ReceiveBatch>>,
+    /// If set, the sockets are read at this time instead of being polled.
+    next_read: Option<Instant>,
+    routes: RouteCache,
+    mux: Arc<ViewerMux>,
+    options: Arc<Options>,
+    clock: MediaClock,
     viewers: HashMap<u64, Box<Viewer>>,
     /// Viewer numbers by auction.
     hubs: HashMap<String, Vec<u64>>,
-    /// Hubs to serve at a deadline, earliest first: an incomplete frame's `FRAME_WAIT`, or the next burst of a GOP
+    /// The viewers of the hub being served. It is a copy, because a viewer may leave during the round.
+    round: Vec<u64>,
+    /// Hubs to serve at a deadline, earliest first: for an incomplete frame, waiting audio, or the next burst of a GOP
     /// replay.
     scheduled: VecDeque<(Instant, Arc<StreamHub>)>,
     send_batch: SendBatch,
     reads: ReadCache,
+    rtcp_buffers: RtcpBuffers,
     residence: ResidenceSampler,
     overload: OverloadDetector,
     sent: ::metrics::Counter,
@@ -92,15 +128,16 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    pub(crate) fn new(
+    fn new(
         index: usize,
-        is_handshaker: bool,
-        inputs: Receiver<Input>,
+        inbox: Inbox,
         egress: Arc<Egress>,
+        receive_batch: Option<Box<ReceiveBatch>>,
         mux: Arc<ViewerMux>,
         options: Arc<Options>,
         clock: MediaClock,
     ) -> Worker {
+        let is_handshaker = index >= mux.send_workers();
         if !is_handshaker {
             metrics::shed_layers(index, 0);
         }
@@ -108,95 +145,126 @@ impl Worker {
             overload: OverloadDetector::new(options.overload_latency.as_micros() as u64),
             index,
             is_handshaker,
-            inputs,
+            inbox,
             egress,
+            receive_batch,
+            next_read: None,
+            routes: RouteCache::default(),
             mux,
             options,
             clock,
             viewers: HashMap::new(),
             hubs: HashMap::new(),
+            round: Vec::new(),
             scheduled: VecDeque::new(),
             send_batch: SendBatch::default(),
             reads: ReadCache::default(),
+            rtcp_buffers: RtcpBuffers::default(),
             sent: metrics::packets_to_viewers(),
             residence: ResidenceSampler::new(),
             last_tick: Instant::now(),
         }
     }
 
-    /// Runs until `Input::Stop`, or until all senders are dropped.
-    pub(crate) fn run(mut self) {
-        loop {
-            // An overloaded worker gets no new viewers, so it must keep ticking while empty in order to recover.
-            let first = if self.viewers.is_empty() && self.overload.shed_level() == 0 {
-                self.inputs.recv().map_err(|_| RecvTimeoutError::Disconnected)
-            } else {
-                let next_tick = self.last_tick + if self.is_handshaker { HANDSHAKE_TICK } else { SEND_TICK };
-                let due = self.scheduled.front().map_or(next_tick, |(due, _)| next_tick.min(*due));
-                self.inputs.recv_timeout(due.saturating_duration_since(Instant::now()))
-            };
-            match first {
-                Ok(input) => {
-                    let mut next = Some(input);
-                    for _ in 0..INPUT_BATCH {
-                        let Some(input) = next else { break };
-                        if !self.handle(input) {
-                            self.stop();
-                            return;
-                        }
-                        next = self.inputs.try_recv().ok();
-                    }
-                    // The last input of the batch was received but not yet handled.
-                    if let Some(input) = next
-                        && !self.handle(input)
-                    {
-                        self.stop();
-                        return;
-                    }
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
-            }
-            let now = Instant::now();
-            while let Some((_, hub)) = self.scheduled.pop_front_if(|(due, _)| *due <= now) {
-                self.serve(&hub);
-            }
-            self.tick(now);
-            self.flush();
+    /// Runs until `Input::Stop`.
+    fn run(mut self) {
+        while self.turn() {}
+        self.stop();
+    }
+
+    /// Waits for work and does it. Returns false if the worker must stop.
+    fn turn(&mut self) -> bool {
+        if self.wait() {
+            self.receive();
         }
+        for _ in 0..INPUT_BATCH {
+            let Some(input) = self.inbox.try_recv() else { break };
+            if !self.handle(input) {
+                return false;
+            }
+        }
+        let now = Instant::now();
+        while let Some((_, hub)) = self.scheduled.pop_front_if(|(due, _)| *due <= now) {
+            self.serve(&hub);
+        }
+        self.tick(now);
+        self.flush();
+        true
+    }
+
+    /// Blocks until there is an input, a datagram or a deadline. Returns whether to read the sockets.
+    fn wait(&self) -> bool {
+        // An overloaded worker gets no new viewers, so it must keep ticking while empty in order to recover.
+        let is_ticking = !self.viewers.is_empty() || self.overload.shed_level() > 0;
+        let next_tick = is_ticking.then(|| self.last_tick + self.tick_interval());
+        let next_round = self.scheduled.front().map(|(due, _)| *due);
+        let due = [next_tick, next_round, self.next_read].into_iter().flatten().min();
+        let timeout = due.map(|due| due.saturating_duration_since(Instant::now()));
+        let is_polling = !self.is_handshaker && self.next_read.is_none();
+        let is_readable = self.inbox.wait(self.egress.sockets().filter(|_| is_polling), timeout);
+        is_readable || self.next_read.is_some_and(|due| due <= Instant::now())
+    }
+
+    fn tick_interval(&self) -> Duration {
+        if self.is_handshaker { HANDSHAKE_TICK } else { SEND_TICK }
+    }
+
+    /// Whether there are enough viewers to accept small delays in return for fewer system calls.
+    fn is_busy(&self) -> bool {
+        self.viewers.len() >= self.options.busy_worker_viewers
+    }
+
+    /// How long audio may wait for video. `None` if it is sent as it arrives.
+    fn audio_wait(&self) -> Option<Duration> {
+        Some(self.options.audio_wait).filter(|wait| self.is_busy() && !wait.is_zero())
     }
 
     /// Returns false if the worker must stop.
     fn handle(&mut self, input: Input) -> bool {
+        if let Some(viewer) = input.viewer()
+            && self.is_handshaker
+            && !self.viewers.contains_key(&viewer)
+        {
+            // The viewer moved to a send worker while this input was queued.
+            self.mux.send_to_viewer(viewer, input);
+            return true;
+        }
         match input {
-            Input::Datagram { viewer, from, bytes } => self.on_datagram(viewer, from, &bytes),
-            Input::Wake(hub, Wakeup::FrameStarted) => self.serve_in(FRAME_WAIT, &hub),
-            Input::Wake(hub, Wakeup::Immediate) => self.serve(&hub),
+            Input::Datagram {
+                viewer,
+                from,
+                bytes,
+                reader,
+            } => self.on_datagram(viewer, from, &bytes, reader),
+            Input::Wake(hub, wakeup) => self.on_wakeup(&hub, wakeup),
             Input::Adopt(viewer) => self.adopt(viewer),
             Input::Restart { viewer, local, remote } => {
                 if let Some(viewer) = self.viewers.get_mut(&viewer) {
                     viewer.transport.restart(local, remote);
                 }
             }
-            Input::SetLayer {
-                viewer: number,
-                preference,
-            } => match self.viewers.get_mut(&number) {
-                Some(viewer) => viewer.set_layer_preference(preference, self.clock),
-                // The viewer moved to a send worker while this input was queued.
-                None if self.is_handshaker => drop(self.mux.send_to_viewer(
-                    number,
-                    Input::SetLayer {
-                        viewer: number,
-                        preference,
-                    },
-                )),
-                None => {}
-            },
+            Input::SetLayer { viewer, preference } => {
+                if let Some(viewer) = self.viewers.get_mut(&viewer) {
+                    viewer.set_layer_preference(preference, self.clock);
+                }
+            }
             Input::Close { viewer } => self.close_viewer(viewer, "session deleted"),
             Input::Stop => return false,
         }
         true
+    }
+
+    fn on_wakeup(&mut self, hub: &Arc<StreamHub>, wakeup: Wakeup) {
+        let wait = match wakeup {
+            Wakeup::Audio => self.audio_wait(),
+            Wakeup::FrameStarted if self.is_busy() => Some(BUSY_FRAME_WAIT),
+            Wakeup::FrameStarted => Some(FRAME_WAIT),
+            Wakeup::Immediate => None,
+        };
+        match wait {
+            Some(wait) => self.serve_at(Instant::now() + wait, hub),
+            None => self.serve(hub),
+        }
     }
 
     fn adopt(&mut self, mut viewer: Box<Viewer>) {
@@ -204,18 +272,17 @@ impl Worker {
             let hub = viewer.hub().clone();
             hub.count_worker_viewer(self.index, true);
             self.hubs.entry(hub.auction.clone()).or_default().push(viewer.number);
-            let outcome = viewer.send_pending(self.clock, &mut self.reads, &mut self.send_batch);
+            let outcome = viewer.send_pending(self.clock, None, &mut self.reads, &mut self.send_batch);
             self.reads.clear();
             if outcome.has_more {
-                self.serve_in(REPLAY_BURST_INTERVAL, &hub);
+                self.serve_at(Instant::now() + REPLAY_BURST_INTERVAL, &hub);
             }
         }
         self.viewers.insert(viewer.number, viewer);
         self.flush();
     }
 
-    fn serve_in(&mut self, wait: Duration, hub: &Arc<StreamHub>) {
-        let due = Instant::now() + wait;
+    fn serve_at(&mut self, due: Instant, hub: &Arc<StreamHub>) {
         let place = self.scheduled.partition_point(|(earlier, _)| *earlier <= due);
         self.scheduled.insert(place, (due, hub.clone()));
     }
@@ -227,99 +294,43 @@ impl Worker {
         let Some(numbers) = self.hubs.get(&hub.auction) else {
             return;
         };
-        let (mut sent, mut oldest, mut has_more) = (0, None::<Instant>, false);
-        for number in numbers {
-            let Some(viewer) = self.viewers.get_mut(number) else {
+        self.round.clone_from(numbers);
+        self.flush();
+        let now = Instant::now();
+        let audio_batching = self.audio_wait().map(|wait| AudioBatching { wait, now });
+        let mut total = SendOutcome::default();
+        for place in 0..self.round.len() {
+            if (place + 1).is_multiple_of(VIEWERS_PER_READ) {
+                self.receive();
+            }
+            let Some(viewer) = self.viewers.get_mut(&self.round[place]) else {
                 continue;
             };
-            let outcome = viewer.send_pending(self.clock, &mut self.reads, &mut self.send_batch);
-            sent += outcome.sent;
-            has_more |= outcome.has_more;
+            let outcome = viewer.send_pending(self.clock, audio_batching, &mut self.reads, &mut self.send_batch);
             // Flush per viewer, so that the first viewer's packets do not wait for the last viewer's encryption.
-            self.egress.flush(&mut self.send_batch);
+            self.flush();
             if let Some(arrived) = outcome.oldest {
                 self.residence.observe(arrived);
-                oldest = oldest.min(Some(arrived)).or(Some(arrived));
             }
+            total.include(outcome);
         }
         // The time until the last viewer was served is the overload signal.
-        if let Some(arrived) = oldest {
+        if let Some(arrived) = total.oldest {
             self.overload.record_latency(arrived.elapsed().as_micros() as u64);
         }
         self.reads.clear();
-        self.sent.increment(sent);
-        if has_more {
-            self.serve_in(REPLAY_BURST_INTERVAL, hub);
-        }
-    }
-
-    fn on_datagram(&mut self, number: u64, from: Path, bytes: &[u8]) {
-        let Some(viewer) = self.viewers.get_mut(&number) else {
-            // The viewer moved to a send worker while this datagram was queued.
-            if self.is_handshaker {
-                self.mux.send_to_viewer(
-                    number,
-                    Input::Datagram {
-                        viewer: number,
-                        from,
-                        bytes: Bytes::copy_from_slice(bytes),
-                    },
-                );
-            }
-            return;
-        };
-        let before = viewer.transport.state();
-        if viewer
-            .transport
-            .receive(Instant::now(), from, bytes, &mut self.send_batch)
-        {
-            self.mux.add_path(number, from);
-        }
-        let mut bye = false;
-        while let Some(compound) = viewer.transport.next_rtcp() {
-            for message in rtcp::read(&compound) {
-                match message {
-                    RtcpMessage::Nack { ssrc, numbers } => {
-                        viewer.on_nack(ssrc, &numbers, self.clock, &mut self.send_batch);
-                    }
-                    RtcpMessage::ReceptionReport { ssrc, lsr, dlsr } => viewer.on_reception_report(ssrc, lsr, dlsr),
-                    RtcpMessage::Twcc(feedback) => viewer.on_twcc(&feedback, self.clock),
-                    RtcpMessage::Keyframe { ssrc } => viewer.on_keyframe_request(ssrc),
-                    RtcpMessage::Bye => bye = true,
-                }
-            }
-        }
-        match viewer.transport.state() {
-            TransportState::Closed => self.close_viewer(number, "transport closed"),
-            _ if bye => self.close_viewer(number, "RTCP BYE"),
-            TransportState::Open if before == TransportState::Handshaking => self.on_connected(number),
-            _ => {}
-        }
-    }
-
-    /// Moves a viewer whose handshake has completed to a send worker.
-    fn on_connected(&mut self, number: u64) {
-        // The final DTLS flight must leave before the first RTP packet.
-        self.flush();
-        let Some(viewer) = self.viewers.remove(&number) else {
-            return;
-        };
-        viewer.record_join();
-        let Some(worker) = self.mux.assign_worker(number, &viewer.hub().auction) else {
-            return;
-        };
-        if !self.mux.send(worker, Input::Adopt(viewer)) {
-            self.mux.remove(number);
+        self.sent.increment(total.sent);
+        let next_burst = total.has_more.then(|| Instant::now() + REPLAY_BURST_INTERVAL);
+        if let Some(due) = next_burst.into_iter().chain(total.audio_due).min() {
+            self.serve_at(due, hub);
         }
     }
 
     fn close_viewer(&mut self, number: u64, reason: &str) {
         let Some(mut viewer) = self.viewers.remove(&number) else {
-            if self.is_handshaker {
-                self.mux.send_to_viewer(number, Input::Close { viewer: number });
-            }
             return;
         };
+        self.routes.remove(number);
         tracing::debug!(viewer = number, auction = %viewer.hub().auction, reason, "viewer removed");
         viewer.transport.close(Instant::now(), &mut self.send_batch);
         if !self.is_handshaker {
@@ -338,8 +349,7 @@ impl Worker {
 
     /// Periodic work: overload detection, DTLS retransmissions, timeouts, layer selection and sender reports.
     fn tick(&mut self, now: Instant) {
-        let every = if self.is_handshaker { HANDSHAKE_TICK } else { SEND_TICK };
-        if now < self.last_tick + every {
+        if now < self.last_tick + self.tick_interval() {
             return;
         }
         self.last_tick = now;
@@ -383,3 +393,6 @@ impl Worker {
         self.egress.flush(&mut self.send_batch);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,40 +1,39 @@
 //! `ViewerMux`: demultiplexes the shared viewer port, routing each datagram to the worker that owns its viewer.
 //!
 //! ```text
-//!   socket --> reader --(STUN request: by username fragment; otherwise: by path)--> the viewer's worker
+//!   send worker or TCP task --(STUN request: by username fragment; otherwise: by path)--> the viewer's worker
 //!                                                     handshake worker --(connected)--> send worker
 //! ```
 //!
 //! A viewer is first identified by the username fragment in its ICE checks. Once its worker has authenticated a check,
 //! the path (UDP address or TCP connection) is added to the table, and DTLS and RTCP are routed by it. Handshakes need
-//! public-key operations, so they run on a dedicated worker. `balancer` then picks the viewer's send worker.
+//! public-key operations, so they run on dedicated workers. `balancer` then picks the viewer's send worker.
 
 use crate::net::path::Path;
 use crate::net::tcp::TcpConnections;
-use crate::net::udp::Socket;
 use crate::stream::capture_time::ViewerTimeline;
+use crate::subscriber::Viewer;
 use crate::transport::stun;
 use crate::worker::Input;
 use crate::worker::balancer::WorkerBalancer;
+use crate::worker::inbox::InboxSender;
 use crate::{MediaError, metrics};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::mpsc::{SyncSender, TrySendError};
-use tokio_util::sync::CancellationToken;
+use std::sync::mpsc::TrySendError;
 
 /// Maximum paths per viewer, enough for a phone's interfaces in both families. The least recently used is evicted.
 const PATHS_MAX: usize = 8;
 /// Maximum local username fragments per viewer; each ICE restart adds one. The oldest is evicted.
 const UFRAGS_MAX: usize = 4;
-/// Largest datagram accepted from a viewer.
-pub(crate) const DATAGRAM_MAX: usize = 2048;
 
 struct Slot {
+    /// The worker that gets this viewer's inputs.
     worker: usize,
-    /// The auction under which the balancer counts this viewer. `None` during the handshake.
-    auction: Option<String>,
+    /// The auction and send worker under which the balancer counts this viewer. `None` during the handshake.
+    assignment: Option<(String, usize)>,
     session: String,
     timeline: Option<Arc<ViewerTimeline>>,
     ufrags: Vec<String>,
@@ -64,19 +63,25 @@ impl Table {
     }
 }
 
-/// The routing table for viewers, shared by the socket readers, the workers and `Media`.
+/// The routing table for viewers, shared by the workers, the TCP tasks and `Media`.
 pub(crate) struct ViewerMux {
     table: Mutex<Table>,
-    workers: Vec<SyncSender<Input>>,
+    workers: Vec<InboxSender>,
+    send_workers: usize,
     viewers_max: usize,
     tcp: Arc<TcpConnections>,
 }
 
 impl ViewerMux {
-    /// `workers` holds the queues of the send workers, followed by that of the handshake worker.
-    pub(crate) fn new(workers: Vec<SyncSender<Input>>, viewers_max: usize, tcp: Arc<TcpConnections>) -> ViewerMux {
+    /// `workers` holds the queues of the send workers, followed by that of at least one handshake worker.
+    pub(crate) fn new(
+        workers: Vec<InboxSender>,
+        send_workers: usize,
+        viewers_max: usize,
+        tcp: Arc<TcpConnections>,
+    ) -> ViewerMux {
         let table = Table {
-            balancer: WorkerBalancer::new(workers.len() - 1),
+            balancer: WorkerBalancer::new(send_workers),
             slots: HashMap::new(),
             ufrags: HashMap::new(),
             paths: HashMap::new(),
@@ -87,20 +92,21 @@ impl ViewerMux {
             tcp,
             table: Mutex::new(table),
             workers,
+            send_workers,
             viewers_max,
         }
     }
 
-    /// Number of send workers, which is also the index of the handshake worker.
+    /// Number of send workers.
     pub(crate) fn send_workers(&self) -> usize {
-        self.workers.len() - 1
+        self.send_workers
     }
 
     pub(crate) fn tcp(&self) -> &TcpConnections {
         &self.tcp
     }
 
-    /// Registers a viewer with the handshake worker and returns its number. `ufrag` is the local username fragment and
+    /// Registers a viewer with a handshake worker and returns its number. `ufrag` is the local username fragment and
     /// `peer` the viewer's.
     pub(crate) fn admit(&self, session: &str, ufrag: &str, peer_ufrag: &str) -> Result<u64, MediaError> {
         let mut table = self.table.lock();
@@ -112,9 +118,10 @@ impl ViewerMux {
         }
         table.next += 1;
         let viewer = table.next;
+        let handshakers = self.workers.len() - self.send_workers;
         let slot = Slot {
-            worker: self.send_workers(),
-            auction: None,
+            worker: self.send_workers + viewer as usize % handshakers,
+            assignment: None,
             session: session.into(),
             timeline: None,
             ufrags: vec![ufrag.into()],
@@ -196,16 +203,27 @@ impl ViewerMux {
         }
     }
 
-    /// Assigns a connected viewer to a send worker and returns its index. `None` if the viewer has been removed.
-    pub(crate) fn assign_worker(&self, viewer: u64, auction: &str) -> Option<usize> {
+    /// Passes a connected viewer to a send worker, preferably `reader`. Must not be called from a send worker.
+    pub(crate) fn transfer(&self, viewer: Box<Viewer>, reader: Option<usize>) {
+        let number = viewer.number;
+        let Some(worker) = self.assign_worker(number, &viewer.hub().auction, reader) else {
+            return;
+        };
+        if !self.send(worker, Input::Adopt(viewer)) {
+            self.remove(number);
+        } else if let Some(slot) = self.table.lock().slots.get_mut(&number) {
+            // Only now, so that no input reaches the send worker before the viewer does.
+            slot.worker = worker;
+        }
+    }
+
+    /// Picks a viewer's send worker. `None` if the viewer has been removed.
+    fn assign_worker(&self, viewer: u64, auction: &str, reader: Option<usize>) -> Option<usize> {
         let mut table = self.table.lock();
         let Table { balancer, slots, .. } = &mut *table;
-        let slot = slots.get_mut(&viewer)?;
-        if slot.auction.is_none() {
-            slot.worker = balancer.assign(auction);
-            slot.auction = Some(auction.into());
-        }
-        Some(slot.worker)
+        let assignment = &mut slots.get_mut(&viewer)?.assignment;
+        let (_, worker) = assignment.get_or_insert_with(|| (auction.into(), balancer.assign(auction, reader)));
+        Some(*worker)
     }
 
     /// Removes a viewer and all its routes.
@@ -214,8 +232,8 @@ impl ViewerMux {
         let Some(slot) = table.slots.remove(&viewer) else {
             return;
         };
-        if let Some(auction) = &slot.auction {
-            table.balancer.release(auction, slot.worker);
+        if let Some((auction, worker)) = &slot.assignment {
+            table.balancer.release(auction, *worker);
         }
         table.sessions.remove(&slot.session);
         for ufrag in slot.ufrags {
@@ -246,37 +264,35 @@ impl ViewerMux {
 
     /// Queues an input that must not be lost, blocking if necessary. Must not be called from a send worker.
     pub(crate) fn send(&self, worker: usize, input: Input) -> bool {
-        self.workers[worker].send(input).is_ok()
+        self.workers[worker].send(input)
     }
 
-    /// Passes a datagram to its viewer's worker, or drops it if it matches no viewer.
-    pub(crate) fn dispatch(&self, from: Path, bytes: &[u8]) {
-        if let Some(viewer) = self.route(from, bytes) {
-            let bytes = Bytes::copy_from_slice(bytes);
-            self.send_to_viewer(viewer, Input::Datagram { viewer, from, bytes });
-        }
+    /// Passes a datagram to its viewer's worker and returns the viewer, or drops it if it matches none. `reader` is the
+    /// worker on whose socket it arrived.
+    pub(crate) fn dispatch(&self, from: Path, bytes: &[u8], reader: Option<usize>) -> Option<u64> {
+        let (viewer, worker) = self.route(from, bytes)?;
+        let bytes = Bytes::copy_from_slice(bytes);
+        self.try_send(
+            worker,
+            Input::Datagram {
+                viewer,
+                from,
+                bytes,
+                reader,
+            },
+        );
+        Some(viewer)
     }
 
-    fn route(&self, from: Path, bytes: &[u8]) -> Option<u64> {
+    /// The viewer that a datagram belongs to, and its worker.
+    fn route(&self, from: Path, bytes: &[u8]) -> Option<(u64, usize)> {
+        let is_check = stun::is_stun(bytes) && !stun::is_response(bytes);
+        let request = if is_check { Some(stun::request(bytes)?) } else { None };
         let table = self.table.lock();
-        if stun::is_stun(bytes) && !stun::is_response(bytes) {
-            let request = stun::request(bytes)?;
-            return table.ufrags.get(request.local_ufrag()).copied();
-        }
-        table.paths.get(&from).copied()
-    }
-}
-
-/// Reads and dispatches datagrams until `stop` is cancelled.
-pub(crate) async fn read(socket: Socket, mux: Arc<ViewerMux>, stop: CancellationToken) {
-    let mut buffer = vec![0; DATAGRAM_MAX];
-    loop {
-        let received = tokio::select! {
-            received = socket.receive(&mut buffer) => received,
-            () = stop.cancelled() => return,
+        let viewer = match request {
+            Some(request) => table.ufrags.get(request.local_ufrag())?,
+            None => table.paths.get(&from)?,
         };
-        // ICMP errors caused by earlier sends surface here and are not fatal.
-        let Ok((length, from)) = received else { continue };
-        mux.dispatch(Path::Udp(from), &buffer[..length]);
+        Some((*viewer, table.slots.get(viewer)?.worker))
     }
 }

@@ -8,8 +8,9 @@
 use crate::config::Options;
 use crate::metrics;
 use crate::net::path::Path;
+use crate::net::receive_batch::DATAGRAM_MAX;
 use crate::net::tcp::Connection;
-use crate::worker::mux::{DATAGRAM_MAX, ViewerMux};
+use crate::worker::mux::ViewerMux;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -109,7 +110,7 @@ async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, mu
         let Ok(Some(length)) = timeout_at(until, read_frame(&mut reader, &mut frame)).await else {
             return;
         };
-        mux.dispatch(path, &frame[..length]);
+        mux.dispatch(path, &frame[..length], None);
     }
 }
 

@@ -18,7 +18,7 @@ const PACKETS_MAX: usize = 4_096;
 pub const REFERENCE_PERIOD_US: i64 = (1 << 24) * 64_000;
 
 /// Arrival times of consecutive packets, as reported by the receiver.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TwccFeedback {
     /// Transport-wide sequence number of the first packet.
     pub first: u16,
@@ -26,46 +26,58 @@ pub struct TwccFeedback {
     pub arrivals: Vec<Option<i64>>,
 }
 
-fn symbols(chunks: &mut &[u8], count: usize) -> Option<Vec<u8>> {
-    let mut symbols = Vec::with_capacity(count);
-    while symbols.len() < count {
-        let (chunk, rest) = chunks.split_first_chunk::<2>()?;
-        *chunks = rest;
-        let chunk = u16::from_be_bytes(*chunk);
-        let symbol = |shift: u32, bits: u16| ((chunk >> shift) & bits) as u8;
-        match chunk >> 14 {
-            0 | 1 => {
-                let run = usize::from(chunk & 0x1fff).min(count - symbols.len());
-                if run == 0 {
-                    return None;
-                }
-                symbols.resize(symbols.len() + run, symbol(13, 3));
-            }
-            2 => symbols.extend((0..14).rev().map(|shift| symbol(shift, 1))),
-            _ => symbols.extend((0..7).rev().map(|at| symbol(at * 2, 3))),
+/// The status symbols of one chunk.
+fn symbols(chunk: [u8; 2]) -> impl ExactSizeIterator<Item = u16> {
+    let chunk = u16::from_be_bytes(chunk);
+    let count = match chunk >> 14 {
+        0 | 1 => chunk & 0x1fff,
+        2 => 14,
+        _ => 7,
+    };
+    (0..count).map(move |index| match chunk >> 14 {
+        0 | 1 => chunk >> 13,
+        2 => (chunk >> (13 - index)) & 1,
+        _ => (chunk >> (12 - 2 * index)) & 3,
+    })
+}
+
+/// Splits `bytes` into the chunks that describe `count` packets and the deltas after them.
+fn split_chunks(bytes: &[u8], count: usize) -> Option<(&[[u8; 2]], &[u8])> {
+    let (chunks, _) = bytes.as_chunks::<2>();
+    let (mut used, mut described) = (0, 0);
+    while described < count {
+        let length = symbols(*chunks.get(used)?).len();
+        if length == 0 {
+            return None;
         }
+        (used, described) = (used + 1, described + length);
     }
-    // The last chunk may carry padding symbols.
-    symbols.truncate(count);
-    Some(symbols)
+    Some((&chunks[..used], &bytes[2 * used..]))
 }
 
 impl TwccFeedback {
-    /// Parses the RTCP packet's body after the two SSRCs. `None` if it is malformed or truncated.
-    pub fn parse(body: &[u8]) -> Option<TwccFeedback> {
-        let (head, mut rest) = body.split_first_chunk::<8>()?;
-        let first = u16::from_be_bytes([head[0], head[1]]);
+    /// Replaces the contents with those of an RTCP packet's body after the two SSRCs, reusing the allocation. Returns
+    /// false if the body is malformed or truncated, and the contents must then be ignored.
+    pub fn parse(&mut self, body: &[u8]) -> bool {
+        self.arrivals.clear();
+        self.read(body).is_some()
+    }
+
+    fn read(&mut self, body: &[u8]) -> Option<()> {
+        let (head, rest) = body.split_first_chunk::<8>()?;
+        self.first = u16::from_be_bytes([head[0], head[1]]);
         let count = usize::from(u16::from_be_bytes([head[2], head[3]]));
         if count > PACKETS_MAX {
             return None;
         }
         let reference = u32::from_be_bytes([0, head[4], head[5], head[6]]);
         let mut at = i64::from(reference) * 64_000;
-        let mut arrivals = Vec::with_capacity(count);
-        for symbol in symbols(&mut rest, count)? {
+        let (chunks, mut rest) = split_chunks(rest, count)?;
+        // The last chunk may carry padding symbols.
+        for symbol in chunks.iter().copied().flat_map(symbols).take(count) {
             let delta = match symbol {
                 0 => {
-                    arrivals.push(None);
+                    self.arrivals.push(None);
                     continue;
                 }
                 1 => {
@@ -81,9 +93,9 @@ impl TwccFeedback {
                 _ => return None,
             };
             at += delta * 250;
-            arrivals.push(Some(at));
+            self.arrivals.push(Some(at));
         }
-        Some(TwccFeedback { first, arrivals })
+        Some(())
     }
 }
 
@@ -93,13 +105,22 @@ mod tests {
     use alloc::vec;
     use proptest::prelude::*;
 
+    /// Parses into a value that holds earlier feedback.
+    fn parse(body: &[u8]) -> Option<TwccFeedback> {
+        let mut feedback = TwccFeedback {
+            first: 1,
+            arrivals: vec![Some(2), None],
+        };
+        feedback.parse(body).then_some(feedback)
+    }
+
     #[track_caller]
     fn check(chunks_and_deltas: &[u8], count: u16, expect: Option<Vec<Option<i64>>>) {
         let mut body = vec![0, 7];
         body.extend_from_slice(&count.to_be_bytes());
         body.extend_from_slice(&[0, 0, 1, 9]);
         body.extend_from_slice(chunks_and_deltas);
-        let parsed = TwccFeedback::parse(&body);
+        let parsed = parse(&body);
         assert_eq!(
             parsed.map(|f| (f.first, f.arrivals)),
             expect.map(|arrivals| (7, arrivals))
@@ -131,13 +152,13 @@ mod tests {
         check(&[0x20], 1, None);
         check(&[0xf0, 0, 4], 1, None);
         check(&[0x1f, 0xff, 0x1f, 0xff], 8_000, None);
-        assert_eq!(TwccFeedback::parse(&[0, 1, 0, 0, 0, 0, 1]), None);
+        assert_eq!(parse(&[0, 1, 0, 0, 0, 0, 1]), None);
     }
 
     proptest! {
         #[test]
         fn arbitrary_bytes_never_panic(body in proptest::collection::vec(any::<u8>(), 0..80)) {
-            if let Some(parsed) = TwccFeedback::parse(&body) {
+            if let Some(parsed) = parse(&body) {
                 prop_assert_eq!(parsed.arrivals.len(), usize::from(u16::from_be_bytes([body[2], body[3]])));
             }
         }

@@ -57,7 +57,8 @@ impl<'a> Repacketizer<'a> {
         let length = 2 + frames.map(|frame| 2 + frame.len()).sum::<usize>();
         let is_single_frame = toc & CODE_MASK == 0 && packet.len() > DTX_LEN_MAX;
         let follows = toc == self.toc && timestamp == self.timestamp.wrapping_add(elapsed);
-        let fits = self.count < FRAMES_MAX && length <= MERGED_LEN_MAX && elapsed + frame_ticks(toc) <= MERGED_TICKS_MAX;
+        let fits =
+            self.count < FRAMES_MAX && length <= MERGED_LEN_MAX && elapsed + frame_ticks(toc) <= MERGED_TICKS_MAX;
         if !(is_single_frame && follows && fits) {
             return false;
         }
