@@ -111,7 +111,7 @@ impl SessionRouter {
             me: self.me,
         };
         let mut nodes = request.rank(&roster, |sfu| Observed {
-            is_down: sfu.roles.shard && !self.peers.is_alive(sfu.id),
+            is_down: !self.peers.is_alive(sfu.id),
             has_refused: self.refusals.contains(&sfu.id, now),
             has_stream: self.placements.contains(&(auction.clone(), sfu.id), now),
         });
@@ -157,7 +157,7 @@ impl SessionRouter {
             (Some(local), SessionKind::Publisher) => local.publish(auction, None, offer).await,
             (Some(local), SessionKind::Viewer { origin }) => local.watch(auction, origin, None, offer).await,
             (None, SessionKind::Publisher) => self.peers.get(node)?.publish(auction, offer).await,
-            (None, SessionKind::Viewer { origin }) => self.peers.get(node)?.watch(auction, origin, offer).await,
+            (None, SessionKind::Viewer { origin }) => self.peers.get(node)?.watch_stream(auction, origin, offer).await,
         }
     }
 

@@ -15,7 +15,7 @@ use crate::adapters::{
 use crate::admin::{Forwarder, NodeAdmin, StatelessAdmin};
 use crate::config::Config;
 use crate::grpc::{
-    AdminBackend, ClockEstimates, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool, ShardBackend,
+    AdminBackend, ClockEstimates, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool, SfuBackend, ShardBackend,
 };
 use crate::roster::{Attachment, LocalMember, Membership, RosterHub};
 use crate::tasks::archiver::{Archiver, archive_audit_log};
@@ -27,7 +27,7 @@ use anyhow::{Context as _, Result};
 use placement::{NodeId, ShardId};
 use raft_store::{Connector, Host};
 use router::chat::{ChatLimits, ChatRegistry};
-use router::ports::{Admin, Streams};
+use router::ports::Admin;
 use router::{Edge, Ports};
 use sfu::Media;
 use std::path::PathBuf;
@@ -85,7 +85,7 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
         Membership::Shard(host, hub) => parts.start_shard_role(host, hub, &mut routes, &mut tasks),
         Membership::Stateless(attachment) => parts.start_stateless(attachment, &mut tasks),
     };
-    let local_streams = |media: Media| -> Arc<dyn Streams> { Arc::new(StreamAdapter { media }) };
+    let local_streams = |media: Media| -> Arc<dyn SfuBackend> { Arc::new(StreamAdapter { media }) };
     let peer_media = PeerMediaService {
         streams: parts.media.clone().map(local_streams),
         recordings: recordings.store.clone(),

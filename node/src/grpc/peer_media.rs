@@ -44,7 +44,7 @@ impl PeerClient {
     }
 
     /// See [`Streams::watch`]. A node of release 0.1.0 lacks the method, and so counts as unreachable.
-    pub(crate) async fn watch(
+    pub(crate) async fn watch_stream(
         &self,
         auction: &AuctionId,
         origin: Option<NodeId>,

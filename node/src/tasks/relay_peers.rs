@@ -18,8 +18,7 @@ const DEPARTED_TTL: Duration = Duration::from_secs(60);
 struct KnownSfus(BTreeMap<NodeId, (sfu::Peer, Instant)>);
 
 impl KnownSfus {
-    /// Only live nodes that are not draining may relay. The roster lists a shard node even while it is down, so
-    /// `is_alive` decides for those.
+    /// Only live nodes that are not draining may relay.
     fn update(&mut self, roster: &Roster, is_alive: impl Fn(NodeId) -> bool, now: Instant) -> Vec<sfu::Peer> {
         self.0.retain(|node, (peer, listed)| {
             peer.is_up = false;
@@ -32,7 +31,7 @@ impl KnownSfus {
                 region: member.region.clone(),
                 trunk,
                 grpc: member.grpc.clone(),
-                is_up: !member.draining && (!member.roles.shard || is_alive(member.id)),
+                is_up: !member.draining && is_alive(member.id),
             };
             self.0.insert(member.id, (peer, now));
         }
@@ -76,7 +75,7 @@ mod tests {
                 ..Member::default()
             };
             let members = (1..).zip(roles).map(member).map(|member| (member.id, member)).collect();
-            let peers = sfus.update(&Roster { members }, |_| false, start + after);
+            let peers = sfus.update(&Roster { members }, |node| node != NodeId(1), start + after);
             peers.iter().map(|peer| (peer.node, peer.is_up)).collect()
         };
         assert_eq!(
