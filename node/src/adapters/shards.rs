@@ -132,7 +132,7 @@ impl Auctions for ShardAdapter {
         if node == self.me {
             return self.local.watch(shard, topic.clone()).map(Some);
         }
-        self.peers.get(node)?.watch(shard, topic).await
+        self.peers.get(node)?.watch_topic(shard, topic).await
     }
 
     async fn follow_head(&self, node: NodeId, shard: ShardId, auction: &AuctionId) -> Subscribed<AuctionHead> {

@@ -454,7 +454,7 @@ async fn subscriptions_report_the_same_items_and_errors_with_and_without_multipl
 async fn a_node_without_the_subscription_stream_offers_no_watches() {
     let pair = pair_with(64, hide_subscribe).await;
     let peer = pair.peers.get(OTHER).unwrap();
-    let changes = peer.watch(ShardId(1), &Topic::Media(id("ok"))).await;
+    let changes = peer.watch_topic(ShardId(1), &Topic::Media(id("ok"))).await;
     assert!(matches!(changes, Ok(None)));
 }
 
@@ -475,13 +475,13 @@ async fn an_unread_subscription_blocks_no_other_and_loses_nothing() {
 async fn a_watch_lasts_until_it_is_dropped_or_the_node_fails() {
     let mut pair = pair(64).await;
     let (peer, topic) = (pair.peers.get(OTHER).unwrap(), Topic::Order(id("ok")));
-    let mut changes = peer.watch(ShardId(1), &topic).await.unwrap().unwrap();
+    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap().unwrap();
     assert_eq!(changes.next().await, Some(()));
     pair.node.topic.send_replace(());
     assert_eq!(changes.next().await, Some(()));
     drop(changes);
     pair.node.topic.closed().await;
-    let mut changes = peer.watch(ShardId(1), &topic).await.unwrap().unwrap();
+    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap().unwrap();
     assert_eq!(changes.next().await, Some(()));
     pair.kill_server();
     assert_eq!(changes.next().await, None);

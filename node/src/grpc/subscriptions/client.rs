@@ -49,7 +49,7 @@ impl PeerClient {
     }
 
     /// Watches a topic.
-    pub(crate) async fn watch(&self, shard: ShardId, topic: &Topic) -> Subscribed<()> {
+    pub(crate) async fn watch_topic(&self, shard: ShardId, topic: &Topic) -> Subscribed<()> {
         let topic = Some(match topic {
             Topic::Auction(id) => watch_request::Topic::Auction(id.into()),
             Topic::Media(id) => watch_request::Topic::Media(id.into()),
