@@ -15,5 +15,6 @@ mod media;
 mod operations;
 mod proxy;
 mod recovery;
+mod roles;
 mod security;
 mod tidy;

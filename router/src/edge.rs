@@ -4,12 +4,10 @@ use crate::{
     api,
     app_state::{AppState, Ports},
     auth::Tokens,
-    http::problem::{EdgeCode, Problem},
     options::{Options, Secret},
     room::RoomStats,
     server,
 };
-use axum::response::{IntoResponse as _, Response};
 use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
@@ -72,12 +70,6 @@ impl Edge {
     /// node leads. Call it once, and only with [`Edge::serve_routes`].
     pub fn spawn_background_tasks(&self) {
         self.state.spawn_background_tasks();
-    }
-
-    /// The API's 503 response, for middleware outside this crate.
-    #[must_use]
-    pub fn unavailable(detail: &'static str) -> Response {
-        Problem::edge(EdgeCode::Unavailable).with_detail(detail).into_response()
     }
 
     /// The token signer and verifier, also used to mint operator tokens.

@@ -2,21 +2,19 @@
 
 use super::listen::listen;
 use crate::config::Config;
-use crate::roster::Membership;
 use crate::tls::HttpsCertificate;
 use anyhow::{Context as _, Result};
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
-use placement::{ClusterMap, roster::Roles};
+use placement::roster::Roles;
 use router::Edge;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 /// Bound listeners that do not accept yet.
@@ -51,7 +49,6 @@ impl HttpListeners {
         self,
         edge: Edge,
         roles: Roles,
-        membership: &Membership,
         mut health: Router,
         tasks: &mut JoinSet<()>,
     ) -> JoinHandle<io::Result<()>> {
@@ -71,25 +68,9 @@ impl HttpListeners {
         if roles.edge || roles.shard {
             edge.spawn_background_tasks();
         }
-        let routes = match (roles.edge, membership) {
-            (false, _) => health,
-            (true, Membership::Shard(..)) => edge.app(health),
-            (true, Membership::Stateless(_)) => {
-                let gate = middleware::from_fn_with_state(membership.map(), require_map);
-                edge.app(health).layer(gate)
-            }
-        };
+        let routes = if roles.edge { edge.app(health) } else { health };
         tokio::spawn(async move { edge.serve_routes(listener, tls, routes).await })
     }
-}
-
-/// Returns 503 until a stateless node has its first cluster map. Without one, the cluster would appear to be empty.
-async fn require_map(State(map): State<watch::Receiver<Arc<ClusterMap>>>, request: Request, next: Next) -> Response {
-    let has_map = map.borrow().shards > 0;
-    if has_map || ["/healthz", "/readyz", "/metrics"].contains(&request.uri().path()) {
-        return next.run(request).await;
-    }
-    Edge::unavailable("this node has not reached the cluster yet")
 }
 
 /// Returns 404 for `/metrics`. Without a route, the path would get the web app.

@@ -93,13 +93,7 @@ pub(crate) async fn run(
         .spawn(secrets::watch_for_changes(replace_secrets, config.clone(), file, read));
     let membership = node.membership.clone();
     let health = start_health(&mut node, recorder);
-    let mut serving = http.serve(
-        node.edge.clone(),
-        config.node_roles,
-        &membership,
-        health,
-        &mut node.tasks,
-    );
+    let mut serving = http.serve(node.edge.clone(), config.node_roles, health, &mut node.tasks);
     tracing::info!(node = config.node_id, roles = %config.node_roles, "serving");
 
     let failed = tokio::select! {

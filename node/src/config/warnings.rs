@@ -139,6 +139,11 @@ fn integrations(config: &Config) -> Vec<Warning> {
     const NO_CLIENT_SECRET: &str = "is empty, so sign-in with this provider fails; set the client secret";
     applicable([
         (
+            config.node_roles.edge && !config.node_roles.shard && config.items_store.is_empty(),
+            "items.store",
+            "is empty, so this edge neither accepts nor serves item images and videos; set a store that all nodes share",
+        ),
+        (
             !config.auth_google.is_empty() && config.auth_google_secret.is_empty(),
             "auth.google_secret",
             NO_CLIENT_SECRET,
