@@ -54,6 +54,19 @@ pub(crate) enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         ends_at: Option<u64>,
         seq: u64,
+        /// State mode only: the number of accepted bids.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        bids: Option<u64>,
+        /// State mode only: the newest unseen bids and all unseen events of other types, oldest first.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        events: Option<Vec<EventBody>>,
+    },
+    /// State mode: everything that changed in a room since the previous batch.
+    Batch {
+        a: &'a str,
+        /// Server frames, to be handled in order.
+        #[schema(value_type = Vec<Object>)]
+        frames: Vec<&'a serde_json::value::RawValue>,
     },
     Clock {
         a: &'a str,

@@ -190,7 +190,7 @@ pub enum SocketEvent {
         /// The updated auction.
         auction: Box<Auction>,
     },
-    /// The latest values, sent instead of events to a slow client.
+    /// The latest values, sent instead of events to a slow client, and after the events of each update in state mode.
     State {
         /// Auction id.
         a: String,
@@ -245,6 +245,7 @@ enum Request {
     Join {
         a: String,
         from: Option<Position>,
+        mode: Option<&'static str>,
     },
     Leave {
         a: String,
@@ -292,24 +293,24 @@ impl Socket {
 
     /// Subscribes to an auction. The subscription survives reconnects.
     pub async fn join(&self, auction: &str) {
-        let _ = self
-            .requests
-            .send(Request::Join {
-                a: auction.into(),
-                from: None,
-            })
-            .await;
+        self.request_join(auction, None, None).await;
     }
 
     /// Subscribes to an auction, resuming after `position`.
     pub async fn join_from(&self, auction: &str, position: Position) {
-        let _ = self
-            .requests
-            .send(Request::Join {
-                a: auction.into(),
-                from: Some(position),
-            })
-            .await;
+        self.request_join(auction, Some(position), None).await;
+    }
+
+    /// Subscribes in state mode, optionally resuming after `from`. At most four times a second the socket yields a
+    /// [`SocketEvent::Event`] for the newest few bids and for every other event, and then a [`SocketEvent::State`].
+    /// Skipped bids are not a [`SocketEvent::Gap`]. A node without state mode sends every event and no state.
+    pub async fn join_state(&self, auction: &str, from: Option<Position>) {
+        self.request_join(auction, from, Some("state")).await;
+    }
+
+    async fn request_join(&self, auction: &str, from: Option<Position>, mode: Option<&'static str>) {
+        let a = auction.into();
+        let _ = self.requests.send(Request::Join { a, from, mode }).await;
     }
 
     /// Unsubscribes from an auction.

@@ -346,3 +346,43 @@ async fn more_bids_than_the_bound_are_not_sent() {
     assert!(matches!(socket.bid("lot", 2, "k2").await, Err(BidError::Full)));
     waiting.abort();
 }
+
+#[tokio::test]
+async fn state_mode_skips_bids_without_a_gap_and_survives_a_reconnect() {
+    let (edge, url) = Edge::start().await;
+    let (socket, mut notices) = open(&[&url], None);
+    socket.join_state("lot", None).await;
+    let mut conn = edge.accept().await;
+    assert_eq!(
+        conn.expect("join").await,
+        json!({"t": "join", "a": "lot", "mode": "state"})
+    );
+    conn.snap(3).await;
+    let events = json!([{"seq": 8, "ty": "bid"}, {"seq": 9, "ty": "close"}]);
+    let frames = json!([
+        {"t": "state", "a": "lot", "price": 50, "least": 60, "seq": 9, "bids": 7, "events": events},
+        {"t": "weather", "sun": true},
+        {"t": "clock", "a": "lot", "now": 5, "s": 1.5, "err_ms": 2, "held": false},
+        {"t": "counts", "a": "lot", "viewers": 4},
+    ]);
+    conn.send_frame(json!({"t": "batch", "a": "lot", "frames": frames}))
+        .await;
+    notice(&mut notices, |n| matches!(n, SocketEvent::Snap { .. })).await;
+    let mut seen = Vec::new();
+    for _ in 0..5 {
+        seen.push(match notices.recv().await.unwrap() {
+            SocketEvent::Event { event, .. } => format!("{} {}", event.ty, event.seq),
+            SocketEvent::State { price, .. } => format!("state {price}"),
+            SocketEvent::Clock { countdown, .. } => format!("clock {}", countdown.now),
+            SocketEvent::Counts { viewers, .. } => format!("counts {viewers}"),
+            other => panic!("{other:?}"),
+        });
+    }
+    assert_eq!(seen, ["bid 8", "close 9", "state 50", "clock 5", "counts 4"]);
+    drop(conn);
+    let join = edge.accept().await.expect("join").await;
+    assert_eq!(
+        join,
+        json!({"t": "join", "a": "lot", "mode": "state", "epoch": 7, "offset": 9})
+    );
+}

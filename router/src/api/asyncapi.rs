@@ -22,6 +22,8 @@ pub(super) enum ClientFrame {
         offset: Option<u64>,
         /// Follows the auction without being counted as a viewer.
         background: Option<bool>,
+        /// `events` (the default) for every event, or `state` for at most four `batch` frames a second.
+        mode: Option<String>,
     },
     /// Unsubscribes from an auction.
     Leave { a: String },

@@ -2,8 +2,8 @@
 //!
 //! Events are encoded once into a ring buffer, and a viewer is only a [`Cursor`] into it. Viewers therefore need no
 //! queues, and a slow one cannot grow memory: it falls out of the ring and gets the latest state, followed by a
-//! snapshot. Values for which only the latest matters (clock, definition, viewer count) are kept in a versioned
-//! [`LatestFrame`].
+//! snapshot. Values for which only the latest matters (clock, definition, viewer count) are kept in the versioned
+//! [`LatestFrames`]. A read stops at a [`Head`], so that viewers that are served at different times get equal cursors.
 //!
 //! ```text
 //!   feed --push--> [ 41 | 42 | 43 | 44 ]      clock v7   changed v1   counts v3   chat [ 9 | 10 ]
@@ -11,10 +11,39 @@
 //!                     slow viewer   viewer (cursors)
 //! ```
 
-use crate::frames::ServerFrame;
-use auction::{AuctionId, AuctionView, Event, FeedPosition, Id};
+#[cfg(test)]
+mod tests;
+
+use super::chat_buffer::{ChatCursor, ChatRing};
+use crate::{
+    dto::{EventBody, event_body},
+    frames::{ServerFrame, encode},
+};
+use auction::{AuctionId, AuctionView, Event, EventKind, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
-use std::{cell::OnceCell, collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet, VecDeque},
+    sync::{Arc, OnceLock},
+};
+
+/// Maximum frames of one kind in a session's read, so that verdicts can be sent in between.
+pub(super) const READ_BATCH: usize = 32;
+/// Bids in one `state` frame.
+const STATE_BIDS: usize = 5;
+
+/// How a viewer follows an auction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Every event, each in its own frame.
+    Events,
+    /// One frame per round, with the newest state and bids.
+    State,
+}
+
+/// Whether the next state makes this event redundant.
+fn is_bid(event: &Event) -> bool {
+    matches!(event.kind, EventKind::Bid { .. } | EventKind::Raise { .. })
+}
 
 /// An event and its encoded frame.
 struct Entry {
@@ -41,6 +70,8 @@ pub(super) struct EventBuffer {
     /// The newest event's seq.
     pub(super) last: u64,
     entries: VecDeque<Entry>,
+    /// After this seq, only bids have been evicted.
+    state_base: u64,
     cap: usize,
 }
 
@@ -51,6 +82,7 @@ impl EventBuffer {
             epoch: 0,
             last: 0,
             entries: VecDeque::new(),
+            state_base: 0,
             cap: cap.max(1),
         }
     }
@@ -70,6 +102,7 @@ impl EventBuffer {
         self.generation += 1;
         self.epoch = at.epoch;
         self.last = at.offset;
+        self.state_base = at.offset;
         self.entries.clear();
     }
 
@@ -87,8 +120,11 @@ impl EventBuffer {
         if position == PushOutcome::Next {
             self.last = event.seq;
             self.entries.push_back(Entry { event, frame });
-            if self.entries.len() > self.cap {
-                self.entries.pop_front();
+            if self.entries.len() > self.cap
+                && let Some(evicted) = self.entries.pop_front()
+                && !is_bid(&evicted.event)
+            {
+                self.state_base = evicted.event.seq;
             }
         }
         position
@@ -106,6 +142,7 @@ impl EventBuffer {
                 }
                 self.entries.push_front(Entry { event, frame });
             }
+            self.state_base = self.state_base.min(self.base());
         }
     }
 
@@ -114,10 +151,22 @@ impl EventBuffer {
         self.last - self.entries.len() as u64
     }
 
-    /// The frames after `seq`, or `None` if some were evicted.
-    pub(super) fn after(&self, seq: u64) -> Option<impl Iterator<Item = &Utf8Bytes>> {
-        let skip = seq.max(self.base()) - self.base();
-        (seq >= self.base()).then(|| self.entries.iter().skip(skip as usize).map(|e| &e.frame))
+    /// The buffered entries after `after`, up to and including `upto`.
+    fn between(&self, after: u64, upto: u64) -> impl DoubleEndedIterator<Item = &Entry> {
+        let index = |seq: u64| (seq.clamp(self.base(), self.last) - self.base()) as usize;
+        self.entries.range(index(after)..index(upto.max(after)))
+    }
+
+    /// The events of that range that a `state` frame lists: the newest bids, and all others.
+    fn summary(&self, after: u64, upto: u64) -> Vec<EventBody> {
+        let mut bids = 0;
+        let listed = self.between(after, upto).rev().filter(|entry| {
+            bids += usize::from(is_bid(&entry.event));
+            bids <= STATE_BIDS || !is_bid(&entry.event)
+        });
+        let mut events: Vec<EventBody> = listed.map(|entry| event_body(&entry.event)).collect();
+        events.reverse();
+        events
     }
 
     /// The newest `n` events up to `seq`.
@@ -127,82 +176,42 @@ impl EventBuffer {
     }
 }
 
-/// The latest frame of one kind, with a version counter.
-#[derive(Default)]
-pub(super) struct LatestFrame {
+/// A value of which viewers need only the latest frame.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Topic {
+    Changed,
+    Clock,
+    Names,
+    Settings,
+    Counts,
+    Reactions,
+    Other(&'static str),
+}
+
+/// The latest frame of each topic, with the version at which it was set. Cheap to clone.
+#[derive(Clone, Default)]
+pub(super) struct LatestFrames {
     version: u64,
-    frame: Option<Utf8Bytes>,
+    frames: Arc<BTreeMap<Topic, (u64, Utf8Bytes)>>,
 }
 
-impl LatestFrame {
-    pub(super) fn set(&mut self, frame: Utf8Bytes) {
+impl LatestFrames {
+    pub(super) fn set(&mut self, topic: Topic, frame: Utf8Bytes) {
         self.version += 1;
-        self.frame = Some(frame);
+        Arc::make_mut(&mut self.frames).insert(topic, (self.version, frame));
     }
 
-    fn read(&self, last_read: &mut u64, out: &mut Vec<Utf8Bytes>) {
-        if *last_read != self.version {
-            *last_read = self.version;
-            out.extend(self.frame.clone());
+    fn read(&self, seen: &mut u64, is_wanted: impl Fn(Topic) -> bool, out: &mut Vec<Utf8Bytes>) {
+        for (topic, (version, frame)) in self.frames.iter() {
+            if *version > *seen && is_wanted(*topic) {
+                out.push(frame.clone());
+            }
         }
+        *seen = self.version.max(*seen);
     }
 }
 
-/// A ring buffer of the latest chat frames, with room-local numbering.
-pub(super) struct ChatRing {
-    next: u64,
-    lines: VecDeque<((u64, u64), Utf8Bytes)>,
-    cap: usize,
-    /// The `(chat_epoch, cseq)` of the latest message.
-    pub(super) last: Option<(u64, u64)>,
-}
-
-impl ChatRing {
-    pub(super) fn new(cap: usize) -> ChatRing {
-        ChatRing {
-            next: 0,
-            lines: VecDeque::new(),
-            cap: cap.max(1),
-            last: None,
-        }
-    }
-
-    pub(super) fn push(&mut self, position: (u64, u64), line: Utf8Bytes) {
-        self.last = Some(position);
-        self.next += 1;
-        self.lines.push_back((position, line));
-        if self.lines.len() > self.cap {
-            self.lines.pop_front();
-        }
-    }
-
-    /// Replaces a deleted message with its deletion frame, and appends that frame for viewers that already have the
-    /// message.
-    pub(super) fn delete(&mut self, position: (u64, u64), deleted: (u64, u64), deletion: Utf8Bytes) {
-        if let Some(line) = self.lines.iter_mut().find(|(at, _)| *at == deleted) {
-            line.1 = deletion.clone();
-        }
-        self.push(position, deletion);
-    }
-
-    /// The start position of a new viewer that gets `n` messages of history.
-    fn tail(&self, n: usize) -> u64 {
-        self.next - (n.min(self.lines.len()) as u64)
-    }
-
-    fn read(&self, last_read: &mut u64, max: usize, out: &mut Vec<Utf8Bytes>) -> u64 {
-        let oldest = self.next - self.lines.len() as u64;
-        let skipped = oldest.saturating_sub(*last_read);
-        *last_read = (*last_read).max(oldest);
-        let from = (*last_read - oldest) as usize;
-        let upto = (from + max).min(self.lines.len());
-        out.extend(self.lines.range(from..upto).map(|(_, line)| line.clone()));
-        *last_read = oldest + upto as u64;
-        skipped
-    }
-}
-
-/// The latest auction state for lagging viewers. Encoded on first use.
+/// The latest auction state, for viewers that skip events.
 pub(super) struct LatestState {
     auction: AuctionId,
     price: u64,
@@ -210,22 +219,12 @@ pub(super) struct LatestState {
     leader: Option<Id>,
     ends_at: Option<u64>,
     seq: u64,
-    frame: OnceCell<Utf8Bytes>,
+    bids: u64,
+    /// The frame for lagging viewers, encoded on first use.
+    frame: OnceLock<Utf8Bytes>,
 }
 
 impl LatestState {
-    pub(super) fn new(event: &Event, min_next_bid: u64) -> LatestState {
-        LatestState {
-            auction: event.auction.clone(),
-            price: event.price,
-            min_next_bid,
-            leader: event.leader.clone(),
-            ends_at: Some(event.ends_at.0),
-            seq: event.seq,
-            frame: OnceCell::new(),
-        }
-    }
-
     pub(super) fn of(view: &AuctionView) -> LatestState {
         LatestState {
             auction: view.id.clone(),
@@ -234,38 +233,70 @@ impl LatestState {
             leader: view.leader.clone(),
             ends_at: view.ends_at.map(|s| s.0),
             seq: view.seq,
-            frame: OnceCell::new(),
+            bids: view.bids,
+            frame: OnceLock::new(),
         }
     }
 
+    /// State mode lists `events`, and the bid count that they no longer imply.
+    fn encode(&self, events: Option<Vec<EventBody>>) -> Utf8Bytes {
+        encode(&ServerFrame::State {
+            a: self.auction.as_str(),
+            price: self.price,
+            least: self.min_next_bid,
+            leader: self.leader.as_ref().map(Id::as_str),
+            ends_at: self.ends_at,
+            seq: self.seq,
+            bids: events.is_some().then_some(self.bids),
+            events,
+        })
+    }
+
     fn frame(&self) -> Utf8Bytes {
-        let encode = || {
-            crate::frames::encode(&ServerFrame::State {
-                a: self.auction.as_str(),
-                price: self.price,
-                least: self.min_next_bid,
-                leader: self.leader.as_ref().map(Id::as_str),
-                ends_at: self.ends_at,
-                seq: self.seq,
-            })
-        };
-        self.frame.get_or_init(encode).clone()
+        self.frame.get_or_init(|| self.encode(None)).clone()
     }
 }
 
 /// One viewer's read position.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Cursor {
     generation: u64,
     pub(crate) seq: u64,
+    /// The versions of [`LatestFrames`] seen for the definition, the clock and the other topics.
     changed: u64,
     clock: u64,
-    chat: u64,
-    counts: u64,
-    names: u64,
-    settings: u64,
-    reactions: u64,
-    extra: u64,
+    others: u64,
+    chat: ChatCursor,
+}
+
+impl Cursor {
+    /// Adds the chat deletions from before the replayed history, which a returning viewer may have missed.
+    pub(super) fn replay_deletions(&mut self) {
+        self.chat.deletion = 0;
+    }
+}
+
+/// The end of a room's buffers at one moment.
+pub(super) struct Head {
+    generation: u64,
+    seq: u64,
+    state: Option<Arc<LatestState>>,
+    frames: LatestFrames,
+    chat: ChatCursor,
+}
+
+/// What a viewer reads.
+#[derive(Clone, Copy)]
+pub(super) struct ReadRequest {
+    pub(super) mode: Mode,
+    /// Unseen events above which the complete stream restarts from a snapshot.
+    pub(super) lag_max: u64,
+    /// Maximum frames of one kind.
+    pub(super) limit: usize,
+    /// The user whose withheld chat messages to include.
+    pub(super) author: Option<u64>,
+    /// Leaves out the events. The other frames keep flowing.
+    pub(super) awaits_snapshot: bool,
 }
 
 /// The result of a read, apart from its frames.
@@ -282,330 +313,128 @@ pub(crate) struct ReadOutcome {
 /// Everything that a room sends to its viewers.
 pub(super) struct RoomState {
     pub(super) events: EventBuffer,
-    pub(super) latest: Option<LatestState>,
-    pub(super) changed: LatestFrame,
-    pub(super) clock: LatestFrame,
-    pub(super) counts: LatestFrame,
-    pub(super) names: LatestFrame,
-    pub(super) settings: LatestFrame,
-    pub(super) reactions: LatestFrame,
-    pub(super) extra: std::collections::BTreeMap<&'static str, (u64, Utf8Bytes)>,
+    pub(super) latest: Option<Arc<LatestState>>,
+    pub(super) frames: LatestFrames,
     pub(super) chat: ChatRing,
 }
 
-/// Maximum frames of one kind per read, so that verdicts can be sent in between.
-const READ_BATCH: usize = 32;
-/// Chat messages sent to a new viewer.
-const CHAT_HISTORY: usize = 50;
-
 impl RoomState {
+    pub(super) fn new(events_max: usize, chat_max: usize) -> RoomState {
+        RoomState {
+            events: EventBuffer::new(events_max),
+            latest: None,
+            frames: LatestFrames::default(),
+            chat: ChatRing::new(chat_max),
+        }
+    }
+
+    /// Appends the next event and updates the latest state.
+    pub(super) fn push_event(&mut self, event: Arc<Event>, frame: Utf8Bytes, min_next_bid: u64) -> PushOutcome {
+        let bids = self.latest.as_ref().map_or(0, |state| state.bids);
+        let state = LatestState {
+            auction: event.auction.clone(),
+            price: event.price,
+            min_next_bid,
+            leader: event.leader.clone(),
+            ends_at: Some(event.ends_at.0),
+            seq: event.seq,
+            bids: bids + u64::from(matches!(event.kind, EventKind::Bid { .. })),
+            frame: OnceLock::new(),
+        };
+        let outcome = self.events.push(event, frame);
+        if outcome == PushOutcome::Next {
+            self.latest = Some(Arc::new(state));
+        }
+        outcome
+    }
+
+    pub(super) fn head(&self) -> Head {
+        Head {
+            generation: self.events.generation,
+            seq: self.events.last,
+            state: self.latest.clone(),
+            frames: self.frames.clone(),
+            chat: self.chat.end(),
+        }
+    }
+
     /// A cursor for a viewer that has everything up to `seq`.
     pub(super) fn cursor(&self, seq: u64) -> Cursor {
         Cursor {
             generation: self.events.generation,
             seq,
-            changed: self.changed.version,
+            changed: self.frames.version,
             clock: 0,
-            chat: self.chat.tail(CHAT_HISTORY),
-            counts: 0,
-            names: 0,
-            settings: 0,
-            reactions: 0,
-            extra: 0,
+            others: 0,
+            chat: self.chat.start(),
         }
     }
 
     /// The cursor after a catch-up snapshot at `seq`. Chat continues where it was.
     pub(super) fn after_snapshot(&self, old: &Cursor, seq: u64) -> Cursor {
         Cursor {
+            others: old.others,
             chat: old.chat,
-            counts: old.counts,
-            names: old.names,
-            settings: old.settings,
-            reactions: old.reactions,
-            extra: old.extra,
             ..self.cursor(seq)
         }
     }
 
-    /// Appends a bounded batch of the frames that this viewer has not seen, events first.
-    pub(super) fn read(&self, at: &mut Cursor, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
+    /// The users who have withheld chat messages between two cursors.
+    pub(super) fn withheld_authors(&self, from: &Cursor, to: &Cursor) -> HashSet<u64> {
+        self.chat.withheld_authors(from.chat, to.chat).collect()
+    }
+
+    /// Appends the unseen frames up to `head`, events first. A cursor never moves back.
+    pub(super) fn read(
+        &self,
+        at: &mut Cursor,
+        head: &Head,
+        request: ReadRequest,
+        out: &mut Vec<Utf8Bytes>,
+    ) -> ReadOutcome {
         let mut outcome = ReadOutcome::default();
-        let behind = self.events.last.saturating_sub(at.seq);
-        let frames = self
-            .events
-            .after(at.seq)
-            .filter(|_| behind <= lag_max && at.generation == self.events.generation);
-        match frames {
-            Some(frames) => {
-                let before = out.len();
-                out.extend(frames.take(READ_BATCH).cloned());
-                let sent = (out.len() - before) as u64;
-                at.seq += sent;
-                outcome.more = at.seq < self.events.last;
-            }
-            None => {
-                out.extend(self.latest.as_ref().map(LatestState::frame));
-                outcome.snapshot = true;
-            }
+        if !request.awaits_snapshot {
+            outcome = self.read_events(at, head, request, out);
+            head.frames.read(&mut at.changed, |topic| topic == Topic::Changed, out);
         }
-        self.changed.read(&mut at.changed, out);
-        self.read_non_events(at, &mut outcome, out);
+        if !outcome.more {
+            // A clock frame must follow the event that moved its deadline.
+            head.frames.read(&mut at.clock, |topic| topic == Topic::Clock, out);
+        }
+        let is_other = |topic: Topic| !matches!(topic, Topic::Changed | Topic::Clock);
+        head.frames.read(&mut at.others, is_other, out);
+        outcome.skipped = self
+            .chat
+            .read(&mut at.chat, head.chat, request.limit, request.author, out);
+        outcome.more |= at.chat.line < head.chat.line;
         outcome
     }
 
-    /// Appends the frames other than events. They keep flowing while a viewer waits for a snapshot.
-    pub(super) fn read_non_events(&self, at: &mut Cursor, outcome: &mut ReadOutcome, out: &mut Vec<Utf8Bytes>) {
-        if !outcome.more {
-            // A clock frame must follow the event that moved its deadline.
-            self.clock.read(&mut at.clock, out);
-        }
-        self.names.read(&mut at.names, out);
-        self.settings.read(&mut at.settings, out);
-        outcome.skipped = self.chat.read(&mut at.chat, READ_BATCH, out);
-        outcome.more |= at.chat < self.chat.next;
-        self.counts.read(&mut at.counts, out);
-        self.reactions.read(&mut at.reactions, out);
-        let seen = at.extra;
-        for (version, frame) in self.extra.values().filter(|(version, _)| *version > seen) {
-            at.extra = at.extra.max(*version);
-            out.push(frame.clone());
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
-    use super::*;
-    use auction::{EventKind, Id, ShardTime};
-
-    fn event(seq: u64) -> (Arc<Event>, Utf8Bytes) {
-        let event = Event {
-            auction: Id::parse("a").unwrap(),
-            seq,
-            shard_time: ShardTime(seq),
-            ends_at: ShardTime(100),
-            actor: None,
-            id: None,
-            price: seq,
-            leader: None,
-            kind: EventKind::Raise { commitment: None },
-            at_ms: None,
-            hash: [0; 32],
+    fn read_events(&self, at: &mut Cursor, head: &Head, request: ReadRequest, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
+        let mut outcome = ReadOutcome::default();
+        let is_out_of_reach = match request.mode {
+            Mode::Events => at.seq < self.events.base() || head.seq.saturating_sub(at.seq) > request.lag_max,
+            Mode::State => at.seq < self.events.state_base,
         };
-        (Arc::new(event), format!("e{seq}").into())
-    }
-
-    fn buffers(cap: usize, from: u64, upto: u64) -> RoomState {
-        let mut buffers = RoomState {
-            events: EventBuffer::new(cap),
-            latest: None,
-            changed: LatestFrame::default(),
-            clock: LatestFrame::default(),
-            counts: LatestFrame::default(),
-            names: LatestFrame::default(),
-            settings: LatestFrame::default(),
-            reactions: LatestFrame::default(),
-            extra: Default::default(),
-            chat: ChatRing::new(4),
-        };
-        buffers.events.restart(FeedPosition { epoch: 7, offset: from });
-        push(&mut buffers, from + 1, upto);
-        buffers
-    }
-
-    fn push(buffers: &mut RoomState, from: u64, upto: u64) {
-        for seq in from..=upto {
-            let (event, frame) = event(seq);
-            assert_eq!(buffers.events.push(event, frame), PushOutcome::Next);
+        if at.generation == self.events.generation && at.generation != head.generation {
+            // The head predates the viewer's snapshot.
+            return outcome;
         }
-        buffers.latest = Some(LatestState::new(&event(upto).0, upto + 1));
-    }
-
-    fn read(buffers: &RoomState, at: &mut Cursor) -> (Vec<String>, ReadOutcome) {
-        let mut out = Vec::new();
-        let outcome = buffers.read(at, 64, &mut out);
-        (out.iter().map(|f| short(f)).collect(), outcome)
-    }
-
-    /// Abbreviates a frame for comparison.
-    fn short(frame: &str) -> String {
-        let state = serde_json::from_str::<serde_json::Value>(frame)
-            .ok()
-            .filter(|v| v["t"] == "state");
-        state.map_or_else(|| frame.to_owned(), |v| format!("state{}", v["seq"]))
-    }
-
-    #[test]
-    fn a_viewer_reads_each_event_once_in_order() {
-        let mut buffers = buffers(8, 0, 3);
-        let mut at = buffers.cursor(1);
-        assert_eq!(read(&buffers, &mut at).0, ["e2", "e3"]);
-        assert!(read(&buffers, &mut at).0.is_empty());
-        push(&mut buffers, 4, 5);
-        assert_eq!(read(&buffers, &mut at).0, ["e4", "e5"]);
-    }
-
-    #[test]
-    fn duplicates_and_gaps_are_rejected() {
-        let mut buffers = buffers(8, 0, 3);
-        for (seq, expected) in [
-            (3, PushOutcome::Old),
-            (1, PushOutcome::Old),
-            (5, PushOutcome::Gap),
-            (4, PushOutcome::Next),
-        ] {
-            let (event, frame) = event(seq);
-            assert_eq!(buffers.events.push(event, frame), expected, "seq {seq}");
-        }
-    }
-
-    #[test]
-    fn a_viewer_out_of_reach_gets_the_newest_state_and_needs_a_snapshot() {
-        let mut buffers = buffers(4, 0, 2);
-        let mut at = buffers.cursor(1);
-        push(&mut buffers, 3, 10);
-        let (frames, outcome) = read(&buffers, &mut at);
-        assert_eq!(frames, ["state10"]);
-        assert!(outcome.snapshot);
-        let mut at = buffers.after_snapshot(&at, 10);
-        push(&mut buffers, 11, 11);
-        assert_eq!(
-            read(&buffers, &mut at),
-            (vec!["e11".to_owned()], ReadOutcome::default())
-        );
-    }
-
-    #[test]
-    fn too_far_behind_is_coalesced_even_if_the_ring_holds_it() {
-        let mut buffers = buffers(1_000, 0, 1);
-        let mut at = buffers.cursor(1);
-        push(&mut buffers, 2, 66);
-        assert_eq!(
-            read(&buffers, &mut at),
-            (
-                vec!["state66".to_owned()],
-                ReadOutcome {
-                    snapshot: true,
-                    ..ReadOutcome::default()
-                }
-            )
-        );
-        let mut at = buffers.cursor(2);
-        let (frames, outcome) = read(&buffers, &mut at);
-        assert_eq!(
-            (frames.len(), outcome.more),
-            (READ_BATCH, true),
-            "within the lag limit, events arrive in batches"
-        );
-    }
-
-    #[test]
-    fn a_restart_at_the_same_position_needs_no_snapshot() {
-        let mut buffers = buffers(8, 0, 3);
-        let mut at = buffers.cursor(3);
-        buffers.events.restart(FeedPosition { epoch: 7, offset: 3 });
-        push(&mut buffers, 4, 4);
-        assert_eq!(read(&buffers, &mut at).0, ["e4"]);
-        // A restart at another offset forces a snapshot.
-        buffers.events.restart(FeedPosition { epoch: 7, offset: 9 });
-        assert!(read(&buffers, &mut at).1.snapshot);
-        // So does another epoch, even at the same offset.
-        let mut at = buffers.cursor(9);
-        buffers.events.restart(FeedPosition { epoch: 8, offset: 9 });
-        assert!(read(&buffers, &mut at).1.snapshot);
-    }
-
-    #[test]
-    fn recent_events_end_at_the_snapshot() {
-        let mut buffers = buffers(8, 10, 10);
-        buffers.events.prefill((6..=10).map(event).collect());
-        push(&mut buffers, 11, 12);
-        let recent = |seq, n| buffers.events.recent(seq, n).map(|e| e.seq).collect::<Vec<_>>();
-        assert_eq!(recent(12, 3), [10, 11, 12]);
-        assert_eq!(recent(11, 2), [10, 11]);
-        assert_eq!(recent(99, 2), [11, 12]);
-        assert_eq!(recent(0, 5), [0; 0]);
-        assert_eq!(buffers.events.base(), 5);
-    }
-
-    #[test]
-    fn non_contiguous_history_is_ignored() {
-        for before in [vec![6, 7, 8], vec![7, 9, 10], vec![]] {
-            let mut buffers = buffers(8, 10, 10);
-            buffers.events.prefill(before.into_iter().map(event).collect());
-            assert_eq!(buffers.events.base(), 10);
-        }
-    }
-
-    #[test]
-    fn latest_frames_coalesce_and_skipped_chat_is_counted() {
-        let mut buffers = buffers(8, 0, 0);
-        let mut at = buffers.cursor(0);
-        buffers.clock.set("clock1".into());
-        buffers.clock.set("clock2".into());
-        for n in 1..=6 {
-            buffers.chat.push((1, n), format!("c{n}").into());
-        }
-        let (frames, outcome) = read(&buffers, &mut at);
-        assert_eq!(frames, ["clock2", "c3", "c4", "c5", "c6"]);
-        assert_eq!(outcome.skipped, 2);
-        assert!(read(&buffers, &mut at).0.is_empty());
-    }
-
-    /// An operation on a room with one viewer.
-    #[derive(Clone, Debug)]
-    enum Op {
-        Events(u64),
-        /// The feed restarts this far past the end of the buffer, optionally in a new epoch.
-        Restart(u64, bool),
-        Read,
-    }
-
-    fn op() -> impl proptest::strategy::Strategy<Value = Op> {
-        use proptest::prelude::*;
-        prop_oneof![
-            5 => (1u64..20).prop_map(Op::Events),
-            1 => (0u64..5, any::<bool>()).prop_map(|(by, epoch)| Op::Restart(by, epoch)),
-            4 => Just(Op::Read),
-        ]
-    }
-
-    proptest::proptest! {
-        /// A viewer gets every event once and in order, or is told to take a snapshot.
-        #[test]
-        fn a_viewer_never_misses_an_event_silently(ops in proptest::collection::vec(op(), 1..80), cap in 1usize..40) {
-            let mut buffers = buffers(cap, 0, 0);
-            let mut at = buffers.cursor(0);
-            let mut last_read = 0;
-            for step in ops.into_iter().chain(std::iter::repeat_n(Op::Read, 4)) {
-                match step {
-                    Op::Events(n) => {
-                        let last = buffers.events.last;
-                        push(&mut buffers, last + 1, last + n);
-                    }
-                    Op::Restart(by, other) => {
-                        let epoch = buffers.events.epoch + u64::from(other);
-                        let offset = buffers.events.last + by;
-                        buffers.events.restart(FeedPosition { epoch, offset });
-                    }
-                    Op::Read => {
-                        let (frames, outcome) = read(&buffers, &mut at);
-                        for frame in frames.iter().filter(|f| f.starts_with('e')) {
-                            last_read += 1;
-                            proptest::prop_assert_eq!(frame, &format!("e{last_read}"));
-                        }
-                        if outcome.snapshot {
-                            // Restart from a snapshot of the current state.
-                            last_read = buffers.events.last;
-                            at = buffers.after_snapshot(&at, last_read);
-                        }
-                    }
-                }
+        if is_out_of_reach || at.generation != self.events.generation {
+            // In state mode a `state` frame moves the client's resume offset, so it must not omit any events.
+            let state = self.latest.as_deref().filter(|_| request.mode == Mode::Events);
+            out.extend(state.map(LatestState::frame));
+            outcome.snapshot = true;
+        } else if request.mode == Mode::Events {
+            for entry in self.events.between(at.seq, head.seq).take(request.limit) {
+                out.push(entry.frame.clone());
+                at.seq += 1;
             }
-            while read(&buffers, &mut at).1.more {}
-            proptest::prop_assert_eq!(at.seq, buffers.events.last, "a viewer that reads gets to the end");
+            outcome.more = at.seq < head.seq;
+        } else if let Some(state) = head.state.as_ref().filter(|_| at.seq < head.seq) {
+            out.push(state.encode(Some(self.events.summary(at.seq, head.seq))));
+            at.seq = head.seq;
         }
+        outcome
     }
 }

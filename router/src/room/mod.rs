@@ -1,9 +1,9 @@
 //! Per-auction fan-out: one upstream feed serves any number of viewers on this edge.
 //!
 //! A [`Room`] follows an auction's events, clock and chat (`feed`), buffers the encoded frames (`event_buffer`) and
-//! wakes its viewers (`fanout`). Each viewer reads at its own pace through a [`Subscription`]. A new viewer resumes
-//! after an offset if all later events are available. Otherwise it starts from a snapshot, which is encoded once per
-//! version.
+//! writes them to its viewers (`fanout`). A slow viewer reads at its own pace through its [`Subscription`]. A new
+//! viewer resumes after an offset if all later events are available. Otherwise it starts from a snapshot, which is
+//! encoded once per version.
 //!
 //! Snapshots need no synchronization with the feed: the buffer holds the events after whichever version was read, and
 //! the viewer continues from there.
@@ -11,18 +11,21 @@
 //! Rooms hold no authoritative state and do no authorization. See [`crate::ws`] for that.
 
 pub(crate) mod audience;
+mod chat_buffer;
+mod chat_sampler;
 mod event_buffer;
 mod fanout;
 mod feed;
 mod names;
 mod publish;
 mod shared_view;
+mod subscription;
 mod ticker;
 pub(crate) mod users;
 
 pub(crate) use feed::ChatRefusal;
 
-use self::audience::{Audience, Viewer};
+use self::audience::Audience;
 use crate::{
     account_store::AccountStore,
     dto::{AuctionBody, event_body},
@@ -38,9 +41,10 @@ use crate::{
 };
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
-use event_buffer::{ChatRing, EventBuffer, LatestFrame, RoomState};
-pub(crate) use event_buffer::{Cursor, ReadOutcome};
+pub(crate) use event_buffer::{Cursor, Mode};
+use event_buffer::{RoomState, Topic};
 use fanout::Fanout;
+pub(crate) use fanout::Outlet;
 use parking_lot::Mutex;
 use placement::ShardId;
 use std::{
@@ -51,8 +55,9 @@ use std::{
     },
     time::{Duration, Instant},
 };
+pub(crate) use subscription::{RoomGuard, Subscription};
 use tokio::{
-    sync::{Notify, mpsc, watch},
+    sync::{mpsc, watch},
     time,
 };
 use tokio_util::sync::CancellationToken;
@@ -96,7 +101,8 @@ pub(crate) struct Room {
     pub(crate) shard: ShardId,
     registry: Arc<Rooms>,
     status: watch::Sender<RoomStatus>,
-    buffers: Mutex<RoomState>,
+    buffers: Arc<Mutex<RoomState>>,
+    chat_filter: Mutex<publish::ChatFilter>,
     cached_view: Mutex<Option<CachedView>>,
     /// Serializes snapshot reads, so that concurrent viewers share one result.
     snapshot_lock: tokio::sync::Mutex<()>,
@@ -112,6 +118,8 @@ pub(crate) struct Room {
     deadline: AtomicU64,
     /// The auction is live or paused, so viewers get clock frames.
     live: AtomicBool,
+    /// The latest clock frame reports a stall.
+    is_clock_held: AtomicBool,
     stop: CancellationToken,
     encoded: AtomicU64,
     /// Viewers on other edges.
@@ -134,33 +142,28 @@ pub(crate) struct Room {
 impl Room {
     fn new(registry: Arc<Rooms>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
         let options = &registry.options;
-        let buffers = RoomState {
-            events: EventBuffer::new(options.event_buffer_len),
-            latest: None,
-            changed: LatestFrame::default(),
-            clock: LatestFrame::default(),
-            counts: LatestFrame::default(),
-            names: LatestFrame::default(),
-            settings: LatestFrame::default(),
-            reactions: LatestFrame::default(),
-            extra: Default::default(),
-            chat: ChatRing::new(options.chat_buffer_len),
-        };
+        let buffers = Arc::new(Mutex::new(RoomState::new(
+            options.event_buffer_len,
+            options.chat_buffer_len,
+        )));
+        let fanout = Fanout::new(&id, &buffers, options.viewer_lag_max);
         Room {
             shard: registry.routes.shard_of(&id),
             id,
             registry,
             status: watch::channel(RoomStatus::Opening).0,
-            buffers: Mutex::new(buffers),
+            buffers,
+            chat_filter: Mutex::default(),
             cached_view: Mutex::new(None),
             snapshot_lock: tokio::sync::Mutex::new(()),
             head: watch::channel(0).0,
-            fanout: Fanout::default(),
+            fanout,
             audience: Mutex::default(),
             guards: AtomicUsize::new(0),
             expected: AtomicU64::new(0),
             deadline: AtomicU64::new(0),
             live: AtomicBool::new(false),
+            is_clock_held: AtomicBool::new(false),
             stop: CancellationToken::new(),
             encoded: AtomicU64::new(0),
             remote_viewers: AtomicU64::new(0),
@@ -186,9 +189,7 @@ impl Room {
     #[allow(dead_code, reason = "an extension point")]
     pub(crate) fn publish_latest(&self, key: &'static str, frame: &ServerFrame<'_>) {
         let frame = self.encode(frame);
-        let mut buffers = self.buffers.lock();
-        let version = buffers.extra.values().map(|(version, _)| *version).max().unwrap_or(0);
-        buffers.extra.insert(key, (version + 1, frame));
+        self.buffers.lock().frames.set(Topic::Other(key), frame);
         self.fanout.wake();
     }
 
@@ -207,6 +208,17 @@ impl Room {
     /// Number of people watching on this edge.
     pub(crate) fn people(&self) -> usize {
         self.audience.lock().people()
+    }
+
+    /// Number of people watching on all edges.
+    fn total_viewers(&self) -> u64 {
+        self.people() as u64 + self.remote_viewers.load(Ordering::Relaxed)
+    }
+
+    /// The seller, once the room is open.
+    fn seller(&self) -> Option<Id> {
+        let cached = self.cached_view.lock();
+        cached.as_ref().map(|cached| cached.view.definition.seller.clone())
     }
 
     /// Number of subscriptions on this edge.
@@ -281,24 +293,24 @@ impl Room {
     }
 
     /// Resumes after `from` if possible. Otherwise starts from a snapshot that is no older than `from`.
-    pub(crate) async fn start(&self, from: Option<FeedPosition>) -> Result<StartPoint, Problem> {
-        let mut at_least = 0;
-        if let Some(from) = from {
-            if let Some(start) = self.resume(from).await {
-                return Ok(start);
+    pub(crate) async fn start(&self, from: Option<FeedPosition>, mode: Mode) -> Result<StartPoint, Problem> {
+        let Some(from) = from else {
+            return self.snapshot(0).await;
+        };
+        let mut start = match self.resume(from, mode).await {
+            Some(start) => start,
+            None => {
+                // An offset from another epoch is meaningless.
+                let is_same_epoch = self.buffers.lock().events.epoch == from.epoch;
+                self.snapshot(if is_same_epoch { from.offset } else { 0 }).await?
             }
-            // An offset from another epoch is meaningless.
-            at_least = if self.buffers.lock().events.epoch == from.epoch {
-                from.offset
-            } else {
-                0
-            };
-        }
-        self.snapshot(at_least).await
+        };
+        start.cursor.replay_deletions();
+        Ok(start)
     }
 
-    /// Resumes with all events after `from`, or returns `None`.
-    async fn resume(&self, from: FeedPosition) -> Option<StartPoint> {
+    /// Resumes with all events after `from`, or returns `None`. State mode fetches none, because a snapshot is shared.
+    async fn resume(&self, from: FeedPosition, mode: Mode) -> Option<StartPoint> {
         // Changes before the first event have no sequence number, so offset 0 cannot be resumed.
         if from.offset == 0 || self.buffers.lock().events.epoch != from.epoch {
             return None;
@@ -315,6 +327,9 @@ impl Room {
         let mut frames = vec![encode(&resumed)];
         let mut seq = from.offset;
         if base > seq {
+            if mode == Mode::State {
+                return None;
+            }
             let events = self.fetch_events(seq, base - seq).await?;
             frames.extend(events.iter().map(|e| {
                 self.encode(&ServerFrame::Event {
@@ -399,91 +414,6 @@ impl Room {
             cursor: buffers.cursor(seq),
             frames: vec![frame.clone()],
         })
-    }
-}
-
-/// Keeps a room open.
-pub(crate) struct RoomGuard(Arc<Room>);
-
-impl RoomGuard {
-    pub(crate) fn room(&self) -> &Arc<Room> {
-        &self.0
-    }
-
-    /// Subscribes a viewer, whose `wake` is notified of every update.
-    pub(crate) fn subscribe(self, wake: Arc<Notify>, cursor: Cursor, viewer: Viewer) -> Subscription {
-        if let Viewer::Anonymous(who) | Viewer::User(who) = viewer {
-            self.0.add_viewer(who);
-        }
-        self.0.audience.lock().enter(viewer);
-        Subscription {
-            viewer,
-            number: self.0.fanout.register(wake),
-            guard: self,
-            cursor,
-        }
-    }
-}
-
-impl Drop for RoomGuard {
-    fn drop(&mut self) {
-        self.0.guards.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// A viewer's subscription to a room.
-pub(crate) struct Subscription {
-    guard: RoomGuard,
-    number: u64,
-    viewer: Viewer,
-    cursor: Cursor,
-}
-
-impl Subscription {
-    pub(crate) fn room(&self) -> &Arc<Room> {
-        &self.guard.0
-    }
-
-    /// Counts this subscription as `viewer` from now on, after a sign-in.
-    pub(crate) fn identify(&mut self, viewer: Viewer) {
-        if self.viewer != Viewer::Background {
-            let mut audience = self.guard.0.audience.lock();
-            audience.leave(std::mem::replace(&mut self.viewer, viewer));
-            audience.enter(viewer);
-        }
-    }
-
-    /// Appends a bounded batch of unseen frames.
-    pub(crate) fn read(&mut self, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
-        self.guard.0.buffers.lock().read(&mut self.cursor, lag_max, out)
-    }
-
-    /// Like `read` but without events, for use while a snapshot is pending.
-    pub(crate) fn read_non_events(&mut self, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
-        let mut outcome = ReadOutcome::default();
-        self.guard
-            .0
-            .buffers
-            .lock()
-            .read_non_events(&mut self.cursor, &mut outcome, out);
-        outcome
-    }
-
-    /// Continues after a catch-up snapshot.
-    pub(crate) fn after_snapshot(&mut self, start: &StartPoint) {
-        self.cursor = self
-            .guard
-            .0
-            .buffers
-            .lock()
-            .after_snapshot(&self.cursor, start.cursor.seq);
-    }
-}
-
-impl Drop for Subscription {
-    fn drop(&mut self) {
-        self.guard.0.fanout.leave(self.number);
-        self.guard.0.audience.lock().leave(self.viewer);
     }
 }
 

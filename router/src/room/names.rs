@@ -2,7 +2,7 @@
 //!
 //! Guests are skipped, because their ids contain their names.
 
-use super::Room;
+use super::{Room, event_buffer::Topic};
 use crate::{frames::ServerFrame, util::ids::is_registered};
 use auction::{Event, Id};
 use std::{
@@ -55,7 +55,9 @@ pub(super) async fn publish_names(room: Arc<Room>, mut lookups: mpsc::Receiver<I
         }
         published.retain(|(known, _)| *known != id);
         if published.len() >= MAX_NAMES {
-            published.pop_front();
+            // Only a snapshot queues the seller, so that name would never come back.
+            let is_seller_oldest = published.front().map(|(id, _)| id) == room.seller().as_ref();
+            published.remove(usize::from(is_seller_oldest));
         }
         published.push_back((id, name));
         let names = published
@@ -66,7 +68,7 @@ pub(super) async fn publish_names(room: Arc<Room>, mut lookups: mpsc::Receiver<I
             a: room.id.as_str(),
             names,
         });
-        room.buffers.lock().names.set(frame);
+        room.buffers.lock().frames.set(Topic::Names, frame);
         room.fanout.wake();
     }
 }

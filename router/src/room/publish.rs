@@ -2,7 +2,8 @@
 
 use super::{
     Room, RoomStatus,
-    event_buffer::{LatestState, PushOutcome},
+    chat_sampler::ChatSampler,
+    event_buffer::{LatestState, PushOutcome, Topic},
     ticker::publish_clock,
 };
 use crate::{
@@ -10,9 +11,13 @@ use crate::{
     frames::ServerFrame,
     metrics,
     ports::{ChatEvent, ChatMessage},
+    presence::viewer_hash,
 };
-use auction::{AuctionView, Event, EventKind, FeedPosition, Phase};
-use std::sync::{Arc, atomic::Ordering};
+use auction::{AuctionView, Event, EventKind, FeedPosition, Id, Phase};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
 
 /// Applies a snapshot, which starts the feed or replaces a position that could not be resumed.
 /// `recent` holds the events just before it, for display.
@@ -37,7 +42,7 @@ pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: A
         buffers.events.restart(position);
         if buffers.events.generation != generation {
             buffers.events.prefill(recent);
-            buffers.latest = Some(LatestState::of(&view));
+            buffers.latest = Some(Arc::new(LatestState::of(&view)));
             if generation > 0 {
                 metrics::feed_resubscribed(true);
                 // The old epoch's view may have a higher seq and must not win over this one.
@@ -76,7 +81,7 @@ pub(super) fn publish_change(room: &Arc<Room>, view: AuctionView) {
     };
     let frame = room.encode(&message);
     room.cache_view(view);
-    room.buffers.lock().changed.set(frame);
+    room.buffers.lock().frames.set(Topic::Changed, frame);
     room.fanout.wake();
 }
 
@@ -100,16 +105,11 @@ pub(super) fn publish_event(room: &Arc<Room>, event: Arc<Event>) -> bool {
         event: event_body(&event),
     });
     room.queue_names_of(&event);
-    let latest = LatestState::new(&event, least);
     let seq = event.seq;
     let moved = room.deadline.swap(event.ends_at.0, Ordering::Relaxed) != event.ends_at.0;
     let closed = matches!(event.kind, EventKind::Close { .. });
     room.live.store(!closed, Ordering::Relaxed);
-    {
-        let mut buffers = room.buffers.lock();
-        buffers.events.push(event, frame);
-        buffers.latest = Some(latest);
-    }
+    room.buffers.lock().push_event(event, frame, least);
     room.head.send_replace(seq);
     if moved {
         publish_clock(room);
@@ -120,6 +120,24 @@ pub(super) fn publish_event(room: &Arc<Room>, event: Arc<Event>) -> bool {
         room.fanout.wake();
     }
     true
+}
+
+/// Selects the chat messages that a large room shows to everybody.
+#[derive(Default)]
+pub(super) struct ChatFilter {
+    moderators: BTreeSet<Id>,
+    sampler: ChatSampler,
+}
+
+fn is_shown_to_all(room: &Room, message: &ChatMessage, author: u64) -> bool {
+    if room.total_viewers() < room.registry.options.chat_sample_viewers
+        || message.is_announcement
+        || room.seller().as_ref() == Some(&message.from)
+    {
+        return true;
+    }
+    let mut filter = room.chat_filter.lock();
+    filter.moderators.contains(&message.from) || filter.sampler.admit(author, room.registry.uptime.ms())
 }
 
 /// Publishes a chat message, a deletion, new settings or reaction totals. Ignores duplicates.
@@ -134,7 +152,7 @@ pub(super) fn publish_chat(room: &Room, message: &ChatMessage) {
             fire,
             wow,
         });
-        room.buffers.lock().reactions.set(frame);
+        room.buffers.lock().frames.set(Topic::Reactions, frame);
         room.fanout.wake();
         return;
     }
@@ -143,7 +161,8 @@ pub(super) fn publish_chat(room: &Room, message: &ChatMessage) {
             a: room.id.as_str(),
             house: ChatSettingsBody::from(&**house),
         });
-        room.buffers.lock().settings.set(frame);
+        room.chat_filter.lock().moderators.clone_from(&house.moderators);
+        room.buffers.lock().frames.set(Topic::Settings, frame);
         room.fanout.wake();
         return;
     }
@@ -168,7 +187,12 @@ pub(super) fn publish_chat(room: &Room, message: &ChatMessage) {
             a: room.id.as_str(),
             chat: ChatBody::from(message),
         });
-        room.buffers.lock().chat.push(position, frame);
+        let author = viewer_hash(message.from.as_str());
+        if is_shown_to_all(room, message, author) {
+            room.buffers.lock().chat.push(position, frame);
+        } else {
+            room.buffers.lock().chat.withhold(position, author, frame);
+        }
     }
     room.fanout.wake();
 }

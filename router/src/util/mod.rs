@@ -1,6 +1,7 @@
 //! General-purpose building blocks that depend on nothing else in this crate.
 
 pub(crate) mod cache_capacity;
+pub(crate) mod frame_buffer;
 pub(crate) mod ids;
 pub(crate) mod rate_limit;
 pub(crate) mod renamed_fields;

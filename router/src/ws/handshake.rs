@@ -1,6 +1,6 @@
 //! Accepts WebSocket connections: the origin check, connection limits and the upgrade.
 
-use super::{SocketState, serve};
+use super::{SocketState, serve, upgrade::Upgrade};
 use crate::{
     http::{
         Peer,
@@ -10,10 +10,7 @@ use crate::{
 };
 use axum::{
     body::Body,
-    extract::{
-        State,
-        ws::{WebSocketUpgrade, rejection::WebSocketUpgradeRejection},
-    },
+    extract::{State, ws::rejection::WebSocketUpgradeRejection},
     http::{HeaderMap, HeaderValue, header},
     response::{IntoResponse, Response},
 };
@@ -24,9 +21,6 @@ use std::{
 
 /// Retry delay for an address with too many connections.
 const RETRY_AFTER_MS: u64 = 2_000;
-
-/// Small frames are coalesced into writes of about this size. Once allocated, the buffer stays with the socket.
-const WRITE_BUFFER_BYTES: usize = 2048;
 
 /// A problem with the edges to try instead.
 #[derive(serde::Serialize)]
@@ -41,7 +35,7 @@ pub(crate) async fn connect(
     State(state): State<Arc<SocketState>>,
     Peer(peer): Peer,
     headers: HeaderMap,
-    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+    upgrade: Result<Upgrade, WebSocketUpgradeRejection>,
 ) -> Response {
     let origin = headers.get(header::ORIGIN).map(HeaderValue::to_str);
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
@@ -104,7 +98,7 @@ impl SocketState {
 }
 
 /// Upgrades to a WebSocket if the connection limits allow it.
-fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
+fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: Upgrade) -> Response {
     if *state.draining.borrow() {
         return state.refusal("this edge is shutting down");
     }
@@ -115,21 +109,10 @@ fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: WebSocketUpgrade) -> R
         metrics::limited("socket");
         return Problem::rate(RETRY_AFTER_MS).into_response();
     };
-    // The default buffers cost 134 KiB per idle viewer, and these less than 5 KiB. A frame somewhat above `frame_max`
-    // gets an error frame. Above this limit the library drops the connection.
-    let limit = state.options.frame_max * 4;
-    upgrade
-        .read_buffer_size(1024)
-        .write_buffer_size(WRITE_BUFFER_BYTES)
-        .max_message_size(limit)
-        .max_frame_size(limit)
-        .on_upgrade(move |socket| {
-            let serving = Box::pin(serve(state, peer, socket));
-            async move {
-                serving.await;
-                drop(guard);
-            }
-        })
+    upgrade.on_upgrade(move |stream| async move {
+        serve(state, peer, stream).await;
+        drop(guard);
+    })
 }
 
 /// Counts a connection against the limits, from before the upgrade until it closes.

@@ -18,8 +18,7 @@ use crate::{
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Freshness},
     presence,
-    room::RoomGuard,
-    room::audience::Viewer,
+    room::{Mode, RoomGuard, StartPoint, audience::Viewer},
 };
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime,
@@ -140,6 +139,9 @@ impl Session {
             (Ok(_), Ok(_)) => None,
             _ => return self.strike("epoch and offset must be unsigned integers"),
         };
+        let Some(mode) = join_mode(fields) else {
+            return self.strike("mode must be events or state");
+        };
         self.joined.retain(|s| s.auction != a);
         let joins_max = self.state.options.joins_max;
         // Pending joins count too, even for auctions that the client has left, because each holds a task.
@@ -153,30 +155,20 @@ impl Session {
             return Flow::Continue;
         };
         self.joins += 1;
+        // Most sockets join one auction.
+        self.joined.reserve_exact(1);
         self.joined.push(Joined {
             auction: a.clone(),
             join: self.joins,
+            mode,
+            is_background: fields.get("background").and_then(Value::as_bool) == Some(true),
             subscription: None,
-            waiting: false,
         });
         let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
         let user = self.user.as_ref().map(|u| (u.id.clone(), u.rights));
-        let is_background = fields.get("background").and_then(Value::as_bool) == Some(true);
-        let user = (
-            user,
-            if is_background {
-                Viewer::Background
-            } else {
-                self.viewer()
-            },
-        );
         tokio::spawn(async move {
-            match enter(&state, &a, user, from, &replies).await {
-                Ok((subscription, frames)) => replies.push_reply(Reply::Joined {
-                    join,
-                    subscription,
-                    frames,
-                }),
+            match enter(&state, &a, user, from, mode).await {
+                Ok((guard, start)) => replies.push_reply(Reply::Joined { join, guard, start }),
                 Err(problem) => {
                     replies.push(encode(&ServerFrame::Problem {
                         problem,
@@ -199,7 +191,7 @@ impl Session {
         Flow::Continue
     }
 
-    fn viewer(&self) -> Viewer {
+    pub(super) fn viewer(&self) -> Viewer {
         match &self.user {
             Some(user) => Viewer::User(presence::viewer_hash(user.id.as_str())),
             None => Viewer::Anonymous(presence::viewer_hash(&self.peer.to_string())),
@@ -391,14 +383,14 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
     messages
 }
 
-/// Authorizes the viewer, subscribes to the room and returns the initial frames.
+/// Authorizes the viewer and returns the room and the starting point.
 async fn enter(
     state: &Arc<SocketState>,
     a: &AuctionId,
-    (user, viewer): (Option<(Id, Rights)>, Viewer),
+    user: Option<(Id, Rights)>,
     from: Option<FeedPosition>,
-    replies: &ReplyQueue,
-) -> Result<(Box<super::Subscription>, Vec<Utf8Bytes>), Problem> {
+    mode: Mode,
+) -> Result<(RoomGuard, StartPoint), Problem> {
     let guard: RoomGuard = state.rooms.enter(a).await?;
     let check = |view: &AuctionView| authorize_view(view, user.as_ref().map(|(id, rights)| (id, *rights)));
     if guard.room().private_view().is_some_and(|view| check(&view).is_err()) {
@@ -407,11 +399,8 @@ async fn enter(
             .room()
             .cache_view(authorize_read(&state.routes, a, Freshness::Linearizable, check).await?);
     }
-    let start = guard.room().start(from).await?;
-    Ok((
-        Box::new(guard.subscribe(replies.wake.clone(), start.cursor, viewer)),
-        start.frames,
-    ))
+    let start = guard.room().start(from, mode).await?;
+    Ok((guard, start))
 }
 
 fn verdict(a: &AuctionId, id: &Id, outcome: Result<VerdictBody, Problem>) -> Utf8Bytes {
@@ -443,6 +432,15 @@ fn parse_plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<ShardTime
     let valid = frame.t == "bid" && frame.amount <= MONEY_MAX && frame.max.is_none();
     let (a, id) = (Id::parse(frame.a)?, Id::parse(frame.id)?);
     valid.then_some((a, id, frame.amount, frame.sent.map(ShardTime)))
+}
+
+fn join_mode(fields: &Fields) -> Option<Mode> {
+    match fields.get("mode") {
+        None | Some(Value::Null) => Some(Mode::Events),
+        Some(mode) if mode == "events" => Some(Mode::Events),
+        Some(mode) if mode == "state" => Some(Mode::State),
+        Some(_) => None,
+    }
 }
 
 fn id(fields: &Fields, key: &str) -> Option<Id> {

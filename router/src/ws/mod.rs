@@ -1,23 +1,27 @@
 //! A viewer's WebSocket session, which multiplexes many auctions with bounded memory.
 //!
-//! A session is one task. It delegates slow work (joins, bids, chat) to helper tasks, which put their results in its
-//! reply queue. After each wake-up it writes the reply queue first, because verdicts are never dropped, and then each
-//! subscription's unread frames. While a write to a slow viewer blocks, only verdicts queue up. The viewer later skips
-//! to the latest state and a snapshot.
+//! A session is one task, which sleeps while its rooms' fan-out rounds write to the socket. It delegates slow work
+//! (joins, bids, chat) to helper tasks, which put their results in its reply queue. After each wake-up it claims the
+//! socket and writes the reply queue first, because verdicts are never dropped, and then each subscription's unread
+//! frames. While a write to a slow viewer blocks, only verdicts queue up. The viewer later skips to the latest state.
 //!
 //! ```text
 //!   client --frame--> inbound --spawn--> routing (bid) --verdict--.
 //!                       |                                         v
 //!                       '--spawn--> room (join) --start--> [ reply queue ] --.
-//!                                   room state --wake--> subscriptions ------+--> client
+//!                       fan-out round --+--socket busy--> subscriptions -----+--> connection --> client
+//!                                       '--------------------------------------------^
 //! ```
 //!
 //! Tokens are sent in frames, never in cookies, which rules out cross-site WebSocket hijacking.
 
+mod connection;
 pub(crate) mod handshake;
 mod inbound;
 mod latency;
+mod reader;
 mod reply_queue;
+mod upgrade;
 mod watches;
 
 use crate::{
@@ -30,28 +34,32 @@ use crate::{
     options::Options,
     ports::{ChatMessage, Streams},
     rate_limits::RateLimits,
-    room::{Rooms, StartPoint, Subscription, users::UserRegistration},
+    room::{Mode, RoomGuard, Rooms, StartPoint, Subscription, audience::Viewer, users::UserRegistration},
     routing::ShardRouter,
     util::{
+        frame_buffer::FrameBuffer,
         rate_limit::TokenBuckets,
         time::{Uptime, wall_ms},
     },
 };
 use auction::{AuctionId, Command, Id};
-use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket};
-use futures_util::{FutureExt as _, SinkExt as _};
+use connection::{Connection, UpgradedStream};
 use parking_lot::Mutex;
+use reader::{MessageReader, Received};
 use reply_queue::{InFlightGuard, Reply, ReplyQueue};
 use std::{
     collections::HashMap,
+    future::poll_fn,
     net::IpAddr,
     sync::{Arc, atomic::AtomicUsize},
+    task::{Context, Poll, Waker},
     time::{Duration, Instant},
 };
 use tokio::{
     sync::{mpsc, watch},
     time,
 };
+use tokio_tungstenite::tungstenite::Message;
 
 /// State shared by all WebSocket sessions.
 pub(crate) struct SocketState {
@@ -115,16 +123,15 @@ enum Flow {
     Gone,
 }
 
-async fn serve(state: Arc<SocketState>, peer: IpAddr, mut socket: WebSocket) {
-    let mut session = Session::new(state, peer);
+async fn serve(state: Arc<SocketState>, peer: IpAddr, stream: UpgradedStream) {
+    let mut session = Session::new(state, peer, stream);
     session.greet();
-    if let Some(close) = session.run(&mut socket).await {
+    if let Some(close) = session.run().await {
         metrics::closed(close as u16);
-        let frame = CloseFrame {
-            code: close as u16,
-            reason: close.reason().into(),
-        };
-        let _ = time::timeout(Duration::from_secs(1), socket.send(Message::Close(Some(frame)))).await;
+        let mut out = FrameBuffer::default();
+        out.push_close(close as u16, close.reason());
+        session.connection.queue(out.bytes);
+        let _ = time::timeout(Duration::from_secs(1), session.connection.flush()).await;
     }
 }
 
@@ -135,27 +142,21 @@ fn throttle_delay(lag: Duration, threshold: Duration, messages: usize) -> Option
     Some(beyond.saturating_mul(messages).min(MAX_THROTTLE))
 }
 
-/// Writes the frames with a single flush.
-async fn write(socket: &mut WebSocket, out: Vec<Message>) -> Result<(), axum::Error> {
-    for message in out {
-        socket.feed(message).await?;
-    }
-    socket.flush().await
-}
-
 /// A joined auction. `join` tells repeated joins of the same auction apart.
 struct Joined {
     auction: AuctionId,
     join: u64,
+    mode: Mode,
+    is_background: bool,
     /// `None` while the join is pending.
     subscription: Option<Subscription>,
-    /// A snapshot is pending, and no events are sent until it arrives.
-    waiting: bool,
 }
 
 struct Session {
     state: Arc<SocketState>,
     peer: IpAddr,
+    connection: Arc<Connection>,
+    reader: MessageReader,
     user: Option<User>,
     /// Lets other features send frames to this user.
     registration: Option<UserRegistration>,
@@ -181,11 +182,14 @@ struct Session {
 }
 
 impl Session {
-    fn new(state: Arc<SocketState>, peer: IpAddr) -> Session {
+    fn new(state: Arc<SocketState>, peer: IpAddr, stream: UpgradedStream) -> Session {
         let replies = Arc::new(ReplyQueue::new(state.options.verdict_bytes_max));
         let per_s = u64::from(state.options.frames_per_s);
         let rate_limiter = TokenBuckets::new(per_s * 60, per_s * 4, 1);
         Session {
+            connection: Arc::new(Connection::new(stream, replies.wake.clone())),
+            // A frame somewhat above `frame_max` gets an error frame. A much larger one is not even buffered.
+            reader: MessageReader::new(state.options.frame_max * 4),
             state,
             peer,
             user: None,
@@ -223,14 +227,14 @@ impl Session {
         self.replies.push(encode(frame));
     }
 
-    async fn run(&mut self, socket: &mut WebSocket) -> Option<Close> {
+    async fn run(&mut self) -> Option<Close> {
         let mut drain_signal = self.state.draining.subscribe();
         // Created outside the loop, because a session wakes twice per bid.
         let mut draining = std::pin::pin!(drain_signal.wait_for(|d| *d));
         let mut timer = std::pin::pin!(time::sleep_until(self.next_deadline().into()));
         loop {
             let flow = tokio::select! {
-                message = socket.recv() => self.messages(message, socket),
+                message = poll_fn(|cx| self.reader.poll_next(&self.connection, cx)) => self.messages(message),
                 () = self.replies.wake.notified() => Flow::Continue,
                 () = &mut timer => {
                     let flow = self.on_timer();
@@ -249,15 +253,16 @@ impl Session {
             if next < timer.deadline().into_std() {
                 timer.as_mut().reset(next.into());
             }
-            let flushed = self.flush_batch(socket).await;
-            let batch = std::mem::take(&mut self.batch_len);
-            if batch > 1 {
-                self.throttle(batch).await;
-            }
+            let flushed = self.flush_batch().await;
             match (flow, flushed) {
                 (Flow::Close(close), Flow::Continue) | (_, Flow::Close(close)) => return Some(close),
                 (Flow::Gone, _) | (_, Flow::Gone) => return None,
-                (Flow::Continue, Flow::Continue) => {}
+                // A closing session keeps its claim, so that no round writes after the close frame.
+                (Flow::Continue, Flow::Continue) => self.connection.release(),
+            }
+            let batch = std::mem::take(&mut self.batch_len);
+            if batch > 1 {
+                self.throttle(batch).await;
             }
         }
     }
@@ -276,14 +281,15 @@ impl Session {
     }
 
     /// Handles a message and those already buffered behind it, so that their immediate replies share one write.
-    fn messages(&mut self, first: Option<Result<Message, axum::Error>>, socket: &mut WebSocket) -> Flow {
+    fn messages(&mut self, first: Received) -> Flow {
         let mut flow = self.message(first);
         self.batch_len = 1;
         for _ in 1..READ_BATCH {
             if !matches!(flow, Flow::Continue) {
                 break;
             }
-            let Some(next) = socket.recv().now_or_never() else {
+            let mut cx = Context::from_waker(Waker::noop());
+            let Poll::Ready(next) = self.reader.poll_next(&self.connection, &mut cx) else {
                 break;
             };
             flow = self.message(next);
@@ -292,7 +298,7 @@ impl Session {
         flow
     }
 
-    fn message(&mut self, message: Option<Result<Message, axum::Error>>) -> Flow {
+    fn message(&mut self, message: Received) -> Flow {
         let message = match message {
             None => return Flow::Gone,
             // The frame exceeds the library's limit or is not valid UTF-8.
@@ -317,7 +323,7 @@ impl Session {
                 self.strike("frames must be text");
                 Flow::Close(Close::Malformed)
             }
-            Message::Ping(_) | Message::Pong(_) => Flow::Continue,
+            Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => Flow::Continue,
             Message::Close(_) => Flow::Gone,
         }
     }
@@ -360,63 +366,52 @@ impl Session {
         Flow::Continue
     }
 
-    /// Writes a bounded batch: queued replies first, then room frames.
-    async fn flush_batch(&mut self, socket: &mut WebSocket) -> Flow {
+    /// Claims the socket and writes a bounded batch.
+    async fn flush_batch(&mut self) -> Flow {
+        self.connection.claim();
         if self.replies.has_overflowed() {
             return Flow::Close(Close::Slow);
         }
-        let mut out = Vec::new();
-        for item in self.replies.take() {
-            match item {
-                Reply::Frame(frame) => out.push(Message::Text(frame)),
-                Reply::Ping => out.push(Message::Ping(axum::body::Bytes::new())),
-                Reply::Joined {
-                    join,
-                    subscription,
-                    frames,
-                } => self.on_joined(join, *subscription, frames, &mut out),
-                Reply::Refused { join } => self.joined.retain(|s| s.join != join),
-                Reply::Snapshot { join, start } => self.on_snapshot(join, start, &mut out),
-            }
+        self.queue_batch();
+        let timeout = Duration::from_millis(self.state.options.write_timeout_ms);
+        match time::timeout(timeout, self.connection.flush()).await {
+            Ok(Ok(())) => Flow::Continue,
+            Ok(Err(_)) => Flow::Gone,
+            Err(_) => Flow::Close(Close::Slow),
         }
-        let mut frames: Vec<Utf8Bytes> = Vec::new();
-        let mut more = false;
-        for i in 0..self.joined.len() {
-            more |= self.read(i, &mut frames);
-        }
-        out.extend(frames.into_iter().map(Message::Text));
-        metrics::sent(out.len() as u64);
-        if !out.is_empty() {
-            let timeout = Duration::from_millis(self.state.options.write_timeout_ms);
-            match time::timeout(timeout, write(socket, out)).await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) => return Flow::Gone,
-                Err(_) => return Flow::Close(Close::Slow),
-            }
-        }
-        if more {
-            self.replies.wake.notify_one();
-        }
-        Flow::Continue
     }
 
-    /// Reads one subscription's batch and returns whether it has more.
-    fn read(&mut self, i: usize, frames: &mut Vec<Utf8Bytes>) -> bool {
-        let entry = &mut self.joined[i];
-        let Some(subscription) = &mut entry.subscription else {
-            return false;
+    /// Queues the replies first, then room frames, and last the pongs and the reply to a close frame.
+    fn queue_batch(&mut self) {
+        let mut out = FrameBuffer::default();
+        for item in self.replies.take() {
+            match item {
+                Reply::Frame(frame) => out.push_text(&frame),
+                Reply::Ping => out.push_ping(),
+                Reply::Joined { join, guard, start } => self.on_joined(join, guard, &start, &mut out),
+                Reply::Refused { join } => self.joined.retain(|s| s.join != join),
+                Reply::Snapshot { join, start } => self.on_snapshot(join, start.as_ref(), &mut out),
+            }
+        }
+        for entry in &self.joined {
+            self.read(entry, &mut out);
+        }
+        metrics::sent(out.frames);
+        out.bytes.append(&mut self.reader.take_control_frames());
+        self.connection.queue(out.bytes);
+    }
+
+    /// Reads one subscription's batch.
+    fn read(&self, entry: &Joined, out: &mut FrameBuffer) {
+        let Some(subscription) = &entry.subscription else {
+            return;
         };
-        let batch = if entry.waiting {
-            subscription.read_non_events(frames)
-        } else {
-            subscription.read(self.state.options.viewer_lag_max, frames)
-        };
+        let batch = subscription.read(out);
         if batch.skipped > 0 {
             metrics::chat_skipped(batch.skipped);
         }
         if batch.snapshot {
             metrics::fell_behind();
-            entry.waiting = true;
             let (room, replies, join) = (subscription.room().clone(), self.replies.clone(), entry.join);
             tokio::spawn(async move {
                 let start = room.snapshot(0).await;
@@ -426,29 +421,35 @@ impl Session {
                 });
             });
         }
-        batch.more
-    }
-
-    fn on_joined(&mut self, join: u64, subscription: Subscription, frames: Vec<Utf8Bytes>, out: &mut Vec<Message>) {
-        // If the client has left or rejoined in the meantime, the subscription is dropped.
-        if let Some(entry) = self.joined.iter_mut().find(|s| s.join == join) {
-            entry.subscription = Some(subscription);
-            out.extend(frames.into_iter().map(Message::Text));
+        if batch.more {
+            self.replies.wake.notify_one();
         }
     }
 
-    fn on_snapshot(&mut self, join: u64, start: Option<StartPoint>, out: &mut Vec<Message>) {
+    fn on_joined(&mut self, join: u64, guard: RoomGuard, start: &StartPoint, out: &mut FrameBuffer) {
+        let viewer = self.viewer();
+        // The client may have left or rejoined in the meantime.
         let Some(entry) = self.joined.iter_mut().find(|s| s.join == join) else {
             return;
         };
-        let Some(subscription) = &mut entry.subscription else {
-            return;
+        let counted_as = if entry.is_background {
+            Viewer::Background
+        } else {
+            viewer
         };
-        entry.waiting = false;
-        // If the snapshot failed, the next read sends the latest state and requests another.
-        if let Some(start) = start {
-            subscription.after_snapshot(&start);
-            out.extend(start.frames.into_iter().map(Message::Text));
+        let mut subscription = guard.subscribe(self.connection.clone(), entry.mode, start.cursor, counted_as);
+        subscription.identify(viewer);
+        entry.subscription = Some(subscription);
+        start.frames.iter().for_each(|frame| out.push_text(frame));
+    }
+
+    fn on_snapshot(&self, join: u64, start: Option<&StartPoint>, out: &mut FrameBuffer) {
+        let entry = self.joined.iter().find(|s| s.join == join);
+        if let Some(subscription) = entry.and_then(|entry| entry.subscription.as_ref()) {
+            subscription.after_snapshot(start);
+            for frame in start.into_iter().flat_map(|start| &start.frames) {
+                out.push_text(frame);
+            }
         }
     }
 }
@@ -458,7 +459,7 @@ mod tests {
     use super::*;
 
     /// The size of a session's future.
-    fn size<F: Future>(_: impl FnOnce(Arc<SocketState>, WebSocket) -> F) -> usize {
+    fn size<F: Future>(_: impl FnOnce(Arc<SocketState>, UpgradedStream) -> F) -> usize {
         size_of::<F>()
     }
 
@@ -484,6 +485,6 @@ mod tests {
     #[test]
     fn an_idle_viewer_is_small() {
         let bytes = size(|state, socket| serve(state, IpAddr::from([0; 16]), socket));
-        assert!(bytes <= 4096, "{bytes} bytes");
+        assert!(bytes <= 2048, "{bytes} bytes");
     }
 }

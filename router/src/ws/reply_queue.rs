@@ -3,7 +3,7 @@
 //! Replies are never dropped silently. On overflow the connection is closed with 4408, and the client reconnects and
 //! retries with the same ids.
 
-use crate::room::{StartPoint, Subscription, users::FrameQueue};
+use crate::room::{RoomGuard, StartPoint, users::FrameQueue};
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
 use std::{
@@ -21,8 +21,8 @@ pub(super) enum Reply {
     /// A join succeeded.
     Joined {
         join: u64,
-        subscription: Box<Subscription>,
-        frames: Vec<Utf8Bytes>,
+        guard: RoomGuard,
+        start: StartPoint,
     },
     /// A join failed. The error frame is queued separately.
     Refused {

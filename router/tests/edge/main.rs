@@ -18,5 +18,6 @@ mod moderation;
 mod overload;
 mod proxies;
 mod rooms;
+mod state_mode;
 mod users;
 mod web_manifest;

@@ -1,7 +1,8 @@
 //! One WebSocket connection to one node, with typed messages. It keeps no state across connections.
 
-use crate::wire::{ClientFrame, ServerFrame};
+use crate::wire::{ClientFrame, Event, ServerFrame};
 use futures_util::{FutureExt, SinkExt, StreamExt};
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_tungstenite::{
@@ -12,10 +13,51 @@ use tokio_tungstenite::{
 /// Maximum size of an incoming message in bytes. The largest is a snapshot with its recent events.
 const MESSAGE_MAX: usize = 4 << 20;
 
+/// A join with its mode, which the public [`ClientFrame`] cannot gain without breaking its users.
+#[derive(Serialize)]
+pub(super) struct JoinFrame<'a> {
+    #[serde(flatten)]
+    pub(super) join: ClientFrame<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) mode: Option<&'static str>,
+}
+
+/// A frame inside a `batch`, and its events if it is a `state` frame.
+#[derive(Deserialize)]
+pub(super) struct BatchItem {
+    #[serde(flatten)]
+    pub(super) frame: ServerFrame,
+    #[serde(default)]
+    pub(super) events: Vec<Event>,
+}
+
+/// The message types that [`ServerFrame`] does not have.
+#[derive(Deserialize)]
+#[serde(tag = "t", rename_all = "lowercase")]
+enum NewerFrame {
+    Batch {
+        frames: Vec<BatchItem>,
+    },
+    #[serde(other)]
+    Other,
+}
+
+fn parse(text: &str) -> Result<Incoming, serde_json::Error> {
+    Ok(match ServerFrame::parse(text)? {
+        ServerFrame::Other => match serde_json::from_str::<NewerFrame>(text)? {
+            NewerFrame::Batch { frames } => Incoming::Batch(frames),
+            NewerFrame::Other => Incoming::Ignored,
+        },
+        frame => Incoming::Frame(Box::new(frame)),
+    })
+}
+
 /// The result of one read.
 pub(super) enum Incoming {
     /// A protocol message.
     Frame(Box<ServerFrame>),
+    /// One round of a room in state mode.
+    Batch(Vec<BatchItem>),
     /// A control frame or an unparsable message.
     Ignored,
     /// The connection closed, with the edge's close code if it sent one.
@@ -46,12 +88,12 @@ impl Link {
     }
 
     /// Sends a message. Returns false if the connection is dead.
-    pub(super) async fn send(&mut self, frame: &ClientFrame<'_>) -> bool {
+    pub(super) async fn send(&mut self, frame: &(impl Serialize + Sync)) -> bool {
         self.feed(frame).await && self.flush().await
     }
 
     /// Buffers a message until the next `flush`. Returns false if the connection is dead.
-    pub(super) async fn feed(&mut self, frame: &ClientFrame<'_>) -> bool {
+    pub(super) async fn feed(&mut self, frame: &(impl Serialize + Sync)) -> bool {
         let Ok(text) = serde_json::to_string(frame) else {
             return true;
         };
@@ -71,8 +113,8 @@ impl Link {
     /// Waits for the next message. Cancel-safe.
     pub(super) async fn next(&mut self) -> Incoming {
         match self.0.next().await {
-            Some(Ok(Message::Text(text))) => match ServerFrame::parse(&text) {
-                Ok(frame) => Incoming::Frame(Box::new(frame)),
+            Some(Ok(Message::Text(text))) => match parse(&text) {
+                Ok(incoming) => incoming,
                 Err(error) => {
                     tracing::warn!(%error, "failed to parse a server frame");
                     Incoming::Ignored

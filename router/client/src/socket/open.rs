@@ -33,6 +33,8 @@ impl PendingBid {
 pub(super) struct Room {
     /// The last position received in order, from which a resume starts.
     pub(super) position: Option<Position>,
+    /// The join's `mode` field.
+    pub(super) mode: Option<&'static str>,
     /// Whether a resume is in flight, so that one gap triggers only one.
     pub(super) resuming: bool,
     /// When to retry a join that failed with a retryable error.

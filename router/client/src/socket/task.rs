@@ -1,15 +1,15 @@
 //! The background task of a socket. It owns everything that must survive a reconnect.
 
+mod inbound;
+
 use super::{
     BidError, Position, Request, Shared, SocketEvent, SocketOptions,
-    link::{Incoming, Link},
-    ms,
+    link::{Incoming, JoinFrame, Link},
     open::{PendingBid, Room},
 };
 use crate::{
-    clock::Countdown,
     rng::SeededRng,
-    wire::{ClientFrame, Event, Problem, ServerFrame, Verdict},
+    wire::{ClientFrame, Verdict},
 };
 use parking_lot::Mutex;
 use std::{
@@ -22,15 +22,8 @@ use tokio::sync::{mpsc, oneshot};
 /// Maximum number of unacknowledged chat messages. Beyond it the oldest is dropped, since chat is best-effort.
 const CHATS_MAX: usize = 32;
 
-/// Delay before a join that failed with a retryable error is sent again.
-const JOIN_RETRY_MS: std::ops::Range<u64> = 1_000..2_000;
-
 /// Most messages or requests handled in one batch before timers are checked.
 const BATCH_MAX: usize = 64;
-/// Most doublings of a bid's retry backoff.
-const RETRY_DOUBLINGS_MAX: u32 = 5;
-/// Upper bound on a bid's retry backoff.
-const RETRY_DELAY_MAX_MS: u64 = 4_000;
 
 /// A connection resets the backoff if it lasted this many times the delay that preceded it.
 const STABLE_FACTOR: u32 = 4;
@@ -245,6 +238,7 @@ impl Task {
                         return Some(Disconnect::Lost(None));
                     }
                 }
+                Incoming::Batch(items) => self.on_batch(items, at).await,
                 Incoming::Ignored => {}
                 Incoming::End(code) => return Some(Disconnect::Lost(code)),
             }
@@ -312,12 +306,13 @@ impl Task {
         if let Some(room) = self.rooms.get_mut(a) {
             room.join_at = None;
         }
-        link.send(&ClientFrame::Join {
+        let join = ClientFrame::Join {
             a,
             epoch: from.map(|p| p.epoch),
             offset: from.map(|p| p.offset),
-        })
-        .await
+        };
+        let mode = self.rooms.get(a).and_then(|room| room.mode);
+        link.send(&JoinFrame { join, mode }).await
     }
 
     /// Sends the joins that are due.
@@ -397,7 +392,7 @@ impl Task {
                 self.track_bid(key, amount, Some(sent), reply, resend_at);
                 fed
             }
-            Some(Request::Join { a, from }) => self.send_join(&a, from, link).await,
+            Some(Request::Join { a, from, .. }) => self.send_join(&a, from, link).await,
             Some(Request::Leave { a }) => link.send(&ClientFrame::Leave { a: &a }).await,
             Some(Request::Chat { a, id, text }) => {
                 link.send(&ClientFrame::Chat {
@@ -458,15 +453,16 @@ impl Task {
                 }
                 Some(Request::Bid { a, id, amount, reply })
             }
-            Request::Join { a, from } => {
+            Request::Join { a, from, mode } => {
                 let clock_reading = self.rooms.get(&a).and_then(|room| room.clock_reading);
                 let room = Room {
                     position: from,
                     clock_reading,
+                    mode,
                     ..Room::default()
                 };
                 self.rooms.insert(a.clone(), room);
-                Some(Request::Join { a, from })
+                Some(Request::Join { a, from, mode })
             }
             Request::Leave { a } => {
                 self.rooms.remove(&a);
@@ -482,195 +478,6 @@ impl Task {
             }
             Request::Reconnect => None,
         }
-    }
-
-    /// Handles a server message. Returns false if the connection is dead.
-    async fn on_frame(&mut self, frame: ServerFrame, at: Instant, link: &mut Link) -> bool {
-        match frame {
-            ServerFrame::Hello {
-                node,
-                region,
-                user: _,
-                s: _,
-            } => {
-                let first = self.shared.lock().node.replace(node) != Some(node);
-                if first {
-                    self.notify(SocketEvent::Opened { node, region, at }).await;
-                }
-            }
-            ServerFrame::Pong { c, s } => {
-                if let Some((_, sent)) = self.pinged.filter(|(n, _)| *n == c) {
-                    self.shared.lock().edge.pong(ms(self.t0, sent), s, ms(self.t0, at));
-                }
-            }
-            ServerFrame::Verdict {
-                a,
-                id,
-                verdict,
-                problem,
-            } => self.on_verdict(a, id, verdict, problem),
-            ServerFrame::Problem { problem, a, id } => self.problem(problem, a, id).await,
-            ServerFrame::Event { a, event } => return self.event(a, event, at, link).await,
-            ServerFrame::Snap {
-                a,
-                epoch,
-                offset,
-                auction,
-                recent,
-            } => {
-                let position = Position { epoch, offset };
-                self.set_position(&a, position);
-                self.notify(SocketEvent::Snap {
-                    a,
-                    position,
-                    auction,
-                    recent,
-                    at,
-                })
-                .await;
-            }
-            ServerFrame::Resumed { a, epoch, offset } => {
-                let position = Position { epoch, offset };
-                self.set_position(&a, position);
-                self.notify(SocketEvent::Resumed { a, position, at }).await;
-            }
-            other => self.forward(other, at).await,
-        }
-        true
-    }
-
-    /// Forwards the messages that do not move the feed position.
-    async fn forward(&mut self, frame: ServerFrame, at: Instant) {
-        match frame {
-            ServerFrame::Changed { a, auction } => self.notify(SocketEvent::Changed { a, auction }).await,
-            ServerFrame::State {
-                a, price, least, seq, ..
-            } => {
-                self.notify(SocketEvent::State { a, price, least, seq }).await;
-            }
-            ServerFrame::Chat { a, chat } => {
-                self.chats.retain(|(auction, id, _)| (auction, id) != (&a, &chat.id));
-                self.notify(SocketEvent::Chat { a, line: chat, at }).await;
-            }
-            ServerFrame::Counts { a, viewers } => self.notify(SocketEvent::Counts { a, viewers }).await,
-            ServerFrame::Clock {
-                a,
-                now,
-                ends_at,
-                s,
-                err_ms,
-                held,
-            } => {
-                let countdown = Countdown {
-                    ends_at,
-                    now,
-                    s,
-                    err_ms,
-                    held,
-                };
-                // A stalled reading may date from the edge's last contact with a leader.
-                if let Some(room) = self.rooms.get_mut(&a).filter(|_| !held) {
-                    room.clock_reading = Some((now, at));
-                }
-                self.shared.lock().countdowns.insert(a.clone(), countdown);
-                self.notify(SocketEvent::Clock { a, countdown, at }).await;
-            }
-            _ => {}
-        }
-    }
-
-    fn set_position(&mut self, a: &str, position: Position) {
-        if let Some(room) = self.rooms.get_mut(a) {
-            (room.position, room.resuming) = (Some(position), false);
-        }
-    }
-
-    /// Completes a bid on a verdict or a final error, and schedules a retry on a retryable one.
-    fn on_verdict(&mut self, a: String, id: String, verdict: Option<Verdict>, problem: Option<Problem>) {
-        let key = (a, id);
-        match (verdict, problem) {
-            (Some(verdict), _) => self.complete_bid(&key, Ok(verdict)),
-            (None, Some(problem)) if problem.is_open() => self.schedule_retry(&key, problem.retry_after_ms),
-            (None, Some(mut problem)) => match problem.verdict.take() {
-                Some(verdict) => self.complete_bid(&key, Ok(verdict)),
-                None => self.complete_bid(&key, Err(BidError::Refused(Box::new(problem)))),
-            },
-            (None, None) => {}
-        }
-    }
-
-    /// Schedules a bid's retry with jittered exponential backoff, starting from the edge's `retry_after_ms`.
-    fn schedule_retry(&mut self, key: &(String, String), retry_after_ms: Option<u64>) {
-        let Some(pending) = self.bids.get_mut(key) else { return };
-        let min_ms = retry_after_ms.unwrap_or(40).clamp(1, RETRY_DELAY_MAX_MS);
-        // The edge's hint reflects its load. The doubling adds how often this bid has failed.
-        let top = (min_ms << pending.retries.min(RETRY_DOUBLINGS_MAX)).clamp(min_ms, RETRY_DELAY_MAX_MS);
-        pending.retries += 1;
-        let pause = self
-            .rng
-            .between(min_ms, (min_ms + top).min(RETRY_DELAY_MAX_MS).max(min_ms + 1));
-        pending.send_at = Instant::now() + Duration::from_millis(pause);
-        self.due = self.due.min(pending.send_at);
-    }
-
-    async fn problem(&mut self, problem: Problem, a: Option<String>, id: Option<String>) {
-        if let (Some(a), Some(id)) = (&a, &id) {
-            if self.bids.contains_key(&(a.clone(), id.clone())) {
-                return self.on_verdict(a.clone(), id.clone(), None, Some(problem));
-            }
-            if !problem.is_open() {
-                self.chats.retain(|(auction, line, _)| (auction, line) != (a, id));
-            }
-        }
-        // A join failed with a retryable error. The connection stays up, so nothing else would retry it.
-        let refused = a.as_ref().filter(|_| id.is_none() && problem.is_open());
-        if let Some(room) = refused.and_then(|a| self.rooms.get_mut(a)) {
-            let pause = self.rng.between(JOIN_RETRY_MS.start, JOIN_RETRY_MS.end);
-            let at = Instant::now() + Duration::from_millis(pause);
-            room.join_at = Some(at);
-            self.due = self.due.min(at);
-        }
-        self.notify(SocketEvent::Problem {
-            problem: Box::new(problem),
-            a,
-            id,
-        })
-        .await;
-    }
-
-    /// Forwards an event. If it is in order, advances the position. After a gap, keeps the position and resumes from
-    /// it.
-    async fn event(&mut self, a: String, event: Box<Event>, at: Instant, link: &mut Link) -> bool {
-        let room = self.rooms.get(&a).copied().unwrap_or_default();
-        let seq = event.seq;
-        let gap = room.position.filter(|p| seq > p.offset + 1);
-        if room.position.is_none_or(|p| seq == p.offset + 1) {
-            let epoch = room.position.map_or(0, |p| p.epoch);
-            self.set_position(&a, Position { epoch, offset: seq });
-            let counting = !matches!(event.ty.as_str(), "pause" | "close");
-            if let Some(countdown) = self.shared.lock().countdowns.get_mut(&a) {
-                countdown.ends_at = counting.then_some(event.ends_at);
-            }
-        }
-        self.notify(SocketEvent::Event {
-            a: a.clone(),
-            event,
-            at,
-        })
-        .await;
-        let Some(from) = gap.filter(|_| !room.resuming) else {
-            return true;
-        };
-        if let Some(room) = self.rooms.get_mut(&a) {
-            room.resuming = true;
-        }
-        self.notify(SocketEvent::Gap {
-            a: a.clone(),
-            have: from.offset,
-            got: seq,
-        })
-        .await;
-        self.send_join(&a, Some(from), link).await
     }
 
     /// Sends a socket event, waiting if the channel is full. Does nothing if the receiver was dropped.
