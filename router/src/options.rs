@@ -162,8 +162,6 @@ pub struct Options {
     pub snapshot_events_max: usize,
     /// Chat messages that a room buffers.
     pub chat_buffer_len: usize,
-    /// Audience, over all edges, from which a busy chat is sampled.
-    pub chat_sample_viewers: u64,
     /// How long a room without viewers keeps its feed.
     pub room_linger_ms: u64,
     /// Interval of clock frames while nothing changes.
@@ -263,7 +261,6 @@ impl Default for Options {
             event_buffer_len: 1_024,
             snapshot_events_max: 50,
             chat_buffer_len: 512,
-            chat_sample_viewers: 200,
             room_linger_ms: 30_000,
             clock_interval_ms: 2_000,
             counts_interval_ms: 1_000,

@@ -10,10 +10,7 @@
 
 mod source;
 
-use crate::{
-    item_media::ItemMediaState, options::Options, orders::service::OrderService, room::users::FrameQueue,
-    routing::ShardRouter,
-};
+use crate::{item_media::ItemMediaState, options::Options, orders::service::OrderService, routing::ShardRouter};
 use auction::{AuctionId, Id};
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
@@ -25,6 +22,11 @@ use std::{
     },
 };
 use tokio::task::AbortHandle;
+
+/// A socket's queue of frames that are never dropped.
+pub(crate) trait FrameQueue: Send + Sync {
+    fn enqueue_frame(&self, frame: Utf8Bytes);
+}
 
 /// What a socket can watch.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

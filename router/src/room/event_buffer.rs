@@ -185,7 +185,6 @@ pub(super) enum Topic {
     Settings,
     Counts,
     Reactions,
-    Other(&'static str),
 }
 
 /// The latest frame of each topic, with the version at which it was set. Cheap to clone.

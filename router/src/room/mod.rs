@@ -21,7 +21,6 @@ mod publish;
 mod shared_view;
 mod subscription;
 mod ticker;
-pub(crate) mod users;
 
 pub(crate) use feed::ChatRefusal;
 
@@ -41,8 +40,8 @@ use crate::{
 };
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
+use event_buffer::RoomState;
 pub(crate) use event_buffer::{Cursor, Mode};
-use event_buffer::{RoomState, Topic};
 use fanout::Fanout;
 pub(crate) use fanout::Outlet;
 use parking_lot::Mutex;
@@ -182,15 +181,6 @@ impl Room {
         self.encoded.fetch_add(1, Ordering::Relaxed);
         metrics::encoded();
         encode(frame)
-    }
-
-    /// Publishes a frame to all viewers, present and future, replacing the previous frame with the same `key`. A slow
-    /// viewer gets only the newest one. In state mode it is part of the next batch.
-    #[allow(dead_code, reason = "an extension point")]
-    pub(crate) fn publish_latest(&self, key: &'static str, frame: &ServerFrame<'_>) {
-        let frame = self.encode(frame);
-        self.buffers.lock().frames.set(Topic::Other(key), frame);
-        self.fanout.wake();
     }
 
     pub(crate) fn add_reaction(&self, kind: usize) {
@@ -438,7 +428,6 @@ pub(crate) struct Rooms {
     pub(crate) chats: Arc<dyn Chats>,
     pub(crate) redis: RedisState,
     pub(crate) uptime: Uptime,
-    pub(crate) users: Arc<users::UserSockets>,
     pub(crate) rooms: Mutex<HashMap<AuctionId, Arc<Room>>>,
 }
 

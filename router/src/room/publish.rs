@@ -19,6 +19,9 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
+/// The audience, over all edges, from which a busy chat is sampled.
+const MIN_SAMPLED_AUDIENCE: u64 = 200;
+
 /// Applies a snapshot, which starts the feed or replaces a position that could not be resumed.
 /// `recent` holds the events just before it, for display.
 pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: AuctionView, recent: &[Arc<Event>]) {
@@ -130,7 +133,7 @@ pub(super) struct ChatFilter {
 }
 
 fn is_shown_to_all(room: &Room, message: &ChatMessage, author: u64) -> bool {
-    if room.total_viewers() < room.registry.options.chat_sample_viewers
+    if room.total_viewers() < MIN_SAMPLED_AUDIENCE
         || message.is_announcement
         || room.seller().as_ref() == Some(&message.from)
     {

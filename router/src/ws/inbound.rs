@@ -112,8 +112,6 @@ impl Session {
         };
         match self.state.tokens.verify(token) {
             Ok(user) => {
-                let registration = self.state.rooms.users.register(user.id.clone(), self.replies.clone());
-                drop(self.registration.replace(registration));
                 self.user = Some(user);
                 let viewer = self.viewer();
                 for subscription in self.joined.iter_mut().filter_map(|joined| joined.subscription.as_mut()) {

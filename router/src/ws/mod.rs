@@ -34,7 +34,7 @@ use crate::{
     options::Options,
     ports::{ChatMessage, Streams},
     rate_limits::RateLimits,
-    room::{Mode, RoomGuard, Rooms, StartPoint, Subscription, audience::Viewer, users::UserRegistration},
+    room::{Mode, RoomGuard, Rooms, StartPoint, Subscription, audience::Viewer},
     routing::ShardRouter,
     util::{
         frame_buffer::FrameBuffer,
@@ -158,8 +158,6 @@ struct Session {
     connection: Arc<Connection>,
     reader: MessageReader,
     user: Option<User>,
-    /// Lets other features send frames to this user.
-    registration: Option<UserRegistration>,
     replies: Arc<ReplyQueue>,
     joined: Vec<Joined>,
     joins: u64,
@@ -193,7 +191,6 @@ impl Session {
             state,
             peer,
             user: None,
-            registration: None,
             replies,
             joined: Vec::new(),
             joins: 0,

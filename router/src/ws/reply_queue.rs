@@ -3,7 +3,10 @@
 //! Replies are never dropped silently. On overflow the connection is closed with 4408, and the client reconnects and
 //! retries with the same ids.
 
-use crate::room::{RoomGuard, StartPoint, users::FrameQueue};
+use crate::{
+    live_updates::FrameQueue,
+    room::{RoomGuard, StartPoint},
+};
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
 use std::{

@@ -18,6 +18,5 @@ mod moderation;
 mod overload;
 mod proxies;
 mod rooms;
-mod state_mode;
 mod users;
 mod web_manifest;

@@ -1,5 +1,7 @@
 //! Viewers get every event once and in order, or an explicit snapshot.
 
+mod state_mode;
+
 use crate::harness::{TestEdge, TestUser, Ws, options};
 use auction::Action;
 use futures_util::{SinkExt, StreamExt};

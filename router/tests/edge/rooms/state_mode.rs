@@ -2,11 +2,10 @@
 
 use crate::{
     frame_schemas,
-    harness::{TestEdge, Ws, options},
+    harness::{TestEdge, Ws},
 };
 use auction::Action;
 use futures_util::{SinkExt, StreamExt};
-use router::Options;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use tokio_tungstenite::tungstenite::Message;
@@ -101,15 +100,18 @@ async fn chat_until(ws: &mut Ws, author: &str, count: usize) -> BTreeMap<String,
 
 /// Twelve users and the seller post eight messages each at once, and all see their own. Returns how many a silent
 /// viewer sees.
-async fn messages_seen(chat_sample_viewers: u64) -> usize {
-    let kit = TestEdge::with(Options {
-        chat_sample_viewers,
-        ..options()
-    })
-    .await;
+async fn messages_seen(bystanders: usize) -> usize {
+    let kit = TestEdge::new().await;
     let mut users: Vec<_> = (0..12).map(|n| kit.member(&format!("user{n}"))).collect();
     users.push(kit.guest("seller").await);
     kit.live(&users[12], "tea").await;
+    let mut crowd = Vec::new();
+    for _ in 0..bystanders {
+        let mut ws = kit.socket().await;
+        ws.send(json!({"t": "join", "a": "tea", "mode": "state"})).await;
+        ws.until(&["snap"]).await;
+        crowd.push(ws);
+    }
     let mut silent = kit.socket().await;
     silent.join("tea").await;
     let mut sockets = Vec::new();
@@ -134,8 +136,8 @@ async fn messages_seen(chat_sample_viewers: u64) -> usize {
 
 #[tokio::test]
 async fn only_a_large_room_samples_chat_and_never_own_or_seller_messages() {
-    assert_eq!(messages_seen(200).await, 13 * 8);
-    let sampled = messages_seen(1).await;
+    assert_eq!(messages_seen(0).await, 13 * 8);
+    let sampled = messages_seen(200).await;
     assert!((30..13 * 8).contains(&sampled), "{sampled} messages");
 }
 
