@@ -229,12 +229,8 @@ impl ShardClocks for ShardAdapter {
         self.clocks.estimate(shard, self.clocks.local_us())
     }
 
-    fn clock_changes(&self) -> watch::Receiver<u64> {
-        self.clocks.changes()
-    }
-
-    fn clock_changes_of(&self, shard: ShardId) -> watch::Receiver<u64> {
-        self.clocks.changes_of(shard)
+    fn clock_changes(&self, shard: ShardId) -> watch::Receiver<u64> {
+        self.clocks.changes(shard)
     }
 
     fn leader(&self, shard: ShardId) -> Option<NodeId> {

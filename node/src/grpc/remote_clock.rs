@@ -95,10 +95,8 @@ pub(crate) struct ClockEstimates {
     started: Instant,
     stale_after: u64,
     by_shard: Mutex<HashMap<ShardId, RemoteClock>>,
-    /// Counts clock discontinuities across all shards.
-    changes: watch::Sender<u64>,
-    /// Counts those of each shard that has had a subscriber.
-    shard_changes: Mutex<HashMap<ShardId, watch::Sender<u64>>>,
+    /// Counts each shard's clock discontinuities.
+    changes: Mutex<HashMap<ShardId, watch::Sender<u64>>>,
 }
 
 impl ClockEstimates {
@@ -108,31 +106,24 @@ impl ClockEstimates {
             started: Instant::now(),
             stale_after: stale_after.as_micros() as u64,
             by_shard: Mutex::default(),
-            changes: watch::Sender::new(0),
-            shard_changes: Mutex::default(),
+            changes: Mutex::default(),
         }
     }
 
-    /// Subscribes to discontinuities in any shard's clock.
-    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
-        self.changes.subscribe()
-    }
-
     /// Subscribes to discontinuities in one shard's clock.
-    pub(crate) fn changes_of(&self, shard: ShardId) -> watch::Receiver<u64> {
-        self.shard_changes.lock().entry(shard).or_default().subscribe()
+    pub(crate) fn changes(&self, shard: ShardId) -> watch::Receiver<u64> {
+        self.changes.lock().entry(shard).or_default().subscribe()
     }
 
     /// Notifies the subscribers of these shards. Also called when a local replica sees a leader change, which is before
     /// the new leader's first reading.
     pub(crate) fn notify(&self, shards: &[ShardId]) {
-        if shards.is_empty() {
-            return;
-        }
-        let senders = self.shard_changes.lock();
-        let of_shards = shards.iter().filter_map(|shard| senders.get(shard));
-        for sender in of_shards.chain([&self.changes]) {
-            sender.send_modify(|n| *n = n.wrapping_add(1));
+        for shard in shards {
+            let mut changes = self.changes.lock();
+            changes
+                .entry(*shard)
+                .or_default()
+                .send_modify(|n| *n = n.wrapping_add(1));
         }
     }
 
@@ -271,7 +262,7 @@ mod tests {
         }
         let read = clocks.estimate(ShardId(1), at_ms * 1_000).unwrap();
         assert_eq!(
-            (*clocks.changes().borrow(), read.stalls_in_ms),
+            (*clocks.changes(ShardId(1)).borrow(), read.stalls_in_ms),
             expect,
             "{samples:?} at {at_ms}"
         );
@@ -299,7 +290,7 @@ mod tests {
     #[test]
     fn a_discontinuity_wakes_only_the_subscribers_of_its_shard() {
         let clocks = ClockEstimates::new(Duration::from_millis(200));
-        let subscribers = [1, 2].map(|shard| clocks.changes_of(ShardId(shard)));
+        let subscribers = [1, 2].map(|shard| clocks.changes(ShardId(shard)));
         clocks.record(NodeId(2), &[reading(1, 1_000)], 0, 10_000);
         assert_eq!(subscribers.map(|changes| changes.has_changed().unwrap()), [true, false]);
     }

@@ -56,7 +56,8 @@ impl Socket {
     }
 
     async fn bid(&mut self, id: &str, amount: u64) -> Value {
-        self.send(json!({"t": "bid", "a": "lot", "id": id, "amount": amount})).await;
+        self.send(json!({"t": "bid", "a": "lot", "id": id, "amount": amount}))
+            .await;
         self.until("verdict", |frame| frame["id"] == id).await["verdict"].take()
     }
 }
@@ -152,7 +153,9 @@ async fn counts_reactions_chat_and_order_changes_cross_edges_before_and_after_a_
     buyer.until("invalidate", |frame| frame["what"] == "order").await;
     crowd.truncate(5);
     buyer.until("counts", |frame| frame["viewers"] == 6).await;
-    buyer.send(json!({"t": "chat", "a": "lot", "id": "c", "text": "sorry"})).await;
+    buyer
+        .send(json!({"t": "chat", "a": "lot", "id": "c", "text": "sorry"}))
+        .await;
     crowd[0].until("chat", |frame| frame["chat"]["text"] == "sorry").await;
     cluster.assert_no_panic();
 }

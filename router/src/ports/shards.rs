@@ -193,14 +193,9 @@ pub trait ShardClocks: Send + Sync + 'static {
     /// The estimate of a shard's clock, or `None` before the first sample.
     fn clock(&self, shard: ShardId) -> Option<ClockEstimate>;
 
-    /// Changes whenever a shard's clock deviates from its estimate (after a stall or a leader change), so that
+    /// Changes whenever the shard's clock deviates from its estimate (after a stall or a leader change), so that
     /// displayed countdowns can be corrected immediately.
-    fn clock_changes(&self) -> watch::Receiver<u64>;
-
-    /// Like `clock_changes`, for one shard.
-    fn clock_changes_of(&self, _shard: ShardId) -> watch::Receiver<u64> {
-        self.clock_changes()
-    }
+    fn clock_changes(&self, shard: ShardId) -> watch::Receiver<u64>;
 
     /// The shard's leader, as far as this node knows.
     fn leader(&self, shard: ShardId) -> Option<NodeId>;

@@ -27,12 +27,10 @@ use auction::{Event, FeedItem, Id, Reason};
 use futures_util::StreamExt;
 use std::{
     sync::{Arc, atomic::Ordering},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::{sync::mpsc, time};
 
-/// How often a silent feed is checked for a stall.
-const TICK: Duration = Duration::from_millis(100);
 /// How long the feed may lag a known version.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -110,24 +108,33 @@ async fn confirm_missing(room: &Room) -> Option<RouteError> {
 }
 
 async fn drain(room: &Arc<Room>, mut items: futures_util::stream::BoxStream<'static, FeedItem>) -> FeedEnd {
-    let mut behind_since = None;
+    // The version that the feed must reach, and by when.
+    let mut target: Option<(u64, time::Instant)> = None;
     loop {
-        match time::timeout(TICK, items.next()).await {
-            Ok(Some(item)) => {
-                if !apply_item(room, item).await {
-                    tracing::warn!(auction = %room.id, "gap in a feed; switching replicas");
-                    metrics::feed_resubscribed(true);
-                    return FeedEnd::TryAnother;
-                }
+        let (head, expected) = (*room.head.borrow(), room.expected.load(Ordering::Relaxed));
+        target = target
+            .filter(|(seq, _)| head < expected.min(*seq))
+            .or_else(|| (head < expected).then(|| (expected, time::Instant::now() + STALL_TIMEOUT)));
+        let stalled = async move {
+            match target {
+                Some((_, deadline)) => time::sleep_until(deadline).await,
+                None => std::future::pending().await,
             }
-            Ok(None) => break,
-            Err(_) => {}
-        }
-        if room.expected.load(Ordering::Relaxed) <= *room.head.borrow() {
-            behind_since = None;
-        } else if behind_since.get_or_insert_with(Instant::now).elapsed() > STALL_TIMEOUT {
-            tracing::warn!(auction = %room.id, "a feed has stalled; switching replicas");
-            break;
+        };
+        let item = tokio::select! {
+            biased;
+            item = items.next() => item,
+            () = room.fell_behind.notified() => continue,
+            () = stalled => {
+                tracing::warn!(auction = %room.id, "a feed has stalled; switching replicas");
+                None
+            }
+        };
+        let Some(item) = item else { break };
+        if !apply_item(room, item).await {
+            tracing::warn!(auction = %room.id, "gap in a feed; switching replicas");
+            metrics::feed_resubscribed(true);
+            return FeedEnd::TryAnother;
         }
     }
     metrics::feed_resubscribed(false);

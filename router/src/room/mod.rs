@@ -113,6 +113,8 @@ pub(crate) struct Room {
     guards: AtomicUsize,
     /// The highest seq seen in a verdict or at the leader. A feed that stays below it is stuck.
     expected: AtomicU64,
+    /// Wakes the feed when `expected` passes `head`.
+    fell_behind: tokio::sync::Notify,
     /// The deadline last sent to viewers in shard milliseconds, or 0.
     deadline: AtomicU64,
     /// The auction is live or paused, so viewers get clock frames.
@@ -160,6 +162,7 @@ impl Room {
             audience: Mutex::default(),
             guards: AtomicUsize::new(0),
             expected: AtomicU64::new(0),
+            fell_behind: tokio::sync::Notify::new(),
             deadline: AtomicU64::new(0),
             live: AtomicBool::new(false),
             is_clock_held: AtomicBool::new(false),
@@ -255,7 +258,9 @@ impl Room {
 
     /// Notes that version `seq` exists, so the feed should reach it soon.
     pub(crate) fn expect(&self, seq: u64) {
-        self.expected.fetch_max(seq, Ordering::Relaxed);
+        if self.expected.fetch_max(seq, Ordering::Relaxed) < seq && seq > *self.head.borrow() {
+            self.fell_behind.notify_one();
+        }
     }
 
     /// The cached view, if the auction may still be private. The view may predate the opening. The auction is known to

@@ -203,7 +203,7 @@ impl CountsPublisher {
 /// Publishes clock and viewer count frames, and closes the room when it is idle.
 pub(super) async fn tick(room: Arc<Room>) {
     let options = &room.registry.options;
-    let mut clock_changes = room.registry.routes.clocks.clock_changes();
+    let mut clock_changes = room.registry.routes.clocks.clock_changes(room.shard);
     let clock_interval = Duration::from_millis(options.clock_interval_ms);
     let mut schedules = [Mode::Events, Mode::State].map(|mode| (mode, ClockSchedule::new(mode, clock_interval)));
     let mut counts = CountsPublisher::default();

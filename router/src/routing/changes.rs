@@ -88,7 +88,7 @@ impl ShardRouter {
     /// Resolves when a node other than `node` is reported as the shard's leader. `stale` is the report from before
     /// `node` was chosen, which counts only after a different one.
     async fn leader_moved(self: Arc<Self>, shard: ShardId, node: NodeId, mut stale: Option<NodeId>) {
-        let mut changes = self.clocks.clock_changes_of(shard);
+        let mut changes = self.clocks.clock_changes(shard);
         loop {
             match self.clocks.leader(shard) {
                 Some(leader) if leader == node => stale = None,

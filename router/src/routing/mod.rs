@@ -343,7 +343,7 @@ impl ShardRouter {
     /// Sleeps before a retry. Returns early with the new leader if leadership changes.
     async fn backoff(&self, shard: ShardId, delay: Duration) -> Option<NodeId> {
         let before = self.clocks.leader(shard);
-        let mut changes = self.clocks.clock_changes_of(shard);
+        let mut changes = self.clocks.clock_changes(shard);
         let leader_change = async {
             while changes.changed().await.is_ok() {
                 let now = self.clocks.leader(shard);

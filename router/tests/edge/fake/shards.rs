@@ -273,7 +273,7 @@ impl ShardClocks for Fake {
         })
     }
 
-    fn clock_changes(&self) -> watch::Receiver<u64> {
+    fn clock_changes(&self, _: ShardId) -> watch::Receiver<u64> {
         self.clock_changes.subscribe()
     }
 
