@@ -1,7 +1,8 @@
 //! Stateless nodes through crashes, restarts and drains, none of which changes the cluster map.
 
 use super::{
-    EDGE, EDGE_ID, SFU, SFU_ID, api_of, entry, join_room, poll, start_cluster, wait_for_entry, wait_for_event,
+    EDGE, EDGE_ID, SFU, SFU_ID, api_of, call_as_operator, entry, join_room, poll, start_cluster, wait_for_entry,
+    wait_for_event,
 };
 use crate::common::{
     Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, publish, run_admin, wait_for_readyz,
@@ -154,6 +155,10 @@ async fn every_shard_node_lists_stateless_nodes_until_they_leave_or_expire() {
 
     cluster.kill(&[0, 1, 2]);
     wait_for_readyz(&cluster.nodes[EDGE], 503, "no shard node is reachable").await;
+    assert_eq!(
+        call_as_operator(&cluster.nodes[EDGE], "cluster", Value::Null).await.0,
+        503
+    );
     cluster.start_all().await;
     cluster.assert_no_panic();
 }

@@ -18,13 +18,13 @@ use placement::NodeId;
 use std::sync::Arc;
 
 /// Get the status of nodes, shards, leaders and streams.
-#[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = serde_json::Value), (status = 403, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = serde_json::Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn status(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<serde_json::Value>, Problem> {
     handlers::check_access(state.options.demo, user.as_ref(), Access::Read)?;
-    Ok(axum::Json(state.admin.status().await))
+    handlers::read_response(state.admin.status().await)
 }
 
 /// Stop a node as if it had crashed. Demo mode only.

@@ -220,14 +220,22 @@ pub(crate) fn parse_shard(text: &str) -> Result<ShardId, Problem> {
     Ok(ShardId(id))
 }
 
+/// The response to a read, which only a stateless edge refuses: when it reaches no shard node.
+pub(super) fn read_response(result: Value) -> Result<axum::Json<Value>, Problem> {
+    if let Some(why) = result["refused"]["why"].as_str() {
+        return Err(Problem::edge(EdgeCode::Unavailable).with_detail(why));
+    }
+    Ok(axum::Json(result))
+}
+
 /// Get the cluster map, node liveness, leaders, moves in progress, history and audit entries.
-#[utoipa::path(get, path = "/api/v1/admin/overview", responses((status = 200, body = Value), (status = 403, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/admin/overview", responses((status = 200, body = Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn overview(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    Ok(axum::Json(state.admin.overview().await))
+    read_response(state.admin.overview().await)
 }
 
 /// Stream the overview as server-sent events, one per change.
@@ -241,7 +249,7 @@ pub(crate) async fn events(State(state): State<Arc<AdminState>>, Caller(user): C
         |(admin, last): (Arc<dyn Admin>, Option<Value>)| async move {
             loop {
                 let now = admin.overview().await;
-                if last.as_ref() != Some(&now) {
+                if last.as_ref() != Some(&now) && now.get("refused").is_none() {
                     let event = Event::default().event("overview").data(now.to_string());
                     return Some((Ok::<_, Infallible>(event), (admin, Some(now))));
                 }
@@ -254,7 +262,7 @@ pub(crate) async fn events(State(state): State<Arc<AdminState>>, Caller(user): C
 
 /// Explain a shard's placement.
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}", params(("id" = u32, Path)),
-    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 404, body = Problem)))]
+    responses((status = 200, body = Value), (status = 403, body = Problem), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn explain(
     State(state): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -262,9 +270,7 @@ pub(crate) async fn explain(
 ) -> Result<axum::Json<Value>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
     let result = state.admin.explain(parse_shard(&id)?).await;
-    result
-        .map(axum::Json)
-        .ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such shard"))
+    read_response(result.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such shard"))?)
 }
 
 /// Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected.
@@ -295,13 +301,13 @@ pub(crate) async fn change(
 }
 
 /// List the nodes' builds and the highest cluster version that each supports.
-#[utoipa::path(get, path = "/api/v1/admin/versions", responses((status = 200, body = Value), (status = 403, body = Problem)))]
+#[utoipa::path(get, path = "/api/v1/admin/versions", responses((status = 200, body = Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn versions(
     State(state): State<Arc<AdminState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
-    Ok(axum::Json(state.admin.versions().await))
+    read_response(state.admin.versions().await)
 }
 
 /// Transfer a shard's leadership. Returns 409 with the reason if rejected.

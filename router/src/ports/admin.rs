@@ -70,7 +70,7 @@ pub struct AdminTransfer {
     pub dry_run: bool,
 }
 
-/// Cluster inspection and administration.
+/// Cluster inspection and administration. A read that cannot reach the cluster returns `{"refused": {"why"}}`.
 #[async_trait]
 pub trait Admin: Send + Sync + 'static {
     /// The cluster's status (`docs/api/http.md`).
