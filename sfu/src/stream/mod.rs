@@ -342,15 +342,15 @@ impl LiveStream {
     }
 }
 
-/// Why a worker is woken. A higher value supersedes a pending lower one.
+/// Why a worker is woken. The values are bit masks: a wakeup is redundant if all its bits are pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wakeup {
     /// Audio has arrived. A busy worker lets it wait for the next frame.
-    Audio = 1,
+    Audio = 0b001,
     /// Part of a video frame has arrived. The worker waits briefly for the rest, to send it in one batch.
-    FrameStarted = 2,
+    FrameStarted = 0b010,
     /// A frame is complete, or the stream has changed.
-    Immediate = 3,
+    Immediate = 0b111,
 }
 
 /// Wakes one worker. Returns false if its queue is full.
@@ -383,7 +383,7 @@ pub(crate) struct StreamHub {
     pub(crate) auction: String,
     pub(crate) live: ArcSwapOption<LiveStream>,
     pub(crate) demand: Mutex<Demand>,
-    /// Per worker: its pending `Wakeup` (0 for none) and its number of viewers of this hub.
+    /// Per worker: its pending `Wakeup` bits and its number of viewers of this hub.
     pending: Vec<(AtomicU8, AtomicU64)>,
     workers: Arc<Vec<WorkerWaker>>,
     children: Arc<dyn RelaySink>,
@@ -482,8 +482,8 @@ impl StreamHub {
     /// Wakes each worker that has viewers of this hub, unless an equal or stronger wakeup is pending.
     fn wake_workers(self: &Arc<StreamHub>, wakeup: Wakeup) {
         for (waker, (pending, viewers)) in self.workers.iter().zip(&self.pending) {
-            let needed =
-                viewers.load(Ordering::Relaxed) > 0 && pending.fetch_max(wakeup as u8, Ordering::AcqRel) < wakeup as u8;
+            let bits = wakeup as u8;
+            let needed = viewers.load(Ordering::Relaxed) > 0 && pending.fetch_or(bits, Ordering::AcqRel) & bits != bits;
             if needed && !(waker.wake)(self, wakeup) {
                 // The worker's queue is full. The next packet retries.
                 pending.store(0, Ordering::Release);

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
 use crate::Options;
-use crate::testing::fixtures::{CountedSource, Counts, hub, packet};
+use crate::testing::fixtures::{CountedSource, Counts, audio_packet, audio_track, hub, packet, packet_of};
 use std::ops::RangeInclusive;
 
 #[test]
@@ -180,6 +180,31 @@ fn relay_clears_a_layers_cache_when_it_resubscribes() {
         let left = track.start_point(0, 2_000).map(|begins| begins.first);
         assert_eq!(left, live.origin.then_some(7), "only the origin keeps its cache");
     }
+}
+
+#[test]
+fn each_kind_of_wakeup_is_sent_once_until_the_worker_serves() {
+    let (_, live, video, counts) = hub();
+    let (audio, wakeups) = (audio_track(&live), Arc::new(Mutex::new(Vec::new())));
+    let sink = wakeups.clone();
+    let wake = Box::new(move |_: &Arc<StreamHub>, wakeup: Wakeup| {
+        sink.lock().push(wakeup);
+        true
+    });
+    let workers = Arc::new(vec![WorkerWaker { wake }]);
+    let hub = StreamHub::new("lamp", workers, counts, MediaClock(Instant::now()), Duration::ZERO);
+    hub.count_worker_viewer(0, true);
+    for number in 0..4 {
+        hub.push(&live, &video, number, packet_of(number as u16, false, number == 2, 20));
+        hub.push(&live, &audio, number, audio_packet(number));
+    }
+    assert_eq!(
+        *wakeups.lock(),
+        [Wakeup::FrameStarted, Wakeup::Audio, Wakeup::Immediate]
+    );
+    hub.clear_wakeup(0);
+    hub.push(&live, &audio, 4, audio_packet(4));
+    assert_eq!(wakeups.lock()[3..], [Wakeup::Audio]);
 }
 
 #[test]

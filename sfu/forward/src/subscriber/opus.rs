@@ -4,7 +4,7 @@
 //!   TOC a | TOC b | TOC c   -->   TOC (code 3) | VBR, 3 frames | length of a | length of b | a | b | c
 //! ```
 //!
-//! Every receiver must accept packets of up to 120 ms (RFC 7587, section 4.2). The frames decode to the same samples.
+//! An Opus packet may hold up to 120 ms, and its duration may change at any time. The frames decode to the same samples.
 
 /// Maximum size of a merged packet. It leaves room for the RTP and SRTP headers within any MTU.
 pub const MERGED_LEN_MAX: usize = 1_000;
