@@ -149,7 +149,7 @@ async function handle(me, request, response) {
     const a = auctions.get(parts[3]);
     if (!a) return refuse('not_found', 404);
     const verb = parts[4];
-    if (!verb) return send(200, view(a));
+    if (!verb || verb === 'snapshot') return send(200, view(a));
     if (verb === 'export') return send(200, [{ format: 'rushroom-export/1', auction: view(a) }, ...a.events].map((x) => JSON.stringify(x)).join('\n'));
     if (a.seller !== user?.id) return refuse('auth', 403);
     if (verb === 'start') start(a);

@@ -12,9 +12,14 @@ const CAP_MS = 8_000;
 /** A pause in ms after so many failures in a row. */
 export const grown = (tries: number, random: number) => Math.min(CAP_MS, 250 * 2 ** Math.min(tries, 6)) * random;
 
-/** `tries`: failures in a row so far; `random`: [0, 1). */
-export function comeBack(code: number, tries: number, random: number): Return {
-  const pause = grown(tries, random);
+/** The first attempts of a room's viewers are spread over 1 ms for every ten of them, within these bounds. */
+const SPREAD_MIN_MS = 100;
+const SPREAD_MAX_MS = 5_000;
+
+/** `tries`: failures in a row so far; `random`: [0, 1); `crowd`: how many viewers may be reconnecting at once. */
+export function comeBack(code: number, tries: number, random: number, crowd = 0): Return {
+  const spread = Math.min(SPREAD_MAX_MS, Math.max(SPREAD_MIN_MS, crowd / 10)) * random;
+  const pause = Math.max(spread, grown(tries, random));
   switch (code) {
     case 4400:
       return { go: false };
@@ -25,9 +30,18 @@ export function comeBack(code: number, tries: number, random: number): Return {
     case 4429:
       return { go: true, afterMs: 3_000 + 7_000 * random, elsewhere: false, signOut: false };
     case 4503:
-      return { go: true, afterMs: tries === 0 ? 100 * random : pause, elsewhere: true, signOut: false };
+      return { go: true, afterMs: tries === 0 ? spread : pause, elsewhere: true, signOut: false };
     default:
-      // A crash closes with 1006: try once here at once (a hiccup), then elsewhere.
-      return { go: true, afterMs: tries === 0 ? 50 : pause, elsewhere: tries > 0, signOut: false };
+      // A crash closes with 1006: try once here soon (a hiccup), then elsewhere.
+      return { go: true, afterMs: tries === 0 ? spread : pause, elsewhere: tries > 0, signOut: false };
   }
+}
+
+/** What a full edge advises in its 503 response. */
+export interface Advice { retryAfterS: number; edges: readonly string[] }
+
+/** One of the suggested edges soon, or else the same address after at least the time that it asked for. */
+export function advised({ retryAfterS, edges }: Advice, random: number): { afterMs: number; edge: string | undefined } {
+  const edge = edges[Math.floor(random * edges.length)];
+  return { afterMs: edge === undefined ? Math.min(60, retryAfterS) * 1_000 * (1 + random) : 500 * random, edge };
 }

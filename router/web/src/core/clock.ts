@@ -10,7 +10,9 @@
 
 /** How much two monotonic clocks may drift apart, ms per ms: a bad crystal is 0.02 %. */
 const DRIFT = 0.0002;
-/** Samples kept: 16 pings are over a minute at the steady pace. */
+/** Browsers round `performance.now()`. */
+const RESOLUTION_MS = 2;
+/** Samples kept: 16 pings are five minutes on an idle page. */
 const KEPT = 16;
 
 interface Sample { offset: number; rtt: number; at: number }
@@ -22,7 +24,10 @@ export class OffsetEstimator {
   sample(sent: number, received: number, s: number): void {
     const rtt = received - sent;
     if (!(rtt >= 0) || !Number.isFinite(s)) return;
-    this.#samples.push({ offset: s - (sent + received) / 2, rtt, at: received });
+    const offset = s - (sent + received) / 2;
+    // Our clock may stop while the device sleeps. Older samples that cannot agree with this one predate that.
+    this.#samples = this.#samples.filter((old) => Math.abs(old.offset - offset) <= (old.rtt + rtt) / 2 + (received - old.at) * DRIFT + RESOLUTION_MS);
+    this.#samples.push({ offset, rtt, at: received });
     if (this.#samples.length > KEPT) this.#samples.shift();
   }
 

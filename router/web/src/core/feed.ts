@@ -10,6 +10,8 @@
  * Pure: `reduce(feed, message)` gives the next feed and what the shell must do. The promise behind it is that no gap
  * goes unseen: an event is shown only if it follows the last one, and a page never quietly skips.
  *
+ * In state mode the edge skips bids on purpose, and each `state` says what they led to. The log shows those gaps.
+ *
  * Deliberately absent: the clock (`countdown.ts`), our own bids (`bids.ts`), sockets.
  */
 import { leastNext } from './terms';
@@ -84,8 +86,28 @@ export function prefill(feed: Feed, older: readonly AuctionEvent[]): Feed {
 export function withPast(past: readonly AuctionEvent[], events: readonly AuctionEvent[]): readonly AuctionEvent[] {
   const last = past.at(-1)?.seq;
   const first = events[0]?.seq;
-  if (last === undefined || first === undefined || first > last + 1) return events;
+  if (first === undefined) return last === undefined ? events : past;
+  if (last === undefined || first > last + 1) return events;
   return [...past, ...events.filter((event) => event.seq > last)];
+}
+
+/** Inserts events that were fetched for the gaps between `events`. */
+export function fillGaps(events: readonly AuctionEvent[], fetched: readonly AuctionEvent[]): readonly AuctionEvent[] {
+  const known = new Set(events.map((event) => event.seq));
+  const [first, last] = [events[0]?.seq ?? 0, events.at(-1)?.seq ?? 0];
+  const fresh = fetched.filter(({ seq }) => seq > first && seq < last && !known.has(seq) && known.add(seq));
+  return fresh.length === 0 ? events : [...events, ...fresh].sort((a, b) => a.seq - b.seq);
+}
+
+/** For each row of the log, by `seq`, how many of `events` are missing between it and the row before. */
+export function gapsBefore(rows: readonly AuctionEvent[], events: readonly AuctionEvent[]): Map<number, number> {
+  const skippedUpTo = new Map(events.map((event, index) => [event.seq, event.seq - index]));
+  const gaps = new Map<number, number>();
+  rows.forEach((row, index) => {
+    const missing = (skippedUpTo.get(row.seq) ?? 0) - (skippedUpTo.get(rows[index - 1]?.seq ?? row.seq) ?? 0);
+    if (missing > 0) gaps.set(row.seq, missing);
+  });
+  return gaps;
 }
 
 const same = (feed: Feed): Step => ({ feed, effects: [] });
@@ -111,6 +133,7 @@ export function reduce(feed: Feed, message: ServerMessage): Step {
     case 'changed':
       return same({ ...feed, auction: message.auction });
     case 'state':
+      if (message.events) return onState(feed, message, message.events);
       // The newest value while we were too slow for events; the snapshot that follows sets the offset.
       if (!feed.auction || message.seq <= feed.auction.seq) return same(feed);
       return same({
@@ -158,6 +181,31 @@ function onEvent(feed: Feed, event: AuctionEvent): Step {
     ...(event.ty === 'bid' && { chat: [...feed.chat, told(event)].slice(-CHAT_KEPT) }),
   };
   return { feed: next, effects: [{ do: 'show', event, before: feed.auction }] };
+}
+
+/** A `state` of state mode. Its bids are shown as one, with the whole change of the deadline, also by skipped bids. */
+function onState(feed: Feed, state: Extract<ServerMessage, { t: 'state' }>, events: readonly AuctionEvent[]): Step {
+  if (!feed.auction || state.seq <= feed.offset) return same(feed);
+  const fresh = events.filter((event) => event.seq > feed.offset);
+  const bids = fresh.filter((event) => event.ty === 'bid');
+  const effects: Effect[] = [];
+  let auction = feed.auction;
+  let moved = 0;
+  for (const event of fresh) {
+    if (event.ty !== 'bid') effects.push({ do: 'show', event, before: auction });
+    else moved += event.seq === auction.seq + 1 ? (event.extended_ms ?? 0) - (event.cut_ms ?? 0) : event.ends_at - (auction.ends_at ?? event.ends_at);
+    auction = applyEvent(auction, event);
+  }
+  const newest = bids.at(-1);
+  if (newest) effects.push({ do: 'show', event: { ...newest, cut_ms: Math.max(0, -moved), extended_ms: Math.max(0, moved) }, before: feed.auction });
+  const next: Feed = {
+    ...feed,
+    offset: state.seq,
+    auction: { ...auction, seq: state.seq, price: state.price, least: state.least, leader: state.leader ?? null, ends_at: state.ends_at ?? null, bids: state.bids ?? auction.bids },
+    events: [...feed.events, ...fresh].slice(-EVENTS_KEPT),
+    ...(newest && { chat: [...feed.chat, ...bids.map(told)].slice(-CHAT_KEPT) }),
+  };
+  return { feed: next, effects };
 }
 
 /** A bid among the lines of chat. */

@@ -597,6 +597,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/home": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the home page's ranked list. */
+        get: operations["getHome"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auctions/{id}/snapshot": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get an auction's public state. */
+        get: operations["getAuctionSnapshot"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/auctions/{id}/export": {
         parameters: {
             query?: never;
@@ -1587,6 +1621,29 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        AuctionCard: {
+            bids: number;
+            cover?: string | null;
+            currency: string;
+            ends_in_ms?: number | null;
+            has_video: boolean;
+            id: string;
+            outcome?: "sold" | "unsold" | "cancelled" | null;
+            phase: "draft" | "scheduled" | "live" | "paused" | "closed";
+            price: number;
+            seller: string;
+            seller_name?: string | null;
+            start_at_ms?: number | null;
+            start_price: number;
+            title: string;
+        };
+        HomePage: {
+            archive_unavailable: boolean;
+            items: components["schemas"]["AuctionCard"][];
+            missing?: number[];
+            more_live: boolean;
+            more_scheduled: boolean;
+        };
         /** @description An account, as its owner sees it. */
         Account: {
             /** @description The reason for the ban, if the account is banned. */
@@ -3207,6 +3264,20 @@ export interface components {
             seq: number;
             /** @enum {string} */
             t: "state";
+            bids?: number | null;
+            events?: components["schemas"]["Event"][] | null;
+        } | {
+            a: string;
+            frames: Record<string, never>[];
+            t: "batch";
+        } | {
+            a: string;
+            items: components["schemas"]["ItemMedia"][];
+            t: "media";
+        } | {
+            a?: string | null;
+            t: "invalidate";
+            what: string;
         } | {
             a: string;
             /** Format: int64 */
@@ -6788,6 +6859,44 @@ export interface operations {
                 };
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getHome: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["HomePage"];
+                };
+            };
+        };
+    };
+    getAuctionSnapshot: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: { id: string };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Auction"];
                 };
             };
         };

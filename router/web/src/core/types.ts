@@ -7,6 +7,7 @@ import type { components } from './openapi';
 type Schemas = components['schemas'];
 
 export type Auction = Schemas['Auction'];
+export type AuctionCard = Schemas['AuctionCard'];
 export type Phase = Auction['phase'];
 export type Outcome = NonNullable<Auction['outcome']>;
 export type Rush = Schemas['RushBody'];

@@ -100,6 +100,12 @@ export const listEnded = async (limit: number, signal: AbortSignal, seller?: str
 
 /** `hat`: drafts are seen by their seller. */
 export const getAuction = (id: string, hat: Hat) => ask('get', '/api/v1/auctions/{id}', { at: { id }, hat });
+/** An auction's public state, which the edge shares among all viewers. Nodes of release 0.1.0 have no snapshots. */
+export const getSnapshot = (id: string) => ask('get', '/api/v1/auctions/{id}/snapshot', { at: { id } })
+  .catch((caught: unknown) => (problemOf(caught).code === 'no_such_path' ? getAuction(id, 'bidder') : Promise.reject(caught)));
+/** The home page's list, or `undefined` from a node of release 0.1.0. */
+export const getHome = (signal: AbortSignal) => ask('get', '/api/v1/home', { signal })
+  .catch((caught: unknown) => (problemOf(caught).status === 404 ? undefined : Promise.reject(caught)));
 export const listEvents = (id: string, after: number, limit: number) => ask('get', '/api/v1/auctions/{id}/events', { at: { id }, query: { after, limit } });
 export const createAuction = (draft: Draft) => ask('post', '/api/v1/auctions', { body: draft, hat: 'seller' });
 /** `version`: the one that was changed. */

@@ -17,6 +17,8 @@ import type { Connection } from './socket';
 /** Between two looks with the overlay, and without. */
 const SHOWN_MS = 1_000;
 const QUIET_MS = 10_000;
+/** Without the overlay a table is kept this long, except just before the close: each costs the edge a frame. */
+const IDLE_MS = 120_000;
 /** A table this old says little: clocks drift, and the way changes. */
 const STALE_MS = 30_000;
 
@@ -84,7 +86,9 @@ export class DelayMeter {
     window.clearTimeout(this.#timer);
     if (this.#isEnded) return;
     const media = this.#media();
-    if (media && this.#frame && this.connection.hears('capture')) this.connection.send({ t: 'capture', media });
+    const held = this.#table;
+    const isDue = this.isShown.value || this.connection.isUrgent || !held || held.media !== media || performance.now() - held.at >= IDLE_MS;
+    if (media && isDue && this.#frame && this.connection.hears('capture')) this.connection.send({ t: 'capture', media });
     this.#timer = window.setTimeout(() => this.#look(), this.isShown.value ? SHOWN_MS : QUIET_MS);
   }
 

@@ -42,3 +42,10 @@ export function elsewhere(): void {
 export function socketAddress(): string {
   return `${origin().replace(/^http/, 'ws')}/ws`;
 }
+
+/** Goes on at an edge that a full one suggested. */
+export function moveTo(address: string): void {
+  learn([...list, address]);
+  const index = list.indexOf(address.replace(/\/$/, ''));
+  if (index >= 0) current = index;
+}

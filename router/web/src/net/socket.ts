@@ -7,16 +7,19 @@
  *     └──────────── comeBack(code): when, and whether elsewhere ───────────┘
  * ```
  *
- * Rooms subscribe; the socket knows nothing of auctions. Everything sent is either repeatable (bids by id) or worthless
- * later (pings), so there is no queue of outgoing frames: what can't be sent now is sent by its owner after `opened`.
+ * Rooms, watches and notices share it through `connect`; it knows nothing of auctions. Everything sent is either repeatable
+ * (bids by id) or worthless later (pings), so there is no queue of outgoing frames: what can't be sent now is sent
+ * by its owner after `opened`.
  */
-import { signal } from '@preact/signals';
-import { comeBack } from '../core/backoff';
+import { batch, signal } from '@preact/signals';
+import { withTimeout } from '../core/abort';
+import { advised, comeBack } from '../core/backoff';
 import { OffsetEstimator } from '../core/clock';
+import { type Heartbeat, isUnanswered, nextBeat } from '../core/heartbeat';
 import type { ServerMessage } from '../core/types';
 import { getCluster } from './api';
-import { elsewhere, learn, socketAddress } from './origins';
-import { type Hat, lapsed, session } from './session';
+import { elsewhere, learn, moveTo, origin, socketAddress } from './origins';
+import { hasAccount, type Hat, lapsed, session } from './session';
 
 export type Link = 'connecting' | 'open' | 'retrying' | 'stopped';
 
@@ -25,17 +28,32 @@ export interface Subscriber {
   opened(): void;
   closed(): void;
   message(message: ServerMessage): void;
+  /** Whether a dead connection must be detected within seconds. */
+  isUrgent?(): boolean;
+  /** How many viewers may be reconnecting at once. */
+  crowd?(): number;
+  /** The last holder of `key` dropped it. */
+  dropped?(key: string): void;
 }
 
-/** A burst on opening finds a good sample quickly; then a slow pulse keeps it fresh and proves the line alive. */
-const PING_BURST = 6;
-const PING_BURST_MS = 120;
-const PING_MS = 2_500;
-/** No frame at all for this long: the line is dead even if nobody said so. */
-const SILENT_MS = 8_000;
+/** How often the heartbeat is checked. */
+const BEAT_MS = 120;
+/** A probe makes the connection urgent for this long. */
+const PROBE_MS = 5_000;
 const OPEN_MS = 4_000;
 /** The node closes its sockets, and soon itself (docs/api/websocket.md). */
 const DRAINING = 4503;
+
+const connections = new Map<Hat, Connection>();
+
+/** Subscribes to the page's connection, and opens it if necessary. Only a guest has a second identity for selling. */
+export function connect(wanted: Hat, subscriber: Subscriber): Connection {
+  const hat = hasAccount.peek() ? 'bidder' : wanted;
+  const connection = connections.get(hat) ?? new Connection(hat);
+  connections.set(hat, connection);
+  connection.subscribe(subscriber);
+  return connection;
+}
 
 export class Connection {
   readonly link = signal<Link>('connecting');
@@ -44,21 +62,23 @@ export class Connection {
   /** Counts the nodes that asked us to go elsewhere since they are about to end. */
   readonly moves = signal(0);
   readonly clock = new OffsetEstimator();
-  #hears = new Set<string>();
+  /** Absent until the edge has sent `hello`. */
+  #hears: Set<string> | undefined;
   #socket: WebSocket | undefined;
-  #subscriber: Subscriber;
+  #subscribers = new Set<Subscriber>();
+  #holds = new Map<string, number>();
   #hat: Hat;
   #tries = 0;
-  #heard = 0;
-  #pings = 0;
+  #heartbeat: Heartbeat = { pings: 0, pingedAt: 0, heardAt: 0 };
+  #seemsDead = false;
+  #urgentUntil = 0;
   #pingTimer = 0;
   #retryTimer = 0;
   #ended = false;
   #unwatch: () => void;
 
-  constructor(hat: Hat, subscriber: Subscriber) {
+  constructor(hat: Hat) {
     this.#hat = hat;
-    this.#subscriber = subscriber;
     let token = session(hat).value?.token;
     this.#unwatch = session(hat).subscribe((next) => {
       if (next?.token === token) return;
@@ -77,6 +97,51 @@ export class Connection {
     return this.#socket?.readyState === WebSocket.OPEN;
   }
 
+  /** Whether `hears` knows this edge's capabilities yet. */
+  get isGreeted(): boolean {
+    return this.isOpen && this.#hears !== undefined;
+  }
+
+  get isUrgent(): boolean {
+    return performance.now() < this.#urgentUntil || [...this.#subscribers].some((one) => one.isUrgent?.());
+  }
+
+  subscribe(subscriber: Subscriber): void {
+    this.#subscribers.add(subscriber);
+    // Deferred, because the subscriber does not have the connection yet.
+    if (this.isOpen) queueMicrotask(() => this.#subscribers.has(subscriber) && subscriber.opened());
+  }
+
+  /** The connection ends with its last subscriber. */
+  release(subscriber: Subscriber): void {
+    if (this.#subscribers.delete(subscriber) && this.#subscribers.size === 0) this.#end();
+  }
+
+  /** Counts the subscribers that need the same join or watch, because the edge keeps only one. */
+  hold(key: string): void {
+    this.#holds.set(key, (this.#holds.get(key) ?? 0) + 1);
+  }
+
+  isHeld(key: string): boolean {
+    return this.#holds.has(key);
+  }
+
+  /** Returns whether the caller was the last holder, and so has to end the join or watch. */
+  drop(key: string): boolean {
+    const holders = (this.#holds.get(key) ?? 1) - 1;
+    if (holders > 0) this.#holds.set(key, holders);
+    else this.#holds.delete(key);
+    // Deferred, so that it follows the caller's own frame.
+    if (holders === 0) queueMicrotask(() => this.#each((one) => one.dropped?.(key)));
+    return holders === 0;
+  }
+
+  /** Checks at once that the edge is alive. */
+  probe(): void {
+    this.#urgentUntil = performance.now() + PROBE_MS;
+    if (this.isOpen && !isUnanswered(this.#heartbeat)) this.#ping();
+  }
+
   /** The edge's time now. */
   edgeTime(): number | undefined {
     return this.isOpen ? this.clock.edgeTime(performance.now()) : undefined;
@@ -84,7 +149,7 @@ export class Connection {
 
   /** Whether this edge understands a message that not every edge does. */
   hears(t: string): boolean {
-    return this.isOpen && this.#hears.has(t);
+    return this.isOpen && this.#hears?.has(t) === true;
   }
 
   send(frame: Record<string, unknown>): boolean {
@@ -93,36 +158,47 @@ export class Connection {
     return true;
   }
 
-  end(): void {
+  #each(tell: (subscriber: Subscriber) => void): void {
+    // Over a copy, because a subscriber may add or release others.
+    for (const subscriber of Array.from(this.#subscribers)) if (this.#subscribers.has(subscriber)) tell(subscriber);
+  }
+
+  #end(): void {
+    connections.delete(this.#hat);
     this.#ended = true;
     this.#unwatch();
     window.removeEventListener('online', this.#wake);
     document.removeEventListener('visibilitychange', this.#wake);
-    window.clearTimeout(this.#pingTimer);
+    window.clearInterval(this.#pingTimer);
     window.clearTimeout(this.#retryTimer);
     this.#socket?.close(1000);
   }
 
   #open(): void {
     const socket = new WebSocket(socketAddress());
+    const edge = origin();
+    let wasOpen = false;
     this.#socket = socket;
     const giveUp = window.setTimeout(() => socket.close(), OPEN_MS);
     socket.onopen = () => {
       window.clearTimeout(giveUp);
       this.clock.reset();
-      this.#hears.clear();
-      this.#heard = performance.now();
+      wasOpen = true;
+      this.#hears = undefined;
+      this.#heartbeat = { pings: 0, pingedAt: 0, heardAt: 0 };
       const token = session(this.#hat).value?.token;
       if (token) this.#hello(token);
       this.link.value = 'open';
-      this.#pings = 0;
       this.#ping();
-      this.#subscriber.opened();
+      this.#pingTimer = window.setInterval(() => this.#beat(), BEAT_MS);
+      this.#each((one) => one.opened());
     };
-    socket.onmessage = (event) => this.#message(event.data);
+    socket.onmessage = (event) => this.#socket === socket && this.#receive(event.data);
     socket.onclose = (event) => {
       window.clearTimeout(giveUp);
-      if (this.#socket === socket) this.#closed(event.code);
+      if (this.#socket !== socket) return;
+      this.#closed(event.code);
+      if (!wasOpen && !this.#ended) void this.#askAdvice(edge);
     };
   }
 
@@ -130,8 +206,9 @@ export class Connection {
     this.send({ t: 'hello', token });
   }
 
-  #message(data: unknown): void {
-    this.#heard = performance.now();
+  #receive(data: unknown): void {
+    const heardAt = performance.now();
+    this.#heartbeat = { ...this.#heartbeat, heardAt };
     if (typeof data !== 'string') return;
     let message: ServerMessage;
     try {
@@ -141,27 +218,53 @@ export class Connection {
     }
     if (message.t === 'pong') {
       this.#tries = 0;
-      this.clock.sample(message.c, this.#heard, message.s);
-      this.rtt.value = this.clock.best(this.#heard)?.rttMs;
+      this.clock.sample(message.c, heardAt, message.s);
+      this.rtt.value = this.clock.best(heardAt)?.rttMs;
     } else if (message.t === 'hello') {
       this.node.value = { node: message.node, region: message.region };
       this.#hears = new Set(message.hears ?? []);
     }
-    this.#subscriber.message(message);
+    const messages = message.t === 'batch' ? (message.frames as unknown as ServerMessage[]) : [message];
+    batch(() => messages.forEach((each) => this.#each((one) => one.message(each))));
   }
 
-  #ping = (): void => {
-    window.clearTimeout(this.#pingTimer);
-    if (this.#ended || !this.isOpen) return;
-    if (performance.now() - this.#heard > SILENT_MS) {
-      // close() would wait for a peer that isn't there; go on without it.
-      this.#abandon();
-      return;
+  #ping(): void {
+    const pingedAt = performance.now();
+    this.#heartbeat = { ...this.#heartbeat, pings: this.#heartbeat.pings + 1, pingedAt };
+    this.send({ t: 'ping', c: pingedAt });
+  }
+
+  #beat(): void {
+    const next = nextBeat(this.#heartbeat, performance.now(), this.isUrgent);
+    // After the page itself stalled, the pong may still be queued behind this timer. The next check decides.
+    const isDead = next === 'dead' && this.#seemsDead;
+    this.#seemsDead = next === 'dead';
+    // close() would wait for a peer that isn't there; go on without it.
+    if (isDead) this.#abandon();
+    else if (next === 'ping') this.#ping();
+  }
+
+  /** Browsers hide the response to a failed upgrade, so a plain request asks whether the edge is full. */
+  async #askAdvice(edge: string): Promise<void> {
+    try {
+      const response = await fetch(`${edge}/ws`, { signal: withTimeout(OPEN_MS) });
+      const retryAfterS = Number(response.headers.get('Retry-After'));
+      if (response.status !== 503 || !(retryAfterS > 0)) return;
+      const { edges = [] } = (await response.json()) as { edges?: string[] };
+      // The page may already be trying another edge.
+      if (this.#ended || this.#socket || origin() !== edge) return;
+      const next = advised({ retryAfterS, edges }, Math.random());
+      if (next.edge !== undefined) moveTo(next.edge);
+      this.#retry(next.afterMs);
+    } catch {
+      // No advice: the usual backoff applies.
     }
-    this.send({ t: 'ping', c: performance.now() });
-    this.#pings += 1;
-    this.#pingTimer = window.setTimeout(this.#ping, this.#pings < PING_BURST ? PING_BURST_MS : PING_MS);
-  };
+  }
+
+  #retry(afterMs: number): void {
+    window.clearTimeout(this.#retryTimer);
+    this.#retryTimer = window.setTimeout(() => this.#open(), afterMs);
+  }
 
   #abandon(): void {
     const socket = this.#socket;
@@ -171,10 +274,11 @@ export class Connection {
 
   #closed(code: number): void {
     this.#socket = undefined;
-    window.clearTimeout(this.#pingTimer);
+    window.clearInterval(this.#pingTimer);
     if (this.#ended) return;
-    this.#subscriber.closed();
-    const next = comeBack(code, this.#tries, Math.random());
+    const crowd = Math.max(0, ...[...this.#subscribers].map((one) => one.crowd?.() ?? 0));
+    this.#each((one) => one.closed());
+    const next = comeBack(code, this.#tries, Math.random(), crowd);
     this.#tries += 1;
     if (!next.go) {
       this.link.value = 'stopped';
@@ -184,14 +288,13 @@ export class Connection {
     if (next.elsewhere) elsewhere();
     if (code === DRAINING) this.moves.value += 1;
     this.link.value = 'retrying';
-    window.clearTimeout(this.#retryTimer);
-    this.#retryTimer = window.setTimeout(() => this.#open(), next.afterMs);
+    this.#retry(next.afterMs);
   }
 
   /** The network or the tab came back: look at once instead of waiting out a pause. */
   #wake = (): void => {
     if (document.hidden || this.#ended) return;
-    if (this.isOpen) this.#ping();
+    if (this.isOpen) this.probe();
     else if (this.link.value === 'retrying' && !this.#socket) {
       window.clearTimeout(this.#retryTimer);
       this.#tries = 0;

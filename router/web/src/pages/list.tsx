@@ -1,10 +1,11 @@
 /** What is live, what comes next, what is over: of everybody on the front page, or of one seller. Prices by a short poll, countdowns by our own clock. */
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
+import { type Listed, seenOf } from '../core/home';
 import type { Auction } from '../core/types';
 import { t } from '../i18n';
-import { findHandle, listAuctions, listEnded, listNames, Refused } from '../net/api';
-import { findNames } from '../state/names';
+import { findHandle, getHome, listAuctions, listEnded, listNames, Refused } from '../net/api';
+import { findNames, hearNames } from '../state/names';
 import { Group, type Seen } from '../ui/cards';
 import { Search, search, searched } from '../ui/search';
 
@@ -14,12 +15,14 @@ const ENDED_SHOWN = 12;
 
 const seen = signal<Seen[] | undefined>(undefined);
 /** What is over comes from the archive, which may be away or slow: nobody waits for it. */
-const ended = signal<Auction[] | undefined>(undefined);
+const ended = signal<Listed[] | undefined>(undefined);
 /** It gave no answer the last time. */
 const away = signal(false);
 let looksBack = false;
 const failed = signal(false);
 const missing = signal(false);
+/** Which sections of the home page are cut off. */
+const more = signal({ live: false, scheduled: false });
 
 async function lookBack(signal: AbortSignal, seller: string | undefined): Promise<void> {
   if (looksBack) return;
@@ -36,13 +39,31 @@ async function lookBack(signal: AbortSignal, seller: string | undefined): Promis
   looksBack = false;
 }
 
+/** Returns false if the node is too old to have the home page's list. */
+async function refreshHome(signal: AbortSignal): Promise<boolean> {
+  const home = await getHome(signal);
+  if (!home) return false;
+  hearNames(Object.fromEntries(home.items.flatMap((card) => (card.seller_name == null ? [] : [[card.seller, card.seller_name]]))));
+  const all = seenOf(home.items, performance.now(), seen.value ?? []);
+  seen.value = all.filter(({ auction }) => auction.phase !== 'closed');
+  // What was there stays.
+  if (!home.archive_unavailable) ended.value = all.map(({ auction }) => auction).filter(({ phase }) => phase === 'closed');
+  away.value = home.archive_unavailable;
+  missing.value = (home.missing?.length ?? 0) > 0;
+  more.value = { live: home.more_live, scheduled: home.more_scheduled };
+  failed.value = false;
+  return true;
+}
+
 async function refresh(signal: AbortSignal, seller: string | undefined): Promise<void> {
   try {
+    if (seller === undefined && (await refreshHome(signal))) return;
     void lookBack(signal, seller);
     const { items, missing: some } = await listAuctions({ states: 'live,scheduled', ...(seller && { seller }), signal });
     const at = performance.now();
     missing.value = some;
-    seen.value = items.map((auction) => ({ auction, at }));
+    const left = (auction: Auction) => (auction.ends_at ?? 0) - (auction.now ?? 0);
+    seen.value = items.sort((a, b) => left(a) - left(b)).map((auction) => ({ auction, at }));
     failed.value = false;
     void findNames(items.map((auction) => auction.seller), listNames);
   } catch {
@@ -83,8 +104,7 @@ export default function List({ id }: { id?: string }) {
   const over = (ended.value ?? []).map((auction) => ({ auction, at: 0 }));
   const all = [...(seen.value ?? []), ...over];
   const of = (phases: Auction['phase'][]) => all.filter(({ auction }) => phases.includes(auction.phase));
-  const left = (s: Seen) => (s.auction.ends_at ?? 0) - (s.auction.now ?? 0);
-  const live = of(['live', 'paused']).sort((a, b) => left(a) - left(b));
+  const live = of(['live', 'paused']);
   const soon = of(['scheduled']).sort((a, b) => (a.auction.start_at_ms ?? 0) - (b.auction.start_at_ms ?? 0));
   return (
     <>
@@ -99,11 +119,13 @@ export default function List({ id }: { id?: string }) {
       {seen.value !== undefined && (id !== undefined || searched.value === undefined) && (
         <>
           <Group title={t('list.live')} items={live} live />
+          {id === undefined && more.value.live && <button type="button" class="button soft" data-testid="all-live" onClick={() => search({ state: 'live' })}>{t('search.allLive')}</button>}
           {id !== undefined && ended.value && all.length === 0 && <p class="empty">{t('list.nothing')}</p>}
           {id === undefined && live.length === 0 && (
             <p class="empty">{all.length === 0 ? t('list.empty.all') : t('list.empty.live')} <a href="/studio">{t('list.sellCta')}</a></p>
           )}
           <Group title={t('list.soon')} items={soon} />
+          {id === undefined && more.value.scheduled && <button type="button" class="button soft" data-testid="all-scheduled" onClick={() => search({ state: 'scheduled' })}>{t('search.allScheduled')}</button>}
           {away.value && <p class="banner warn" role="status">{t('search.away')}</p>}
           <Group title={t('list.ended')} items={over} />
           {id === undefined && over.length > 0 && <button type="button" class="button soft" data-testid="all-ended" onClick={() => search({ state: 'closed' })}>{t('search.allEnded')}</button>}

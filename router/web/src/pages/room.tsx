@@ -70,7 +70,7 @@ export default function RoomPage({ id = '' }: { id?: string }) {
           </p>
           {auction.again_of != null && <p class="sub"><a href={href({ page: 'room', id: auction.again_of })} data-testid="earlier-auction">{t('room.again')}</a></p>}
         </div>
-        <Gallery auction={auction.id} />
+        <Gallery goods={room.media.value} />
         {auction.phase !== 'closed' && <Reactions room={room} />}
         {auction.phase === 'closed' && <Replay auction={auction} me={room.me.value?.id} watched={again} watch={watchAgain} />}
       </div>

@@ -2,16 +2,18 @@
  * A room: the shell around the pure parts. It feeds messages to `feed`, readings to `countdown`, taps to `bids`, and
  * carries out what they ask for. Pages read its signals and call `bid`, `say`.
  */
-import { batch, computed, signal } from '@preact/signals';
+import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import * as bids from '../core/bids';
 import { Countdown } from '../core/countdown';
 import * as feed from '../core/feed';
 import { freshId, learnName } from '../core/names';
-import type { Auction, AuctionEvent, Feeling, Problem, ServerMessage } from '../core/types';
-import { getAuction, listEvents } from '../net/api';
+import { refetcher } from '../core/refetch';
+import type { Auction, AuctionEvent, Feeling, Good, Problem, ServerMessage } from '../core/types';
+import { getAuction, getSnapshot, listEvents, listGoods } from '../net/api';
 import type { DelayMeter } from '../net/delay';
-import { Connection } from '../net/socket';
+import { connect, type Connection, type Subscriber } from '../net/socket';
 import { type Hat, session } from '../net/session';
+import { watch } from '../net/watch';
 import { hearNames } from './names';
 
 export interface Shown { event: AuctionEvent; key: number; leftBefore: number | undefined; fromLeader: string | undefined }
@@ -25,6 +27,12 @@ const REJOIN_MS = 1_500;
 const TOLD_MS = 60_000;
 /** So long a crowd takes to ask why an auction was called off. */
 const WHY_MS = 2_000;
+/** A snapshot may be cached from before the close. */
+const WHY_TRIES = 5;
+/** With this little time left, a dead connection must be detected at once. */
+const LAST_SECONDS_MS = 15_000;
+/** For nodes that do not push an item's media. */
+const MEDIA_POLL_MS = 20_000;
 
 export class Room {
   readonly feed = signal<feed.Feed>(feed.newFeed(''));
@@ -39,11 +47,20 @@ export class Room {
   readonly auction = computed(() => this.feed.value.auction);
   readonly pending = computed(() => bids.pending(this.bids.value));
   readonly latest = computed(() => bids.latest(this.bids.value));
+  /** Whether our newest accepted bid is missing from the feed so far. A verdict can be ahead of the next `state`. */
+  readonly isBehind = computed(() => this.#ownSeq.value > (this.auction.value?.seq ?? 0));
+  /** The item's images and videos, for viewers. */
+  readonly media = signal<Good[] | undefined>(undefined);
+  /** Counts the nodes that sent us elsewhere since we entered. */
+  readonly moves: ReadonlySignal<number>;
   readonly countdown = new Countdown();
   /** Told of what the video's delay needs to know, while there is a video. */
   meter: DelayMeter | undefined;
   readonly connection: Connection;
   readonly me = computed(() => session(this.hat).value?.user);
+  #ownSeq = signal(0);
+  #subscriber: Subscriber;
+  #unwatchMedia: (() => void) | undefined;
   #timer: number;
   #rejoin = 0;
   #bidder: string | undefined;
@@ -55,11 +72,18 @@ export class Room {
 
   constructor(readonly id: string, readonly hat: Hat = 'bidder') {
     this.feed.value = feed.newFeed(id);
-    this.connection = new Connection(hat, {
+    this.#subscriber = {
       opened: () => this.#opened(),
       closed: () => this.#closed(),
-      message: (message) => batch(() => this.#message(message)),
-    });
+      message: (message) => this.#message(message),
+      isUrgent: () => this.#isUrgent(),
+      // The seller and bidders come back first.
+      crowd: () => (hat === 'seller' || this.latest.peek() ? 0 : this.feed.peek().viewers),
+    };
+    this.connection = connect(hat, this.#subscriber);
+    this.connection.hold(`room/${id}`);
+    const movesBefore = this.connection.moves.peek();
+    this.moves = computed(() => this.connection.moves.value - movesBefore);
     // A bid's id counts once per bidder: what one identity has open must never go out as another's.
     this.#unwatch = this.me.subscribe((user) => {
       if (user?.id === this.#bidder) return;
@@ -73,7 +97,28 @@ export class Room {
     window.clearInterval(this.#timer);
     window.clearTimeout(this.#rejoin);
     this.#unwatch();
-    this.connection.end();
+    this.#unwatchMedia?.();
+    if (this.connection.drop(`room/${this.id}`)) this.connection.send({ t: 'leave', a: this.id });
+    this.connection.release(this.#subscriber);
+  }
+
+  #isUrgent(): boolean {
+    if (this.pending.peek() || this.#chatWaiting.size > 0) return true;
+    return this.auction.peek()?.phase === 'live' && (this.hat === 'seller' || (this.left() ?? Infinity) < LAST_SECONDS_MS);
+  }
+
+  #watchMedia(): () => void {
+    const poll = refetcher(async (stopped) => {
+      this.media.value = await listGoods(this.id, undefined, stopped);
+    });
+    const unwatch = watch(this.hat, { what: 'media', a: this.id }, MEDIA_POLL_MS, (change) => {
+      if (change.t === 'media') this.media.value = change.items;
+      else if (change.t === 'poll') poll.run();
+    });
+    return () => {
+      poll.stop();
+      unwatch();
+    };
   }
 
   /** Milliseconds left now, as drawn. */
@@ -115,10 +160,14 @@ export class Room {
     this.#effects(step.effects);
   }
 
+  #read(): Promise<Auction> {
+    return this.hat === 'seller' ? getAuction(this.id, this.hat) : getSnapshot(this.id);
+  }
+
   /** What can be shown of an auction that can't be joined yet. A snapshot replaces it. */
   async #peek(): Promise<void> {
     try {
-      const auction = await getAuction(this.id, this.hat);
+      const auction = await this.#read();
       // It may have been changed since it was asked for.
       const isNewest = auction.version >= (this.feed.value.auction?.version ?? 0);
       if (this.feed.value.epoch === undefined && isNewest) this.feed.value = { ...this.feed.value, auction };
@@ -134,7 +183,7 @@ export class Room {
     this.feed.value = { ...this.feed.value, auction };
   }
 
-  /** An edge that has just begun to follow may have a snapshot but no history yet: it is fetched for the log. */
+  /** An edge that has just begun to follow may have a snapshot but no history yet: it is fetched for the seller's log. */
   async #history(epoch: number, offset: number): Promise<void> {
     try {
       const { items } = await listEvents(this.id, Math.max(0, offset - HISTORY), HISTORY);
@@ -145,11 +194,12 @@ export class Room {
   }
 
   /** Why it was called off stands in no event. A crowd asks by and by. */
-  async #why(): Promise<void> {
+  async #why(tries = WHY_TRIES): Promise<void> {
     this.#askedWhy = true;
     await new Promise((done) => window.setTimeout(done, Math.random() * WHY_MS));
     try {
-      const { cancel_reason } = await getAuction(this.id, this.hat);
+      const { phase, cancel_reason } = await this.#read();
+      if (phase !== 'closed' && tries > 1) return await this.#why(tries - 1);
       const { auction } = this.feed.value;
       if (cancel_reason && auction) this.feed.value = { ...this.feed.value, auction: { ...auction, cancel_reason } };
     } catch {
@@ -196,17 +246,20 @@ export class Room {
     for (const effect of effects) {
       if (effect.do === 'join') {
         const { do: _, ...from } = effect;
-        this.connection.send({ t: 'join', a: this.id, ...from });
+        // The seller's console keeps every event.
+        this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' && { mode: 'state' }) });
       } else {
         this.#shownCount += 1;
         const leftBefore = this.left();
         if (effect.event.ty === 'held') this.countdown.held();
         if (effect.event.ty === 'close') this.#hammer(effect.event.ct);
+        // Our own bid may be among those that one `state` stands for.
+        const led = effect.before.seq < this.#ownSeq.peek() && this.#ownSeq.peek() <= effect.event.seq && this.latest.peek()?.verdict?.leader === this.#bidder;
         this.shown.value = {
           event: effect.event,
           key: this.#shownCount,
           leftBefore,
-          fromLeader: effect.before.leader ?? undefined,
+          fromLeader: led ? this.#bidder : (effect.before.leader ?? undefined),
         };
       }
     }
@@ -229,6 +282,7 @@ export class Room {
       const auction = step.feed.auction;
       if (auction) {
         this.missing.value = false;
+        if (this.hat === 'bidder' && auction.phase !== 'draft') this.#unwatchMedia ??= this.#watchMedia();
         this.countdown.rule(auction.phase, auction.ends_at ?? undefined, auction.left_ms ?? undefined);
       }
     }
@@ -236,7 +290,9 @@ export class Room {
     if (ended?.outcome === 'cancelled' && ended.cancel_reason == null && !this.#askedWhy) void this.#why();
     if (message.t === 'snap' && message.a === this.id) {
       this.countdown.held();
-      if (message.offset > 0 && (message.recent ?? []).length === 0) void this.#history(message.epoch, message.offset);
+      // After a restore, the feed may never reach it.
+      this.#ownSeq.value = 0;
+      if (this.hat === 'seller' && message.offset > 0 && (message.recent ?? []).length === 0) void this.#history(message.epoch, message.offset);
     }
     if (message.t === 'clock' && message.a === this.id) {
       this.countdown.clock({ now: message.now, s: message.s, held: message.held, errMs: message.err_ms });
@@ -246,6 +302,7 @@ export class Room {
       this.clockKnown.value = true;
     } else if (message.t === 'verdict' && message.a === this.id) {
       const { verdict, problem } = message;
+      if (verdict?.ok) this.#ownSeq.value = Math.max(this.#ownSeq.peek(), verdict.seq);
       const next = bids.answer(this.bids.value, message.id, { ...(verdict && { verdict }), ...(problem && { problem }) }, performance.now());
       this.#keep({ bids: next, send: [] });
     } else if (message.t === 'chat') {
@@ -261,6 +318,8 @@ export class Room {
   }
 
   #problem({ problem, a, id }: Extract<ServerMessage, { t: 'problem' }>): void {
+    // Notices join other auctions on the same socket.
+    if (a != null && a !== this.id) return;
     if (id && this.bids.value.list.some((b) => b.id === id)) {
       this.#keep({ bids: bids.answer(this.bids.value, id, { problem }, performance.now()), send: [] });
       return;

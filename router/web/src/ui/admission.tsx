@@ -1,11 +1,13 @@
-/** Who may bid, on both sides: a bidder asks to be let in, and a seller answers. Both pages look now and then: it is in no event. */
+/** Who may bid, on both sides: a bidder asks to be let in, and a seller answers. It is in no event: the seller polls, and the edge tells each bidder. */
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatMoney, parseMoney } from '../core/money';
+import { refetcher } from '../core/refetch';
 import type { Auction, Bidder, Problem } from '../core/types';
 import { locale, reason, t } from '../i18n';
 import { askIn, letIn, listBidders, problemOf, type Standing } from '../net/api';
 import type { Hat } from '../net/session';
+import { watch } from '../net/watch';
 import { useLooks } from '../state/looks';
 import type { Room } from '../state/room';
 import { personName } from './log';
@@ -15,9 +17,28 @@ const LOOK_MS = 2_000;
 /** Of whom something is said; `undefined`: not known yet. */
 const useBidders = (id: string, hat: Hat, on: boolean) => useLooks(LOOK_MS, on ? (signal) => listBidders(id, hat, signal) : undefined, [id, hat, on]);
 
+/** The caller's own status, fetched only when there is one. */
+function useOwnStatus(id: string, me: string | undefined, on: boolean): [Bidder[] | undefined, (now: Bidder[]) => void] {
+  const [bidders, setBidders] = useState<Bidder[] | undefined>(undefined);
+  const hasStatus = useRef(false);
+  hasStatus.current = (bidders?.length ?? 0) > 0;
+  useEffect(() => {
+    if (!on) return undefined;
+    const fetcher = refetcher(async (stopped) => setBidders(await listBidders(id, 'bidder', stopped)));
+    const unwatch = watch('bidder', { what: 'bidders', a: id }, LOOK_MS, (change) => {
+      if (change.t !== 'reconnected' || hasStatus.current) fetcher.run();
+    });
+    return () => {
+      fetcher.stop();
+      unwatch();
+    };
+  }, [id, me, on]);
+  return [bidders, setBidders];
+}
+
 /** What a bidder sees before they are let in; then `children`. */
 export function Admission({ room, auction, children }: { room: Room; auction: Auction; children: ComponentChildren }) {
-  const [bidders, setBidders] = useBidders(auction.id, 'bidder', auction.approval === true);
+  const [bidders, setBidders] = useOwnStatus(auction.id, room.me.value?.id, auction.approval === true);
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
   const mine = bidders?.find((bidder) => bidder.who === room.me.value?.id);
   if (!auction.approval) return <>{children}</>;

@@ -44,7 +44,7 @@ export function PriceView({ room, auction }: { room: Room; auction: Auction }) {
   const me = room.me.value?.id;
   const leading = auction.leader != null && auction.leader === me;
   const bidBefore = room.bids.value.list.some((b) => b.status === 'accepted');
-  const outbid = !leading && bidBefore && auction.leader != null && auction.phase === 'live';
+  const outbid = !leading && bidBefore && !room.isBehind.value && auction.leader != null && auction.phase === 'live';
   return (
     <div class="price-box">
       <p class="price-label" id="price-label">{auction.bids > 0 ? t('room.price') : t('room.startPrice')}</p>
@@ -82,7 +82,7 @@ function BidForm({ room, auction }: { room: Room; auction: Auction }) {
   const [max, setMax] = useState(false);
   const [error, setError] = useState<{ key: Key; amount?: string } | undefined>(undefined);
   const money = (n: number) => formatMoney(n, auction.currency, locale.value);
-  const busy = room.pending.value !== undefined;
+  const busy = room.pending.value !== undefined || room.isBehind.value;
   const leading = auction.leader != null && auction.leader === room.me.value?.id;
   const held = leading ? maximum(room.bids.value) : undefined;
   const step = increment(auction.increments, auction.price);
@@ -194,10 +194,13 @@ function BidStatus({ room, money }: { room: Room; money: (n: number) => string }
 /** How it ended, and what became of the sale since. */
 function Ended({ room, auction }: { room: Room; auction: Auction }) {
   const [order, setOrder] = useState<Told>(undefined);
+  const me = room.me.value?.id;
+  const hasBid = room.latest.value !== undefined || room.feed.value.events.some((event) => event.actor === me);
+  const role = me === auction.seller || me === auction.leader ? 'party' : hasBid ? 'bidder' : 'viewer';
   return (
     <>
       <Outcome auction={auction} me={room.me.value?.id} order={order} />
-      {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} onChange={setOrder} />}
+      {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} role={role} onChange={setOrder} />}
     </>
   );
 }

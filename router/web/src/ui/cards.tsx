@@ -1,9 +1,9 @@
 /** Auctions as cards: picture, price, and the time that is left by our own clock. */
 import { useRef } from 'preact/hooks';
 import { formatLeft } from '../core/countdown';
+import type { Listed, Seen } from '../core/home';
 import { formatMoney } from '../core/money';
 import { href } from '../core/routes';
-import type { Auction } from '../core/types';
 import { locale, t, tn, when } from '../i18n';
 import { Cover } from './cover';
 import { useFrames } from './frame';
@@ -11,8 +11,7 @@ import { Camera } from './icons';
 import { sellerName } from './log';
 import '../styles/list.css';
 
-/** An auction as it was heard of, at a moment of this page's own clock. */
-export interface Seen { auction: Auction; at: number }
+export type { Seen };
 
 export function Group({ title, items, live = false }: { title: string; items: Seen[]; live?: boolean }) {
   if (items.length === 0) return null;
@@ -34,10 +33,10 @@ function Card({ auction, at }: Seen) {
   return (
     <article class={`card card-${auction.phase}`}>
       <div class="card-picture">
-        <Cover id={auction.id} draft={auction.phase === 'draft'} />
+        <Cover id={auction.id} draft={auction.phase === 'draft'} known={auction.cover} />
         <div class="badges">
           <Phase auction={auction} />
-          {auction.stream && auction.phase !== 'closed' && <span class="badge dark"><Camera />{t('card.video')}</span>}
+          {Boolean(auction.stream) && auction.phase !== 'closed' && <span class="badge dark"><Camera />{t('card.video')}</span>}
         </div>
         {auction.phase === 'live' && <Left auction={auction} at={at} />}
       </div>
@@ -54,7 +53,7 @@ function Card({ auction, at }: Seen) {
   );
 }
 
-function Phase({ auction }: { auction: Auction }) {
+function Phase({ auction }: { auction: Listed }) {
   if (auction.phase === 'live') return <span class="badge live"><span class="live-dot" aria-hidden="true" />{t('video.live')}</span>;
   const tone = auction.outcome === 'sold' ? 'good' : 'plain';
   return <span class={`badge ${tone}`}>{auction.phase === 'closed' ? t(`outcome.${auction.outcome ?? 'unsold'}`) : t(`phase.${auction.phase}`)}</span>;

@@ -41,7 +41,7 @@ export function Console({ id }: { id: string }) {
   return (
     <div class="console" data-testid="console" data-phase={auction.phase} data-stream={auction.stream ? 'up' : 'down'} data-bids={auction.bids}>
       <h1 tabIndex={-1} class="console-title">{auction.title}</h1>
-      <div class="console-air"><OnAir auction={auction} moves={room.connection.moves.value} /></div>
+      <div class="console-air"><OnAir auction={auction} moves={room.moves.value} /></div>
       <div class="console-log"><BidLog auction={auction} events={room.feed.value.events} me={me.id} /></div>
       <div class="console-side">
         <div class="panel desk-panel">

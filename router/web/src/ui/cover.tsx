@@ -1,25 +1,28 @@
 /** An item's first picture; until it is there, or if there is none, shapes and a colour that its id decides, the same on every visit. */
 import { useEffect, useState } from 'preact/hooks';
 import { hue } from '../core/names';
+import type { Good } from '../core/types';
 import { listGoods } from '../net/api';
 
 /** Wide enough for a card. */
 const WIDE = 600;
 
-/** `draft`: only its seller sees it, and a picture's address can't say who asks. */
-export function Cover({ id, draft = false }: { id: string; draft?: boolean }) {
+export function coverOf(goods: readonly Good[]): string | undefined {
+  const first = goods.find((good) => good.shown != null);
+  const width = first?.shown?.sizes.find((size) => size >= WIDE) ?? first?.shown?.sizes.at(-1);
+  return first && width !== undefined ? `${first.at}/w${width}.webp` : undefined;
+}
+
+/** `draft`: only its seller sees it, and a picture's address can't say who asks. `known`: its URL, or `null` for none. */
+export function Cover({ id, draft = false, known }: { id: string; draft?: boolean; known?: string | null | undefined }) {
   const [own, setOwn] = useState<string | undefined>(undefined);
   useEffect(() => {
     if (!draft) return;
     const abort = new AbortController();
-    listGoods(id, 'seller', abort.signal).then((goods) => {
-      const first = goods.find((good) => good.shown != null);
-      const width = first?.shown?.sizes.find((size) => size >= WIDE) ?? first?.shown?.sizes.at(-1);
-      if (first && width !== undefined) setOwn(`${first.at}/w${width}.webp`);
-    }, () => undefined);
+    listGoods(id, 'seller', abort.signal).then((goods) => setOwn(coverOf(goods)), () => undefined);
     return () => abort.abort();
   }, [id, draft]);
-  const src = draft ? own : `/goods/${id}/cover`;
+  const src = draft ? own : known === undefined ? `/goods/${id}/cover` : (known ?? undefined);
   return (
     <>
       <Shapes id={id} />

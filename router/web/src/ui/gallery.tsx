@@ -2,19 +2,13 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Good } from '../core/types';
 import { t } from '../i18n';
-import { listGoods } from '../net/api';
 import { playFilm } from '../net/replay';
-import { useLooks } from '../state/looks';
 import { largest, Picture } from './picture';
 import '../styles/gallery.css';
 
-/** Sellers may add one while people watch. */
-const LOOK_MS = 20_000;
-
 const label = (good: Good, n: number) => t(good.kind === 'film' ? 'goods.film' : 'goods.picture', { n: n + 1 });
 
-export function Gallery({ auction }: { auction: string }) {
-  const [goods] = useLooks(LOOK_MS, (signal) => listGoods(auction, undefined, signal), [auction]);
+export function Gallery({ goods }: { goods: Good[] | undefined }) {
   const [open, setOpen] = useState<number | undefined>(undefined);
   if (!goods || goods.length === 0) return null;
   const large = open === undefined ? undefined : goods[open];

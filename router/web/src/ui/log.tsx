@@ -1,11 +1,12 @@
 /** The bid history: every event of the auction in words, newest first. */
+import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatLeft } from '../core/countdown';
-import { logRows, withPast } from '../core/feed';
+import { fillGaps, gapsBefore, logRows, withPast } from '../core/feed';
 import { formatMoney } from '../core/money';
 import { isMember, nameTail } from '../core/names';
 import type { Auction, AuctionEvent } from '../core/types';
-import { locale, seconds, t } from '../i18n';
+import { locale, seconds, t, tn } from '../i18n';
 import { listEvents } from '../net/api';
 import { shownName } from '../state/names';
 
@@ -15,9 +16,24 @@ const PAGE = 200;
 
 export function BidLog({ auction, events, me }: { auction: Auction; events: readonly AuctionEvent[]; me: string | undefined }) {
   const [past, setPast] = useState<readonly AuctionEvent[]>([]);
-  const all = withPast(past, events);
-  const rows = logRows(all, me).slice(all === events ? -SHOWN : 0).reverse();
-  const first = rows.at(-1)?.seq ?? 1;
+  const [filled, setFilled] = useState<readonly AuctionEvent[]>([]);
+  const all = fillGaps(withPast(past, events), filled);
+  const shown = logRows(all, me).slice(all === events ? -SHOWN : 0);
+  const gaps = gapsBefore(shown, all);
+  const rows = shown.reverse();
+  const first = rows.at(-1)?.seq ?? auction.seq + 1;
+  /** Fetches the newest of the bids that the edge skipped before row `index`. */
+  const fill = async (index: number) => {
+    const [before = 1, after = 0] = [rows[index]?.seq, rows[index + 1]?.seq];
+    const oldestKnown = all.findLast((event, at) => event.seq <= before && all[at - 1]?.seq !== event.seq - 1)?.seq ?? before;
+    const from = Math.max(after, oldestKnown - 1 - PAGE);
+    try {
+      const { items } = await listEvents(auction.id, from, oldestKnown - 1 - from);
+      setFilled((known) => [...known, ...items]);
+    } catch {
+      // The button is still there.
+    }
+  };
   const back = async () => {
     try {
       const after = Math.max(0, first - 1 - PAGE);
@@ -32,7 +48,14 @@ export function BidLog({ auction, events, me }: { auction: Auction; events: read
       <h2 id="log-title">{t('room.log')}</h2>
       {rows.length === 0 && <p class="empty small">{t('room.logEmpty')}</p>}
       <div class="log" role="log" aria-live="off" aria-labelledby="log-title" tabIndex={0} data-testid="log">
-        <ol>{rows.map((event) => <Row key={event.seq} auction={auction} event={event} me={me} />)}</ol>
+        <ol>
+          {rows.map((event, index) => (
+            <Fragment key={event.seq}>
+              <Row auction={auction} event={event} me={me} />
+              {gaps.has(event.seq) && <li><button type="button" class="link" data-testid="skipped" onClick={() => void fill(index)}>{tn('log.skipped', gaps.get(event.seq) ?? 0)}</button></li>}
+            </Fragment>
+          ))}
+        </ol>
         {first > 1 && <button type="button" class="link" data-testid="earlier" onClick={() => void back()}>{t('log.earlier')}</button>}
       </div>
     </section>

@@ -7,17 +7,24 @@ import { useEffect } from 'preact/hooks';
 import { path } from '../app';
 import { formatMoney } from '../core/money';
 import { type Notice, offers, ofEvent, soon } from '../core/notices';
+import { refetcher } from '../core/refetch';
 import { href } from '../core/routes';
-import type { Auction, ServerMessage } from '../core/types';
+import type { Auction, AuctionEvent, ServerMessage } from '../core/types';
 import { locale, t } from '../i18n';
 import { listMine } from '../net/api';
 import { keepListening } from '../net/push';
 import { hasAccount, users } from '../net/session';
-import { Connection } from '../net/socket';
+import { connect, type Subscriber } from '../net/socket';
+import { watch } from '../net/watch';
 import { changes } from '../state/mine';
 import { notify } from './platform';
 
+/** How often start times are compared with the clock, and how often nodes that push no changes are polled. */
 const LOOK_MS = 20_000;
+/** A leader change invalidates many accounts at once. */
+const SPREAD_MS = 1_000;
+/** Sales that are watched for a second-chance offer. */
+const ORDERS_MAX = 20;
 const SHOWN_MS = 12_000;
 const SHOWN_MAX = 3;
 /** One socket follows so many. */
@@ -64,43 +71,74 @@ function tell(notice: Notice): void {
 function follow(me: string): () => void {
   const auctions = new Map<string, Auction>();
   const leaders = new Map<string, string | undefined>();
-  const message = (told: ServerMessage) => {
-    if (told.t === 'snap') leaders.set(told.a, told.auction.leader ?? undefined);
-    if (told.t !== 'event') return;
-    const auction = auctions.get(told.a);
-    const worth = auction && ofEvent(auction, leaders.get(told.a), told.event, me);
-    leaders.set(told.a, told.event.leader ?? undefined);
+  const orders = new Map<string, () => void>();
+  const watchOrder = (a: string) => {
+    if (!orders.has(a)) orders.set(a, watch('bidder', { what: 'order', a }, LOOK_MS, (change) => change.t === 'invalidate' && fetcher.run()));
+  };
+  const onEvent = (auction: Auction, event: AuctionEvent) => {
+    const worth = ofEvent(auction, leaders.get(auction.id), event, me);
+    leaders.set(auction.id, event.leader ?? undefined);
     if (worth) tell(worth);
+    if (event.ty === 'open') auctions.set(auction.id, { ...auction, phase: 'live' });
+    if (event.ty === 'close') auctions.set(auction.id, { ...auction, phase: 'closed' });
+    if (event.outcome === 'sold' && auction.seller !== me) watchOrder(auction.id);
   };
-  const join = (a: string) => connection.send({ t: 'join', a, background: true });
-  const connection = new Connection('bidder', { opened: () => [...auctions.keys()].forEach(join), closed: () => leaders.clear(), message });
-  const look = async () => {
-    try {
-      const all = await listMine();
-      offers(all, me).forEach(tell);
-      const mine = all.map((one) => one.auction).filter((a) => a.phase !== 'closed' && a.phase !== 'draft').slice(0, FOLLOWED_MAX);
-      soon(mine, Date.now()).forEach(tell);
-      const ids = new Set(mine.map((a) => a.id));
-      for (const id of [...auctions.keys()].filter((id) => !ids.has(id))) {
-        auctions.delete(id);
-        connection.send({ t: 'leave', a: id });
-      }
-      for (const auction of mine) {
-        const known = auctions.has(auction.id);
-        auctions.set(auction.id, auction);
-        if (!known) join(auction.id);
-      }
-    } catch {
-      // The next look may be answered.
+  const message = (told: ServerMessage) => {
+    const auction = 'a' in told && told.a != null ? auctions.get(told.a) : undefined;
+    if (!auction) return;
+    if (told.t === 'snap' || told.t === 'changed') auctions.set(told.a, told.auction);
+    if (told.t === 'snap') leaders.set(told.a, told.auction.leader ?? undefined);
+    for (const event of told.t === 'event' ? [told.event] : told.t === 'state' ? (told.events ?? []) : []) onEvent(auction, event);
+  };
+  // The edge keeps one join per auction and socket. While the page shows an auction's room, that join serves us too.
+  const send = (a: string, frame: Record<string, unknown>) => connection.isHeld(`room/${a}`) || connection.send({ ...frame, a });
+  const join = (a: string) => send(a, { t: 'join', mode: 'state', background: true });
+  const subscriber: Subscriber = {
+    opened: () => [...auctions.keys()].forEach(join),
+    closed: () => leaders.clear(),
+    dropped: (key) => [...auctions.keys()].filter((a) => key === `room/${a}`).forEach(join),
+    message,
+  };
+  const connection = connect('bidder', subscriber);
+  const announce = () => soon([...auctions.values()], Date.now()).forEach(tell);
+  const fetcher = refetcher(async (stopped) => {
+    const all = await listMine(undefined, stopped);
+    if (stopped.aborted) return;
+    offers(all, me).forEach(tell);
+    const mine = all.map((one) => one.auction).filter((a) => a.phase !== 'closed' && a.phase !== 'draft').slice(0, FOLLOWED_MAX);
+    for (const a of [...auctions.keys()].filter((id) => !mine.some((one) => one.id === id))) {
+      auctions.delete(a);
+      leaders.delete(a);
+      send(a, { t: 'leave' });
     }
-  };
-  // Whoever leaves a room may have bid or begun to watch there.
-  const stop = effect(() => void (path.value, changes.value, look()));
-  const timer = window.setInterval(() => void look(), LOOK_MS);
+    for (const auction of mine) {
+      const known = auctions.has(auction.id);
+      auctions.set(auction.id, auction);
+      if (!known) leaders.set(auction.id, auction.leader ?? undefined);
+      if (!known) join(auction.id);
+    }
+    announce();
+    const sales = all.filter((one) => one.bid && one.auction.outcome === 'sold' && one.order?.stage !== 'settled').slice(0, ORDERS_MAX).map((one) => one.auction.id);
+    sales.forEach(watchOrder);
+    for (const [a, unwatch] of orders) {
+      if (!sales.includes(a) && orders.delete(a)) unwatch();
+    }
+  });
+  // The edge invalidates a new watch at once, which is the first fetch.
+  let isLoaded = false;
+  const unwatchMe = watch('bidder', { what: 'me' }, LOOK_MS, (change) => {
+    if (change.t !== 'reconnected') window.setTimeout(fetcher.run, isLoaded ? Math.random() * SPREAD_MS : 0);
+    isLoaded = true;
+  });
+  // What was not announced inside a room is announced on leaving it.
+  const stop = effect(() => void (path.value, changes.value, isLoaded && fetcher.run()));
+  const timer = window.setInterval(announce, LOOK_MS);
   return () => {
     stop();
     window.clearInterval(timer);
-    connection.end();
+    fetcher.stop();
+    for (const unwatch of [unwatchMe, ...orders.values()]) unwatch();
+    connection.release(subscriber);
   };
 }
 

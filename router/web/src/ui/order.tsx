@@ -1,40 +1,66 @@
 /** What becomes of a sale, for the two whom it concerns: pay or let go; deliver, set a time, offer it to the next bidder or end it. */
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatMoney } from '../core/money';
 import { isSecondChance, type Told } from '../core/order';
+import { refetcher } from '../core/refetch';
 import type { Order, Problem } from '../core/types';
 import { locale, reason, t, when } from '../i18n';
 import { getOrder, type OrderStep, problemOf, takeOrder } from '../net/api';
 import { type Hat, users } from '../net/session';
+import { watch } from '../net/watch';
 import { Again } from './again';
 import { Ask } from './ask';
 
 const DUE_HOURS = 48;
-const LOOK_MS = 5_000;
+/** For nodes that do not push changes. */
+const POLL_MS = 5_000;
+const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** Steps that nobody can take back. */
 type Final = 'decline' | 'end' | 'release';
 
-/** `first`: as a list has it already, which hears of each change by `onChange`. Draws nothing for whom it doesn't concern. */
-export function OrderCard({ auction, hat, first, onChange }: { auction: string; hat: Hat; first?: Order; onChange?: (order: Order | null) => void }) {
+/**
+ * `first`: as a list has it already, which hears of each change by `onChange`. Draws nothing for whom it doesn't concern.
+ * `role`: only the seller and the winner (`party`) fetch it unasked. Others do when the edge says that it concerns them.
+ */
+export function OrderCard({ auction, hat, role = 'party', first, onChange }: { auction: string; hat: Hat; role?: 'party' | 'bidder' | 'viewer'; first?: Order; onChange?: (order: Order | null) => void }) {
   const [order, setOrder] = useState<Told>(first);
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
   const [busy, setBusy] = useState(false);
   const [asking, ask] = useState<Final | undefined>(undefined);
   const me = users[hat].value?.id;
+  const isShown = useRef(false);
+  isShown.current = order != null;
+  const isFinal = order?.stage === 'settled';
   useEffect(() => {
-    if (me === undefined) return undefined;
-    let on = true;
-    // Who has nothing to do with it is told that there is none: for whom it was, it has ended.
-    const ended = (caught: unknown) => problemOf(caught).code === 'not_sold' && setOrder((known) => (known ? { ...known, stage: 'free' } : null));
-    const look = () => void getOrder(auction, hat).then((next) => on && setOrder(next), (caught) => on && ended(caught));
-    look();
-    const timer = window.setInterval(look, LOOK_MS);
+    if (me === undefined || isFinal) return undefined;
+    const fetcher = refetcher(async (stopped) => {
+      try {
+        const next = await getOrder(auction, hat);
+        if (!stopped.aborted) setOrder(next);
+      } catch (caught) {
+        if (problemOf(caught).code !== 'not_sold') throw caught;
+        // Who has nothing to do with it is told that there is none: for whom it was, it has ended.
+        if (!stopped.aborted) setOrder((known) => (known ? { ...known, stage: 'free' } : null));
+      }
+    });
+    if (role === 'party') fetcher.run();
+    const unwatch = watch(hat, { what: 'order', a: auction }, POLL_MS, ({ t: why }) => {
+      if (why === 'invalidate' || isShown.current || (why === 'poll' && role !== 'viewer')) fetcher.run();
+    });
     return () => {
-      on = false;
-      window.clearInterval(timer);
+      fetcher.stop();
+      unwatch();
     };
-  }, [auction, hat, me]);
+  }, [auction, hat, me, role, isFinal]);
+  // No frame says that the payment deadline has passed.
+  const [, setOverdue] = useState<number | undefined>(undefined);
+  const due = order?.due_ms;
+  useEffect(() => {
+    if (due == null) return undefined;
+    const timer = window.setTimeout(() => setOverdue(due), Math.min(TIMER_MAX_MS, due - Date.now() + 100));
+    return () => window.clearTimeout(timer);
+  }, [due]);
   useEffect(() => {
     if (order !== undefined) onChange?.(order);
   }, [order]);

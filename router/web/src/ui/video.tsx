@@ -5,7 +5,7 @@ import type { Room } from '../state/room';
 import { DelayMeter } from '../net/delay';
 import { t } from '../i18n';
 import { Watcher } from '../net/whep';
-import { Cover } from './cover';
+import { Cover, coverOf } from './cover';
 import { DelayOverlay, useDelayKey } from './delay';
 import { Full, Gauge, Sound } from './icons';
 import { enterFullscreen } from './platform';
@@ -23,7 +23,7 @@ export function Video({ auction, room }: { auction: Auction; room: Room }) {
   }, [source]);
   useEffect(() => () => watcher.end(), [watcher]);
   useEffect(() => watcher.expect(up), [watcher, up]);
-  const moves = room.connection.moves.value;
+  const moves = room.moves.value;
   useEffect(() => {
     if (moves > 0) void watcher.move();
   }, [watcher, moves]);
@@ -48,6 +48,10 @@ export function Video({ auction, room }: { auction: Auction; room: Room }) {
     };
   }, [room, meter]);
   const picture = watcher.picture.value;
+  // Stalled video may be the first sign that the edge is gone.
+  useEffect(() => {
+    if (picture === 'stalled') room.connection.probe();
+  }, [room, picture]);
   const stats = watcher.stats.value;
   const playing = picture === 'playing';
   const words = auction.phase === 'closed' ? t('video.ended')
@@ -59,7 +63,7 @@ export function Video({ auction, room }: { auction: Auction; room: Room }) {
   const veiled = auction.phase === 'closed' || !playing;
   return (
     <div class="video" data-picture={picture} data-frames={stats.frames}>
-      {stats.frames === 0 && <Cover id={auction.id} draft={auction.phase === 'draft'} />}
+      {stats.frames === 0 && <Cover id={auction.id} draft={auction.phase === 'draft'} known={coverOf(room.media.value ?? []) ?? null} />}
       <video ref={video} autoPlay playsInline muted={muted} aria-label={t('video.label', { title: auction.title })} data-testid="video" />
       {veiled && <div class="veil"><p role="status">{(picture === 'connecting' || picture === 'stalled') && <span class="spinner" aria-hidden="true" />}{words}</p></div>}
       {playing && auction.phase !== 'closed' && <span class="badge live on-video"><span class="live-dot" aria-hidden="true" />{t('video.live')}</span>}
