@@ -45,6 +45,13 @@ pub(crate) async fn connect(
         let problem = Problem::reason(auction::Reason::Auth).with_detail("this origin may not open a WebSocket");
         return problem.into_response();
     }
+    // Also for a plain request, which is the only way for a browser to read the refusal.
+    if *state.draining.borrow() {
+        return state.refusal("this edge is shutting down");
+    }
+    if state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
+        return state.refusal("this edge has reached limits.sockets");
+    }
     match upgrade {
         Ok(upgrade) => accept(state, peer, upgrade),
         Err(why) => Problem::edge(EdgeCode::BadRequest)
@@ -97,14 +104,8 @@ impl SocketState {
     }
 }
 
-/// Upgrades to a WebSocket if the connection limits allow it.
+/// Upgrades to a WebSocket if the address's connection limit allows it.
 fn accept(state: Arc<SocketState>, peer: IpAddr, upgrade: Upgrade) -> Response {
-    if *state.draining.borrow() {
-        return state.refusal("this edge is shutting down");
-    }
-    if state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
-        return state.refusal("this edge has reached limits.sockets");
-    }
     let Some(guard) = ConnectionGuard::new(state.clone(), peer) else {
         metrics::limited("socket");
         return Problem::rate(RETRY_AFTER_MS).into_response();

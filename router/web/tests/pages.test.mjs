@@ -205,19 +205,16 @@ test('a held clock freezes the number and says why; a lost line comes back witho
   let hold = false;
   let server;
   let line;
-  let held;
-  let onHeld;
-  // Between the page and the edge: everything passes, but while `hold` is set the clock stands.
+  let clock;
+  // Between the page and the edge: everything passes, but while `hold` is set no reading of the clock does.
   await page.routeWebSocket(/\/ws$/, (ws) => {
     line = ws;
     server = ws.connectToServer();
     server.onMessage((text) => {
       const message = JSON.parse(String(text));
-      if (message.t === 'clock' && hold) {
-        held ??= message;
-        ws.send(JSON.stringify({ ...held, held: true }));
-        onHeld();
-      } else ws.send(text);
+      clock = (message.frames ?? [message]).findLast((frame) => frame.t === 'clock') ?? clock;
+      if (hold && message.frames) message.frames = message.frames.filter((frame) => frame.t !== 'clock');
+      if (!hold || message.t !== 'clock') ws.send(JSON.stringify(message));
     });
   });
   await page.goto(`${base()}/a/${ids.vase}`);
@@ -225,9 +222,8 @@ test('a held clock freezes the number and says why; a lost line comes back witho
   await page.waitForFunction(() => document.querySelector('[data-testid=countdown] span')?.dataset.leftMs !== undefined);
   const frames = (n) => page.evaluate((count) => new Promise((done) => { let i = 0; const step = () => ((i += 1) > count ? done() : requestAnimationFrame(step)); step(); }), n);
   // The real clock may be held by itself on a busy machine: what counts begins with our own message.
-  const passed = new Promise((resolve) => { onHeld = resolve; });
   hold = true;
-  await passed;
+  line.send(JSON.stringify({ ...clock, held: true }));
   await page.waitForSelector('.held-note');
   await frames(5);
   const frozen = await b.drawn(page);
@@ -235,6 +231,7 @@ test('a held clock freezes the number and says why; a lost line comes back witho
   assert.equal(await b.drawn(page), frozen);
   await b.shot(page, 'room-held-en-1280');
   hold = false;
+  line.send(JSON.stringify(clock));
   await page.waitForSelector('.held-note', { state: 'detached' });
   assert.notEqual(await b.drawn(page), frozen);
 

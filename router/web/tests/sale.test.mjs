@@ -97,14 +97,15 @@ test('a time is set, the clock runs out, and the item is paid but never delivere
   const [told] = await act.outcomes([ann]);
   assert.deepEqual([told.outcome, told.price], ['sold', 10_000]);
 
-  await seller.page.click(`${order} [data-step=due]`);
-  await ann.page.waitForSelector(`${order} [data-step=pay]`);
   // Nobody waits for two days here. Told that they are over, the page offers to end it; the shard knows better.
   const asked = `**/auctions/${auction.id}/order`;
   await seller.page.route(asked, async (route) => {
     const response = await route.fetch();
-    await route.fulfill({ response, json: { ...(await response.json()), due_ms: 1 } });
+    const json = await response.json();
+    await route.fulfill({ response, json: { ...json, ...(json.due_ms && { due_ms: 1 }) } });
   });
+  await seller.page.click(`${order} [data-step=due]`);
+  await ann.page.waitForSelector(`${order} [data-step=pay]`);
   await seller.page.click(`${order} [data-step=end]`);
   await seller.page.click(b.at('yes'));
   await seller.page.waitForSelector(`${order} [role=alert]`);

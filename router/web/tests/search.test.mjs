@@ -83,6 +83,9 @@ test('a search that has found nothing yet goes on by itself, and one that gets n
 
   const away = { type: '/problems/unavailable', title: 'away', status: 503, code: 'unavailable' };
   await page.route(/api\/v1\/search/, (route) => route.fulfill({ status: 503, json: away }));
+  await page.reload();
+  await page.getByText('Searching isn’t possible right now').waitFor();
+  await page.route('**/api/v1/home', (route) => route.fulfill({ json: { items: [], more_live: false, more_scheduled: false, archive_unavailable: true } }));
   await page.goto(home);
   await page.getByText('Searching isn’t possible right now').waitFor();
   await context.close();

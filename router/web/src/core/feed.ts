@@ -86,8 +86,7 @@ export function prefill(feed: Feed, older: readonly AuctionEvent[]): Feed {
 export function withPast(past: readonly AuctionEvent[], events: readonly AuctionEvent[]): readonly AuctionEvent[] {
   const last = past.at(-1)?.seq;
   const first = events[0]?.seq;
-  if (first === undefined) return last === undefined ? events : past;
-  if (last === undefined || first > last + 1) return events;
+  if (last === undefined || first === undefined || first > last + 1) return events;
   return [...past, ...events.filter((event) => event.seq > last)];
 }
 

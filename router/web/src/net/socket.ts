@@ -255,6 +255,8 @@ export class Connection {
       if (this.#ended || this.#socket || origin() !== edge) return;
       const next = advised({ retryAfterS, edges }, Math.random());
       if (next.edge !== undefined) moveTo(next.edge);
+      // A pending bid keeps the shorter backoff: a load balancer may choose another edge.
+      else if (this.isUrgent) return;
       this.#retry(next.afterMs);
     } catch {
       // No advice: the usual backoff applies.

@@ -17,7 +17,7 @@ const PAGE = 200;
 export function BidLog({ auction, events, me }: { auction: Auction; events: readonly AuctionEvent[]; me: string | undefined }) {
   const [past, setPast] = useState<readonly AuctionEvent[]>([]);
   const [filled, setFilled] = useState<readonly AuctionEvent[]>([]);
-  const all = fillGaps(withPast(past, events), filled);
+  const all = fillGaps(events.length === 0 ? past : withPast(past, events), filled);
   const shown = logRows(all, me).slice(all === events ? -SHOWN : 0);
   const gaps = gapsBefore(shown, all);
   const rows = shown.reverse();

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { applyEvent, type Effect, EVENTS_KEPT, type Feed, join, logRows, newFeed, prefill, reduce, withPast } from '../feed';
+import { applyEvent, type Effect, EVENTS_KEPT, type Feed, fillGaps, gapsBefore, join, logRows, newFeed, prefill, reduce, withPast } from '../feed';
 import type { Auction, AuctionEvent, ServerMessage } from '../types';
 
 const auction = (over: Partial<Auction> = {}): Auction => ({
@@ -137,5 +137,41 @@ describe('what an event makes of an auction', () => {
     ['stream down', { stream: { node: 2, id: 's' } }, { ty: 'stream', node: null, stream: 's' }, { stream: null }],
   ])('%s', (_, before, change, after) => {
     expect(applyEvent(auction(before), event(2, change))).toMatchObject(after);
+  });
+});
+
+describe('state mode', () => {
+  const state = (events: AuctionEvent[], bids: number): ServerMessage => {
+    const { seq, price, leader = null, ends_at } = events.at(-1) ?? event(0);
+    return { t: 'state', a: 'a1', seq, price, least: price + 1_000, leader, ends_at, bids, events };
+  };
+
+  it('skips bids without joining again, and resumes after them', () => {
+    const { feed, effects } = run([snap(1), state([event(29), event(30, { leader: 'c' })], 29), state([event(30)], 29)]);
+    expect(joins(effects)).toEqual([]);
+    expect(feed.auction).toMatchObject({ seq: 30, price: 40_000, least: 41_000, leader: 'c', bids: 29, h: 'h30' });
+    expect(feed.events.map((e) => e.seq)).toEqual([29, 30]);
+    expect(join(feed).effects).toEqual([{ do: 'join', epoch: 7, offset: 30 }]);
+  });
+
+  it('shows its bids as one, with the whole cut and the leader from before', () => {
+    const bids = [event(9, { ends_at: 45_000, cut_ms: 1_000 }), event(10, { ends_at: 44_000, cut_ms: 1_000 })];
+    const { effects } = run([snap(1, { leader: 'me' }), state(bids, 9)]);
+    expect(effects).toMatchObject([{ do: 'show', event: { seq: 10, cut_ms: 16_000, extended_ms: 0 }, before: { leader: 'me' } }]);
+  });
+
+  it('applies every event that is not a bid', () => {
+    const { feed, effects } = run([snap(1), state([event(5, { ty: 'stream', node: 2, stream: 's' }), event(20), event(21, { ty: 'close', outcome: 'sold' })], 18)]);
+    expect(feed.auction).toMatchObject({ phase: 'closed', outcome: 'sold', stream: { node: 2, id: 's' }, bids: 18 });
+    expect(effects).toMatchObject([{ event: { ty: 'stream' } }, { event: { ty: 'close' } }, { event: { ty: 'bid' } }]);
+  });
+
+  it('marks the gaps in the log until they are filled', () => {
+    const events = [event(1), event(5, { ty: 'raise' }), event(6), event(7), event(10)];
+    const gaps = (all: readonly AuctionEvent[]) => [...gapsBefore(logRows(all, 'me'), all)];
+    expect(gaps(events)).toEqual([[6, 3], [10, 2]]);
+    const filled = fillGaps(events, [8, 9, 9, 10, 11].map((seq) => event(seq)));
+    expect(filled.map((e) => e.seq)).toEqual([1, 5, 6, 7, 8, 9, 10]);
+    expect(gaps(filled)).toEqual([[6, 3]]);
   });
 });
