@@ -121,7 +121,7 @@ function BidForm({ room, auction }: { room: Room; auction: Auction }) {
               setError(undefined);
             }} />
           {/* A phone's numeric keyboard has no 만. Cancelling mousedown keeps the focus in the field, and so the keyboard open. */}
-          {locale.value === 'ko' && auction.currency === 'KRW' && (
+          {locale.value === 'ko-KR' && auction.currency === 'KRW' && (
             <button type="button" class="button soft" data-testid="ten-thousand" onMouseDown={(e) => e.preventDefault()} onClick={() => {
               setText(text.includes('만') ? text : `${text}만`);
               setError(undefined);
