@@ -141,8 +141,9 @@ async function publishFile(t, id, { seconds, x264, lang }) {
   await studio.waitForSelector(b.at('console'));
 
   const key = await post(`/auctions/${id}/stream-key`, {}, seller.token);
-  // ffmpeg's WHIP muxer refuses B-frames if it finds them. Without probing it does not, but then needs decode timestamps.
-  const copy = `-c copy -bsf:v setts=pts=PTS:dts=STARTPTS+(N-2)/${FPS}/TB -f whip -authorization ${key.token} ${key.url}`.split(' ');
+  // ffmpeg's WHIP muxer refuses B-frames if it finds them. Without probing it does not, but then needs decode timestamps,
+  // and Annex B parameter sets to read the profile from.
+  const copy = `-c copy -bsf:v h264_mp4toannexb,setts=pts=PTS:dts=STARTPTS+(N-2)/${FPS}/TB -f whip -authorization ${key.token} ${key.url}`.split(' ');
   const ffmpeg = spawn(FFMPEG, ['-nostdin', '-loglevel', 'error', '-re', '-nofind_stream_info', '-i', file, ...copy], { stdio: ['ignore', 'ignore', 'inherit'] });
   t.after(() => ffmpeg.kill('SIGKILL'));
   const get = (path) => cluster.api(cluster.nodes().at(-1), `/api/v1/auctions/${id}/${path}`, { headers: { Authorization: `Bearer ${seller.token}` } });
