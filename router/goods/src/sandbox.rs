@@ -212,6 +212,10 @@ fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> Proces
     if launchers.iter().any(|name| stderr.starts_with(name)) {
         return ProcessError::transient(stderr);
     }
+    // Some builds of ffmpeg lack `zscale`, which HDR needs.
+    if stderr.contains("No such filter") {
+        return ProcessError::transient(format!("{program} lacks a filter that Debian's build has: {stderr}"));
+    }
     // The sandbox itself was killed, as happens when the node shuts down.
     if status.code().is_none() {
         return ProcessError::transient(format!("{program} was killed: {status}"));

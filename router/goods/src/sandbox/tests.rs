@@ -159,6 +159,14 @@ async fn a_missing_program_is_reported_with_its_package() {
     assert!(error.contains("packages decoder-tools and bubblewrap"), "{error}");
 }
 
+#[tokio::test]
+async fn a_missing_filter_is_not_blamed_on_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let args = ["-v", "error", "-filter_complex", "absent", "-f", "null", "-"];
+    let (result, _) = run_sandboxed(dir.path(), Limits::with_cpu_s(20), "ffmpeg", &args).await;
+    assert!(!result.unwrap_err().permanent);
+}
+
 /// Prints each operation that succeeds: new processes, uncharged memory, files that evade measuring or deletion, and
 /// sockets.
 const TRY_ESCAPES: &str = "
