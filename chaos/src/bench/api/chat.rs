@@ -2,6 +2,7 @@
 //!
 //! Each sender stays just under the per-user rate limit, and puts the send time in the message. Viewers are plain
 //! WebSockets spread over three edges. Clients share the machine with the nodes, so the CPU use of both is reported.
+//! From 200 viewers on, the edges sample the chat, which `heard_percent` shows.
 
 use crate::{
     bench::{open_auction, start_cluster},
