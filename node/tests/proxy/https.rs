@@ -1,9 +1,12 @@
-//! HTTPS on the public listener: serving, certificate rotation and `config check`.
+//! HTTPS on the public listener: serving, WebSockets, certificate rotation and `config check`.
 
-use crate::common::{Cluster, TIMEOUT};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use futures_util::{SinkExt as _, StreamExt as _};
+use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use tokio_tungstenite::{WebSocketStream, tungstenite::protocol::Role};
 
 /// A self-signed certificate for 127.0.0.1 and its key, in PEM.
 struct Pair {
@@ -22,10 +25,15 @@ impl Pair {
         }
     }
 
-    /// Whether `url` returns 200 over a new connection that trusts only this certificate.
-    async fn is_served_at(&self, url: &str) -> bool {
+    /// A client that trusts only this certificate.
+    fn client(&self) -> reqwest::ClientBuilder {
         let root = reqwest::Certificate::from_pem(self.cert.as_bytes()).unwrap();
-        let http = client::tls::http().no_proxy().tls_certs_only([root]).build().unwrap();
+        client::tls::http().no_proxy().tls_certs_only([root])
+    }
+
+    /// Whether `url` returns 200 over a new connection.
+    async fn is_served_at(&self, url: &str) -> bool {
+        let http = self.client().build().unwrap();
         http.get(url)
             .send()
             .await
@@ -36,6 +44,27 @@ impl Pair {
 fn write_files(dir: &Path, cert: &str, key: &str) {
     std::fs::write(dir.join("site.crt"), cert).unwrap();
     std::fs::write(dir.join("site.key"), key).unwrap();
+}
+
+fn restart_with_https(cluster: &mut Cluster, dir: &Path) {
+    cluster.kill(&[0]);
+    let site = dir.join("site").display().to_string();
+    let settings = format!("[http]\ntls_cert = '{site}.crt'\ntls_key = '{site}.key'\n");
+    cluster.edit_config(0, "[http]\n", &settings);
+    cluster.spawn(0);
+}
+
+/// Reads frames until one matches.
+async fn frame_with(socket: &mut WebSocketStream<reqwest::Upgraded>, matches: impl Fn(&Value) -> bool) {
+    let read = async {
+        loop {
+            let payload = socket.next().await.unwrap().unwrap().into_data();
+            if serde_json::from_slice::<Value>(&payload).is_ok_and(|frame| matches(&frame)) {
+                return;
+            }
+        }
+    };
+    tokio::time::timeout(TIMEOUT, read).await.unwrap();
 }
 
 async fn wait_until(what: &str, holds: impl AsyncFn() -> bool) {
@@ -52,11 +81,7 @@ async fn https_is_served_and_its_certificate_rotates_without_a_restart() {
     let (old, new) = (Pair::expiring_in(2999), Pair::expiring_in(2999));
     write_files(dir.path(), &old.cert, &old.key);
     let mut cluster = Cluster::single_node("[tls]\nreload_interval_ms = 100").await;
-    cluster.kill(&[0]);
-    let site = dir.path().join("site").display().to_string();
-    let settings = format!("[http]\ntls_cert = '{site}.crt'\ntls_key = '{site}.key'\n");
-    cluster.edit_config(0, "[http]\n", &settings);
-    cluster.spawn(0);
+    restart_with_https(&mut cluster, dir.path());
     let plain = format!("{}/healthz", cluster.nodes[0].http);
     let url = plain.replace("http://", "https://");
     wait_until("HTTPS", async || old.is_served_at(&url).await).await;
@@ -72,6 +97,40 @@ async fn https_is_served_and_its_certificate_rotates_without_a_restart() {
 
     write_files(dir.path(), &new.cert, &new.key);
     wait_until("the new certificate", async || new.is_served_at(&url).await).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fan_out_reaches_a_websocket_over_tls() {
+    let (dir, pair) = (tempfile::tempdir().unwrap(), Pair::expiring_in(2999));
+    write_files(dir.path(), &pair.cert, &pair.key);
+    let mut cluster = Cluster::single_node("").await;
+    let (seller, bidders) = create_users(&cluster.api(0), 1).await;
+    let selling = cluster.api(0).with_token(&seller.token);
+    selling.create(&auction("lamp", 600_000)).await.unwrap();
+    selling.start("lamp").await.unwrap();
+    restart_with_https(&mut cluster, dir.path());
+    let base = cluster.nodes[0].http.replace("http://", "https://");
+    let lamp = format!("{base}/api/v1/auctions/lamp");
+    wait_until("the auction", async || pair.is_served_at(&lamp).await).await;
+
+    let http = pair.client().http1_only().build().unwrap();
+    let upgrade = http
+        .get(format!("{base}/ws"))
+        .header("connection", "upgrade")
+        .header("upgrade", "websocket")
+        .header("sec-websocket-version", "13")
+        .header("sec-websocket-key", "AAAAAAAAAAAAAAAAAAAAAA==");
+    let stream = upgrade.send().await.unwrap().upgrade().await.unwrap();
+    let mut socket = WebSocketStream::from_raw_socket(stream, Role::Client, None).await;
+    let join = json!({"t": "join", "a": "lamp", "mode": "state"});
+    socket.send(join.to_string().into()).await.unwrap();
+    frame_with(&mut socket, |frame| frame["t"] == "snap").await;
+
+    let bid = http.post(format!("{lamp}/bids")).bearer_auth(&bidders[0].token);
+    let bid = bid.header("idempotency-key", "one").json(&json!({"amount": 1_500}));
+    bid.send().await.unwrap().error_for_status().unwrap();
+    frame_with(&mut socket, |batch| batch["frames"][0]["price"] == 1_500).await;
     cluster.assert_no_panic();
 }
 
