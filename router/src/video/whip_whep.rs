@@ -173,13 +173,13 @@ pub(crate) async fn watch(
 
 /// Check the WHIP endpoint. It has no representation (RFC 9725, section 4.1).
 #[utoipa::path(get, path = "/whip/{id}", params(("id" = String, Path)), responses((status = 204)))]
-pub(crate) async fn get_whip() -> StatusCode {
+pub(crate) async fn get_whip(_: AuctionPath) -> StatusCode {
     StatusCode::NO_CONTENT
 }
 
 /// Check the WHEP endpoint. It has no representation.
 #[utoipa::path(get, path = "/whep/{id}", params(("id" = String, Path)), responses((status = 204)))]
-pub(crate) async fn get_whep() -> StatusCode {
+pub(crate) async fn get_whep(_: AuctionPath) -> StatusCode {
     StatusCode::NO_CONTENT
 }
 

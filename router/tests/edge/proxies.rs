@@ -18,6 +18,10 @@ async fn whip_and_whep_respond_to_get_and_options() {
         let response = kit.http.get(kit.url(path)).send().await.unwrap();
         assert_eq!(response.status(), 204, "{path}");
     }
+    for path in ["/whip/not,an,id", "/whep/not,an,id"] {
+        let response = kit.http.get(kit.url(path)).send().await.unwrap();
+        assert_eq!(response.status(), 404, "{path}");
+    }
     for path in ["/whip/tea", "/whep/tea"] {
         let plain = || kit.http.request(Method::OPTIONS, kit.url(path));
         let preflight = plain().header("access-control-request-method", "POST");
