@@ -65,7 +65,7 @@ pub fn describe() {
     );
     describe_counter!(
         LOCAL_VERDICTS,
-        "Bids answered from the local replica: definitively too low or too late, or a retry"
+        "Bids answered from the local replica or room: definitively too low or too late, or a retry"
     );
     describe_counter!(BIDS_SHED, "Bids shed with busy by admission control");
     describe_counter!(
