@@ -11,7 +11,7 @@ const EDGES: [usize; 2] = [3, 4];
 const FORWARDED: &str = "rushroom_node_remote_commands_total";
 
 async fn start() -> Cluster {
-    let mut cluster = Cluster::start("").await;
+    let mut cluster = Cluster::start("[demo]\nenabled = true").await;
     let join = format!("join = '{}'", cluster.nodes[0].grpc);
     for index in EDGES {
         cluster.add(index as u64 + 1, "a", &join, "");
