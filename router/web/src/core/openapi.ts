@@ -580,6 +580,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/auctions/{id}/encoder": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Check the encoder settings of the live stream. For the seller. Poll it: a long keyframe interval takes seconds to show. */
+        get: operations["getAuctionEncoder"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/auctions/{id}/events": {
         parameters: {
             query?: never;
@@ -589,40 +606,6 @@ export interface paths {
         };
         /** List an auction's events, oldest first. */
         get: operations["getAuctionEvents"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/api/v1/home": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /** Get the home page's ranked list. */
-        get: operations["getHome"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/api/v1/auctions/{id}/snapshot": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /** Get an auction's public state. */
-        get: operations["getAuctionSnapshot"];
         put?: never;
         post?: never;
         delete?: never;
@@ -725,8 +708,9 @@ export interface paths {
         /** Reorder an item's images and videos. For the seller. */
         put: operations["putAuctionMedia"];
         /**
-         * Start uploading an image (JPEG, PNG, GIF, WebP; 30 MB) or a video (MP4, QuickTime, WebM, Matroska; 2 GB, 10
-         *     minutes). For the seller. `Location` is the tus 1.0.0 upload URL.
+         * Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
+         *     (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes, 8192x4352). For the seller. `Location` is the tus 1.0.0 upload
+         *     URL.
          */
         post: operations["postAuctionMedia"];
         delete?: never;
@@ -909,6 +893,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/auctions/{id}/snapshot": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get an auction's public state, up to a second old. A CDN may cache it for another second. */
+        get: operations["getAuctionSnapshot"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/auctions/{id}/start": {
         parameters: {
             query?: never;
@@ -1043,6 +1044,23 @@ export interface paths {
         };
         /** Look up the owner of a handle. */
         get: operations["getHandle"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/home": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the home page's ranked list, up to a second old. A CDN may cache it for another second. */
+        get: operations["getHome"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1621,29 +1639,6 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        AuctionCard: {
-            bids: number;
-            cover?: string | null;
-            currency: string;
-            ends_in_ms?: number | null;
-            has_video: boolean;
-            id: string;
-            outcome?: "sold" | "unsold" | "cancelled" | null;
-            phase: "draft" | "scheduled" | "live" | "paused" | "closed";
-            price: number;
-            seller: string;
-            seller_name?: string | null;
-            start_at_ms?: number | null;
-            start_price: number;
-            title: string;
-        };
-        HomePage: {
-            archive_unavailable: boolean;
-            items: components["schemas"]["AuctionCard"][];
-            missing?: number[];
-            more_live: boolean;
-            more_scheduled: boolean;
-        };
         /** @description An account, as its owner sees it. */
         Account: {
             /** @description The reason for the ban, if the account is banned. */
@@ -1875,6 +1870,36 @@ export interface components {
              * @description Version of the definition.
              */
             version: number;
+        };
+        /** @description An auction on the home page. Fields that an `Auction` also has mean the same. */
+        AuctionCard: {
+            /** Format: int64 */
+            bids: number;
+            /** @description URL of the item's first image. */
+            cover?: string | null;
+            currency: string;
+            /**
+             * Format: int64
+             * @description Time until a running auction's deadline, when the list was built.
+             */
+            ends_in_ms?: number | null;
+            /** @description The seller is streaming. */
+            has_video: boolean;
+            id: string;
+            /** @enum {string|null} */
+            outcome?: "sold" | "unsold" | "cancelled" | null;
+            /** @enum {string} */
+            phase: "draft" | "scheduled" | "live" | "paused" | "closed";
+            /** Format: int64 */
+            price: number;
+            seller: string;
+            /** @description Absent for a guest, whose id contains the name. */
+            seller_name?: string | null;
+            /** Format: int64 */
+            start_at_ms?: number | null;
+            /** Format: int64 */
+            start_price: number;
+            title: string;
         };
         /** @description A new definition that replaces a specific version. */
         AuctionEdit: components["schemas"]["NewAuction"] & {
@@ -2127,6 +2152,8 @@ export interface components {
             background?: boolean | null;
             /** Format: int64 */
             epoch?: number | null;
+            /** @description `events` (the default) for every event, or `state` for at most four `batch` frames a second. */
+            mode?: string | null;
             /** Format: int64 */
             offset?: number | null;
             /** @enum {string} */
@@ -2135,6 +2162,16 @@ export interface components {
             a: string;
             /** @enum {string} */
             t: "leave";
+        } | {
+            a?: string | null;
+            /** @enum {string} */
+            t: "watch";
+            what: string;
+        } | {
+            a?: string | null;
+            /** @enum {string} */
+            t: "unwatch";
+            what: string;
         } | {
             a: string;
             /** Format: int64 */
@@ -2236,6 +2273,23 @@ export interface components {
          * @description Use `AuditPage`.
          */
         DeedPage: components["schemas"]["AuditPage"];
+        /** @description Measurements of the seller's video encoder. */
+        EncoderStatus: {
+            /** @description Whether a recent keyframe request (PLI) got no response. Harmless with a short keyframe interval. */
+            ignores_keyframe_requests: boolean;
+            /**
+             * Format: int64
+             * @description The time between the last two keyframes, or since the last one if that is longer. 0 without video.
+             */
+            keyframe_interval_ms: number;
+            /** @description Empty if the settings are fine or no video is live. */
+            warnings: components["schemas"]["EncoderWarning"][];
+        };
+        /**
+         * @description An encoder setting that the seller should change.
+         * @enum {string}
+         */
+        EncoderWarning: "b_frames" | "long_keyframe_interval";
         /** @description One hash-chained change to an auction. */
         Event: {
             /** @description The user whose command caused it. */
@@ -2408,6 +2462,19 @@ export interface components {
         HandleChange: {
             /** @description `null` releases the current handle. */
             handle?: string | null;
+        };
+        /** @description The home page's list. */
+        HomePage: {
+            /** @description The archive did not respond, so closed auctions are missing. */
+            archive_unavailable: boolean;
+            /** @description Live auctions by rank (running, with video, most bids), scheduled ones by start time, then the latest closed. */
+            items: components["schemas"]["AuctionCard"][];
+            /** @description Shards that did not respond. Their auctions are missing. */
+            missing?: number[];
+            /** @description Search finds more live auctions than are listed. */
+            more_live: boolean;
+            /** @description Search finds more scheduled auctions than are listed. */
+            more_scheduled: boolean;
         };
         /**
          * @deprecated
@@ -3205,7 +3272,7 @@ export interface components {
         ServerFrame: {
             /** @description Optional client frames that this edge supports. */
             capabilities?: string[];
-            /** @description Base URLs of the other nodes, for failover. */
+            /** @description Base URLs of up to three other edges with room, for failover. */
             edges: string[];
             /**
              * @deprecated
@@ -3250,8 +3317,15 @@ export interface components {
             t: "changed";
         } | {
             a: string;
+            /**
+             * Format: int64
+             * @description State mode only: the number of accepted bids.
+             */
+            bids?: number | null;
             /** Format: int64 */
             ends_at?: number | null;
+            /** @description State mode only: the newest unseen bids and all unseen events of other types, oldest first. */
+            events?: components["schemas"]["Event"][] | null;
             leader?: string | null;
             /**
              * Format: int64
@@ -3264,20 +3338,12 @@ export interface components {
             seq: number;
             /** @enum {string} */
             t: "state";
-            bids?: number | null;
-            events?: components["schemas"]["Event"][] | null;
         } | {
             a: string;
+            /** @description Server frames, to be handled in order. */
             frames: Record<string, never>[];
+            /** @enum {string} */
             t: "batch";
-        } | {
-            a: string;
-            items: components["schemas"]["ItemMedia"][];
-            t: "media";
-        } | {
-            a?: string | null;
-            t: "invalidate";
-            what: string;
         } | {
             a: string;
             /** Format: int64 */
@@ -3354,6 +3420,17 @@ export interface components {
             };
             /** @enum {string} */
             t: "names";
+        } | {
+            a: string;
+            items: components["schemas"]["ItemMedia"][];
+            /** @enum {string} */
+            t: "media";
+        } | {
+            a?: string | null;
+            /** @enum {string} */
+            t: "invalidate";
+            /** @description `order`, `bidders` or `me`. */
+            what: string;
         } | {
             /** Format: double */
             c: number;
@@ -3942,6 +4019,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
@@ -4113,6 +4199,15 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -4555,6 +4650,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -5986,6 +6090,91 @@ export interface operations {
             };
         };
     };
+    getAuctionEncoder: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EncoderStatus"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getAuctionEvents: {
         parameters: {
             query?: {
@@ -6863,44 +7052,6 @@ export interface operations {
             };
         };
     };
-    getHome: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["HomePage"];
-                };
-            };
-        };
-    };
-    getAuctionSnapshot: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: { id: string };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Auction"];
-                };
-            };
-        };
-    };
     getAuctionReceipt: {
         parameters: {
             query?: {
@@ -7282,6 +7433,73 @@ export interface operations {
             };
         };
     };
+    getAuctionSnapshot: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    /** @description For `If-None-Match` */
+                    etag?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Auction"];
+                };
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postAuctionStart: {
         parameters: {
             query?: never;
@@ -7626,6 +7844,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
@@ -7668,6 +7895,53 @@ export interface operations {
             };
             /** @description Too Many Requests */
             429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getHome: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    /** @description For `If-None-Match` */
+                    etag?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["HomePage"];
+                };
+            };
+            /** @description Not Modified */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -8642,7 +8916,7 @@ export interface operations {
     getSearch: {
         parameters: {
             query?: {
-                /** @description Words or word prefixes of the title. */
+                /** @description Words or word prefixes of the title, or of the seller's name. */
                 q?: string;
                 /** @description `live`, `scheduled` or `closed`. */
                 state?: string;
@@ -9903,7 +10177,10 @@ export interface operations {
     };
     postWhep: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description The client's media region. An SFU there is preferred if it has room. The default is the edge's region. */
+                region?: string;
+            };
             header?: never;
             path: {
                 id: string;
@@ -9985,7 +10262,10 @@ export interface operations {
     };
     postWhip: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description The client's media region. An SFU there is preferred if it has room. The default is the edge's region. */
+                region?: string;
+            };
             header?: never;
             path: {
                 id: string;
