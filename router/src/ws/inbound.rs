@@ -112,12 +112,16 @@ impl Session {
         };
         match self.state.tokens.verify(token) {
             Ok(user) => {
+                let is_other_user = self.user.as_ref().is_some_and(|old| old.id != user.id);
                 self.user = Some(user);
                 let viewer = self.viewer();
                 for subscription in self.joined.iter_mut().filter_map(|joined| joined.subscription.as_mut()) {
                     subscription.identify(viewer);
                 }
                 self.greet();
+                if is_other_user {
+                    self.rebind_watches();
+                }
                 Flow::Continue
             }
             Err(why) => {

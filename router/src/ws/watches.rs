@@ -46,6 +46,24 @@ impl Session {
         Flow::Continue
     }
 
+    /// Moves the private watches to the user who has just signed in. Otherwise the socket would keep reporting the
+    /// previous user's changes, even after that user's token has expired.
+    pub(super) fn rebind_watches(&mut self) {
+        let Some(user) = &self.user else { return };
+        for old in std::mem::take(&mut self.watches) {
+            let topic = match &old.topic {
+                WatchTopic::Media(_) => {
+                    self.watches.push(old);
+                    continue;
+                }
+                WatchTopic::Account(_) => WatchTopic::Account(user.id.clone()),
+                WatchTopic::Order(_) | WatchTopic::Bidders(_) => old.topic.clone(),
+            };
+            let (user, queue) = (Some(user.id.clone()), self.replies.clone());
+            self.watches.extend(self.state.live_updates.watch(topic, user, queue));
+        }
+    }
+
     fn refuse_watch(&self, problem: Problem) -> Flow {
         self.send(&ServerFrame::Problem {
             problem,

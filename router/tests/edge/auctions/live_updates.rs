@@ -120,6 +120,21 @@ async fn an_account_hears_of_its_own_changes() {
 }
 
 #[tokio::test]
+async fn a_watch_follows_the_socket_to_another_user() {
+    let kit = TestEdge::new().await;
+    let (ann, bob) = (kit.member("ann"), kit.member("bob"));
+    let mut socket = watcher(&kit, &ann, "me").await;
+    let changed = json!({"t": "invalidate", "what": "me"});
+    assert_eq!(socket.next().await, changed);
+    socket.send(json!({"t": "hello", "token": bob.token})).await;
+    assert_eq!(socket.next().await["user"]["id"], bob.id.as_str());
+    assert_eq!(socket.next().await, changed);
+    // No watch of the first account remains.
+    socket.send(json!({"t": "unwatch", "what": "me"})).await;
+    kit.fake.wait_until_unwatched().await;
+}
+
+#[tokio::test]
 async fn bad_watches_are_refused() {
     let kit = TestEdge::new().await;
     let mut socket = kit.socket().await;
