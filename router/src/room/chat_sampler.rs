@@ -26,7 +26,8 @@ impl ChatSampler {
     pub(super) fn admit(&mut self, author: u64, now_ms: u64) -> bool {
         let refill = now_ms.saturating_sub(self.updated_ms).saturating_mul(MESSAGES_PER_S);
         self.spent = self.spent.saturating_sub(refill);
-        self.updated_ms = self.updated_ms.max(now_ms);
+        // A new leader's clock may be behind the old one's.
+        self.updated_ms = now_ms;
         let available = BURST - self.spent;
         if available < TOKEN || (available < SCARCE_BELOW && self.recent_authors.contains(&author)) {
             return false;
@@ -61,6 +62,13 @@ mod tests {
             shown[n as usize / 500] += u64::from(sampler.admit(n % 997, n * 2));
         }
         assert!(shown[1..].iter().all(|n| (14..=16).contains(n)), "{shown:?}");
+    }
+
+    #[test]
+    fn a_clock_that_steps_back_does_not_silence_the_chat() {
+        let mut sampler = ChatSampler::default();
+        assert!(sampler.admit(0, 3_600_000));
+        assert!((1..1_000).all(|n| sampler.admit(n, n * 100)));
     }
 
     #[test]

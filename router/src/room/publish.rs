@@ -12,6 +12,7 @@ use crate::{
     metrics,
     ports::{ChatEvent, ChatMessage},
     presence::viewer_hash,
+    util::time::wall_ms,
 };
 use auction::{AuctionView, Event, EventKind, FeedPosition, Id, Phase};
 use std::{
@@ -139,8 +140,10 @@ fn is_shown_to_all(room: &Room, message: &ChatMessage, author: u64) -> bool {
     {
         return true;
     }
+    // With the leader's timestamp all edges pick the same sample, so moderators see what other edges' viewers see.
+    let at_ms = if message.at_ms > 0 { message.at_ms } else { wall_ms() };
     let mut filter = room.chat_filter.lock();
-    filter.moderators.contains(&message.from) || filter.sampler.admit(author, room.registry.uptime.ms())
+    filter.moderators.contains(&message.from) || filter.sampler.admit(author, at_ms)
 }
 
 /// Publishes a chat message, a deletion, new settings or reaction totals. Ignores duplicates.
