@@ -102,7 +102,10 @@ impl ReplyQueue {
 
     pub(super) fn take(&self) -> VecDeque<Reply> {
         let mut queued = self.queued.lock();
-        queued.bytes = 0;
+        // An overflow since the session's last check must still close the connection.
+        if queued.bytes <= self.bytes_max {
+            queued.bytes = 0;
+        }
         std::mem::take(&mut queued.items)
     }
 }
@@ -146,6 +149,8 @@ mod tests {
             replies.push("12345".into());
         }
         assert!(replies.has_overflowed());
+        assert_eq!(replies.take().len(), 2);
+        assert!(replies.has_overflowed(), "the third was dropped");
     }
 
     #[test]
