@@ -108,9 +108,11 @@ impl CommandSubmitter {
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
         command.first_sent = self.first_sent(&command);
+        let (auction, actor) = (command.auction.clone(), command.actor.id.clone());
         let permit = match command.action {
             Action::Bid { amount } | Action::MaxBid { maximum: amount, .. } => {
-                Some(self.admit(&command.auction, amount).await?)
+                let rank = self.admission.rank(&auction, &actor, amount, Instant::now());
+                Some(self.admit(&auction, rank).await?)
             }
             _ => None,
         };
@@ -124,6 +126,9 @@ impl CommandSubmitter {
         let verdict = self.routes.submit(command).await?;
         if let Some(room) = room {
             room.expect(verdict.seq);
+        }
+        if let (Some(_), Err(reason)) = (&permit, verdict.outcome) {
+            self.admission.note_rejection(auction, actor, reason, Instant::now());
         }
         Ok(verdict)
     }

@@ -15,7 +15,8 @@
 //! each.
 //!
 //! **The highest amount goes first** within an auction, and displaces the lowest from a full queue, so that a crowd of
-//! lower bids cannot keep out the one that would win. Equal amounts keep their order of arrival.
+//! lower bids cannot keep out the one that would win. Equal amounts keep their order of arrival. An amount
+//! that the shard will not accept costs nothing to send, so such a bid ranks last (`rank`).
 //!
 //! **The retry delay grows with the rejection rate**, so that retries arrive at about `RETRIES_PER_S` however many
 //! bidders there are.
@@ -27,9 +28,10 @@ use crate::{
     http::problem::{EdgeCode, Problem},
     metrics,
 };
-use auction::{AuctionId, Money};
+use auction::{AuctionId, Id, Money, Reason, money::MONEY_MAX};
 use parking_lot::Mutex;
 use placement::ShardId;
+use quick_cache::sync::Cache;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, HashMap, VecDeque},
@@ -44,6 +46,10 @@ const CREDIT_MIN: usize = 8;
 const RETRIES_PER_S: f64 = 2_000.0;
 /// Bounds of the retry delay.
 const RETRY_MS: (f64, f64) = (40.0, 2_000.0);
+/// How long a bidder ranks last in an auction after a rejection that a higher amount would not have avoided.
+const DEMOTION_TTL: Duration = Duration::from_secs(10);
+/// Maximum remembered demotions.
+const DEMOTIONS_MAX: usize = 16_384;
 
 /// The bid was shed and was definitely not applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,12 +58,37 @@ pub(crate) struct Busy {
 }
 
 /// Admission control for all shards.
-#[derive(Default)]
 pub(crate) struct AdmissionControl {
     gates: Mutex<HashMap<ShardId, Arc<ShardGate>>>,
+    /// When each demotion ends, by auction and bidder.
+    demotions: Cache<(AuctionId, Id), Instant>,
+}
+
+impl Default for AdmissionControl {
+    fn default() -> AdmissionControl {
+        AdmissionControl {
+            gates: Mutex::default(),
+            demotions: Cache::new(DEMOTIONS_MAX),
+        }
+    }
 }
 
 impl AdmissionControl {
+    /// The amount by which a bid is queued: its own, or 0 if the shard will probably reject it.
+    pub(crate) fn rank(&self, auction: &AuctionId, bidder: &Id, amount: Money, now: Instant) -> Money {
+        let demoted_until = self.demotions.get(&(auction.clone(), bidder.clone()));
+        let is_demoted = demoted_until.is_some_and(|until| now < until);
+        if is_demoted || amount > MONEY_MAX { 0 } else { amount }
+    }
+
+    /// Records the leader's rejection of a bid. Rejections that every bidder meets in a busy auction demote nobody.
+    pub(crate) fn note_rejection(&self, auction: AuctionId, bidder: Id, reason: Reason, now: Instant) {
+        use Reason::{Approval, Auth, Barred, DupBody, Expired, Limit, Own, Rate, TooBig};
+        if matches!(reason, Approval | Auth | Barred | DupBody | Expired | Limit | Own | Rate | TooBig) {
+            self.demotions.insert((auction, bidder), now + DEMOTION_TTL);
+        }
+    }
+
     /// Waits for a permit to send a bid. `credit` is this edge's share of the leader's current grant.
     pub(crate) async fn acquire(
         &self,
@@ -326,6 +357,19 @@ mod tests {
         }
         let order: Vec<usize> = admitted.iter().map(|(arrival, _)| *arrival).collect();
         assert_eq!(order, [4, 0, 3, 2]);
+    }
+
+    #[test]
+    fn a_bid_that_will_be_rejected_ranks_last() {
+        let (gates, now) = (AdmissionControl::default(), Instant::now());
+        for (bidder, reason) in [("ann", Reason::Low), ("ann", Reason::Leading), ("bob", Reason::Barred)] {
+            gates.note_rejection(id("a"), id(bidder), reason, now);
+        }
+        assert_eq!(gates.rank(&id("a"), &id("ann"), MONEY_MAX, now), MONEY_MAX);
+        assert_eq!(gates.rank(&id("a"), &id("ann"), MONEY_MAX + 1, now), 0);
+        assert_eq!(gates.rank(&id("a"), &id("bob"), 900, now), 0);
+        assert_eq!(gates.rank(&id("b"), &id("bob"), 900, now), 900, "another auction");
+        assert_eq!(gates.rank(&id("a"), &id("bob"), 900, now + DEMOTION_TTL), 900);
     }
 
     #[test]

@@ -155,6 +155,29 @@ async fn excess_bids_are_shed_with_a_retry_delay() {
 }
 
 #[tokio::test]
+async fn a_high_bid_from_a_user_who_may_not_bid_displaces_no_queued_bid() {
+    let kit = TestEdge::new().await;
+    let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
+    kit.live(&seller, "tea").await;
+    assert_eq!(kit.bid("tea", &seller, "first", 900_000).await.1["code"], "own");
+    kit.fake.set_admission_credit(24);
+    let stalled = kit.fake.stall().await;
+    let mut ws = kit.authed_socket(&bidder).await;
+    // Eight are in flight, four are queued, and the last shows that the queue is full.
+    for n in 0..13 {
+        ws.send(json!({"t": "bid", "a": "tea", "id": format!("k{n}"), "amount": 1_000}))
+            .await;
+    }
+    assert_eq!(ws.until(&["verdict"]).await["problem"]["code"], "busy");
+    assert_eq!(kit.bid("tea", &seller, "second", 900_000).await.1["code"], "busy");
+    drop(stalled);
+    for _ in 0..12 {
+        let frame = ws.until(&["verdict"]).await;
+        assert!(frame["verdict"].is_object(), "{frame}");
+    }
+}
+
+#[tokio::test]
 async fn the_unique_viewer_count_survives_a_redis_flush() {
     let home = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", home.path(), &[]);
