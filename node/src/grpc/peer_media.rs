@@ -25,12 +25,21 @@ pub(crate) const READ_BYTES_MAX: u64 = 256 << 10;
 /// Maximum size of a response. The manifest of a day's recording needs about 6 MB.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
+/// With TLS, a node of release 0.1.0 denies the calls of a service that it does not know.
+fn denied_as_unimplemented(status: Status) -> Status {
+    match status.code() {
+        tonic::Code::PermissionDenied => Status::unimplemented(status.message()),
+        _ => status,
+    }
+}
+
 impl PeerClient {
     fn media(&self) -> PeerMediaClient<Channel> {
         PeerMediaClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
     fn media_answer(&self, reply: Result<Response<pb::OfferReply>, Status>) -> Result<MediaAnswer, PortError> {
+        let reply = reply.map_err(denied_as_unimplemented);
         let pb::OfferReply { session, answer } = reply.map_err(|s| self.port_error(&s))?.into_inner();
         Ok(MediaAnswer { session, sdp: answer })
     }
@@ -111,7 +120,8 @@ impl PeerClient {
             auction: auction.into(),
             origin: origin.0,
         });
-        let reply = match self.media().get_encoder_status(request).await {
+        let reply = self.media().get_encoder_status(request).await;
+        let reply = match reply.map_err(denied_as_unimplemented) {
             Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(EncoderStatus::default()),
             reply => reply.map_err(|s| self.port_error(&s))?.into_inner(),
         };

@@ -486,3 +486,29 @@ async fn a_watch_lasts_until_it_is_dropped_or_the_node_fails() {
     pair.kill_server();
     assert_eq!(changes.next().await, None);
 }
+
+#[tokio::test]
+async fn a_tls_node_of_release_0_1_0_counts_as_lacking_the_media_service() {
+    use proto::shard::v1::peer_media_server::PeerMediaServer;
+    let service = super::PeerMediaService {
+        streams: None,
+        recordings: None,
+    };
+    let deny = |_: tonic::Request<()>| Err(tonic::Status::permission_denied("[not_allowed]"));
+    let server = tonic::transport::Server::builder().add_service(PeerMediaServer::with_interceptor(service, deny));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+    let limits = GrpcLimits {
+        deadline: timing::limit(Duration::from_secs(20)),
+        message_max: 1 << 20,
+        in_flight: 1,
+        clock_stale_after: Duration::ZERO,
+    };
+    let peer = super::PeerClient::new(OTHER, &address, limits, &raft_store::Connector::default()).unwrap();
+    let auction = Id::parse("tea").unwrap();
+    let status = peer.encoder_status(&auction, OTHER).await.unwrap();
+    assert_eq!(status, router::ports::EncoderStatus::default());
+    let offer = peer.watch_stream(&auction, None, String::new()).await;
+    assert!(matches!(offer, Err(PortError::Unreachable(2))), "{offer:?}");
+}

@@ -84,7 +84,10 @@ impl AdmissionControl {
     /// Records the leader's rejection of a bid. Rejections that every bidder meets in a busy auction demote nobody.
     pub(crate) fn note_rejection(&self, auction: AuctionId, bidder: Id, reason: Reason, now: Instant) {
         use Reason::{Approval, Auth, Barred, DupBody, Expired, Limit, Own, Rate, TooBig};
-        if matches!(reason, Approval | Auth | Barred | DupBody | Expired | Limit | Own | Rate | TooBig) {
+        if matches!(
+            reason,
+            Approval | Auth | Barred | DupBody | Expired | Limit | Own | Rate | TooBig
+        ) {
             self.demotions.insert((auction, bidder), now + DEMOTION_TTL);
         }
     }
