@@ -20,7 +20,7 @@ pub(crate) const CAPACITY: usize = 1_024;
 pub(crate) type GalleryCache = SharedCache<AuctionId, Arc<Vec<ItemMedia>>, Problem>;
 
 /// Checks that the caller may see the auction, and returns its seller.
-pub(super) async fn authorize(state: &ItemMediaState, auction: &AuctionId, user: Option<&User>) -> Result<Id, Problem> {
+pub(crate) async fn authorize(state: &ItemMediaState, auction: &AuctionId, user: Option<&User>) -> Result<Id, Problem> {
     if let Some(seller) = state.rooms.public_seller(auction) {
         return Ok(seller);
     }

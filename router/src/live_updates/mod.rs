@@ -6,11 +6,18 @@
 //!
 //! All watchers of a topic on this edge share one task, so the shard's work does not depend on their number. Item media
 //! is public and is sent as a value. The other topics are private: a user whose part changed gets `invalidate`, and
-//! fetches it through the HTTP API, which authorizes the read.
+//! fetches it through the HTTP API, which authorizes the read. A watch of a missing or private auction is refused.
 
 mod source;
 
-use crate::{item_media::ItemMediaState, options::Options, orders::service::OrderService, routing::ShardRouter};
+use crate::{
+    frames::{ServerFrame, encode},
+    http::problem::Problem,
+    item_media::ItemMediaState,
+    options::Options,
+    orders::service::OrderService,
+    routing::ShardRouter,
+};
 use auction::{AuctionId, Id};
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
@@ -35,6 +42,15 @@ pub(crate) enum WatchTopic {
     Order(AuctionId),
     Bidders(AuctionId),
     Account(Id),
+}
+
+impl WatchTopic {
+    fn auction(&self) -> Option<&AuctionId> {
+        match self {
+            WatchTopic::Media(id) | WatchTopic::Order(id) | WatchTopic::Bidders(id) => Some(id),
+            WatchTopic::Account(_) => None,
+        }
+    }
 }
 
 /// One version of a topic.
@@ -99,7 +115,7 @@ impl LiveUpdates {
             generation: number,
             watchers: HashMap::new(),
             latest: None,
-            task: tokio::spawn(source::follow(self.clone(), topic.clone(), number)).abort_handle(),
+            task: tokio::spawn(source::run(self.clone(), topic.clone(), number)).abort_handle(),
         });
         let latest = watched.latest.as_ref();
         if let Some(latest) = latest.filter(|latest| latest.concerns(user.as_ref(), None)) {
@@ -111,6 +127,40 @@ impl LiveUpdates {
             topic,
             number,
         })
+    }
+
+    /// Ends the topic's watches with numbers below `next_watch` and sends them `problem`. Returns whether none is left,
+    /// in which case the topic is removed.
+    fn refuse(&self, topic: &WatchTopic, generation: u64, next_watch: u64, problem: Problem) -> bool {
+        let a = topic.auction().map(Id::as_str);
+        let frame = encode(&ServerFrame::Problem { problem, a, id: None });
+        let mut topics = self.topics.lock();
+        let Some(watched) = topics.get_mut(topic).filter(|watched| watched.generation == generation) else {
+            return true;
+        };
+        let refused: Vec<_> = watched.watchers.extract_if(|number, _| *number < next_watch).collect();
+        let is_unwatched = watched.watchers.is_empty();
+        if is_unwatched {
+            topics.remove(topic);
+        }
+        drop(topics);
+        for (_, watcher) in refused {
+            watcher.queue.enqueue_frame(frame.clone());
+        }
+        is_unwatched
+    }
+
+    /// Removes the watches that were refused.
+    pub(crate) fn discard_refused(&self, watches: &mut Vec<Watch>) {
+        let topics = self.topics.lock();
+        let is_refused = |watch: &mut Watch| {
+            let watched = topics.get(&watch.topic);
+            watched.is_none_or(|watched| !watched.watchers.contains_key(&watch.number))
+        };
+        let refused: Vec<_> = watches.extract_if(.., is_refused).collect();
+        // Dropping a watch takes the lock.
+        drop(topics);
+        drop(refused);
     }
 
     fn publish(&self, topic: &WatchTopic, generation: u64, update: Update) {

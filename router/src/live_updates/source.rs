@@ -8,14 +8,14 @@ use crate::{
     orders::service::OrderError,
     ports::Freshness,
 };
-use auction::{ApprovalStatus, AuctionId, Id};
+use auction::{ApprovalStatus, AuctionId, Id, Reason};
 use futures_util::{StreamExt as _, stream};
 use marketplace::topic::Topic;
 use placement::NodeId;
 use std::{
     collections::HashMap,
     hash::{DefaultHasher, Hash, Hasher as _},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use tokio::time;
@@ -28,10 +28,54 @@ const MEDIA_REFRESH: Duration = Duration::from_secs(600);
 const BIDDERS_REFRESH: Duration = Duration::from_secs(2);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
-/// Runs until the topic's last watch aborts it.
-pub(super) async fn follow(updates: Arc<LiveUpdates>, topic: WatchTopic, generation: u64) {
+/// Runs until the topic's last watch aborts it or is refused.
+pub(super) async fn run(updates: Arc<LiveUpdates>, topic: WatchTopic, generation: u64) {
+    let mut backoff = MIN_INTERVAL;
+    loop {
+        // A watch that starts during the check may know of a later state, so it gets a check of its own.
+        let next_watch = updates.next_watch.load(Ordering::Relaxed);
+        match check_visible(&updates, &topic).await {
+            Ok(()) => follow(&updates, &topic, generation).await,
+            Err(problem) if is_denial(&problem) => {
+                if updates.refuse(&topic, generation, next_watch, problem) {
+                    return;
+                }
+            }
+            Err(problem) => {
+                tracing::debug!(?topic, code = problem.code, "failed to check a watched topic");
+                backoff = (backoff * 2).min(RETRY_MAX);
+            }
+        }
+        time::sleep(backoff).await;
+    }
+}
+
+/// Fails unless the topic's auction is public, so that made-up ids cost neither a subscription nor repeated reads.
+async fn check_visible(updates: &LiveUpdates, topic: &WatchTopic) -> Result<(), Problem> {
+    let Some(auction) = topic.auction() else {
+        return Ok(());
+    };
+    match gallery::authorize(&updates.item_media, auction, None).await {
+        Ok(_) => Ok(()),
+        // An order can outlive its auction on the shard.
+        Err(problem) if is_denial(&problem) && matches!(topic, WatchTopic::Order(_)) => {
+            let parties = order_parties(updates, auction).await?;
+            if parties.is_empty() { Err(problem) } else { Ok(()) }
+        }
+        Err(problem) => Err(problem),
+    }
+}
+
+/// Whether the shard responded that the auction is missing or private, as opposed to being unreachable.
+fn is_denial(problem: &Problem) -> bool {
+    let denials = [Reason::NotFound, Reason::NotOpen];
+    denials.iter().any(|reason| reason.code() == problem.code)
+}
+
+/// Subscribes to the topic and publishes each version. Returns if its auction disappears.
+async fn follow(updates: &LiveUpdates, topic: &WatchTopic, generation: u64) {
     let routes = &updates.routes;
-    let (mut changes, refresh) = match &topic {
+    let (mut changes, refresh) = match topic {
         WatchTopic::Media(id) => (routes.changes(Topic::Media(id.clone())), Some(MEDIA_REFRESH)),
         WatchTopic::Order(id) => (routes.changes(Topic::Order(id.clone())), None),
         WatchTopic::Account(id) => (routes.changes(Topic::Account(id.clone())), None),
@@ -43,12 +87,13 @@ pub(super) async fn follow(updates: Arc<LiveUpdates>, topic: WatchTopic, generat
     let (mut changed_at, mut backoff, mut version) = (changes.next().await, MIN_INTERVAL, 0);
     while let Some(node) = changed_at {
         version += 1;
-        let read_again = match read(&updates, &topic, node, version).await {
+        let read_again = match read(updates, topic, node, version).await {
             Ok(update) => {
-                updates.publish(&topic, generation, update);
+                updates.publish(topic, generation, update);
                 backoff = MIN_INTERVAL;
                 refresh
             }
+            Err(problem) if is_denial(&problem) && check_visible(updates, topic).await.is_err() => return,
             Err(problem) => {
                 tracing::debug!(?topic, code = problem.code, "failed to read a watched topic");
                 backoff = (backoff * 2).min(RETRY_MAX);

@@ -33,6 +33,7 @@ impl Session {
         if !is_wanted {
             return Flow::Continue;
         }
+        self.state.live_updates.discard_refused(&mut self.watches);
         if self.watches.len() >= WATCHES_MAX {
             return self.refuse_watch(Problem::reason(Reason::Rate).with_detail("at most 100 watches on one socket"));
         }
@@ -50,6 +51,7 @@ impl Session {
     /// previous user's changes, even after that user's token has expired.
     pub(super) fn rebind_watches(&mut self) {
         let Some(user) = &self.user else { return };
+        self.state.live_updates.discard_refused(&mut self.watches);
         for old in std::mem::take(&mut self.watches) {
             let topic = match &old.topic {
                 WatchTopic::Media(_) => {

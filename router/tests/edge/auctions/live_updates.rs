@@ -27,13 +27,12 @@ async fn media_is_pushed_once_the_auction_is_public() {
     let (seller, ann) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.draft(&seller, "lot").await;
     kit.fake.media.add_ready("lot", &seller.id, "front");
-    let before = kit.fake.reads();
     let mut socket = watcher(&kit, &ann, "media").await;
-    // Each attempt reads a replica and the leader, so the first one has been denied.
-    kit.fake.wait_for_reads(before + 3).await;
+    assert_eq!(socket.next().await["problem"]["code"], "not_open");
     expect_silence(&mut socket).await;
     let start = kit.call(Method::POST, "/api/v1/auctions/lot/start", Some(&seller), json!({}));
     assert_eq!(start.await.0, 200);
+    socket.send(json!({"t": "watch", "what": "media", "a": "lot"})).await;
     assert_eq!(socket.next().await["items"][0]["id"], "front");
 
     let mut leaver = watcher(&kit, &ann, "media").await;
@@ -135,6 +134,28 @@ async fn a_watch_follows_the_socket_to_another_user() {
 }
 
 #[tokio::test]
+async fn watches_of_missing_or_private_auctions_hold_nothing() {
+    let kit = TestEdge::new().await;
+    let (seller, ann) = (kit.guest("seller").await, kit.guest("bidder").await);
+    kit.draft(&seller, "draft").await;
+    kit.live(&seller, "lot").await;
+    let mut socket = kit.authed_socket(&ann).await;
+    // More watches than a socket may hold.
+    let missing = (0..40).map(|n| (format!("none-{n}"), "not_found"));
+    for (a, code) in missing.chain([("draft".to_owned(), "not_open")]) {
+        for what in ["media", "order", "bidders"] {
+            socket.send(json!({"t": "watch", "what": what, "a": a})).await;
+            let refusal = socket.next().await;
+            assert_eq!(refusal["problem"]["code"], code, "{what} of {a}");
+            assert_eq!(refusal["a"], a.as_str());
+        }
+    }
+    kit.fake.wait_until_unwatched().await;
+    socket.send(json!({"t": "watch", "what": "media", "a": "lot"})).await;
+    assert_eq!(socket.next().await["t"], "media");
+}
+
+#[tokio::test]
 async fn bad_watches_are_refused() {
     let kit = TestEdge::new().await;
     let mut socket = kit.socket().await;
@@ -147,10 +168,18 @@ async fn bad_watches_are_refused() {
         socket.send(frame).await;
         assert_eq!(socket.next().await["problem"]["status"], status);
     }
-    for n in 0..=100 {
+    let seller = kit.guest("seller").await;
+    kit.live(&seller, "lot-0").await;
+    let mut socket = kit.authed_socket(&seller).await;
+    // An unsold auction's order, and its approvals, send nothing.
+    for n in 1..=50 {
         let a = format!("lot-{n}");
-        socket.send(json!({"t": "watch", "what": "media", "a": a})).await;
+        kit.live(&seller, &a).await;
+        for what in ["order", "bidders"] {
+            socket.send(json!({"t": "watch", "what": what, "a": a})).await;
+        }
     }
+    socket.send(json!({"t": "watch", "what": "media", "a": "lot-0"})).await;
     assert_eq!(socket.next().await["problem"]["code"], "rate");
     expect_silence(&mut socket).await;
 }

@@ -148,10 +148,6 @@ impl Fake {
         *self.reads.borrow()
     }
 
-    pub(crate) async fn wait_for_reads(&self, count: usize) {
-        self.reads.subscribe().wait_for(|reads| *reads >= count).await.unwrap();
-    }
-
     pub(crate) async fn wait_until_unwatched(&self) {
         self.topics.closed().await;
     }
