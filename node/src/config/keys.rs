@@ -78,7 +78,7 @@ keys! {
     http_url: String = "http.url", "", "", "Base URL advertised to clients. Empty: derived from http.listen.";
     http_proxies: Proxies = "http.proxies", "", "", "Comma-separated addresses and CIDR ranges of trusted proxies. Rate limits use the client address in their X-Forwarded-For header. Empty: the header is ignored.";
     http_origins: String = "http.origins", "", "", "Comma-separated origins that may open a WebSocket, besides the cluster's own and localhost. `*` allows any: no cookies are used, so a foreign page without a token can only watch.";
-    http_keep_alive_ms: u64 = "http.keep_alive_ms", "75000", "ms", "How long an idle connection stays open. It must exceed the load balancer's idle timeout, or requests sporadically fail with 502. Above half of limits.connections it is at most 10 s.";
+    http_keep_alive_ms: u64 = "http.keep_alive_ms", "75000", "ms", "How long an idle connection stays open. It must exceed the load balancer's idle timeout, or requests sporadically fail with 502. While less than half of limits.connections is free, it is at most 10 s.";
     http_tls_cert: String = "http.tls_cert", "", "", "PEM certificate chain for HTTPS on http.listen, leaf first. Reloaded every tls.reload_interval_ms. Empty: plain HTTP.";
     http_tls_key: String = "http.tls_key", "", "", "PEM private key of http.tls_cert.";
     http_metrics_listen: Option<SocketAddr> = "http.metrics_listen", "", "", "Private plain HTTP listener for /metrics, which http.listen then does not serve. It also serves /healthz and /readyz.";
