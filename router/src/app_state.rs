@@ -219,7 +219,7 @@ impl AppState {
         let item_media = wire!(ItemMediaState:
             options, routes, limits, signer, audit, rooms, jobs, store; galleries: SharedCache::new(gallery::CAPACITY));
         let live_updates = wire!(LiveUpdates:
-            options, routes, item_media, orders; topics: Mutex::default(), next_watch: Default::default());
+            options, routes, accounts, item_media, orders; topics: Mutex::default(), next_watch: Default::default());
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
                 options, routes, limits, tokens, signer, providers, redis, audit, accounts, auctions),

@@ -11,6 +11,7 @@
 mod source;
 
 use crate::{
+    account_store::AccountStore,
     frames::{ServerFrame, encode},
     http::problem::Problem,
     item_media::ItemMediaState,
@@ -89,6 +90,7 @@ pub(crate) struct WatchedTopic {
 pub(crate) struct LiveUpdates {
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) accounts: Arc<AccountStore>,
     pub(crate) item_media: Arc<ItemMediaState>,
     pub(crate) orders: Arc<OrderService>,
     pub(crate) topics: Mutex<HashMap<WatchTopic, WatchedTopic>>,

@@ -10,7 +10,7 @@ use crate::{
 };
 use auction::{ApprovalStatus, AuctionId, Id, Reason};
 use futures_util::{StreamExt as _, stream};
-use marketplace::topic::Topic;
+use marketplace::{account::AccountOp, topic::Topic};
 use placement::NodeId;
 use std::{
     collections::HashMap,
@@ -84,10 +84,9 @@ async fn follow(updates: &LiveUpdates, topic: &WatchTopic, generation: u64) {
             (at_once.boxed(), Some(BIDDERS_REFRESH))
         }
     };
-    let (mut changed_at, mut backoff, mut version) = (changes.next().await, MIN_INTERVAL, 0);
+    let (mut changed_at, mut backoff) = (changes.next().await, MIN_INTERVAL);
     while let Some(node) = changed_at {
-        version += 1;
-        let read_again = match read(updates, topic, node, version).await {
+        let read_again = match read(updates, topic, node).await {
             Ok(update) => {
                 updates.publish(topic, generation, update);
                 backoff = MIN_INTERVAL;
@@ -109,7 +108,7 @@ async fn follow(updates: &LiveUpdates, topic: &WatchTopic, generation: u64) {
 }
 
 /// Reads a topic after `node` reported a change.
-async fn read(updates: &LiveUpdates, topic: &WatchTopic, node: NodeId, version: u64) -> Result<Update, Problem> {
+async fn read(updates: &LiveUpdates, topic: &WatchTopic, node: NodeId) -> Result<Update, Problem> {
     let (what, a, parties) = match topic {
         WatchTopic::Media(auction) => {
             let items = gallery::public_after_change(&updates.item_media, auction, node).await?;
@@ -121,7 +120,7 @@ async fn read(updates: &LiveUpdates, topic: &WatchTopic, node: NodeId, version: 
         }
         WatchTopic::Order(auction) => ("order", Some(auction), order_parties(updates, auction).await?),
         WatchTopic::Bidders(auction) => ("bidders", Some(auction), bidders(updates, auction).await?),
-        WatchTopic::Account(user) => ("me", None, HashMap::from([(user.clone(), version)])),
+        WatchTopic::Account(user) => ("me", None, account(updates, user).await?),
     };
     let a = a.map(Id::as_str);
     Ok(Update {
@@ -154,6 +153,21 @@ async fn bidders(updates: &LiveUpdates, auction: &AuctionId) -> Result<HashMap<I
     };
     let bidders = view.bidders.into_iter();
     Ok(bidders.map(|(user, status)| (user, visible(status))).collect())
+}
+
+/// The account's owner, by its list of auctions. A gap in the watch, as after a leader change, then disturbs no page.
+async fn account(updates: &LiveUpdates, user: &Id) -> Result<HashMap<Id, u64>, Problem> {
+    let account = match updates.accounts.command(user, AccountOp::Read).await {
+        Ok(account) => account,
+        Err(Problem { code: "no_account", .. }) => return Ok(HashMap::new()),
+        Err(problem) => return Err(problem),
+    };
+    let auctions: Vec<_> = account
+        .auctions
+        .iter()
+        .map(|(id, entry)| (id, entry.relations.0))
+        .collect();
+    Ok(HashMap::from([(user.clone(), fingerprint(auctions))]))
 }
 
 fn fingerprint(value: impl Hash) -> u64 {
