@@ -92,6 +92,7 @@ pub(super) fn media_options(config: &Config, record: Option<sfu::record::Recordi
         tcp_port: config.media_tcp.then_some(config.media_tcp_port),
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,
+        trunk_silence: Duration::from_millis(config.media_trunk_silence_ms),
         send_threads: media_send_threads(config.media_send_threads, cores()),
         viewers_max: limits.viewers as usize,
         publishers_max: limits.publishers as usize,

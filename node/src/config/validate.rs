@@ -141,6 +141,11 @@ const RULES: &[Rule] = &[
         message: "must be at most 64",
     },
     Rule {
+        keys: &["media.trunk_silence_ms"],
+        is_valid: |c| (40..=1_000).contains(&c.media_trunk_silence_ms),
+        message: "must be between 40 and 1000: above the 20 ms between keepalives, and below the 2 s lease",
+    },
+    Rule {
         keys: &["media.record_to"],
         is_valid: |c| c.media_record_to.is_empty() || location::validate_url(&c.media_record_to).is_ok(),
         message: "must be s3://BUCKET/PREFIX or file:///DIRECTORY",

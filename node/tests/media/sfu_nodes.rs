@@ -10,6 +10,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
+/// Under parallel tests a parent can be descheduled for longer than the default 60 ms. Its child would then fail over to
+/// the origin, and draw a second copy into the region.
+const STATELESS_SETTINGS: &str = "media.trunk_silence_ms = 1000\n[limits]\nviewers = 1";
+
 const FROM_PUBLISHER: &str = "rushroom_media_packets_in_total{way=\"publisher\"}";
 const TRUNK_IN: &str = "rushroom_media_packets_in_total{way=\"trunk\"}";
 const TRUNK_OUT: &str = "rushroom_media_packets_out_total{way=\"trunk\"}";
@@ -80,7 +84,7 @@ impl VideoCluster {
         let join = format!("join = '{}'", cluster.nodes[0].grpc);
         let add = |cluster: &mut Cluster, role: &str, region: &str| {
             let index = cluster.nodes.len();
-            cluster.add(index as u64 + 1, "a", &join, "[limits]\nviewers = 1");
+            cluster.add(index as u64 + 1, "a", &join, STATELESS_SETTINGS);
             let settings = format!("region = '{region}'\nroles = ['{role}']");
             cluster.edit_config(index, "region = 'tokyo'", &settings);
         };
