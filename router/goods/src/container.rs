@@ -58,10 +58,10 @@ fn box_header(file: &mut impl Read, remaining_bytes: u64) -> io::Result<([u8; 4]
 }
 
 fn is_bmff_truncated(file: &mut (impl Read + Seek), length: u64) -> io::Result<bool> {
-    let mut at = 0;
+    let (mut at, mut has_media) = (0, false);
     for _ in 0..BOXES_MAX {
         if length - at < 16 {
-            break;
+            return Ok(!has_media);
         }
         file.seek(SeekFrom::Start(at))?;
         let (name, size) = box_header(file, length - at)?;
@@ -69,6 +69,7 @@ fn is_bmff_truncated(file: &mut (impl Read + Seek), length: u64) -> io::Result<b
             // Some phones append data that is not a box.
             return Ok(matches!(&name, b"mdat" | b"moov" | b"moof" | b"meta"));
         }
+        has_media |= &name == b"mdat";
         at += size.max(8);
     }
     Ok(false)
@@ -119,6 +120,7 @@ mod tests {
             ("a box up to the end", mp4(b"\0\0\0\0mdat"), false),
             ("a whole 64-bit box", mp4(b"\0\0\0\x01mdat\0\0\0\0\0\0\0\x20"), false),
             ("a cut 64-bit box", mp4(b"\0\0\0\x01mdat\0\0\0\x01\0\0\0\0"), true),
+            ("a cut between boxes", mp4(b"\0\0\0\x18moov"), true),
             ("a vendor's trailer", mp4(b"trailing"), false),
             ("a whole segment", mkv(b"\x40\x10"), false),
             ("a cut segment", mkv(b"\x40\x11"), true),

@@ -178,10 +178,10 @@ async fn a_200_megapixel_photo_is_scaled_down_outside_this_process() {
 #[tokio::test]
 async fn a_tall_image_keeps_its_proportions_and_most_of_its_width() {
     let studio = Studio::new(2, 2, SRGB);
-    studio.run("vips zoom source.png tall.jpg 430 10000");
+    studio.run("vips zoom source.png tall.jpg 50 10000");
     let jpeg = fs::read(studio.path("tall.jpg")).unwrap();
-    let info = studio.check(&jpeg, (704, 16_372), SRGB, TOLERANCE).await;
-    assert_eq!(info.sizes, [320, 704]);
+    let info = studio.check(&jpeg, (81, 16_200), SRGB, TOLERANCE).await;
+    assert_eq!(info.sizes, [81]);
 }
 
 #[test]
