@@ -22,7 +22,7 @@ function useFound(auction: Auction): Found | undefined {
       if (ended.signal.aborted) return;
       setFound(now);
       const settled = auction.outcome === 'sold' ? now.receipt?.clip?.whole === true : now.recordings.length > 0;
-      if (!settled && left > 0) timer = window.setTimeout(() => void look(left - 1), LOOK_MS);
+      if (!settled && left > 0 && (auction.stream || now.recordings.length > 0)) timer = window.setTimeout(() => void look(left - 1), LOOK_MS);
     };
     void look(LOOKS);
     return () => {
