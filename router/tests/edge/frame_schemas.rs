@@ -49,6 +49,7 @@ async fn every_documented_client_frame_is_accepted() {
         json!({"t": "hello", "token": seller.token}),
         json!({"t": "join", "a": "tea"}),
         json!({"t": "join", "a": "tea", "epoch": 1, "offset": 0}),
+        json!({"t": "join", "a": "tea", "mode": "state"}),
         json!({"t": "bid", "a": "tea", "id": "one", "amount": 5}),
         json!({"t": "bid", "a": "tea", "id": "two", "amount": 5, "max": true, "sent": 1}),
         json!({"t": "chat", "a": "tea", "id": "three", "text": "hello"}),
@@ -56,6 +57,8 @@ async fn every_documented_client_frame_is_accepted() {
         json!({"t": "capture", "media": "none"}),
         json!({"t": "seen", "legs": {"whole": 300.5}}),
         json!({"t": "latency", "legs": {"whole": 300.5}}),
+        json!({"t": "watch", "what": "media", "a": "tea"}),
+        json!({"t": "unwatch", "what": "media", "a": "tea"}),
         json!({"t": "leave", "a": "tea"}),
         json!({"t": "ping", "c": 7}),
     ];
