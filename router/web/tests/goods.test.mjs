@@ -102,6 +102,24 @@ test('an item has pictures and a film', { timeout: 180_000, skip: isMock }, asyn
   await seller.context.close();
 });
 
+test('a tall detail image scrolls at a readable width', { timeout: 180_000, skip: isMock }, async () => {
+  const seller = await b.person(chrome);
+  const auction = await act.create(cluster, seller, { title: 'Size chart', seconds: 600 });
+  await seller.page.setInputFiles(b.at('add-goods'), make('chart.png', 'testsrc2=s=430x3000', '-frames:v', '1'));
+  await seller.page.waitForSelector(`${b.at('goods')}[data-ready="1"]`, { timeout: 60_000 });
+  await seller.page.click(b.at('start'));
+  await seller.page.waitForSelector(`${b.at('console')}[data-phase=live]`);
+  const viewer = await b.person(chrome, { width: 390, height: 844 });
+  await viewer.page.goto(`${cluster.base(act.node(cluster, 3))}/a/${auction.id}`);
+  await viewer.page.click(`${b.at('gallery')} [data-kind=picture]`);
+  await viewer.page.waitForFunction(() => document.querySelector('.large .picture')?.naturalWidth > 0);
+  const { width, height } = await viewer.page.locator('.large .picture').boundingBox();
+  assert.ok(width > 300 && height > 2_000, `${width}x${height}`);
+  await b.shot(viewer.page, 'goods-tall-en-390');
+  await viewer.context.close();
+  await seller.context.close();
+});
+
 test('a film outlives the node that makes it', { timeout: 180_000, skip: isMock }, async () => {
   const seller = await b.person(chrome);
   const auction = await act.create(cluster, seller, { title: 'Tea jar', seconds: 600 });

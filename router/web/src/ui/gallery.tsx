@@ -8,6 +8,9 @@ import '../styles/gallery.css';
 
 const label = (good: Good, n: number) => t(good.kind === 'film' ? 'goods.film' : 'goods.picture', { n: n + 1 });
 
+/** A long detail image scrolls at its full width, so that its text stays readable. */
+const isTall = ({ kind, shown }: Good) => kind !== 'film' && !!shown && shown.h > 2.5 * shown.w;
+
 export function Gallery({ goods }: { goods: Good[] | undefined }) {
   const [open, setOpen] = useState<number | undefined>(undefined);
   if (!goods || goods.length === 0) return null;
@@ -34,7 +37,7 @@ function Large({ good, n, last, go }: { good: Good; n: number; last: number; go:
   useEffect(() => dialog.current?.showModal(), []);
   const turn = (by: number) => go(Math.min(last, Math.max(0, n + by)));
   return (
-    <dialog ref={dialog} class="large" aria-label={label(good, n)} onClose={() => go(undefined)}
+    <dialog ref={dialog} class={isTall(good) ? 'large tall' : 'large'} aria-label={label(good, n)} onClose={() => go(undefined)}
       onKeyDown={(e) => (e.key === 'ArrowLeft' ? turn(-1) : e.key === 'ArrowRight' && turn(1))}>
       {good.kind === 'film' ? <Film key={good.id} good={good} n={n} /> : <Picture key={good.id} good={good} sizes="(max-width: 1240px) 100vw, 1240px" label={label(good, n)} />}
       <div class="row">
