@@ -328,6 +328,9 @@ pub(crate) struct MediaBody {
     /// The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) why: Option<String>,
+    /// With `too_large` and `too_long`, the limit in English.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) limit: Option<String>,
     /// Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video.
     pub(crate) at: String,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -10,9 +10,9 @@ use std::io::Cursor;
 
 /// Maximum size of an uploaded image in bytes. A 200-megapixel JPEG takes about half of it.
 pub const IMAGE_BYTES_MAX: u64 = 100 << 20;
-const PIXELS_MAX: u64 = 250_000_000;
+pub(crate) const PIXELS_MAX: u64 = 250_000_000;
 /// Maximum width or height. WebP's maximum height is half of this, so a tall image keeps at least half its resolution.
-const SIDE_MAX: u32 = 32_766;
+pub(crate) const SIDE_MAX: u32 = 32_766;
 /// Limit on a JPEG's scans at the maximum pixel count, which bounds decoding time. Cameras write about ten.
 const PASSES_MAX: u64 = 20;
 /// Most pixels that are decoded in this process.

@@ -35,6 +35,22 @@ use serde::{Deserialize, Serialize};
 /// Maximum size of an uploaded video in bytes.
 pub const VIDEO_BYTES_MAX: u64 = 2 << 30;
 
+/// Names the limit behind a [`ProcessError::code`], if the code stands for one.
+#[must_use]
+pub fn describe_limit(code: &str) -> Option<String> {
+    use transcode::input::{DURATION_MAX_S, FRAME_PIXELS_MAX, SIDE_MAX};
+    match code {
+        "too_large" => Some(format!(
+            "an image may have at most {} megapixels and {} pixels a side, and a video at most {SIDE_MAX}x{} pixels",
+            decode::PIXELS_MAX / 1_000_000,
+            decode::SIDE_MAX,
+            FRAME_PIXELS_MAX / SIDE_MAX,
+        )),
+        "too_long" => Some(format!("a video may last at most {DURATION_MAX_S} seconds")),
+        _ => None,
+    }
+}
+
 /// Why an upload could not be processed. Shown to the seller.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}")]

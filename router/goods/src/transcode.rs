@@ -1,7 +1,7 @@
 //! Transcodes a video to HLS with four-second segments in up to three renditions, and extracts a poster image.
 
 mod hls_output;
-mod input;
+pub(crate) mod input;
 mod probe;
 
 use crate::{

@@ -90,6 +90,7 @@ pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia]
                 work: media.status.as_str(),
                 done_ppm: media.progress_ppm,
                 why: Some(media.detail.clone()).filter(|why| !is_ready && !why.is_empty()),
+                limit: goods::describe_limit(&media.detail),
                 at: base_url(state, host, auction, &media.id),
                 shown: is_ready
                     .then(|| serde_json::from_str(&media.detail).ok())

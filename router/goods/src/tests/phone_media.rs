@@ -185,6 +185,16 @@ async fn a_tall_image_keeps_its_proportions_and_most_of_its_width() {
 }
 
 #[test]
+fn a_refusal_names_its_limit() {
+    let too_large = crate::describe_limit("too_large").unwrap();
+    for limit in ["250 megapixels", "32766 pixels a side", "8192x4352"] {
+        assert!(too_large.contains(limit), "{too_large}");
+    }
+    assert!(crate::describe_limit("too_long").unwrap().contains(" 600 seconds"));
+    assert_eq!(crate::describe_limit("damaged"), None);
+}
+
+#[test]
 fn images_past_the_limits_are_refused_from_their_headers() {
     // The grid's `ispe` property: its stored width and height.
     let size = [1_152_u32.to_be_bytes(), 1_536_u32.to_be_bytes()].concat();

@@ -3,11 +3,11 @@
 use crate::{MediaKind, ProcessError, SNIFF_BYTES, container, sniff};
 use std::{fs::File, io::Read, path::Path};
 
-pub(super) const DURATION_MAX_S: f64 = 600.0;
+pub(crate) const DURATION_MAX_S: f64 = 600.0;
 /// Maximum width or height.
-pub(super) const SIDE_MAX: u32 = 8_192;
+pub(crate) const SIDE_MAX: u32 = 8_192;
 /// The largest frame of H.264 and HEVC level 6.2, which covers 8K.
-pub(super) const FRAME_PIXELS_MAX: u32 = 8_192 * 4_352;
+pub(crate) const FRAME_PIXELS_MAX: u32 = 8_192 * 4_352;
 /// Allowlist of the decoders needed for camera and editor output, with their codecs' names where those differ. ffmpeg
 /// has hundreds more, and most of its vulnerabilities were in those.
 const CODECS: &str = "h264,hevc,av1,libdav1d,libaom-av1,vp8,vp9,prores,mjpeg,mpeg4,mpeg2video,h263,aac,mp3float,mp3,\
