@@ -5,6 +5,7 @@ use crate::grpc::GrpcLimits;
 use crate::limits::Limits;
 use anyhow::Result;
 use placement::NodeId;
+use placement::roster::Roles;
 use raft_store::Connector;
 use router::chat::word_filter::{WordFilter, normalize_word};
 use router::payments::Payments;
@@ -67,10 +68,12 @@ pub(super) fn host_options(
 }
 
 /// The number of SFU workers, which send to viewers. The default leaves half the cores for media ingest (handshakes,
-/// kernel receive, publishers, trunks) and for bids, whose clock must not wait behind video.
-fn media_send_threads(wanted: u32, cores: usize) -> usize {
+/// kernel receive, publishers, trunks) and for bids, whose clock must not wait behind video. A node
+/// that handles no bids uses all its cores.
+fn media_send_threads(wanted: u32, cores: usize, roles: Roles) -> usize {
     match wanted {
-        0 => (cores / 2).clamp(1, 64),
+        0 if roles.shard || roles.edge => (cores / 2).clamp(1, 64),
+        0 => cores.clamp(1, 64),
         wanted => wanted as usize,
     }
 }
@@ -93,7 +96,7 @@ pub(super) fn media_options(config: &Config, record: Option<sfu::record::Recordi
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,
         trunk_silence: Duration::from_millis(config.media_trunk_silence_ms),
-        send_threads: media_send_threads(config.media_send_threads, cores()),
+        send_threads: media_send_threads(config.media_send_threads, cores(), config.node_roles),
         viewers_max: limits.viewers as usize,
         publishers_max: limits.publishers as usize,
         record,
@@ -273,7 +276,17 @@ mod tests {
             (1, 8, 1),
             (5, 2, 5),
         ] {
-            assert_eq!(media_send_threads(wanted, cores), expect, "{wanted} of {cores} cores");
+            assert_eq!(
+                media_send_threads(wanted, cores, Roles::ALL),
+                expect,
+                "{wanted} of {cores} cores"
+            );
         }
+        let only_sfu = Roles {
+            shard: false,
+            edge: false,
+            sfu: true,
+        };
+        assert_eq!(media_send_threads(0, 8, only_sfu), 8);
     }
 }

@@ -104,7 +104,7 @@ keys! {
     media_trunk_port: u16 = "media.trunk_port", "0", "", "UDP port for relaying streams between nodes. 0 picks a free port.";
     media_audio_wait_ms: u64 = "media.audio_wait_ms", "40", "ms", "How long audio may wait for the next video frame, to share its system call, at most 100. Applies to a send thread with 32 viewers or more. 0: audio is sent as it arrives.";
     media_trunk_silence_ms: u64 = "media.trunk_silence_ms", "60", "ms", "Silence after which a relay fails over to its standby parent. Raise it on links with jitter, where needless failovers send extra copies between regions.";
-    media_send_threads: u32 = "media.send_threads" or "media.lanes", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, at least one.";
+    media_send_threads: u32 = "media.send_threads" or "media.lanes", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, or all of them on an SFU-only node.";
     media_record: bool = "media.record", "false", "", "Records the streams published to this node from their first frame, without transcoding (about 0.7 GB per hour at 1.5 Mbit/s).";
     media_record_to: String = "media.record_to", "", "", "Storage for recordings, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `recordings` in each node's node.dir.";
     media_record_free_bytes: u64 = "media.record_free_bytes", "4294967296", "bytes", "Minimum free space on a local recordings disk. Nothing is recorded below it.";
