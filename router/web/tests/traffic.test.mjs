@@ -76,10 +76,11 @@ test('an idle room page has one socket and makes no request, and an onlooker nev
   assert.deepEqual([first.t, second.t, rest], ['ping', 'ping', []]);
   assert.ok(second.c - first.c >= IDLE_PING_MS, `pings ${second.c - first.c} ms apart`);
 
+  const recordings = page.waitForResponse((response) => response.url().endsWith('/recordings'));
   await (await bidder(auction, 'Buyer'))(900_000);
   await page.waitForSelector(browser.at('outcome'));
   while (!traffic.sent.some((frame) => frame.what === 'order')) await once(traffic.events, 'sent');
-  await page.waitForResponse((response) => response.url().endsWith('/recordings'));
+  await recordings;
   assert.deepEqual(aboutAuction(), new Set(['receipt', 'recordings']));
   assert.equal(traffic.sockets, 1);
   assert.deepEqual(errors, []);
