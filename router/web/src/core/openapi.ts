@@ -2503,6 +2503,8 @@ export interface components {
             id: string;
             /** @description `picture` or `film`. */
             kind: string;
+            /** @description With `too_large` and `too_long`, the limit in English. */
+            limit?: string | null;
             /** @description The uploaded file's name. */
             name: string;
             shown?: components["schemas"]["MediaInfo"] | null;
