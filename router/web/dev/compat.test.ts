@@ -15,13 +15,14 @@ const OPTIONAL: Record<string, string[]> = {
   'api.HTMLVideoElement.requestVideoFrameCallback': ['src/net/delay.ts'],
   'api.MediaDevices.getDisplayMedia': ['src/net/whip.ts'],
   'api.MediaSource': ['src/net/replay.ts'],
+  'api.Navigator.share': ['src/ui/kit/share.tsx'],
   'api.Notification': ['src/net/push.ts', 'src/ui/platform.ts', 'src/ui/watch.tsx'],
   'api.Push': ['src/net/push.ts'],
   'api.ServiceWorkerRegistration.pushManager': ['src/net/push.ts'],
   // The build adds the prefixed property.
-  'css.properties.backdrop-filter': ['src/styles/base.css'],
+  'css.properties.backdrop-filter': ['src/styles/'],
   // The rule also sets the prefixed property.
-  'css.properties.line-clamp': ['src/styles/list.css'],
+  'css.properties.line-clamp': ['src/styles/'],
   // Touch screens have no cursor.
   'css.properties.cursor': ['src/styles/'],
 };

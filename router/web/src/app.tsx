@@ -4,26 +4,20 @@
  * Addresses change by `history`, so moving from the list to a room keeps the page; after each move the focus goes to
  * the page's heading, as a new document would do.
  */
-import { signal } from '@preact/signals';
 import { Component, type ComponentChildren, type ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { href, parseRoute, type Route } from './core/routes';
 import { lang, setLang, t } from './i18n';
 import { arrived, reloadWhenBack } from './net/reload';
 import { oversees } from './net/session';
+import { isImmersive } from './state/chrome';
+import { go, navigate, path } from './state/navigation';
+import { Toasts } from './ui/kit/toast';
+import { SignInDialog } from './ui/signin';
 import { Brand } from './ui/icons';
 import { Announcer } from './ui/announce';
 
-export const path = signal(location.pathname);
-window.addEventListener('popstate', () => {
-  path.value = location.pathname;
-});
-
-export function go(route: Route): void {
-  history.pushState(null, '', href(route));
-  path.value = location.pathname;
-  window.scrollTo(0, 0);
-}
+export { go, path };
 
 /** A tap so soon after another, ms, and so near, px, is the second of a double tap. */
 const DOUBLE_MS = 400;
@@ -59,16 +53,27 @@ function onClick(event: MouseEvent): void {
   const route = parseRoute(link.pathname);
   if (route.page === 'missing' || link.hash) return;
   event.preventDefault();
-  go(route);
+  navigate(href(route) + link.search);
 }
 
 type Page = ComponentType<{ id?: string }>;
 const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   list: () => import('./pages/list'),
   room: () => import('./pages/room') as Promise<{ default: Page }>,
+  show: () => import('./pages/room') as Promise<{ default: Page }>,
+
+  search: () => import('./pages/list'),
+  purchases: () => import('./pages/me'),
+  sales: () => import('./pages/me'),
+  checkout: () => import('./pages/me'),
+  order: () => import('./pages/me'),
   seller: () => import('./pages/list'),
+
   studio: () => import('./pages/studio'),
+  studioShow: () => import('./pages/studio'),
+
   cluster: () => import('./pages/cluster'),
+
   me: () => import('./pages/me'),
   staff: () => import('./pages/staff'),
   developers: () => import('./pages/developers'),
@@ -76,6 +81,9 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   missing: () => import('./pages/missing'),
 };
 const loaded: Partial<Record<Route['page'], Page>> = {};
+
+/** Starts downloading the current page's chunk. `Outlet` handles a failure. */
+export const preloadPage = (): void => void pages[parseRoute(path.value).page]().catch(() => undefined);
 
 function Outlet({ route }: { route: Route }) {
   const [, redraw] = useState(0);
@@ -172,11 +180,13 @@ export function App() {
   }, []);
   return (
     <>
-      <Header route={route} />
-      <main id="main" class={`page page-${route.page}`}>
+      {!isImmersive.value && <Header route={route} />}
+      <main id="main" class={`${isImmersive.value ? 'page-full' : 'page'} page-${route.page}`}>
         <Guard key={href(route)}><Outlet route={route} /></Guard>
       </main>
-      <footer class="foot"><span>Rushroom</span><span>{t('app.tagline')}</span><a href="/developers">{t('api.title')}</a></footer>
+      {!isImmersive.value && <footer class="foot"><span>Rushroom</span><span>{t('app.tagline')}</span><a href="/developers">{t('api.title')}</a></footer>}
+      <SignInDialog />
+      <Toasts />
       <Announcer />
       <Later />
     </>

@@ -1,7 +1,12 @@
 /** Where the pages start. */
 import { render } from 'preact';
-import { App } from './app';
+import { App, preloadPage } from './app';
+import { lang, loadLang } from './i18n';
+import { reloadWhenBack } from './net/reload';
+import './state/theme';
 import './styles/base.css';
+import './styles/frame.css';
 
 const root = document.getElementById('app');
-if (root) render(<App />, root);
+preloadPage();
+loadLang(lang.value).then(() => root && render(<App />, root), () => reloadWhenBack(() => true, () => undefined));

@@ -30,8 +30,9 @@ function decimal(minor: number, digits: number): string {
 
 const formats = new Map<string, Intl.NumberFormat>();
 
-/** `₩12,000`, `$12.50`. */
+/** `₩12,000`, `$12.50`, and `12,000원` in Korean. */
 export function formatMoney(minor: number, currency: string, locale: string): string {
+  if (currency === 'KRW' && locale.startsWith('ko')) return `${Math.trunc(minor).toLocaleString(locale)}원`;
   const key = `${locale} ${currency}`;
   let format = formats.get(key);
   if (!format) {

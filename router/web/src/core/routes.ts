@@ -3,7 +3,14 @@
 export type Route =
   | { page: 'list' }
   | { page: 'room'; id: string }
+  | { page: 'show'; id: string }
   | { page: 'studio'; id?: string }
+  | { page: 'studioShow'; id: string }
+  | { page: 'search' }
+  | { page: 'purchases' }
+  | { page: 'sales' }
+  | { page: 'checkout'; id: string }
+  | { page: 'order'; id: string }
   | { page: 'seller'; id: string }
   | { page: 'cluster' }
   | { page: 'me' }
@@ -14,36 +21,20 @@ export type Route =
 
 const ID = /^[A-Za-z0-9_-]{1,64}$/;
 
+/** The path of each page that takes an id, without the id. */
+const PREFIXES = { room: 'a', show: 's', seller: 'u', studio: 'studio', studioShow: 'studio/shows', checkout: 'checkout', order: 'orders', problem: 'problems' } as const;
+const PLAIN = ['studio', 'search', 'purchases', 'sales', 'cluster', 'me', 'staff', 'developers'] as const;
+
 export function parseRoute(path: string): Route {
-  const [head, id, ...rest] = path.split('/').filter(Boolean);
-  if (rest.length > 0 || (id !== undefined && !ID.test(id))) return { page: 'missing' };
-  if (head === undefined) return { page: 'list' };
-  if (head === 'a' && id !== undefined) return { page: 'room', id };
-  if (head === 'u' && id !== undefined) return { page: 'seller', id };
-  if (head === 'problems' && id !== undefined) return { page: 'problem', id };
-  if (head === 'studio') return id === undefined ? { page: 'studio' } : { page: 'studio', id };
-  if ((head === 'cluster' || head === 'me' || head === 'staff' || head === 'developers') && id === undefined) return { page: head };
-  return { page: 'missing' };
+  const parts = path.split('/').filter(Boolean);
+  const id = parts.pop();
+  if (id === undefined) return { page: 'list' };
+  if (parts.length === 0) return { page: PLAIN.find((page) => page === id) ?? 'missing' };
+  const page = (Object.keys(PREFIXES) as (keyof typeof PREFIXES)[]).find((one) => PREFIXES[one] === parts.join('/'));
+  return page && ID.test(id) ? { page, id } : { page: 'missing' };
 }
 
 export function href(route: Route): string {
-  switch (route.page) {
-    case 'list':
-      return '/';
-    case 'room':
-      return `/a/${route.id}`;
-    case 'seller':
-      return `/u/${route.id}`;
-    case 'studio':
-      return route.id === undefined ? '/studio' : `/studio/${route.id}`;
-    case 'cluster':
-    case 'me':
-    case 'staff':
-    case 'developers':
-      return `/${route.page}`;
-    case 'problem':
-      return `/problems/${route.id}`;
-    case 'missing':
-      return '/missing';
-  }
+  if ('id' in route && route.id !== undefined) return `/${PREFIXES[route.page]}/${route.id}`;
+  return route.page === 'list' ? '/' : `/${route.page}`;
 }

@@ -1,8 +1,9 @@
 /** Which language, and words with their blanks filled in. */
-import { computed, signal } from '@preact/signals';
+import { batch, computed, signal } from '@preact/signals';
+import { formatMoney } from '../core/money';
 import type { Problem } from '../core/types';
-import { en, type Key } from './en';
-import { ko } from './ko';
+import type { Key } from './en';
+import { particle } from './particles';
 
 export type Lang = 'ko' | 'en';
 export type { Key };
@@ -29,22 +30,54 @@ const stored = (): string | null => {
 export const lang = signal<Lang>(typeof navigator === 'undefined' ? 'en' : chooseLang(stored(), navigator.languages));
 export const locale = computed(() => (lang.value === 'ko' ? 'ko-KR' : 'en-US'));
 
+const TABLES: Record<Lang, () => Promise<Record<Key, string>>> = {
+  en: async () => (await import('./en')).en,
+  ko: async () => (await import('./ko')).ko,
+};
+const table = signal<Partial<Record<string, string>>>({});
+let requested: Lang | undefined;
+
+/** Downloads a language's strings and switches to it. The latest call wins. */
+export async function loadLang(next: Lang): Promise<void> {
+  requested = next;
+  const strings = await TABLES[next]();
+  if (requested !== next) return;
+  batch(() => {
+    table.value = strings;
+    lang.value = next;
+  });
+}
+
 export function setLang(next: Lang): void {
-  lang.value = next;
   try {
     localStorage.setItem(STORE, next);
   } catch {
     // Not remembered then.
   }
+  // Browsers cache a failed import until the page is reloaded.
+  loadLang(next).catch(() => location.reload());
 }
 
+/** Replaces each `{name}` with its value. A Korean particle pair after it, as in `{name}{이/가}`, becomes the form that fits the value. */
 export function fill(text: string, values: Record<string, string | number>): string {
-  return text.replace(/\{(\w+)\}/g, (whole, name: string) => (name in values ? String(values[name]) : whole));
+  return text.replace(/\{(\w+)\}(?:([’”」)]?)\{([가-힣]+)\/([가-힣]+)\})?/g, (whole, name: string, quote?: string, closed?: string, open?: string) => {
+    if (!(name in values)) return whole;
+    const value = String(values[name]);
+    return closed && open ? `${value}${quote ?? ''}${particle(value, closed, open)}` : value;
+  });
 }
+
+export const isKey = (key: string): key is Key => key in table.value;
 
 export function t(key: Key, values: Record<string, string | number> = {}): string {
-  return fill((lang.value === 'ko' ? ko : en)[key], values);
+  return fill(table.value[key] ?? key, values);
 }
+
+/** An amount in the reader's locale: `₩14,000` or `14,000원`. */
+export const money = (minor: number, currency: string): string => formatMoney(minor, currency, locale.value);
+
+/** A short count: `1.2K` or `1.2만`. */
+export const compact = (n: number): string => new Intl.NumberFormat(locale.value, { notation: 'compact', maximumFractionDigits: 1 }).format(n);
 
 /** Keys that come in `.one` and `.other`. */
 type Counted = Key extends infer K ? (K extends `${infer Base}.one` ? Base : never) : never;
@@ -56,7 +89,7 @@ export function tn(base: Counted, n: number): string {
 /** The line of a coded refusal, in the reader's language. */
 export function reason(code: string | undefined, problem?: Problem): string {
   const key = `reason.${code}`;
-  if (key in en) return t(key as Key);
+  if (isKey(key)) return t(key);
   if (lang.value === 'ko' && problem?.ko) return problem.ko;
   return problem?.title || t('reason.other');
 }

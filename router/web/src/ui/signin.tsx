@@ -1,12 +1,13 @@
 /** Who somebody is: by a provider that vouches for them, or by a name that a guest gives. */
 import { useEffect, useState } from 'preact/hooks';
-import { path } from '../app';
 import { isValidName } from '../core/names';
-import { en, type Key } from '../i18n/en';
-import { reason, t } from '../i18n';
+import { isKey, type Key, reason, t } from '../i18n';
 import { listWays, problemOf, signInGuest, type Way } from '../net/api';
 import { origin } from '../net/origins';
 import { arriving, failed, hasAccount, type Hat, signOut, users } from '../net/session';
+import { signInRequest } from '../state/chrome';
+import { path } from '../state/navigation';
+import { Dialog } from './kit/dialog';
 
 /** The providers that there are; none until they are known. */
 export function useWays(): Way[] {
@@ -24,7 +25,7 @@ export function useWays(): Way[] {
 
 /** Why the last try to sign in by a provider came to nothing. */
 export function Failed() {
-  const why = failed.value && (`signin.failed.${failed.value}` in en ? failed.value : 'provider');
+  const why = failed.value && (isKey(`signin.failed.${failed.value}`) ? failed.value : 'provider');
   return why ? <p class="field-error" role="alert">{t(`signin.failed.${why}` as Key)}</p> : null;
 }
 
@@ -93,5 +94,17 @@ export function WhoAmI({ hat }: { hat: Hat }) {
       {hasAccount.value && <a href="/me">{t('me.title')}</a>}
       <button type="button" class="link" onClick={() => void signOut(hat)}>{t('signin.out')}</button>
     </p>
+  );
+}
+
+/** The dialog that `openSignIn` shows. */
+export function SignInDialog() {
+  const request = signInRequest.value;
+  if (!request) return null;
+  const close = () => (signInRequest.value = undefined);
+  return (
+    <Dialog title={t('signin.title')} onClose={close}>
+      {request.accountOnly ? <Ways /> : <SignIn hat={request.hat ?? 'bidder'} label={request.text ?? t('signin.name')} onDone={() => { close(); request.onDone?.(); }} />}
+    </Dialog>
   );
 }

@@ -39,8 +39,8 @@ describe('Korean number words', () => {
 
 describe('money out', () => {
   it.each([
-    [12_000, 'KRW', 'ko-KR', '₩12,000'], [12_000, 'KRW', 'en-US', '₩12,000'], [1_250, 'USD', 'en-US', '$12.50'], [1_250, 'USD', 'ko-KR', '$12.50'],
-    [5, 'USD', 'en-US', '$0.05'], [0, 'KRW', 'ko-KR', '₩0'], [999_999_999_999_999, 'USD', 'en-US', '$9,999,999,999,999.99'],
+    [12_000, 'KRW', 'ko-KR', '12,000원'], [12_000, 'KRW', 'en-US', '₩12,000'], [1_250, 'USD', 'en-US', '$12.50'], [1_250, 'USD', 'ko-KR', '$12.50'],
+    [5, 'USD', 'en-US', '$0.05'], [0, 'KRW', 'ko-KR', '0원'], [999_999_999_999_999, 'USD', 'en-US', '$9,999,999,999,999.99'],
   ])('%d %s in %s is %s', (minor, currency, locale, text) => expect(formatMoney(minor, currency, locale)).toBe(text));
 
   it.each([

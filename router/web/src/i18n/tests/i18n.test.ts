@@ -22,6 +22,12 @@ it('tells the seller to confirm a payment that the buyer only reported', () => {
   expect(ko['order.seller.held']).toMatch(/구매자가.*알렸습니다.*입금을 직접 확인/);
 });
 
+it.each([
+  ['{a}{으로/로}', '14,000원', '14,000원으로'], ['{a}{으로/로}', '카카오', '카카오로'], ['{a}{으로/로}', '구글', '구글로'], ['{a}{으로/로}', 'Google', 'Google로'],
+  ['{a}{으로/로}', '$12.50', '$12.50로'], ['{a}{이/가}', '서울', '서울이'], ['‘{a}’{을/를}', '에어포스 1', '‘에어포스 1’을'], ['{a}{은/는}', '민지🌸', '민지🌸는'],
+  ['{a}', '{b}{이/가}', '{b}{이/가}'],
+])('chooses the particle in %s after %s', (text, a, expected) => expect(fill(text, { a, b: 'x' })).toBe(expected));
+
 it('fills blanks and leaves unknown ones', () => {
   expect(fill('{a} and {b} and {a}', { a: 1 })).toBe('1 and {b} and 1');
 });

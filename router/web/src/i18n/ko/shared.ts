@@ -1,0 +1,41 @@
+/** Korean strings for auction states and error reasons. */
+import type { shared as english } from '../en/shared';
+
+export const shared: Record<keyof typeof english, string> = {
+  'phase.draft': '시작 전',
+  'phase.scheduled': '예정',
+  'phase.live': '진행 중',
+  'phase.paused': '일시 중지',
+  'phase.closed': '종료',
+  'phase.closing': '마감 중…',
+
+  'outcome.sold': '낙찰',
+  'outcome.unsold': '유찰',
+  'outcome.cancelled': '취소됨',
+
+  'reason.low': '더 높은 금액을 입력해 주세요.',
+  'reason.closed': '이미 종료된 경매입니다.',
+  'reason.not_open': '아직 시작하지 않은 경매입니다.',
+  'reason.paused': '경매가 일시 중지되었습니다.',
+  'reason.own': '본인 상품에는 입찰할 수 없습니다.',
+  'reason.leading': '이미 최고 입찰자입니다.',
+  'reason.auth': '로그인이 필요합니다.',
+  'reason.rate': '요청이 너무 많습니다. 잠시 후 다시 시도해 주세요.',
+  'reason.dup_body': '이미 다른 요청에 사용된 번호입니다.',
+  'reason.not_found': '존재하지 않는 경매입니다.',
+  'reason.taken': '이미 사용 중인 ID입니다.',
+  'reason.invalid': '허용되지 않는 값이 있습니다.',
+  'reason.wrong_phase': '지금은 할 수 없는 작업입니다.',
+  'reason.stale': '다른 변경이 있었습니다. 새로고침 후 다시 시도해 주세요.',
+  'reason.too_big': '금액이 너무 큽니다.',
+  'reason.expired': '너무 오래된 요청입니다. 새로 요청해 주세요.',
+  'reason.lost': '이 경매의 기록이 유실되었습니다. 고객센터에 문의해 주세요.',
+  'reason.approval': '판매자의 승인이 필요한 경매입니다. 먼저 참여를 요청해 주세요.',
+  'reason.limit': '판매자가 허용한 한도를 넘는 금액입니다.',
+  'reason.barred': '이 경매에 참여할 수 없습니다.',
+  'reason.frozen': '운영자가 경매를 잠시 멈췄습니다.',
+  'reason.busy': '지금 입찰이 몰리고 있습니다. 아직 처리되지 않았으며 자동으로 다시 보냅니다.',
+  'reason.unavailable': '지금은 서비스에 연결할 수 없습니다. 잠시 후 다시 시도해 주세요.',
+  'reason.timeout': '아직 응답이 없습니다. 다시 시도해 주세요.',
+  'reason.other': '처리하지 못했습니다. 다시 시도해 주세요.',
+};

@@ -1,0 +1,40 @@
+/** What a page can ask of the app's frame: its title, the whole viewport, and the sign-in dialog. */
+import { computed, signal } from '@preact/signals';
+import { useEffect, useLayoutEffect } from 'preact/hooks';
+import type { Hat } from '../net/client';
+
+const immersivePages = signal(0);
+export const isImmersive = computed(() => immersivePages.value > 0);
+
+/** Hides the header, tab bar and footer, and removes the page's padding, while the calling component is mounted. */
+export function useImmersive(isOn = true): void {
+  useLayoutEffect(() => {
+    if (!isOn) return undefined;
+    immersivePages.value += 1;
+    return () => {
+      immersivePages.value -= 1;
+    };
+  }, [isOn]);
+}
+
+export function useTitle(title: string | undefined): void {
+  useEffect(() => {
+    document.title = title ? `${title} · Rushroom` : 'Rushroom';
+  }, [title]);
+}
+
+export interface SignInRequest {
+  hat?: Hat;
+  /** Why the user should sign in. */
+  text?: string;
+  /** Offer only identity providers, because a guest cannot do this. */
+  accountOnly?: boolean;
+  /** Runs after a guest has signed in. Signing in with a provider reloads the page instead. */
+  onDone?: () => void;
+}
+
+export const signInRequest = signal<SignInRequest | undefined>(undefined);
+
+export function openSignIn(request: SignInRequest = {}): void {
+  signInRequest.value = request;
+}

@@ -1,0 +1,71 @@
+/** Client-side navigation: the current URL as signals, scroll restoration, and a guard against leaving a page. */
+import { batch, signal } from '@preact/signals';
+import { href, type Route } from '../core/routes';
+
+/** How long a page may take to grow back to its saved scroll position. */
+const RESTORE_TIMEOUT_MS = 3_000;
+
+export const path = signal(location.pathname);
+export const query = signal(location.search);
+
+type Guard = (proceed: () => void) => void;
+let guard: Guard | undefined;
+let isLeaving = false;
+let restoreFrame = 0;
+
+/** Intercepts in-app navigation, including Back, until the returned function is called. `ask` calls `proceed` to allow it. */
+export function guardNavigation(ask: Guard): () => void {
+  guard = ask;
+  return () => {
+    if (guard === ask) guard = undefined;
+  };
+}
+
+function publishLocation(): void {
+  cancelAnimationFrame(restoreFrame);
+  batch(() => {
+    path.value = location.pathname;
+    query.value = location.search;
+  });
+}
+
+function restoreScroll(top: number, deadline: number): void {
+  restoreFrame = requestAnimationFrame(() => {
+    if (document.documentElement.scrollHeight - innerHeight >= top) scrollTo(0, top);
+    else if (performance.now() < deadline) restoreScroll(top, deadline);
+  });
+}
+
+/** Opens a path of this site, with its query string. */
+export function navigate(url: string, { replace = false } = {}): void {
+  const proceed = () => {
+    if (replace || url === location.pathname + location.search) {
+      history.replaceState(null, '', url);
+    } else {
+      history.replaceState({ top: Math.floor(scrollY) }, '');
+      history.pushState(null, '', url);
+    }
+    publishLocation();
+    scrollTo(0, 0);
+  };
+  if (guard) guard(proceed);
+  else proceed();
+}
+
+export const go = (route: Route): void => navigate(href(route));
+
+addEventListener('popstate', (event) => {
+  if (guard && !isLeaving && location.pathname !== path.value) {
+    // The browser has already moved, so return to the guarded page before asking.
+    history.pushState(null, '', path.value + query.value);
+    guard(() => {
+      isLeaving = true;
+      history.back();
+    });
+    return;
+  }
+  isLeaving = false;
+  publishLocation();
+  const top = (event.state as { top?: number } | null)?.top;
+  if (top) restoreScroll(top, performance.now() + RESTORE_TIMEOUT_MS);
+});
