@@ -81,10 +81,9 @@ impl Archiver {
 
     /// Archives a shard until its local replica is gone, and retries after failures.
     async fn follow(&self, shard: ShardId) {
-        let (host, archive) = (self.host.clone(), self.archive.clone());
-        let source = ReplicaSource { shard, host, archive };
         let mut failure_logged = false;
         loop {
+            let source = ReplicaSource::new(shard, self.host.clone(), self.archive.clone());
             let on_caught_up = || {
                 if std::mem::take(&mut failure_logged) {
                     tracing::info!(shard = shard.0, "archiving resumed");

@@ -250,6 +250,62 @@ async fn wait_for_archived(archive: &Archive, id: &str, count: u64) {
     }
 }
 
+/// Starts an auction, places `count` bids and closes it with buy-now. Returns the last bid's sequence number.
+async fn sell_after_bids(selling: &Api, bidding: &Api, id: &str, count: u64) -> u64 {
+    let mut lot = auction(id, 600_000);
+    lot.buy_now = Some(500_000);
+    selling.create(&lot).await.unwrap();
+    selling.start(id).await.unwrap();
+    for price in (0..count).map(|n| 1_000 + 100 * n) {
+        let verdict = bidding.max_bid(id, price, &format!("k{price}")).await.unwrap();
+        assert!(verdict.ok, "{verdict:?}");
+    }
+    let verdict = bidding.bid(id, 500_000, "buy").await.unwrap();
+    assert!(verdict.ok, "{verdict:?}");
+    verdict.seq
+}
+
+/// The sum of all nodes' counters of archived events.
+async fn archived_events(cluster: &Cluster) -> u64 {
+    let mut sum = 0;
+    for node in &cluster.nodes {
+        let metrics = reqwest::get(format!("{}/metrics", node.http)).await.unwrap();
+        let metrics = metrics.error_for_status().unwrap().text().await.unwrap();
+        let mut lines = metrics.lines();
+        let line = lines.find(|line| line.starts_with("rushroom_node_archived_events_total"));
+        sum += line.map_or(0, |line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap());
+    }
+    sum
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bids_are_archived_once_and_only_after_the_close() {
+    let cluster = Cluster::start("").await;
+    let (seller, bidders) = create_users(&cluster.api(0), 1).await;
+    let selling = cluster.api(0).with_token(&seller.token);
+    let bidding = cluster.api(1).with_token(&bidders[0].token);
+    create_auction(&selling, "jar", "Moon jar", 600_000).await;
+    selling.start("jar").await.unwrap();
+    for price in (0..10).map(|n| 1_000 + 100 * n) {
+        assert!(bidding.max_bid("jar", price, &format!("k{price}")).await.unwrap().ok);
+    }
+    // The archiver handles a shard's changes in order, so it has seen those bids once this auction is archived.
+    let mut ids = (0..).map(|n| format!("pot{n}"));
+    let pot = ids.find(|id| shard_of(id, SHARDS) == shard_of("jar", SHARDS)).unwrap();
+    sell_after_bids(&selling, &bidding, &pot, 60).await;
+    for index in 0..3 {
+        found(&cluster, index, "search?state=closed", None, &[pot.as_str()]).await;
+        found(&cluster, index, "search?q=moon", None, &["jar"]).await;
+    }
+    // Each replica archives the closed auction's events and the live auction's opening event.
+    let expected = 3 * (selling.auction(&pot).await.unwrap().seq + 1);
+    let deadline = Instant::now() + TIMEOUT;
+    while archived_events(&cluster).await < expected && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert_eq!(archived_events(&cluster).await, expected);
+}
+
 /// Whether any node's `/readyz` warns about the archive. Every node must still be ready.
 async fn has_archive_warning(cluster: &Cluster) -> bool {
     let mut warnings = String::new();
@@ -273,21 +329,11 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
     selling.start("jar").await.unwrap();
     let archive = Archive::cql(&url).unwrap();
     let bidding = cluster.api(1).with_token(&bidders[0].token);
-    let mut price = 1_000;
-    let mut seq = 1;
-    let mut bid = async |count: u32| {
-        for _ in 0..count {
-            let verdict = bidding.max_bid("jar", price, &format!("k{price}")).await.unwrap();
-            assert!(verdict.ok, "{verdict:?}");
-            (price, seq) = (price + 100, verdict.seq);
-        }
-        seq
-    };
-    let before = bid(5).await;
-    wait_for_archived(&archive, "jar", before).await;
+    let before = sell_after_bids(&selling, &bidding, "before", 5).await;
+    wait_for_archived(&archive, "before", before).await;
     for (stop_signal, resume_signal) in [("STOP", "CONT"), ("KILL", "")] {
         cassandra.signal(stop_signal);
-        let meanwhile = bid(20).await;
+        let meanwhile = sell_after_bids(&selling, &bidding, stop_signal, 20).await;
         // The shard's leader reports the outage, and all nodes stay ready.
         let deadline = Instant::now() + TIMEOUT;
         while !has_archive_warning(&cluster).await {
@@ -302,7 +348,7 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
         } else {
             cassandra.signal(resume_signal);
         }
-        wait_for_archived(&archive, "jar", meanwhile).await;
+        wait_for_archived(&archive, stop_signal, meanwhile).await;
     }
     found(&cluster, 2, "search?q=moon", None, &["jar"]).await;
     cassandra.signal("KILL");

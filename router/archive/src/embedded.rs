@@ -29,6 +29,8 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const REOPEN_DELAY: Duration = Duration::from_secs(1);
 /// How long an operation waits while the file is being reopened. It is short because blocking threads are limited.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
+/// The most events in one row.
+const EVENTS_PER_BLOCK: usize = 50;
 /// File name within the archive's directory.
 const FILE: &str = "archive.redb";
 
@@ -41,7 +43,7 @@ const SUMMARIES: TableDefinition<'_, &str, &str> = TableDefinition::new("cards")
 const LISTS: TableDefinition<'_, Key, &str> = TableDefinition::new("lists");
 /// Auction id to the JSON of a closed auction.
 const BODIES: TableDefinition<'_, &str, &str> = TableDefinition::new("bodies");
-/// (auction id, sequence number) to event.
+/// (auction id, first sequence number) to a block of events as JSON Lines. Release 0.1.0 wrote blocks of one.
 const EVENTS: TableDefinition<'_, (&str, u64), &str> = TableDefinition::new("events");
 /// Records, as (version, JSON).
 const RECORDS: TableDefinition<'_, Key, (u64, &str)> = TableDefinition::new("notes");
@@ -223,8 +225,14 @@ impl Inner {
             let (mut events, mut bodies) = (txn.open_table(EVENTS)?, txn.open_table(BODIES)?);
             for write in writes {
                 let summary = &write.summary;
-                for (seq, body) in &write.events {
-                    events.insert((summary.auction.as_str(), *seq), body.as_str())?;
+                for block in write.events.chunks(EVENTS_PER_BLOCK) {
+                    let key = (summary.auction.as_str(), block[0].0);
+                    let lines: Vec<&str> = block.iter().map(|(_, body)| body.as_str()).collect();
+                    // A repeated write must not replace a longer block.
+                    let stored_lines = events.get(key)?.map_or(0, |stored| stored.value().lines().count());
+                    if lines.len() >= stored_lines {
+                        events.insert(key, lines.join("\n").as_str())?;
+                    }
                 }
                 for (list, at_ms) in &write.delete {
                     lists.remove((list.as_str(), !at_ms, summary.auction.as_str()))?;
@@ -292,8 +300,22 @@ impl Inner {
 
     fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, redb::Error> {
         let events = self.db()?.begin_read()?.open_table(EVENTS)?;
-        let found = events.range((auction, after + 1)..=(auction, u64::MAX))?.take(limit);
-        found.map(|row| Ok(row?.1.value().to_owned())).collect()
+        let (mut found, mut last) = (Vec::new(), after);
+        // A block may start before the requested range, and a rewritten block may overlap the next.
+        let from = after.saturating_sub(EVENTS_PER_BLOCK as u64);
+        for row in events.range((auction, from)..=(auction, u64::MAX))? {
+            let (key, block) = row?;
+            for (seq, body) in (key.value().1..).zip(block.value().lines()) {
+                if found.len() == limit {
+                    return Ok(found);
+                }
+                if seq > last {
+                    found.push(body.to_owned());
+                    last = seq;
+                }
+            }
+        }
+        Ok(found)
     }
 }
 
@@ -390,6 +412,22 @@ mod tests {
         assert!(fails.await.is_err());
         assert_eq!(*reopen_count.borrow(), 1, "writers are notified");
         assert_eq!(archive.list("live", None, 9).await.unwrap().len(), 0);
+    }
+
+    #[tokio::test]
+    async fn single_events_of_release_0_1_0_are_read_together_with_blocks() {
+        let dir = tempfile::tempdir().unwrap();
+        let (archive, _) = embedded(dir.path());
+        let written = archive.0.write_durably(|txn| {
+            let mut events = txn.open_table(EVENTS)?;
+            for (seq, body) in [(1_u64, "1"), (2, "2"), (3, "3\n4\n5"), (4, "4")] {
+                events.insert(("jar", seq), body)?;
+            }
+            Ok(())
+        });
+        written.unwrap();
+        assert_eq!(archive.events("jar", 0, 9).await.unwrap(), ["1", "2", "3", "4", "5"]);
+        assert_eq!(archive.events("jar", 3, 1).await.unwrap(), ["4"]);
     }
 
     #[tokio::test]

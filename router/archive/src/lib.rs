@@ -342,7 +342,8 @@ impl Archive {
         self.track_read(self.store.bodies(auctions).await)
     }
 
-    /// Reads an auction's events after sequence number `after`, oldest first, as stored.
+    /// Reads an auction's events after sequence number `after`, oldest first, as stored. They are complete only
+    /// once the auction is closed.
     ///
     /// # Errors
     /// Fails if the archive is unavailable.

@@ -67,7 +67,7 @@ pub struct AuctionState {
     pub auction: String,
     /// Version of its definition.
     pub version: u32,
-    /// Sequence number of the latest event.
+    /// Sequence number of the latest event that is archived or in `events`.
     pub seq: u64,
     /// Current phase.
     pub phase: Phase,

@@ -6,7 +6,7 @@
 //!    compile.
 //! 3. Send bids at a fixed rate. Ten times a second, start an auction with a unique word in its title. The lag is the
 //!    time from the start's response until a search finds it.
-//! 4. With `--away`, kill and restart Cassandra while bids continue. Afterwards it must have every event.
+//! 4. With `--away`, kill Cassandra while bids continue, close their auctions and restart it. It must get every event.
 //! 5. Page through all auctions, and through the closed ones. Each must appear exactly once.
 //!
 //! With `--services` the archive is the Cassandra that `.ci/full` started. Otherwise each node has its own.
@@ -344,15 +344,35 @@ async fn measure_reads(
     })
 }
 
+/// The bidders, and the seller of each auction `bid-N`.
+struct BidLoad {
+    tasks: JoinSet<()>,
+    sellers: Vec<Api>,
+}
+
+impl BidLoad {
+    /// Stops the bidders and closes their auctions, whose events are archived only then. Idempotent.
+    async fn close(&mut self) -> Result<()> {
+        self.tasks.shutdown().await;
+        for (n, seller) in std::mem::take(&mut self.sellers).into_iter().enumerate() {
+            seller.cancel(&format!("bid-{n}"), "end of the benchmark").await?;
+        }
+        Ok(())
+    }
+}
+
 /// Starts pairs that bid at the configured rate until dropped, counting into `accepted`.
-async fn start_bidders(api: &Api, options: &ArchiveOptions, accepted: &Arc<AtomicU64>) -> Result<JoinSet<()>> {
+async fn start_bidders(api: &Api, options: &ArchiveOptions, accepted: &Arc<AtomicU64>) -> Result<BidLoad> {
+    let mut sellers = Vec::new();
     let (mut tasks, every) = (
         JoinSet::new(),
         Duration::from_secs_f64(options.pairs as f64 / options.bids_per_s as f64),
     );
     for n in 0..options.pairs {
         let seller = api.guest(&format!("b{n}"), Role::Seller).await?;
-        open_auction(&api.with_token(&seller.token), &format!("bid-{n}"), 3_600).await?;
+        let selling = api.with_token(&seller.token);
+        open_auction(&selling, &format!("bid-{n}"), 3_600).await?;
+        sellers.push(selling);
         let (mut pair, accepted) = (
             BidderPair::new(api, format!("bid-{n}"), n as usize).await?,
             accepted.clone(),
@@ -366,7 +386,7 @@ async fn start_bidders(api: &Api, options: &ArchiveOptions, accepted: &Arc<Atomi
             }
         });
     }
-    Ok(tasks)
+    Ok(BidLoad { tasks, sellers })
 }
 
 /// Measures the archive's lag in microseconds, with ten probes a second.
@@ -393,12 +413,14 @@ async fn cassandra_outage(
     archive: &Archive,
     options: &ArchiveOptions,
     service: &Service,
+    load: &mut BidLoad,
     accepted: &AtomicU64,
 ) -> Result<(f64, f64)> {
     service.signal(Signal::KILL)?;
     let before = accepted.load(Relaxed);
     sleep(Duration::from_secs(options.away)).await;
     let rate = (accepted.load(Relaxed) - before) as f64 / options.away as f64;
+    load.close().await?;
     service.restart().await?;
     let back = Instant::now();
     let missed = try_join_all((0..options.pairs).map(async |n| api.auction(&format!("bid-{n}")).await)).await?;
@@ -421,7 +443,7 @@ async fn cassandra_outage(
     Ok((rate, back.elapsed().as_secs_f64()))
 }
 
-/// Counts events missing from the archive. It waits for recent ones, since a clock stall can add an event at any time.
+/// Counts events missing from the archive. It waits for those that are still being written.
 async fn count_missing_events(api: &Api, archive: &Archive, pairs: u64) -> Result<u64> {
     let mut lost = 0;
     let until = Instant::now() + ARCHIVE_TIMEOUT;
@@ -469,7 +491,7 @@ async fn check_completeness(
     http: &reqwest::Client,
     api: &Api,
     options: &ArchiveOptions,
-    mut load: JoinSet<()>,
+    mut load: BidLoad,
     accepted: &AtomicU64,
     figures: &mut Value,
 ) -> Result<()> {
@@ -480,14 +502,14 @@ async fn check_completeness(
         let archive = Archive::cql(&url)?;
         if options.away > 0 {
             let service = Service::new("cassandra", services);
-            let (rate, catch_up_s) = cassandra_outage(api, &archive, options, &service, accepted).await?;
+            let (rate, catch_up_s) = cassandra_outage(api, &archive, options, &service, &mut load, accepted).await?;
             figures["away_s"] = options.away.into();
             figures["away_bids_per_s"] = rate.round().into();
             figures["caught_up_s"] = catch_up_s.round().into();
         }
         database = Some(archive);
     }
-    load.shutdown().await;
+    load.close().await?;
     wait_until_archived(http, api).await?;
     if let Some(archive) = &database {
         figures["events"] = accepted.load(Relaxed).into();

@@ -15,7 +15,7 @@ use raft_store::{PendingChanges, ReadError, state::feed::ChangeTracker};
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 use tokio::time::{self, Instant, MissedTickBehavior};
 
-/// Changes within this window are batched, so that a burst of bids costs one read and one summary row.
+/// Changes within this window are batched, so that a burst of bids costs one read of the auction.
 const BATCH_WINDOW: Duration = Duration::from_millis(50);
 /// The batching window for a remote database, where each statement costs more.
 const SHARED_BATCH_WINDOW: Duration = Duration::from_millis(200);
@@ -237,6 +237,9 @@ impl<'a> Pass<'a> {
                 Err(PassError::Failed(error @ ArchiveError::Rejected(_))) => self.skip(id, &error),
                 Err(end) => return Err(end),
             }
+        }
+        if writes.is_empty() {
+            return Ok(Vec::new());
         }
         let rejected = write_isolating(&writes, |batch| archive.put(batch)).await?;
         let mut left = Vec::new();

@@ -1,21 +1,27 @@
 //! Reads an auction from its local replica and projects it into the archive's rows.
+//!
+//! A live auction is written once, with its opening event, and its bids cause no writes. The other events are archived
+//! after the close. A summary's `seq` is always that of the last archived event, so any release can continue from it.
 
 use super::pass::{Page, PassError, ShardSource};
 use archive::{Archive, AuctionState, AuctionSummary, Checkpoint, OrderRow, Phase, project};
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Event, EventKind};
+use parking_lot::Mutex;
 use placement::ShardId;
 use raft_store::{Host, PendingChanges, ReadConsistency, ReadError, state::feed::ChangeTracker};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Events per page.
-const EVENTS_PER_PAGE: usize = 500;
+const EVENTS_PER_PAGE: usize = 1_000;
 
 /// A shard's replica on this node.
 pub(super) struct ReplicaSource {
-    pub(super) shard: ShardId,
-    pub(super) host: Host,
-    pub(super) archive: Archive,
+    shard: ShardId,
+    host: Host,
+    archive: Archive,
+    /// Live auctions whose stored summary is current. Valid for one pass, because the archive may then be replaced.
+    indexed_live: Mutex<BTreeSet<AuctionId>>,
 }
 
 #[async_trait]
@@ -41,15 +47,24 @@ impl ShardSource for ReplicaSource {
         let shard = self.shard;
         let view = self.host.read(shard, id, ReadConsistency::AtLeast(0)).await?;
         let Some(phase) = phase(&view) else { return Ok(None) };
+        if phase != Phase::Live {
+            self.indexed_live.lock().remove(id);
+        } else if self.indexed_live.lock().contains(id) {
+            return Ok(None);
+        }
         let summary = match cached {
             None => self.archive.summary(id.as_str()).await?,
             known => known,
         };
         let after = summary.as_ref().map_or(0, |summary| summary.seq);
-        let events = self.host.events(shard, id, after, EVENTS_PER_PAGE).await?;
+        let events = match phase {
+            Phase::Closed => self.host.events(shard, id, after, EVENTS_PER_PAGE).await?,
+            Phase::Live if after == 0 => self.host.events(shard, id, 0, 1).await?,
+            Phase::Live | Phase::Scheduled => Vec::new(),
+        };
         let seq = events.last().map_or(after, |event| event.seq);
-        let is_complete = seq >= view.seq;
-        let is_closed = is_complete && phase == Phase::Closed;
+        let has_more = phase == Phase::Closed && seq < view.seq;
+        let is_closed = phase == Phase::Closed && !has_more;
         let bidders = match &summary {
             // The bidders were written with the close.
             Some(summary) if summary.phase == Phase::Closed => BTreeSet::new(),
@@ -57,21 +72,12 @@ impl ShardSource for ReplicaSource {
             _ if after == 0 => bidders(&events).collect(),
             _ => self.bidders(id).await?,
         };
-        let order = if is_closed {
-            self.host.local_order(shard, id).await?
-        } else {
-            None
-        };
-        let deal = order.map(|order| OrderRow {
-            buyer: String::from(&order.buyer),
-            changed_ms: order.changed_ms,
-            body: router::records::order(&view, &order),
-        });
+        let order = if is_closed { self.order_row(&view).await? } else { None };
         let seen = AuctionState {
             auction: String::from(id),
             version: view.version,
             seq,
-            phase: if is_complete { phase } else { Phase::Live },
+            phase: if has_more { Phase::Live } else { phase },
             title: view.definition.title.clone(),
             seller: String::from(&view.definition.seller),
             currency: view.definition.terms.currency.as_str().into(),
@@ -89,14 +95,35 @@ impl ShardSource for ReplicaSource {
                 .iter()
                 .map(|event| (event.seq, router::records::event(event)))
                 .collect(),
-            order: deal,
+            order,
         };
-        let has_more = !is_complete;
-        Ok(project(summary.as_ref(), seen, self.host.wall_ms()).map(|write| Page { write, has_more }))
+        let write = project(summary.as_ref(), seen, self.host.wall_ms());
+        if write.is_none() && phase == Phase::Live {
+            self.indexed_live.lock().insert(id.clone());
+        }
+        Ok(write.map(|write| Page { write, has_more }))
     }
 }
 
 impl ReplicaSource {
+    pub(super) fn new(shard: ShardId, host: Host, archive: Archive) -> ReplicaSource {
+        ReplicaSource {
+            shard,
+            host,
+            archive,
+            indexed_live: Mutex::default(),
+        }
+    }
+
+    async fn order_row(&self, view: &AuctionView) -> Result<Option<OrderRow>, PassError> {
+        let order = self.host.local_order(self.shard, &view.id).await?;
+        Ok(order.map(|order| OrderRow {
+            buyer: String::from(&order.buyer),
+            changed_ms: order.changed_ms,
+            body: router::records::order(view, &order),
+        }))
+    }
+
     /// All bidders of an auction, read from its full history.
     async fn bidders(&self, id: &AuctionId) -> Result<BTreeSet<String>, PassError> {
         let (mut all, mut after) = (BTreeSet::new(), 0);
