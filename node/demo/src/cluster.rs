@@ -1,8 +1,8 @@
-//! The demo's cluster: its configuration, and three child processes of this binary on loopback, in two regions.
+//! The demo's cluster: its configuration, and child processes of this binary on loopback, in two regions.
 
 use crate::ports;
 use anyhow::{Context as _, Result};
-use local_cluster::{INITIAL_MEMBERS, Node, NodeConfig, Signal, toml_path};
+use local_cluster::{INITIAL_MEMBERS, Member, Node, NodeConfig, Ports, Signal, toml_path};
 use serde_json::json;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -15,19 +15,34 @@ const CERTIFICATE_DAYS: u32 = 365;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a node's graceful shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
+/// The directory in which nodes leave requests for the demo (`crate::supervisor`).
+const CONTROL_DIR: &str = "control";
+
+/// The nodes that the console can add, in order.
+#[rustfmt::skip]
+const ADDED_MEMBERS: [Member; 5] = [
+    Member { id: 4, zone: "d", region: "tokyo" },
+    Member { id: 5, zone: "e", region: "seoul" },
+    Member { id: 6, zone: "f", region: "tokyo" },
+    Member { id: 7, zone: "g", region: "seoul" },
+    Member { id: 8, zone: "h", region: "tokyo" },
+];
 
 /// The processes of a demo.
 pub(crate) struct Cluster {
-    /// The nodes, in the order of `INITIAL_MEMBERS`.
+    /// The nodes, in the order of `INITIAL_MEMBERS` and `ADDED_MEMBERS`.
     pub(crate) nodes: Vec<Node>,
     /// The certificate directory, if TLS is enabled.
     pub(crate) tls_dir: Option<PathBuf>,
+    dir: PathBuf,
     binary: PathBuf,
+    http: reqwest::Client,
     ports_file: Option<PathBuf>,
 }
 
 impl Cluster {
-    /// Writes each node's configuration and certificate, without starting any node.
+    /// Writes each node's configuration and certificate, without starting any node. Nodes that an earlier demo in
+    /// `dir` added are included, because they hold replicas.
     pub(crate) fn prepare(dir: &Path, base: Option<u16>, ports_file: Option<PathBuf>, plain: bool) -> Result<Cluster> {
         let binary = std::env::current_exe().context("finding this program")?;
         let tls_dir = (!plain).then(|| dir.join("tls"));
@@ -35,23 +50,66 @@ impl Cluster {
         if let Some(tls_dir) = &tls_dir {
             local_cluster::issue_certificates(&binary, tls_dir, Some("demo"), Some(CERTIFICATE_DAYS))?;
         }
-        Ok(Cluster {
+        std::fs::create_dir_all(dir.join(CONTROL_DIR)).context("creating the control directory")?;
+        let http = client::tls::http().timeout(Duration::from_secs(1)).build();
+        let mut cluster = Cluster {
             nodes,
             tls_dir,
+            dir: dir.to_owned(),
             binary,
+            http: http.context("creating an HTTP client")?,
             ports_file,
-        })
+        };
+        let was_added = |member: &&Member| Node::home_in(dir, member.id).exists();
+        for _ in ADDED_MEMBERS.iter().take_while(was_added) {
+            cluster.add_node()?;
+        }
+        Ok(cluster)
     }
 
-    /// Starts the nodes that are not running, and waits until all are ready.
-    pub(crate) async fn start(&mut self) -> Result<()> {
-        for node in self.nodes.iter_mut().filter(|node| node.pid().is_none()) {
-            // Use a separate process group, so that Ctrl-C reaches only the parent, which drains the children.
-            node.spawn(Command::new(&self.binary).process_group(0))?;
+    /// Writes the configuration and certificate of one more node, which joins when it starts. Returns its index.
+    pub(crate) fn add_node(&mut self) -> Result<usize> {
+        let index = self.nodes.len();
+        let member = ADDED_MEMBERS.get(index - INITIAL_MEMBERS.len());
+        let member = *member.with_context(|| format!("the demo runs at most {index} nodes"))?;
+        let home = Node::home_in(&self.dir, member.id);
+        std::fs::create_dir_all(&home).with_context(|| format!("creating {}", home.display()))?;
+        let ports = ports::load_or_allocate(&home, 1, None)?[0];
+        if let Some(tls_dir) = &self.tls_dir {
+            local_cluster::issue_node_certificate(&self.binary, tls_dir, member.id, Some(CERTIFICATE_DAYS))?;
         }
-        let http = client::tls::http().timeout(Duration::from_secs(1)).build();
-        let http = http.context("creating an HTTP client")?;
-        local_cluster::wait_until_all_ready(&mut self.nodes, &http, READY_TIMEOUT).await?;
+        let seeds: Vec<&str> = self.nodes.iter().map(|node| node.grpc.as_str()).collect();
+        let join = local_cluster::join_line(&seeds);
+        let node = write_config(&self.dir, member, ports, &join, self.tls_dir.as_deref())?;
+        self.nodes.push(node);
+        Ok(index)
+    }
+
+    /// Whether a node has left this request. Removes it.
+    pub(crate) fn take_request(&self, name: &str) -> bool {
+        std::fs::remove_file(self.dir.join(CONTROL_DIR).join(name)).is_ok()
+    }
+
+    /// Starts a node without waiting for it.
+    pub(crate) fn spawn(&mut self, index: usize) -> Result<()> {
+        // Use a separate process group, so that Ctrl-C reaches only the parent, which drains the children.
+        self.nodes[index].spawn(Command::new(&self.binary).process_group(0))
+    }
+
+    pub(crate) async fn is_ready(&self, index: usize) -> bool {
+        let response = self.http.get(format!("{}/readyz", self.nodes[index].http)).send().await;
+        response.is_ok_and(|response| response.status().is_success())
+    }
+
+    /// Starts the nodes that are not running, and waits until the initial members are ready.
+    pub(crate) async fn start(&mut self) -> Result<()> {
+        for index in 0..self.nodes.len() {
+            if self.nodes[index].pid().is_none() {
+                self.spawn(index)?;
+            }
+        }
+        let initial = &mut self.nodes[..INITIAL_MEMBERS.len()];
+        local_cluster::wait_until_all_ready(initial, &self.http, READY_TIMEOUT).await?;
         self.write_ports_file()
     }
 
@@ -83,14 +141,15 @@ impl Cluster {
         }
     }
 
-    /// The nodes' base URLs, by node index.
+    /// The initial members' base URLs, by node index.
     pub(crate) fn urls(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| node.http.clone()).collect()
+        self.nodes.iter().take(INITIAL_MEMBERS.len()).map(|node| node.http.clone()).collect()
     }
 
-    fn write_ports_file(&self) -> Result<()> {
+    pub(crate) fn write_ports_file(&self) -> Result<()> {
         let Some(path) = &self.ports_file else { return Ok(()) };
-        let nodes = self.nodes.iter().zip(INITIAL_MEMBERS).map(|(node, member)| {
+        let members = INITIAL_MEMBERS.into_iter().chain(ADDED_MEMBERS);
+        let nodes = self.nodes.iter().zip(members).map(|(node, member)| {
             json!({
                 "id": node.id, "http": node.http, "grpc": node.grpc, "pid": node.pid(),
                 "region": member.region, "log": node.log_file,
@@ -107,30 +166,38 @@ impl Cluster {
 pub fn write_configs(dir: &Path, base_port: Option<u16>, tls_dir: Option<&Path>) -> Result<Vec<Node>> {
     std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     let all_ports = ports::load_or_allocate(dir, INITIAL_MEMBERS.len() as u16, base_port)?;
-    let secret = load_or_create_secret(dir)?;
     let bootstrap = local_cluster::bootstrap_lines(SHARDS, &all_ports);
+    let members = INITIAL_MEMBERS.into_iter().zip(all_ports);
+    members
+        .map(|(member, ports)| write_config(dir, member, ports, &bootstrap, tls_dir))
+        .collect()
+}
+
+/// `cluster` holds the `[cluster]` lines that bootstrap or join the cluster.
+fn write_config(dir: &Path, member: Member, ports: Ports, cluster: &str, tls_dir: Option<&Path>) -> Result<Node> {
     let [recordings, items] = ["recordings", "items"].map(|name| toml_path("file://", &dir.join(name)));
-    let nodes = INITIAL_MEMBERS.into_iter().zip(all_ports).map(|(member, ports)| {
-        let tls = tls_dir
-            .map(|dir| local_cluster::tls_section(dir, member.id))
-            .unwrap_or_default();
-        let media = format!(
-            "ip = '127.0.0.1'\ntcp_port = {}\nrecord = true\nrecord_to = {recordings}",
-            ports.media
-        );
-        let extra =
-            format!("[items]\nstore = {items}\n\n[auth]\nguest_sellers = true\n\n[demo]\nenabled = true\n{tls}");
-        let config = NodeConfig {
-            member,
-            ports,
-            secret: &secret,
-            cluster: &bootstrap,
-            media: &media,
-            extra: &extra,
-        };
-        Node::create(dir, &config)
-    });
-    nodes.collect()
+    let control = toml_path("", &dir.join(CONTROL_DIR));
+    let tls = tls_dir
+        .map(|dir| local_cluster::tls_section(dir, member.id))
+        .unwrap_or_default();
+    let media = format!(
+        "ip = '127.0.0.1'\ntcp_port = {}\nrecord = true\nrecord_to = {recordings}",
+        ports.media
+    );
+    let extra = format!(
+        "[items]\nstore = {items}\n\n[auth]\nguest_sellers = true\n\n\
+         [demo]\nenabled = true\ncontrol_dir = {control}\n{tls}"
+    );
+    let secret = load_or_create_secret(dir)?;
+    let config = NodeConfig {
+        member,
+        ports,
+        secret: &secret,
+        cluster,
+        media: &media,
+        extra: &extra,
+    };
+    Node::create(dir, &config)
 }
 
 /// The cluster secret is stored in `dir`, so that tokens survive a restart of the demo.

@@ -1,7 +1,7 @@
 //! `rushroom demo`: a local cluster of three node processes in two regions, with simulated auctions or a smoke test.
 //!
 //! ```text
-//!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      a node stopped from the cluster page restarts after 10 s
+//!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      the console can add, kill and restart nodes
 //!    '--public protocol--> scenario (auctions, seller's video, bots)   or   smoke (script, report)
 //! ```
 //!
@@ -13,6 +13,7 @@ mod guests;
 mod ports;
 mod scenario;
 mod smoke;
+mod supervisor;
 mod video;
 
 pub use cluster::write_configs;
@@ -28,9 +29,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Delay before a stopped node is restarted, so that the cluster page shows it as down.
-const RESTART_DELAY: Duration = Duration::from_secs(10);
-/// Poll interval for nodes that have exited.
+/// Poll interval for nodes that have exited, and for requests from the console.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The options of `rushroom demo`.
@@ -175,24 +174,15 @@ async fn run_scenario(demo: &DemoArgs, cluster: &mut Cluster, clients: ClientFac
     let deadline = demo
         .seconds
         .map(|s| tokio::time::Instant::now() + Duration::from_secs(s));
+    let mut supervisor = supervisor::Supervisor::default();
     let mut poll = tokio::time::interval(POLL_INTERVAL);
     loop {
         poll.tick().await;
         if deadline.is_some_and(|deadline| tokio::time::Instant::now() >= deadline) {
             return Ok(ExitCode::SUCCESS);
         }
-        if let Some((index, status)) = cluster.reap_exited() {
-            let id = cluster.nodes[index].id;
-            print_unless_quiet(
-                demo,
-                &format!(
-                    "node {id} is down ({status}); restarting it in {} s\n",
-                    RESTART_DELAY.as_secs()
-                ),
-            )?;
-            tokio::time::sleep(RESTART_DELAY).await;
-            cluster.start().await?;
-            print_unless_quiet(demo, &format!("node {id} is back: {}\n", cluster.nodes[index].http))?;
+        for line in supervisor.poll(cluster).await? {
+            print_unless_quiet(demo, &format!("{line}\n"))?;
         }
     }
 }
@@ -215,7 +205,7 @@ fn banner(cluster: &Cluster) -> String {
     }
     let _ = write!(
         out,
-        "\n  rooms    {first}/\n  studio   {first}/studio\n  cluster  {first}/cluster\n\n  Ctrl-C stops and drains all nodes.\n\n"
+        "\n  rooms    {first}/\n  studio   {first}/studio\n  console  {first}/cluster\n\n  Ctrl-C stops and drains all nodes.\n\n"
     );
     out
 }

@@ -104,6 +104,12 @@ pub fn issue_certificates(binary: &Path, dir: &Path, operator: Option<&str>, day
     operator.map_or(Ok(()), |name| run(&["cert", "--ca", &ca, "--operator", name]))
 }
 
+/// Issues the certificate of a shard node that joins later, from the CA in `dir`.
+pub fn issue_node_certificate(binary: &Path, dir: &Path, id: u64, days: Option<u32>) -> Result<()> {
+    let (ca, id) = (dir.display().to_string(), id.to_string());
+    run_certificate_command(binary, dir, &["cert", "--ca", &ca, "--node", &id], days)
+}
+
 /// Issues the certificate of a stateless node from the CA in `dir`.
 pub fn issue_stateless_certificate(binary: &Path, dir: &Path, id: u64) -> Result<()> {
     let (ca, id) = (dir.display().to_string(), id.to_string());
