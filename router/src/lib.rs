@@ -15,7 +15,7 @@
 //!
 //! A module imports only the modules listed before it:
 //!
-//! 1. `util`, `metrics`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
+//! 1. `util`, `metrics`, `bid_stats`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
 //! 2. `routing`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`
 //! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
 //!    `orders`, `live_updates`, `ws`, `search`, `public_pages`, `history`, `accounts`, `admin`, `redis_sync`
@@ -28,6 +28,7 @@ mod api;
 mod app_state;
 mod auctions;
 pub mod auth;
+mod bid_stats;
 pub mod chat;
 mod dto;
 mod edge;
@@ -58,6 +59,7 @@ mod ws;
 
 pub use self::api::{asyncapi, openapi};
 pub use app_state::Ports;
+pub use bid_stats::BidStats;
 pub use edge::Edge;
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};
 pub use options::{IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString};

@@ -79,6 +79,8 @@ pub struct StreamStats {
     pub auction: String,
     /// The publisher is connected to this node.
     pub origin: bool,
+    /// The node from which this one receives a relayed stream.
+    pub parent: Option<u64>,
     /// Viewers on this node, including those still in their handshake.
     pub viewers: u64,
     /// Packets of the current stream, over all tracks.
@@ -417,7 +419,9 @@ fn count_refusal<T>(result: Result<T, MediaError>) -> Result<T, MediaError> {
 fn stream_stats(hub: &StreamHub) -> StreamStats {
     let live = hub.live.load_full();
     let tracks = live.as_ref().map(|live| live.tracks.load_full()).unwrap_or_default();
+    let parent = *hub.parent.borrow();
     StreamStats {
+        parent,
         auction: hub.auction.clone(),
         origin: live.as_ref().is_some_and(|live| live.origin),
         viewers: hub.demand.lock().viewers(),

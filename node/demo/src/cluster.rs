@@ -143,7 +143,11 @@ impl Cluster {
 
     /// The initial members' base URLs, by node index.
     pub(crate) fn urls(&self) -> Vec<String> {
-        self.nodes.iter().take(INITIAL_MEMBERS.len()).map(|node| node.http.clone()).collect()
+        self.nodes
+            .iter()
+            .take(INITIAL_MEMBERS.len())
+            .map(|node| node.http.clone())
+            .collect()
     }
 
     pub(crate) fn write_ports_file(&self) -> Result<()> {

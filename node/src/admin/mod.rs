@@ -9,6 +9,7 @@
 //! Every shard node serves it, and a stateless edge forwards its HTTP requests to one (`stateless`, `forwarding`). The
 //! command line is in `crate::cli::admin`, and shares the protobuf conversions (`convert`) and the JSON output (`json`).
 
+mod activity;
 mod backup_restore;
 pub(crate) mod convert;
 mod forwarding;
@@ -19,6 +20,7 @@ mod node_admin;
 mod stateless;
 mod wildcard;
 
+pub(crate) use activity::{ActivityMonitor, ActivityService};
 pub(crate) use forwarding::ForwardingService;
 pub(crate) use grpc::AdminService;
 pub(crate) use node_admin::NodeAdmin;

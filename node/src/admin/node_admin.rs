@@ -1,5 +1,6 @@
 //! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
 
+use super::ActivityMonitor;
 use super::convert::{ClusterOverview, decode_overview, encode_change};
 use super::grpc::{apply_change, to_refusal};
 use super::json as admin_json;
@@ -53,6 +54,8 @@ pub(crate) struct NodeAdmin {
     pub(crate) peers: Arc<PeerPool>,
     /// Configuration problems of this node and its peers.
     pub(crate) settings: Arc<SettingsMonitor>,
+    /// The cluster's recent traffic.
+    pub(crate) activity: Arc<ActivityMonitor>,
 }
 
 /// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.
@@ -60,7 +63,7 @@ pub(super) fn stop_in_demo(demo: bool) -> Result<(), PortError> {
     if !demo {
         return Err(PortError::Refused("allowed only in demo mode".into()));
     }
-    tracing::warn!("killing this node, as requested from the demo's cluster page");
+    tracing::warn!("killing this node, as requested from the demo's console");
     tokio::spawn(async {
         tokio::time::sleep(KILL_DELAY).await;
         let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
@@ -389,6 +392,10 @@ impl Admin for NodeAdmin {
 
     async fn overview(&self) -> Value {
         admin_json::overview(&self.overview(false).await)
+    }
+
+    async fn activity(&self, seconds: u32) -> Value {
+        self.activity.cluster_summary(seconds).await
     }
 
     async fn explain(&self, shard: ShardId) -> Option<Value> {

@@ -2,6 +2,7 @@
 //!
 //! Backups and restores are not forwarded, for the reasons in `super::backup_restore`.
 
+use super::ActivityMonitor;
 use super::convert::encode_change;
 use super::json::refusal;
 use super::node_admin::{stop_in_demo, stream_statuses};
@@ -124,6 +125,7 @@ pub(crate) struct StatelessAdmin {
     pub(crate) forwarder: Forwarder,
     pub(crate) media: Option<Media>,
     pub(crate) settings: Arc<SettingsMonitor>,
+    pub(crate) activity: Arc<ActivityMonitor>,
 }
 
 #[async_trait]
@@ -143,6 +145,10 @@ impl Admin for StatelessAdmin {
 
     async fn overview(&self) -> Value {
         self.forwarder.read(Call::Overview(pb::Empty {})).await
+    }
+
+    async fn activity(&self, seconds: u32) -> Value {
+        self.activity.cluster_summary(seconds).await
     }
 
     async fn explain(&self, shard: ShardId) -> Option<Value> {

@@ -2,12 +2,13 @@
 
 use super::options::grpc_limits;
 use crate::adapters::ChatAdapter;
-use crate::admin::{AdminService, ForwardingService, NodeAdmin};
+use crate::admin::{ActivityMonitor, ActivityService, AdminService, ForwardingService, NodeAdmin};
 use crate::config::Config;
 use crate::grpc::{AdminBackend, ChatsService, ClusterService, Metered, PeerMediaService, ShardsService};
 use crate::roster::{RosterHub, RosterService};
 use crate::tls::{AuthzLayer, Incoming};
 use placement::NodeId;
+use proto::cluster::v1::activity_server::ActivityServer;
 use proto::cluster::v1::admin_server::AdminServer;
 use proto::cluster::v1::cluster_server::ClusterServer;
 use proto::cluster::v1::forwarding_server::ForwardingServer;
@@ -65,6 +66,11 @@ pub(super) fn add_common_services(
     if let Some(media) = media {
         routes.add_service(media.relay_service());
     }
+}
+
+/// Adds the operators' services that need no local replica.
+pub(super) fn add_operator_services(routes: &mut RoutesBuilder, activity: Arc<ActivityMonitor>) {
+    routes.add_service(ActivityServer::new(ActivityService(activity)));
 }
 
 /// Serves gRPC until the sender is used or dropped.

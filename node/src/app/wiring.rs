@@ -12,7 +12,7 @@ use crate::adapters::{
     ChatAdapter, HostBackend, LeaderCache, MapAdapter, NoReplicas, RecordingAdapter, SessionRouter, ShardAdapter,
     StreamAdapter,
 };
-use crate::admin::{Forwarder, NodeAdmin, StatelessAdmin};
+use crate::admin::{ActivityMonitor, Forwarder, NodeAdmin, StatelessAdmin};
 use crate::config::Config;
 use crate::grpc::{
     AdminBackend, ClockEstimates, PING_INTERVAL, PeerDirectory, PeerMediaService, PeerPool, SfuBackend, ShardBackend,
@@ -53,6 +53,7 @@ struct Parts<'a> {
     services: OptionalServices,
     chats: ChatAdapter,
     settings: Arc<SettingsMonitor>,
+    activity: Arc<ActivityMonitor>,
 }
 
 /// Builds and wires all components, and starts all of them except the HTTP listeners.
@@ -70,7 +71,9 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
         Membership::Stateless(attachment) => Some(forwarder(attachment, &shards)),
     };
     let services = OptionalServices::open(config, forwarder)?;
+    let (host, peers) = (membership.host().cloned(), shards.peers.clone());
     let parts = Parts {
+        activity: ActivityMonitor::new(shards.me, host, media.clone(), peers, membership.roster()),
         chats: chat_adapter(config, &shards, &services, &membership),
         settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone()),
         config,
@@ -94,8 +97,10 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
     if let Some(tls) = parts.tls.clone() {
         tasks.spawn(tls.watch_files(Duration::from_millis(config.tls_reload_interval_ms)));
     }
-    let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
     let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
+    grpc_server::add_operator_services(&mut routes, parts.activity.clone());
+    let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
+    tasks.spawn(parts.activity.clone().run(edge.clone()));
     let public_edge = config.node_roles.edge.then(|| edge.clone());
     tasks.spawn(load_report::run(parts.own.clone(), public_edge, parts.media.clone()));
     Ok(RunningNode {
@@ -146,6 +151,7 @@ impl Parts<'_> {
             roster: hub.roster(),
             peers: shards.peers.clone(),
             settings: self.settings.clone(),
+            activity: self.activity.clone(),
         });
         let services = PeerServices {
             hub: hub.clone(),
@@ -165,6 +171,7 @@ impl Parts<'_> {
             forwarder: forwarder(attachment, &self.shards),
             media: self.media.clone(),
             settings: self.settings.clone(),
+            activity: self.activity.clone(),
         });
         (admin.clone(), admin)
     }

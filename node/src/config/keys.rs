@@ -184,7 +184,8 @@ keys! {
     limits_reads_per_s: u32 = "limits.reads_per_s", "3000", "reads/s", "Rate limit per IP address for searches, exports and lists of finished auctions without an account, with bursts of four times as many. Many users may share an address.";
     limits_address_sockets: u32 = "limits.address_sockets", "3000", "sockets", "Maximum WebSockets per IP address on this node. Many users may share an address.";
     limits_scheduler_lag_ms: u64 = "limits.scheduler_lag_ms" or "limits.line_ms", "2", "ms", "Scheduler lag above which pipelining WebSocket clients are throttled, by up to 40 ms at a time. 0 disables throttling.";
-    demo_enabled: bool = "demo.enabled", "false", "", "Opens the cluster page, including its button that stops a node, to everyone. Requires a loopback http.listen.";
+    demo_enabled: bool = "demo.enabled", "false", "", "Opens the operator console to everyone, and lets it kill nodes. Requires a loopback http.listen.";
+    demo_control_dir: String = "demo.control_dir", "", "", "Set by `rushroom demo`: the directory through which the console asks it to add or restart a node.";
     telemetry_log: String = "telemetry.log", "info,openraft=error,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error", "", "Log filter in `tracing` EnvFilter syntax. The default silences libraries that log every retry.";
     telemetry_format: LogFormat = "telemetry.format", "text", "", "Format of the log lines written to stderr.";
     telemetry_otlp: String = "telemetry.otlp", "", "", "OTLP/gRPC endpoint for traces, such as http://127.0.0.1:4317. Empty: traces are not exported.";

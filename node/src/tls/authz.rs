@@ -4,7 +4,7 @@
 //! |---|---|---|---|---|
 //! | raft, moves, `Roster.Follow` | yes | | | |
 //! | shards, chats, peer media, relay, forwarding, `Roster.Attach` | yes | yes | | |
-//! | `Admin` reads, `Cluster.Status` | yes | yes | yes | yes |
+//! | `Admin` reads, `Cluster.Status`, `Activity` | yes | yes | yes | yes |
 //! | `Admin.Change` | own join or address only (`admin::grpc`) | | yes | |
 //! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | | yes | |
 //! | `Cluster.Stop` (demo) | yes | yes | yes | |
@@ -43,6 +43,7 @@ const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.shard.v1.Chats/", NODES),
     ("/rushroom.shard.v1.PeerMedia/", NODES),
     ("/rushroom.relay.v1.Relay/", NODES),
+    ("/rushroom.cluster.v1.Activity/", READ),
     ("/rushroom.cluster.v1.Cluster/Status", READ),
     ("/rushroom.cluster.v1.Cluster/Stop", NODES | OPERATORS),
     ("/rushroom.cluster.v1.Admin/Overview", READ),

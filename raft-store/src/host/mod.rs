@@ -404,6 +404,13 @@ impl Host {
         self.inner.replicas().iter().map(|local| status(local)).collect()
     }
 
+    /// [`GroupStatus::stalled_total_ms`] of each local replica. Unlike [`Host::status`], it does not read shard state.
+    #[must_use]
+    pub fn stall_totals_ms(&self) -> std::collections::BTreeMap<ShardId, u64> {
+        let total = |local: &Arc<LocalReplica>| Some((local.group.shard, local.proposer.as_ref()?.stalled_total_ms()));
+        self.inner.replicas().iter().filter_map(total).collect()
+    }
+
     /// Auctions that had a backlog at a shard's recent leader changes. Covers only the epoch markers that the local
     /// replica applied itself.
     #[must_use]

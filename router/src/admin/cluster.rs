@@ -1,4 +1,5 @@
-//! Endpoints of the cluster page. Outside demo mode, only operators and auditors can see it, and it cannot stop nodes.
+//! The cluster's status and traffic, which operators and auditors can read even with the admin API disabled, and the
+//! demo's controls to add, kill and restart nodes.
 
 use super::{
     AdminState,
@@ -6,16 +7,24 @@ use super::{
 };
 use crate::{
     auth::Caller,
-    http::problem::{EdgeCode, Problem},
+    http::{
+        problem::{EdgeCode, Problem},
+        query,
+    },
     ports::PortError,
 };
 use auction::Reason;
 use axum::{
-    extract::{Path, State},
+    extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use placement::NodeId;
+use serde::Deserialize;
 use std::sync::Arc;
+use utoipa::IntoParams;
+
+/// Nodes keep their samples for this long.
+const ACTIVITY_SECONDS_MAX: u32 = 600;
 
 /// Get the status of nodes, shards, leaders and streams.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = serde_json::Value), (status = 403, body = Problem), (status = 503, body = Problem)))]
@@ -25,6 +34,60 @@ pub(crate) async fn status(
 ) -> Result<axum::Json<serde_json::Value>, Problem> {
     handlers::check_access(state.options.demo, user.as_ref(), Access::Read)?;
     handlers::read_response(state.admin.status().await)
+}
+
+/// The span of the samples.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ActivityQuery {
+    /// Seconds of history. The default is 60, and more than 600 count as 600.
+    seconds: Option<u32>,
+}
+
+/// Get the cluster's recent traffic: one sample per second of bids, bid latency, viewers and clock stalls; the rates of
+/// the nodes that responded and of the active shards over 10 s; and the relay tree of the 100 most watched streams.
+#[utoipa::path(get, path = "/api/v1/cluster/activity", params(ActivityQuery),
+    responses((status = 200, body = serde_json::Value), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem)))]
+pub(crate) async fn activity(
+    State(state): State<Arc<AdminState>>,
+    Caller(user): Caller,
+    params: Result<Query<ActivityQuery>, QueryRejection>,
+) -> Result<axum::Json<serde_json::Value>, Problem> {
+    handlers::check_access(state.options.demo, user.as_ref(), Access::Read)?;
+    let seconds = query(params)?.seconds.unwrap_or(60).min(ACTIVITY_SECONDS_MAX);
+    Ok(axum::Json(state.admin.activity(seconds).await))
+}
+
+/// Start one more node, which joins the cluster and receives its share of the shards. Only in `rushroom demo`.
+#[utoipa::path(post, path = "/api/v1/admin/nodes", responses((status = 202), (status = 403, body = Problem)))]
+pub(crate) async fn add(State(state): State<Arc<AdminState>>) -> Result<StatusCode, Problem> {
+    request_from_demo(&state, "add").await
+}
+
+/// Restart a stopped node at once. Only in `rushroom demo`, which otherwise restarts it after 10 s.
+#[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/start", params(("id" = u64, Path)),
+    responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn start(
+    State(state): State<Arc<AdminState>>,
+    Path(node): Path<String>,
+) -> Result<StatusCode, Problem> {
+    // A demo has fewer than 256 nodes, and the narrow type bounds the files that requests can create.
+    let node: u8 = node
+        .parse()
+        .map_err(|_| Problem::reason(Reason::NotFound).with_detail("no such node"))?;
+    request_from_demo(&state, &format!("start-{node}")).await
+}
+
+/// Creates the file by which `rushroom demo`, the nodes' parent process, receives a request.
+async fn request_from_demo(state: &AdminState, request: &str) -> Result<StatusCode, Problem> {
+    let Some(dir) = state.options.demo_control_dir.as_ref().filter(|_| state.options.demo) else {
+        return Err(Problem::reason(Reason::Auth).with_detail("only `rushroom demo` can start nodes"));
+    };
+    tokio::fs::write(dir.join(request), "").await.map_err(|error| {
+        tracing::warn!(request, %error, "cannot pass a request to the demo");
+        Problem::edge(EdgeCode::Unavailable)
+    })?;
+    Ok(StatusCode::ACCEPTED)
 }
 
 /// Stop a node as if it had crashed. Demo mode only.

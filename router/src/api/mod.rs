@@ -54,14 +54,7 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .route("/api/v1/auth/guest", post(guest::guest))
         .route("/api/v1/auth/providers", get(login::providers))
         .route("/.well-known/jwks.json", get(login::jwks))
-        .route("/api/v1/cluster", get(cluster::status))
-        .route("/api/v1/admin/nodes/{id}/stop", post(cluster::stop))
-        .route("/api/v1/admin/overview", get(admin::handlers::overview))
-        .route("/api/v1/admin/events", get(admin::handlers::events))
-        .route("/api/v1/admin/shards/{id}", get(admin::handlers::explain))
-        .route("/api/v1/admin/shards/{id}/leader", post(admin::handlers::transfer))
-        .route("/api/v1/admin/changes", post(admin::handlers::change))
-        .route("/api/v1/admin/versions", get(admin::handlers::versions))
+        .merge(cluster_routes())
         .route(
             "/media/{session}",
             get(whip_whep::get_session)
@@ -79,6 +72,22 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .merge(backup_routes(&state))
         .merge(upload_routes(&state))
         .layer(middleware::from_fn_with_state(state, common_headers))
+}
+
+/// Routes that inspect and change the cluster. They work without the cluster map.
+fn cluster_routes() -> Router<AppState> {
+    Router::new()
+        .route("/api/v1/cluster", get(cluster::status))
+        .route("/api/v1/cluster/activity", get(cluster::activity))
+        .route("/api/v1/admin/nodes", post(cluster::add))
+        .route("/api/v1/admin/nodes/{id}/start", post(cluster::start))
+        .route("/api/v1/admin/nodes/{id}/stop", post(cluster::stop))
+        .route("/api/v1/admin/overview", get(admin::handlers::overview))
+        .route("/api/v1/admin/events", get(admin::handlers::events))
+        .route("/api/v1/admin/shards/{id}", get(admin::handlers::explain))
+        .route("/api/v1/admin/shards/{id}/leader", post(admin::handlers::transfer))
+        .route("/api/v1/admin/changes", post(admin::handlers::change))
+        .route("/api/v1/admin/versions", get(admin::handlers::versions))
 }
 
 /// Backup and restore routes, which are exempt from the request timeout.

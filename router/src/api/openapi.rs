@@ -47,7 +47,7 @@ use utoipa::{
         media::get_whip, media::get_whep, media::get_session,
         stream_key::create, crate::video::encoder::status,
         recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
-        cluster::status, cluster::stop,
+        cluster::status, cluster::activity, cluster::add, cluster::start, cluster::stop,
         admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,
         copies::download, copies::restore, copies::recover,
         work::list, work::retry, problems::list,

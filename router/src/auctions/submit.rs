@@ -66,8 +66,14 @@ impl CommandSubmitter {
             self.accounts.index_auction(&who, &auction, account::Relations::BIDS);
         }
         span.record("outcome", outcome);
-        metrics::bid(outcome, started.elapsed());
+        self.count_bid(&auction, outcome, started);
         verdict
+    }
+
+    fn count_bid(&self, auction: &AuctionId, outcome: &'static str, started: Instant) {
+        let latency = started.elapsed();
+        metrics::bid(outcome, latency);
+        crate::bid_stats::record(self.routes.shard_of(auction), outcome, latency);
     }
 
     /// Returns a bid's verdict if this edge can already determine it. Under load, most bids are too low on arrival.
@@ -80,7 +86,7 @@ impl CommandSubmitter {
             self.accounts
                 .index_auction(&command.actor.id, &command.auction, account::Relations::BIDS);
         }
-        metrics::bid(outcome, started.elapsed());
+        self.count_bid(&command.auction, outcome, started);
         Some(verdict)
     }
 

@@ -79,6 +79,10 @@ pub trait Admin: Send + Sync + 'static {
     async fn overview(&self) -> serde_json::Value {
         serde_json::Value::Null
     }
+    /// The whole cluster's traffic in the last `seconds`, and its busy shards and streams.
+    async fn activity(&self, _seconds: u32) -> serde_json::Value {
+        serde_json::Value::Null
+    }
     /// Explains a shard's placement. `None` if there is no such shard.
     async fn explain(&self, _shard: ShardId) -> Option<serde_json::Value> {
         None
