@@ -1,37 +1,6 @@
-//! The `rushroom` binary, which can run every role and is the composition root of the workspace.
+//! The entry point of the `rushroom` binary.
 //!
-//! Shards (`raft-store`), the edge (`router`) and media (`sfu`) do not depend on each other. This crate assembles them
-//! into a node. Each module imports only from the rows below it:
-//!
-//! ```text
-//!   cli             the command line: `node`, `admin`, `wal`, `verify`, `config`, `demo`
-//!   app             starts a node's components, and shuts them down
-//!   admin           the admin API, for gRPC and HTTP
-//!   tasks           background tasks: archiver, stream reaper, readiness, joining
-//!   adapters        the edge's ports, over local components or another node
-//!   roster          the roles and load of all nodes; a stateless node's view of the cluster
-//!   grpc            node-to-node calls
-//!   observability   logs, traces, health endpoints
-//!   config          keys, sources and validation
-//!   storage, tls    object stores; mutual TLS and authorization
-//! ```
-//!
-//! Business rules and client protocols belong in the other crates, not here.
-
-mod adapters;
-mod admin;
-mod app;
-mod cli;
-mod config;
-mod grpc;
-mod limits;
-mod metrics;
-mod observability;
-mod roster;
-mod storage;
-mod tasks;
-mod tls;
-mod wall_clock;
+//! Only this file depends on the git commit, so a new commit recompiles it alone and not the `node` library.
 
 use std::process::ExitCode;
 
@@ -39,12 +8,15 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// `git archive` replaces the placeholder in this file with the commit (`.gitattributes`).
+const ARCHIVE_COMMIT: &str = include_str!("../COMMIT");
+const CHECKOUT_COMMIT: &str = git_version::git_version!(
+    args = ["--always", "--abbrev=40", "--dirty", "--exclude=*"],
+    fallback = "unknown"
+);
+
 fn main() -> ExitCode {
-    match cli::run() {
-        Ok(code) => code,
-        Err(error) => {
-            cli::print_stderr(&format!("{error:#}"));
-            ExitCode::FAILURE
-        }
-    }
+    // The archive comes first, because it may have been unpacked inside another repository.
+    let archive = Some(ARCHIVE_COMMIT.trim()).filter(|commit| !commit.starts_with('$'));
+    node::run(archive.unwrap_or(CHECKOUT_COMMIT))
 }

@@ -52,6 +52,7 @@ pub use forward::stream::encoder::EncoderReport;
 pub use media::relay_service::{CallerNode, RelayServer, RelayService};
 pub use media::{Answer, Media, StreamEvent, StreamStats};
 pub use relay::grpc::{RelayControl, TonicControl};
+pub use relay::probe::probe_trunk;
 pub use stream::capture_time::CaptureInfo;
 pub use subscriber::layer_allocator::LayerPreference;
 #[cfg(feature = "bench")]

@@ -21,9 +21,11 @@ mod services;
 mod wiring;
 
 pub(crate) use cluster::has_peers;
+pub(crate) use listen::raise_open_file_limit;
+pub(crate) use options::providers;
 
 use self::http::HttpListeners;
-use self::listen::{listen, raise_open_file_limit};
+use self::listen::listen;
 use crate::config::{Config, secrets};
 use crate::metrics;
 use crate::observability::exit_status::{ExitMarker, exit_error};

@@ -148,7 +148,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
 }
 
 /// The identity providers that have a client id configured.
-fn providers(config: &Config) -> Vec<ProviderOptions> {
+pub(crate) fn providers(config: &Config) -> Vec<ProviderOptions> {
     let oidc_with_scope = |issuer: &str, scope: &str| LoginProtocol::Oidc {
         issuer: issuer.into(),
         scope: scope.into(),

@@ -2,10 +2,13 @@
 
 mod admin;
 mod certs;
+mod cluster;
 #[cfg(feature = "demo")]
 mod demo;
+mod doctor;
 mod reset;
 mod verify;
+mod version;
 mod wal;
 
 use self::admin::AdminArgs;
@@ -13,21 +16,14 @@ use self::certs::CertCommand;
 use crate::config::{self, Environment, Flags, Source, TomlFile};
 use crate::{app, observability::telemetry};
 use anyhow::{Context as _, Result};
-use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Debug builds are marked, so that benchmarks can refuse them.
-const VERSION: &str = if cfg!(debug_assertions) {
-    concat!(env!("CARGO_PKG_VERSION"), " with assertions")
-} else {
-    env!("CARGO_PKG_VERSION")
-};
-
 /// A live-streaming auction service.
 #[derive(Parser)]
-#[command(name = "rushroom", version = VERSION, disable_help_subcommand = true)]
+#[command(name = "rushroom", version = version::SHORT, disable_help_subcommand = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -63,6 +59,27 @@ enum Command {
     Asyncapi,
     /// Administer a cluster: nodes, shards, rebalancing, backups and upgrades.
     Admin(Box<AdminArgs>),
+    /// Generate the configuration, certificates and secret of each host of a cluster.
+    #[command(subcommand)]
+    Cluster(cluster::SetupCommand),
+    /// Check that this machine can run its node, and say what to fix.
+    ///
+    /// Checks the configuration, certificates, disk, kernel limits, ports, peers, clock, media sandbox and configured
+    /// services. Run it as the node's user, before or after the node starts. The configuration file defaults to
+    /// /etc/rushroom/rushroom.toml. The exit code is 1 if a check fails, and 0 if there are only warnings.
+    Doctor {
+        #[command(flatten)]
+        settings: ConfigArgs,
+        /// Print the findings as JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Write the man pages of all commands.
+    Man {
+        /// The directory to write them to.
+        #[arg(long, value_name = "DIR")]
+        out: PathBuf,
+    },
     /// Validate a configuration, or print the defaults and the reference.
     Config {
         #[command(subcommand)]
@@ -100,10 +117,13 @@ struct ConfigArgs {
 }
 
 /// Parses the command line and runs the subcommand.
-pub(crate) fn run() -> Result<ExitCode> {
+pub(crate) fn run(commit: &str) -> Result<ExitCode> {
     // HTTP clients take their crypto provider from the process. An error means that one is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    match Cli::parse().command {
+    let long_version: &'static str = version::long(commit).leak();
+    let matches = Cli::command().long_version(long_version).get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    match cli.command {
         Command::Node {
             command: Some(command), ..
         } => match command {
@@ -126,6 +146,9 @@ pub(crate) fn run() -> Result<ExitCode> {
             clap_complete::generate(shell, &mut Cli::command(), "rushroom", &mut script);
             String::from_utf8_lossy(&script).into_owned()
         })),
+        Command::Cluster(command) => print_stdout(&cluster::run(command)?),
+        Command::Doctor { settings, json } => doctor::run(settings, json),
+        Command::Man { out } => write_man_pages(&out),
         Command::Openapi => print_stdout(&(router::openapi() + "\n")),
         Command::Asyncapi => print_stdout(&(router::asyncapi() + "\n")),
         Command::Config { command } => match command {
@@ -134,6 +157,13 @@ pub(crate) fn run() -> Result<ExitCode> {
             ConfigCommand::Doc => print_stdout(&config::reference_table()),
         },
     }
+}
+
+fn write_man_pages(out: &std::path::Path) -> Result<ExitCode> {
+    std::fs::create_dir_all(out)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), out))
+        .with_context(|| format!("writing to {}", out.display()))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn check_config(settings: &ConfigArgs) -> Result<ExitCode> {

@@ -3,7 +3,8 @@
 use std::net::IpAddr;
 use tonic::transport::Uri;
 
-fn host(address: &str) -> Option<String> {
+/// The host of an address, without the brackets of an IPv6 address.
+pub(crate) fn host(address: &str) -> Option<String> {
     let uri: Uri = address.parse().ok()?;
     Some(uri.host()?.trim_matches(['[', ']']).to_owned())
 }

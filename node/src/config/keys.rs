@@ -8,6 +8,7 @@ use placement::roster::Roles;
 use router::Proxies;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 /// The metadata of one setting.
 #[derive(Debug)]
@@ -26,12 +27,24 @@ pub(crate) struct Key {
     pub(crate) description: &'static str,
 }
 
+impl Key {
+    /// For a sensitive setting, the key that names a file to read the value from instead.
+    pub(crate) fn file_key(&self) -> Option<String> {
+        self.description
+            .ends_with("Sensitive.")
+            .then(|| format!("{}_file", self.name))
+    }
+}
+
+static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| KEYS.iter().filter_map(Key::file_key).collect());
+
 /// Every accepted name, including aliases, paired with the current name of its setting.
 pub(super) fn accepted_names() -> impl Iterator<Item = (&'static str, &'static str)> {
-    KEYS.iter().flat_map(|key| {
+    let settings = KEYS.iter().flat_map(|key| {
         let names = key.aliases.iter().copied().chain([key.name]);
         names.map(|name| (name, key.name))
-    })
+    });
+    settings.chain(FILE_KEYS.iter().map(|name| (name.as_str(), name.as_str())))
 }
 
 macro_rules! keys {
@@ -43,6 +56,8 @@ macro_rules! keys {
             pub(super) origins: Origins,
             /// One warning for each use of an alias.
             pub(super) deprecations: Vec<ConfigError>,
+            /// The files that sensitive settings were read from.
+            pub(crate) secret_files: Vec<PathBuf>,
         }
 
         /// All settings, in the order of the reference.
@@ -61,7 +76,8 @@ macro_rules! keys {
             pub(super) fn parse(sources: &[&dyn Source], errors: &mut Vec<ConfigError>) -> Option<Config> {
                 let mut resolver = Resolver::new(sources, errors);
                 $(let $field = resolver.resolve::<$type>($name, &[$($alias),*], $default);)*
-                Some(Config { $($field: $field?,)* origins: resolver.origins, deprecations: resolver.deprecations })
+                let Resolver { origins, deprecations, secret_files, .. } = resolver;
+                Some(Config { $($field: $field?,)* origins, deprecations, secret_files })
             }
         }
     };
@@ -117,7 +133,7 @@ keys! {
     cluster_join: String = "cluster.join", "", "", "Comma-separated gRPC HOST:PORT addresses of shard nodes of the cluster to join. One must respond. Empty: this node is an initial member.";
     cluster_dead_after_ms: u64 = "cluster.dead_after_ms", "300000", "ms", "Time without heartbeats after which a node is declared dead and its replicas are replaced.";
     cluster_quiet_wait_ms: u64 = "cluster.quiet_wait_ms", "60000", "ms", "Longest total time for which imminent closes delay the planned moves of a shard. Repairs never wait.";
-    cluster_secret: String = "cluster.secret", "", "", "Seed of the token signing keys: 64 hex digits, identical on all nodes. Empty: generated once in node.dir (single node only). Reloaded from the config file without a restart, together with cluster.secrets_old. Sensitive.";
+    cluster_secret: String = "cluster.secret", "", "", "Seed of the token signing keys: 64 hex digits, identical on all nodes. Empty: generated once in node.dir (single node only). Reloaded from its file without a restart, together with cluster.secrets_old. Sensitive.";
     cluster_secrets_old: String = "cluster.secrets_old", "", "", "Comma-separated seeds whose tokens are also accepted: the next secret before a rotation, and the previous one after it. Sensitive.";
     auth_url: String = "auth.url", "", "", "The cluster's public base URL, for OAuth redirects and stream keys, such as https://auction.example.com. It must be identical on all nodes and registered with the identity providers. Empty: http.url.";
     auth_google: String = "auth.google", "", "", "Client id for Google sign-in. Register auth.url + /auth/google/callback as the redirect URI. Empty: disabled.";

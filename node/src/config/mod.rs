@@ -10,6 +10,7 @@ mod address;
 pub(crate) mod encoding;
 mod keys;
 mod preflight;
+mod render;
 mod resolve;
 pub(crate) mod secrets;
 mod source;
@@ -17,16 +18,15 @@ mod validate;
 mod value;
 mod warnings;
 
-pub(crate) use address::is_wildcard;
+pub(crate) use address::{host, is_wildcard};
 pub(crate) use keys::{Config, KEYS};
 pub(crate) use preflight::preflight;
+pub(crate) use render::{default_file, reference_table, settings_file};
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
 pub(crate) use validate::{parse_operators, split_list};
 pub(crate) use value::{LogFormat, PaymentsProvider, parse_member};
 
 use placement::{Node, NodeId, roster::Member};
-use std::fmt::Write as _;
-use value::TomlType;
 
 /// A configuration error or warning.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -119,57 +119,6 @@ impl Config {
             trunk: std::net::SocketAddr::new(self.media_ip, self.media_trunk_port).to_string(),
         }]
     }
-}
-
-/// The output of `config default`: a TOML file with every default and its description.
-pub(crate) fn default_file() -> String {
-    let mut out = String::from("# Rushroom's default settings. The variable RUSHROOM_SECTION_KEY overrides a key.\n");
-    let mut section = "";
-    for key in KEYS {
-        let (table, name) = key.name.split_once('.').unwrap_or(("", key.name));
-        if table != section {
-            let _ = write!(out, "\n[{table}]\n");
-            section = table;
-        }
-        let unit = if key.unit.is_empty() {
-            String::new()
-        } else {
-            format!(" [{}]", key.unit)
-        };
-        let value = match key.toml_type {
-            TomlType::Integer | TomlType::Boolean => key.default.to_string(),
-            TomlType::StringArray => format!("{:?}", key.default.lines().collect::<Vec<_>>()),
-            TomlType::String | TomlType::Other => format!("\"{}\"", key.default),
-        };
-        let _ = write!(out, "# {}{unit}\n{name} = {value}\n", key.description);
-    }
-    out
-}
-
-/// The output of `config doc`: a Markdown table of all settings.
-pub(crate) fn reference_table() -> String {
-    let mut out = String::from("| Key | Variable | Type | Default | Description |\n|---|---|---|---|---|\n");
-    for key in KEYS {
-        let unit = if key.unit.is_empty() {
-            String::new()
-        } else {
-            format!(" ({})", key.unit)
-        };
-        let variable = source::variable(key.name);
-        let aliases = match key.aliases {
-            [] => String::new(),
-            aliases => format!(" Deprecated alias: `{}`.", aliases.join("`, `")),
-        };
-        let _ = writeln!(
-            out,
-            "| `{}` | `{variable}` | {}{unit} | `{}` | {}{aliases} |",
-            key.name,
-            key.type_name,
-            key.default.replace('\n', ","),
-            key.description
-        );
-    }
-    out
 }
 
 #[cfg(test)]

@@ -2,11 +2,19 @@
 //!
 //! The last source that sets the key wins, whichever name it uses. One source may use both names only if it gives them
 //! the same value.
+//!
+//! A sensitive key such as `cluster.secret` can also be set by `cluster.secret_file`, which names a file with the value.
 
 use super::source::{Setting, variable};
 use super::value::Value;
-use super::{ConfigError, Source};
+use super::{ConfigError, KEYS, Source};
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::PathBuf;
+
+/// Maximum size of a file with a secret.
+const SECRET_FILE_MAX: usize = 64 << 10;
 
 /// The origin of each key's value: file and line, variable, flag or default.
 pub(super) type Origins = BTreeMap<&'static str, String>;
@@ -17,6 +25,7 @@ pub(super) struct Resolver<'a> {
     errors: &'a mut Vec<ConfigError>,
     pub(super) origins: Origins,
     pub(super) deprecations: Vec<ConfigError>,
+    pub(super) secret_files: Vec<PathBuf>,
 }
 
 impl<'a> Resolver<'a> {
@@ -26,27 +35,67 @@ impl<'a> Resolver<'a> {
             errors,
             origins: Origins::new(),
             deprecations: Vec::new(),
+            secret_files: Vec::new(),
         }
     }
 
     /// An invalid value is reported and replaced by the default, so that the other keys can still be validated.
     pub(super) fn resolve<T: Value>(&mut self, name: &'static str, aliases: &[&str], default: &str) -> Option<T> {
+        let file_key = KEYS.iter().find(|key| key.name == name).and_then(|key| key.file_key());
         let mut last = None;
         for source in self.sources {
-            last = self.lookup::<T>(*source, name, aliases).or(last);
+            let direct = self.lookup::<T>(*source, name, aliases);
+            let file = file_key.as_deref().and_then(|key| source.get(key));
+            last = self.choose(name, direct, file).or(last);
         }
-        let Some(setting) = last else {
+        let Some((setting, is_file)) = last else {
             self.origins.insert(name, "default".into());
             return T::parse(default).ok();
         };
         self.origins.insert(name, setting.origin.clone());
-        match setting.read() {
+        let value = if is_file {
+            self.read_file(&setting, name == "cluster.secrets_old")
+        } else {
+            setting.read()
+        };
+        match value {
             Ok(value) => Some(value),
             Err(message) => {
                 self.errors.push(ConfigError::new(name, setting.origin, message));
                 T::parse(default).ok()
             }
         }
+    }
+
+    /// Chooses between one source's value and its `_file` key, and returns whether it is the latter. An empty one yields.
+    fn choose(&mut self, name: &str, direct: Option<Setting>, file: Option<Setting>) -> Option<(Setting, bool)> {
+        let Some(file) = file.filter(|file| file.read::<String>() != Ok(String::new())) else {
+            return direct.map(|direct| (direct, false));
+        };
+        if let Some(direct) = direct.filter(|direct| !direct.text.is_empty()) {
+            let message = format!("is also set by {name}_file ({}); remove one of them", file.origin);
+            self.errors.push(ConfigError::new(name, direct.origin, message));
+        }
+        Some((file, true))
+    }
+
+    /// Parses the content of the file that `setting` names, without surrounding whitespace.
+    fn read_file<T: Value>(&mut self, setting: &Setting, may_be_empty: bool) -> Result<T, String> {
+        let path: PathBuf = setting.read()?;
+        let mut text = String::new();
+        File::open(&path)
+            .and_then(|file| file.take(SECRET_FILE_MAX as u64 + 1).read_to_string(&mut text))
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        if text.len() > SECRET_FILE_MAX {
+            return Err(format!("{} is larger than {SECRET_FILE_MAX} bytes", path.display()));
+        }
+        let value = text.trim_start_matches('\u{feff}').trim();
+        // An empty file is usually a failed mount or copy. Only the list of old secrets is empty in normal operation.
+        if value.is_empty() && !may_be_empty {
+            return Err(format!("{} is empty", path.display()));
+        }
+        self.secret_files.push(path);
+        T::parse(value)
     }
 
     fn lookup<T: Value>(&mut self, source: &dyn Source, name: &str, aliases: &[&str]) -> Option<Setting> {
@@ -123,6 +172,33 @@ mod tests {
         }
         let file = TomlFile::parse("file", &lines.join("\n"));
         read(&[&file, &Environment::from_vars(variables), &Flags::parse(&flags)])
+    }
+
+    #[test]
+    fn a_sensitive_setting_can_be_read_from_a_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = |name: &str, text: &str| {
+            std::fs::write(dir.path().join(name), text).unwrap();
+            format!("'{}'", dir.path().join(name).display())
+        };
+        let (url, empty) = (file("url", "redis://:hunter2@a\r\n"), file("empty", "\n"));
+        for source in [FILE, ENVIRONMENT, FLAGS] {
+            let config = load(&[(source, "redis.url", "''"), (source, "redis.url_file", &url)]).unwrap();
+            assert_eq!(config.redis_url, "redis://:hunter2@a");
+            assert_eq!(config.secret_files, [dir.path().join("url")]);
+        }
+        let overridden = load(&[(FILE, "redis.url_file", "'/absent'"), (FLAGS, "redis.url", "'b'")]);
+        assert_eq!(overridden.unwrap().redis_url, "b");
+        assert!(load(&[(FILE, "cluster.secrets_old_file", &empty)]).is_ok());
+
+        let error = |settings: &[(usize, &str, &str)]| load(settings).err().unwrap()[0].to_string();
+        assert!(error(&[(FILE, "redis.url_file", "'/absent'")]).contains("cannot read /absent"));
+        assert!(error(&[(FILE, "cluster.secret_file", &empty)]).ends_with("is empty"));
+        assert!(error(&[(FILE, "redis.url_file", "'/dev/zero'")]).contains("is larger than"));
+        assert!(error(&[(FILE, "redis.url_file", "3")]).contains("expected a string"));
+        assert!(error(&[(FILE, "node.zone_file", &url)]).contains("unknown setting"));
+        assert!(error(&[(FILE, "redis.url", "'b'"), (FILE, "redis.url_file", &url)]).contains("remove one"));
+        assert!(!error(&[(FILE, "cluster.secret_file", &url)]).contains("hunter2"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Loads the cluster's secrets, which sign tokens and other values, and hot-reloads them for rotation.
 //!
 //! ```text
-//!   config file: cluster.secret, cluster.secrets_old --polled--> Edge: signs with the first, accepts all
+//!   config and secret files: cluster.secret, cluster.secrets_old --polled--> Edge: signs with the first, accepts all
 //! ```
 //!
 //! A rotation rejects no valid token if all nodes accept the new secret before any signs with it, and accept the old
@@ -33,7 +33,7 @@ pub(crate) fn load(config: &Config) -> Result<Vec<Secret>> {
     Ok(once(newest).chain(old).collect())
 }
 
-/// Polls `file` and calls `replace` when the secrets change. `read` reloads the whole configuration.
+/// Polls `file` and the secret files, and calls `replace` when the secrets change. `read` reloads the whole configuration.
 pub(crate) async fn watch_for_changes(
     replace: impl Fn(&[Secret]),
     config: Config,
@@ -41,41 +41,48 @@ pub(crate) async fn watch_for_changes(
     read: impl Fn() -> Result<Config> + Send + Sync + 'static,
 ) {
     // A generated secret is never reloaded.
-    let Some(file) = file.filter(|_| !config.cluster_secret.is_empty()) else {
+    if config.cluster_secret.is_empty() {
         return;
-    };
+    }
+    let mut secret_files = config.secret_files.clone();
     let (mut used, read) = (load(&config).unwrap_or_default(), Arc::new(read));
-    let (mut seen, mut applied) = (Vec::<u8>::new(), Vec::<u8>::new());
+    let (mut seen, mut applied) = (Vec::<Vec<u8>>::new(), Vec::<Vec<u8>>::new());
     let mut every = interval(Duration::from_millis(config.tls_reload_interval_ms));
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         every.tick().await;
-        let text = tokio::fs::read(&file).await.unwrap_or_default();
+        let mut text = Vec::new();
+        for path in file.iter().chain(&secret_files) {
+            text.push(tokio::fs::read(path).await.unwrap_or_default());
+        }
         // Require two identical reads in a row, because the file may be partially written.
         if text == seen && text != applied {
             applied.clone_from(&text);
             let read = read.clone();
             match spawn_blocking(move || load_configured(&read()?)).await {
-                Ok(Ok(found)) if found != used => {
-                    replace(&found);
-                    tracing::info!(accepted = found.len(), "reloaded the cluster secrets");
-                    used = found;
+                Ok(Ok((found, files))) => {
+                    secret_files = files;
+                    if found != used {
+                        replace(&found);
+                        tracing::info!(accepted = found.len(), "reloaded the cluster secrets");
+                        used = found;
+                    }
                 }
                 Ok(Err(why)) => {
                     let why = format!("{why:#}");
                     tracing::error!(%why, "the changed configuration is invalid; keeping the current secrets");
                 }
-                _ => {}
+                Err(_) => {}
             }
         }
         seen = text;
     }
 }
 
-/// The secrets of a reloaded configuration. It must set `cluster.secret`, because a running node never generates one.
-fn load_configured(config: &Config) -> Result<Vec<Secret>> {
+/// The secrets of a reloaded configuration, and its secret files. It must set `cluster.secret`, because a running node never generates one.
+fn load_configured(config: &Config) -> Result<(Vec<Secret>, Vec<PathBuf>)> {
     anyhow::ensure!(!config.cluster_secret.is_empty(), "cluster.secret is no longer set");
-    load(config)
+    Ok((load(config)?, config.secret_files.clone()))
 }
 
 /// Loads or generates the secret of a single-node cluster, in a file that only its owner can read.

@@ -93,7 +93,7 @@ fn initial_members(config: &Config) -> Vec<Warning> {
             warnings.push((key, message));
         }
     }
-    if rows.len() > 1 && row.trunk.parse::<SocketAddr>().is_err() {
+    if config.node_roles.sfu && rows.len() > 1 && row.trunk.parse::<SocketAddr>().is_err() {
         let message = "this node's row has no `trunk=IP:PORT`, so it relays no video; add one";
         warnings.push(("cluster.initial_members", message.into()));
     }

@@ -45,18 +45,8 @@ pub(crate) fn issue_certificate(
     out: &Path,
 ) -> Result<(PathBuf, PathBuf)> {
     let (dns, uris) = subject.subject_alt_names();
-    let read = |name: &str| {
-        let path = ca.join(name);
-        std::fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))
-    };
-    let (ca_crt, ca_key) = (read("ca.crt")?, read("ca.key")?);
-    let signer = KeyPair::from_pem(&ca_key).context("reading ca.key")?;
-    let issuer = Issuer::from_ca_cert_pem(&ca_crt, signer).context("reading ca.crt")?;
-    let pair = KeyPair::generate().context("generating a key")?;
     let mut params = params_valid_for(validity)?;
     params.distinguished_name = common_name(&subject.to_string());
-    params.use_authority_key_identifier_extension = true;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = match subject.node_id() {
         Some(_) => vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
         None => vec![ExtendedKeyUsagePurpose::ClientAuth],
@@ -69,12 +59,36 @@ pub(crate) fn issue_certificate(
     for uri in uris {
         params.subject_alt_names.push(SanType::URI(uri.as_str().try_into()?));
     }
-    let signed = params.signed_by(&pair, &issuer).context("signing")?;
-    std::fs::create_dir_all(out).with_context(|| format!("creating {}", out.display()))?;
     let stem = match subject.node_id() {
         Some(id) => format!("node-{id}"),
         None => subject.to_string().replace(' ', "-"),
     };
+    sign(ca, params, out, &stem)
+}
+
+/// Issues `https.crt` and `https.key` for these DNS names and IP addresses. They identify no node.
+pub(crate) fn issue_https_certificate(ca: &Path, hosts: Vec<String>, validity: Duration, out: &Path) -> Result<()> {
+    let mut params = params_valid_for(validity)?;
+    params.distinguished_name = common_name("Rushroom HTTPS");
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    params.subject_alt_names = CertificateParams::new(hosts)?.subject_alt_names;
+    sign(ca, params, out, "https").map(drop)
+}
+
+/// Generates a key and signs its certificate. Writes `STEM.crt`, `STEM.key` and a copy of `ca.crt` to `out`.
+fn sign(ca: &Path, mut params: CertificateParams, out: &Path, stem: &str) -> Result<(PathBuf, PathBuf)> {
+    let read = |name: &str| {
+        let path = ca.join(name);
+        std::fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))
+    };
+    let (ca_crt, ca_key) = (read("ca.crt")?, read("ca.key")?);
+    let signer = KeyPair::from_pem(&ca_key).context("reading ca.key")?;
+    let issuer = Issuer::from_ca_cert_pem(&ca_crt, signer).context("reading ca.crt")?;
+    let pair = KeyPair::generate().context("generating a key")?;
+    params.use_authority_key_identifier_extension = true;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    let signed = params.signed_by(&pair, &issuer).context("signing")?;
+    std::fs::create_dir_all(out).with_context(|| format!("creating {}", out.display()))?;
     let (crt, key) = (out.join(format!("{stem}.crt")), out.join(format!("{stem}.key")));
     write_atomically(&out.join("ca.crt"), ca_crt.as_bytes(), 0o644)?;
     write_atomically(&key, pair.serialize_pem().as_bytes(), 0o600)?;
@@ -98,7 +112,7 @@ fn common_name(name: &str) -> DistinguishedName {
 }
 
 /// Writes a file atomically, through a temporary file and a rename.
-fn write_atomically(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
+pub(crate) fn write_atomically(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     use std::os::unix::fs::OpenOptionsExt as _;
     let temporary = path.with_extension(format!("{}.new", std::process::id()));
     let put = || -> std::io::Result<()> {

@@ -3,10 +3,10 @@
 use super::error::TlsError;
 use super::identity::Identity;
 use crate::wall_clock::unix_time;
-use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -116,6 +116,23 @@ pub(super) fn expiry(der: &CertificateDer<'_>) -> Result<i64, TlsError> {
     let (_, parsed) =
         X509Certificate::from_der(der).map_err(|error| TlsError::new("tls_bad_certificate", error.to_string()))?;
     Ok(parsed.validity().not_after.timestamp())
+}
+
+/// The earliest and the latest expiry among the certificates in a PEM file, in Unix seconds.
+pub(crate) fn read_expiry(path: &Path) -> Result<(i64, i64), TlsError> {
+    let (mut earliest, mut latest) = (i64::MAX, i64::MIN);
+    for certificate in certificates(path, &bytes(path)?)? {
+        let not_after = expiry(&certificate)?;
+        (earliest, latest) = (earliest.min(not_after), latest.max(not_after));
+    }
+    Ok((earliest, latest))
+}
+
+/// Whether the first certificate in a PEM file names `host`, which is a DNS name or an IP address.
+pub(crate) fn is_valid_for_host(path: &Path, host: &str) -> Result<bool, TlsError> {
+    let chain = certificates(path, &bytes(path)?)?;
+    let leaf = ParsedCertificate::try_from(&chain[0]).map_err(|error| TlsError::from(&error))?;
+    Ok(ServerName::try_from(host).is_ok_and(|name| verify_server_name(&leaf, &name).is_ok()))
 }
 
 fn configs(

@@ -39,6 +39,7 @@ pub(crate) use dial::{channel, connect, member_channel};
 pub(crate) use error::TlsError;
 pub(crate) use https::HttpsCertificate;
 pub(crate) use identity::Identity;
+pub(crate) use load::{is_valid_for_host, read_expiry};
 
 use arc_swap::ArcSwap;
 use load::{LoadedCerts, TlsFiles};

@@ -6,5 +6,6 @@ pub(crate) mod quiet_logs;
 pub(crate) mod readiness;
 pub(crate) mod redis;
 pub(crate) mod service_outages;
+pub(crate) mod setup;
 pub(crate) mod single_node;
 pub(crate) mod trace;

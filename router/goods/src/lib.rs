@@ -51,6 +51,14 @@ pub fn describe_limit(code: &str) -> Option<String> {
     }
 }
 
+/// Runs ffmpeg and vips in the sandbox, and returns the name of each with the reason if it fails.
+pub async fn check_tools() -> [(&'static str, Result<(), String>); 2] {
+    [
+        ("ffmpeg", sandbox::FFMPEG.ready().await),
+        ("vips", sandbox::VIPS.ready().await),
+    ]
+}
+
 /// Why an upload could not be processed. Shown to the seller.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}")]

@@ -92,7 +92,9 @@ fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -
     writer.write_all(&seccomp::program().map_err(io::Error::other)?)?;
     let mut command = Command::new("sh");
     command
-        .args(["-c", "exec \"$@\" 3<&0 </dev/null", "sh", "prlimit"])
+        .args(["-c", "exec \"$@\" 3<&0 </dev/null", "sh"])
+        // The systemd unit grants this capability for port 443, and `bwrap` refuses to start with any.
+        .args(["setpriv", "--ambient-caps=-net_bind_service", "prlimit"])
         .args([
             format!("--as={}", limits.memory),
             format!("--fsize={FILE_MAX}"),
@@ -208,7 +210,7 @@ async fn read_stderr(mut err: impl AsyncRead + Unpin) -> Result<String, ProcessE
 /// Classifies a failed run as transient or permanent.
 fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> ProcessError {
     // The tools that set up the sandbox write first, and prefix their errors with their name.
-    let launchers = ["sh:", "prlimit:", "nice:", "bwrap:"];
+    let launchers = ["sh:", "setpriv:", "prlimit:", "nice:", "bwrap:"];
     if launchers.iter().any(|name| stderr.starts_with(name)) {
         return ProcessError::transient(stderr);
     }

@@ -131,6 +131,13 @@ impl RedisState {
         Some(format!("redis is unavailable ({why}): {effect}"))
     }
 
+    /// Sends `PING`, and returns the error if a configured Redis does not respond.
+    pub async fn ping(&self) -> Option<String> {
+        let inner = self.0.as_ref()?;
+        let _: Option<redis::Value> = inner.cmd("ping", &redis::cmd("PING")).await;
+        inner.last_error.lock().clone()
+    }
+
     pub(crate) fn is_configured(&self) -> bool {
         self.0.is_some()
     }

@@ -3,6 +3,7 @@
 
 mod crypto;
 pub(crate) mod grpc;
+pub(crate) mod probe;
 mod receiver;
 mod sender;
 pub(crate) mod socket;

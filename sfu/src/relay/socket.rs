@@ -13,6 +13,7 @@
 use crate::metrics::{self, PeerKind};
 use crate::net::udp::Socket;
 use crate::relay::crypto::{self, ACTIVE_MS, Association, Associations, DATAGRAM_MAX, Role};
+use crate::relay::probe;
 use crate::relay::receiver::{LinkStatus, RelayReceiver, TrackStart};
 use crate::relay::sender::RelaySender;
 use crate::stream::capture_time::ParentClocks;
@@ -285,8 +286,10 @@ impl RelaySocket {
             tokio::select! {
                 () = stop.cancelled() => return,
                 received = self.socket.receive(&mut buffer) => {
-                    if let Ok((length, _)) = received {
-                        self.receive(&mut buffer[..length]);
+                    let Ok((length, from)) = received else { continue };
+                    match probe::response_to(&buffer[..length]) {
+                        Some(response) => drop(self.socket.send(&response, from)),
+                        None => self.receive(&mut buffer[..length]),
                     }
                 }
                 _ = tick.tick(), if busy => self.tick(&mut last_tick, &mut last_ping),

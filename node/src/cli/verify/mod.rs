@@ -10,7 +10,7 @@ mod read;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use read::read;
+pub(crate) use read::{FORMATS, read};
 
 use auction::verify::{ExportHeader, ExportedEvent, FailedCheck, ReserveDisclosure, VerifiedSummary};
 

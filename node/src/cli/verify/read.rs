@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::error::Category;
 
 /// The supported formats, newest first. Format 2 has no commitments to maximum bids.
-const FORMATS: [&str; 2] = ["rushroom-export/3", "rushroom-export/2"];
+pub(crate) const FORMATS: [&str; 2] = ["rushroom-export/3", "rushroom-export/2"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -7,7 +7,7 @@ use super::BackupManifest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-pub(super) const FORMAT: &str = "rushroom-cluster-backup/1";
+pub(crate) const FORMAT: &str = "rushroom-cluster-backup/1";
 
 /// Declares that shards 0 to `shards` each have a backup with this `taken_ms`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

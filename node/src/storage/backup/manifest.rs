@@ -5,7 +5,7 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 /// The format that this build writes and reads.
-pub(super) const FORMAT: &str = "rushroom-backup/1";
+pub(crate) const FORMAT: &str = "rushroom-backup/1";
 /// Maximum size of a manifest.
 pub(super) const MAX_MANIFEST_BYTES: usize = 1 << 20;
 

@@ -29,6 +29,9 @@ pub(crate) use store::{BackupEntry, BackupStore};
 
 use crate::storage::location::OpenError;
 
+/// The manifest formats of a shard's backup and of a whole cluster's.
+pub(crate) const FORMATS: [&str; 2] = [manifest::FORMAT, cluster::FORMAT];
+
 /// A failure to write, read or verify a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BackupError {

@@ -187,6 +187,12 @@ impl SettingsMonitor {
     }
 }
 
+/// Whether a node with `secrets` and the peer that sent `report` reject each other's tokens.
+pub(crate) fn has_other_secret(secrets: &[Secret], report: &SettingsReport) -> bool {
+    let own: Vec<u64> = secrets.iter().map(fingerprint).collect();
+    mismatch(&own, &[(NodeId(0), &report.secret_fingerprints[..])]).is_some()
+}
+
 fn is_decommissioned(map: &ClusterMap, node: NodeId) -> bool {
     map.node_state(node) == NodeState::Decommissioned
 }

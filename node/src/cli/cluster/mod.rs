@@ -1,0 +1,194 @@
+//! `rushroom cluster`: generates everything that the hosts of a cluster need, without contacting any of them.
+//!
+//! ```text
+//!   DIR/cluster.toml                  the inventory, for `add-host` and `renew`
+//!   DIR/ca/                           the CA and the cluster secret, which stay on the operator's machine
+//!   DIR/operator/                     the first operator's certificate, and admin.env for `rushroom admin`
+//!   DIR/hosts/NAME/                   the content of /etc/rushroom on that host
+//! ```
+
+mod files;
+mod instructions;
+mod inventory;
+
+use self::inventory::{HostSpec, Https, Inventory};
+use crate::tls::{HttpsCertificate, Identity};
+use anyhow::{Context as _, Result, ensure};
+use clap::{Args, Subcommand};
+use placement::roster::Roles;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+#[derive(Subcommand)]
+pub(super) enum SetupCommand {
+    /// Write the files of a new cluster, and print the next steps and the ports to open.
+    Init(Box<InitArgs>),
+    /// Write the files of one more host, which joins the running cluster when it starts.
+    AddHost(AddHostArgs),
+    /// Reissue the certificates of all hosts and of the first operator.
+    Renew(DirArg),
+}
+
+#[derive(Args)]
+pub(super) struct DirArg {
+    /// The directory with the cluster's files.
+    #[arg(long, value_name = "DIR", default_value = "rushroom-cluster")]
+    dir: PathBuf,
+}
+
+#[derive(Args)]
+pub(super) struct InitArgs {
+    /// Comma-separated hosts: IP addresses, DNS names that resolve here, or NAME=IP. Nodes reach each other at the IP
+    /// address, and browsers use the name.
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', required = true)]
+    hosts: Vec<HostSpec>,
+    /// The failure domain of each host, comma-separated. By default each host is its own.
+    #[arg(long, value_name = "ZONES", value_delimiter = ',')]
+    zones: Vec<String>,
+    /// The media region of these hosts.
+    #[arg(long, value_name = "NAME", default_value = "local")]
+    region: String,
+    /// The number of auction shards, which cannot change later. Each live shard costs CPU, and a node needs a few.
+    #[arg(long, value_name = "N", default_value_t = 16)]
+    shards: u32,
+    /// The public URL, if a load balancer or one DNS name leads to all hosts. Sign-in needs it.
+    #[arg(long, value_name = "URL")]
+    url: Option<String>,
+    /// PEM certificate chain for HTTPS, valid for all hosts. By default the cluster's own CA issues one to each host.
+    #[arg(long, value_name = "FILE", requires = "https_key")]
+    https_cert: Option<String>,
+    /// The private key of --https-cert.
+    #[arg(long, value_name = "FILE", requires = "https_cert")]
+    https_key: Option<String>,
+    /// Serve plain HTTP, for a load balancer that terminates TLS.
+    #[arg(long, conflicts_with = "https_cert")]
+    plain_http: bool,
+    /// The port for browsers. The default is 443, or 8080 with --plain-http.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    port: Option<u16>,
+    /// The name of the first operator, who gets a certificate for `rushroom admin`.
+    #[arg(long, value_name = "NAME", default_value = "admin", value_parser = Identity::validate_name)]
+    operator: String,
+    /// Validity period of the certificates, in days.
+    #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    days: u32,
+    /// Where a host keeps its files. {host} stands for its name.
+    #[arg(long, value_name = "DIR", default_value = inventory::CONFIG_DIR)]
+    config_dir: String,
+    /// Where a host keeps its data. {host} stands for its name.
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/rushroom")]
+    data_dir: String,
+    /// A setting for all hosts, as in `--set redis.url=redis://cache:6379`. Repeatable.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    sets: Vec<String>,
+    #[command(flatten)]
+    dir: DirArg,
+}
+
+#[derive(Args)]
+pub(super) struct AddHostArgs {
+    /// An IP address, a DNS name that resolves here, or NAME=IP.
+    #[arg(value_name = "HOST")]
+    host: HostSpec,
+    /// Its failure domain. By default it is its own.
+    #[arg(long, value_name = "NAME")]
+    zone: Option<String>,
+    /// Its media region. The default is that of the first host.
+    #[arg(long, value_name = "NAME")]
+    region: Option<String>,
+    /// What it runs, comma-separated. Without `shard` it is stateless.
+    #[arg(long, value_name = "ROLES", default_value = "shard,edge,sfu")]
+    roles: Roles,
+    /// Its node id. The default follows the highest one in the inventory.
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..1 << 53))]
+    id: Option<u64>,
+    #[command(flatten)]
+    dir: DirArg,
+}
+
+/// Runs the subcommand and returns its output.
+pub(super) fn run(command: SetupCommand) -> Result<String> {
+    match command {
+        SetupCommand::Init(args) => init(&args),
+        SetupCommand::AddHost(args) => add_host(&args),
+        SetupCommand::Renew(DirArg { dir }) => renew(&dir),
+    }
+}
+
+fn init(args: &InitArgs) -> Result<String> {
+    let dir = &args.dir.dir;
+    ensure!(
+        args.zones.is_empty() || args.zones.len() == args.hosts.len(),
+        "--zones lists {} zones for {} hosts; give one for each host",
+        args.zones.len(),
+        args.hosts.len()
+    );
+    let own_certificate = args.https_cert.as_deref().zip(args.https_key.as_deref());
+    if let Some((cert, key)) = own_certificate {
+        let opened = HttpsCertificate::open(cert, key).and_then(|pair| pair.check_expiry());
+        opened.context("reading --https-cert and --https-key")?;
+    }
+    let (https, default_port) = match own_certificate {
+        Some(_) => (Https::Provided, 443),
+        None if args.plain_http => (Https::Off, 8080),
+        None => (Https::ClusterCa, 443),
+    };
+    let mut inventory = Inventory {
+        operator: args.operator.clone(),
+        days: args.days,
+        https,
+        port: args.port.unwrap_or(default_port),
+        config_dir: args.config_dir.clone(),
+        data_dir: args.data_dir.clone(),
+        settings: shared_settings(args)?,
+        hosts: Vec::new(),
+    };
+    for (index, spec) in args.hosts.iter().enumerate() {
+        let mut host = spec.resolve(index as u64 + 1, args.zones.get(index).cloned(), &args.region)?;
+        host.is_initial_member = true;
+        inventory.add(host)?;
+    }
+    let warnings = inventory.validate(&inventory.hosts)?;
+    files::create(dir, &inventory, own_certificate)?;
+    Ok(instructions::after_init(dir, &inventory, &warnings))
+}
+
+fn shared_settings(args: &InitArgs) -> Result<BTreeMap<String, String>> {
+    let mut settings = BTreeMap::from([("cluster.shards".to_owned(), args.shards.to_string())]);
+    if let Some(url) = &args.url {
+        settings.insert("auth.url".to_owned(), url.trim_end_matches('/').to_owned());
+    }
+    for pair in &args.sets {
+        // The argument is not quoted, because it may contain a secret.
+        let (key, value) = pair.split_once('=').context("--set takes KEY=VALUE")?;
+        inventory::ensure_shared(key.trim())?;
+        settings.insert(key.trim().to_owned(), value.trim().to_owned());
+    }
+    Ok(settings)
+}
+
+fn add_host(args: &AddHostArgs) -> Result<String> {
+    let dir = &args.dir.dir;
+    let (mut inventory, _lock) = files::open(dir)?;
+    let first = inventory.hosts.first().context("the inventory lists no host")?;
+    let region = args.region.clone().unwrap_or_else(|| first.region.clone());
+    let next_id = inventory.hosts.iter().map(|host| host.id + 1).max().unwrap_or(1);
+    let mut host = args
+        .host
+        .resolve(args.id.unwrap_or(next_id), args.zone.clone(), &region)?;
+    host.roles = args.roles.names().map(String::from).collect();
+    inventory.add(host.clone())?;
+    let warnings = inventory.validate(std::slice::from_ref(&host))?;
+    files::write_host(dir, &inventory, &host)?;
+    files::write_inventory(dir, &inventory)?;
+    Ok(instructions::after_add_host(dir, &inventory, &host, &warnings))
+}
+
+fn renew(dir: &Path) -> Result<String> {
+    let (inventory, _lock) = files::open(dir)?;
+    for host in &inventory.hosts {
+        files::issue_host_certificates(dir, &inventory, host)?;
+    }
+    files::issue_operator_certificate(dir, &inventory)?;
+    Ok(instructions::after_renew(dir, &inventory))
+}

@@ -1,0 +1,78 @@
+//! Checks the expiry and names of certificates, and the permissions of secret files. `config::preflight` has already
+//! reported the files that the node cannot use at all.
+
+use super::Finding;
+use crate::config::{self, Config};
+use crate::tls::{is_valid_for_host, read_expiry};
+use crate::wall_clock::unix_time;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+const CHECK: &str = "certificates";
+const RENEW_WITHIN_DAYS: i64 = 14;
+
+pub(super) fn check(config: &Config) -> Vec<Finding> {
+    let renew = "run `rushroom cluster renew` or `rushroom node cert`, and install the new files";
+    let mut findings = Vec::new();
+    for (key, path, fix) in [
+        ("tls.cert", &config.tls_cert, renew),
+        (
+            "tls.ca",
+            &config.tls_ca,
+            "replace the CA, as docs/operations/security.md describes",
+        ),
+        (
+            "http.tls_cert",
+            &config.http_tls_cert,
+            "install a renewed certificate and key",
+        ),
+    ] {
+        let Ok((earliest, latest)) = read_expiry(Path::new(path)) else {
+            continue;
+        };
+        // A chain ends with its first certificate. Of several CAs, the older ones are being rotated out.
+        let left_s = if key == "tls.ca" { latest } else { earliest } - unix_time().as_secs() as i64;
+        let days = left_s / 86_400;
+        findings.push(if left_s < 0 {
+            Finding::failed(CHECK, format!("{key} has expired"), fix)
+        } else {
+            Finding::ok(CHECK, format!("{key} is valid for {days} more days")).warn_if(days < RENEW_WITHIN_DAYS, fix)
+        });
+    }
+    findings.extend(https_name(config));
+    let keys = [&config.tls_key, &config.http_tls_key].map(PathBuf::from);
+    for path in keys.iter().chain(&config.secret_files) {
+        if path
+            .metadata()
+            .is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0)
+        {
+            let path = path.display();
+            findings.push(Finding::warning(
+                "secrets",
+                format!("{path} is world-readable"),
+                format!("chmod o= {path}"),
+            ));
+        }
+    }
+    findings
+}
+
+/// The HTTPS certificate must name the host that browsers are sent to.
+fn https_name(config: &Config) -> Option<Finding> {
+    let url = match config.auth_url.as_str() {
+        "" => config.own_member()?.http,
+        url => url.to_owned(),
+    };
+    let host = config::host(&url).filter(|_| config.node_roles.edge)?;
+    let is_valid = is_valid_for_host(Path::new(&config.http_tls_cert), &host).ok()?;
+    Some(if is_valid {
+        Finding::ok(CHECK, format!("http.tls_cert names {host}"))
+    } else {
+        let fix = "install a certificate for that name, unless a load balancer presents its own";
+        Finding::warning(
+            CHECK,
+            format!("http.tls_cert does not name {host}, so browsers reject it"),
+            fix,
+        )
+    })
+}

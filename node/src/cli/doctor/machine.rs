@@ -1,0 +1,176 @@
+//! Checks this machine: the data disk, the kernel's limits and the media sandbox.
+
+use super::Finding;
+use crate::app::raise_open_file_limit;
+use crate::config::Config;
+use crate::limits::Limits;
+use rustix::process::{Resource, geteuid, getrlimit};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+const FSYNC_SAMPLES: u64 = 200;
+const FSYNC_TIME_MAX: Duration = Duration::from_secs(2);
+const BLOCK_BYTES: usize = 4_096;
+/// Every bid waits for an fsync. etcd recommends the same bound for the 99th percentile.
+const FSYNC_P99_MAX: Duration = Duration::from_millis(10);
+const OPEN_FILES_MIN: u64 = 65_536;
+const BACKLOG_MIN: u64 = 4_096;
+/// `TMPFS_MAGIC` and `RAMFS_MAGIC`.
+const MEMORY_FILE_SYSTEMS: [i128; 2] = [0x0102_1994, 0x8584_58f6];
+
+pub(super) fn check(config: &Config) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if config.node_roles.shard || config.is_set("node.dir") {
+        let dir = config.node_dir.display();
+        let fix = "give the node's user a writable node.dir, and run this command as that user";
+        let failed = |error: io::Error| vec![Finding::failed("disk", format!("cannot write to {dir}: {error}"), fix)];
+        findings.extend(disk(config).unwrap_or_else(failed));
+    }
+    findings.push(open_files(config));
+    let backlog = u64::from(config.listen_backlog).min(BACKLOG_MIN);
+    findings.extend(sysctl(
+        "net.core.somaxconn",
+        backlog,
+        "clients of a failed node reconnect slowly",
+    ));
+    if config.node_roles.sfu {
+        let buffer = sfu::Options::default().socket_buffer as u64;
+        for name in ["net.core.rmem_max", "net.core.wmem_max"] {
+            findings.extend(sysctl(name, buffer, "bursts of video packets are dropped"));
+        }
+    }
+    findings
+}
+
+/// The directory itself, or else its nearest parent. Creating it here could give it the wrong owner.
+pub(super) fn nearest_existing(dir: &Path) -> io::Result<PathBuf> {
+    let dir = std::path::absolute(dir)?;
+    let existing = dir.ancestors().find(|path| path.exists());
+    Ok(existing.unwrap_or(Path::new("/")).to_owned())
+}
+
+fn disk(config: &Config) -> io::Result<Vec<Finding>> {
+    let dir = nearest_existing(&config.node_dir)?;
+    let file = tempfile::tempfile_in(&dir)?;
+    let space = rustix::fs::statvfs(&dir)?;
+    let free = space.f_bavail.saturating_mul(space.f_frsize);
+    let message = format!("{} is writable, with {} MiB free", dir.display(), free >> 20);
+    let mut findings = vec![
+        Finding::ok("disk", message)
+            .warn_if(
+                free < config.items_free_bytes,
+                "add space: uploads are refused below items.free_bytes",
+            )
+            .fail_if(
+                free < config.log_low_water_bytes,
+                "add space: the disk counts as full below log.low_water_bytes",
+            ),
+    ];
+    if geteuid().is_root() && config.node_dir.metadata().is_ok_and(|metadata| metadata.uid() != 0) {
+        let message = "node.dir belongs to another user, and checks as root miss permission errors";
+        findings.push(Finding::warning(
+            "user",
+            message,
+            "run `sudo -u rushroom rushroom doctor`",
+        ));
+    }
+    if !config.node_roles.shard {
+        return Ok(findings);
+    }
+    if MEMORY_FILE_SYSTEMS.contains(&i128::from(rustix::fs::statfs(&dir)?.f_type)) {
+        let message = "node.dir is in memory, so a reboot loses acknowledged bids";
+        findings.push(Finding::warning(
+            "disk",
+            message,
+            "set node.dir to a directory on a disk",
+        ));
+    }
+    findings.push(judge_fsync(
+        measure_fsync(&file)?,
+        Duration::from_millis(config.log_stall_ms),
+    ));
+    Ok(findings)
+}
+
+/// Times small sequential writes with `fdatasync` into an allocated file, as the WAL makes them.
+fn measure_fsync(file: &File) -> io::Result<Vec<Duration>> {
+    file.write_all_at(&vec![0; BLOCK_BYTES * FSYNC_SAMPLES as usize], 0)?;
+    file.sync_all()?;
+    let (started, mut samples) = (Instant::now(), Vec::new());
+    for index in 0..FSYNC_SAMPLES {
+        let before = Instant::now();
+        file.write_all_at(&[1; BLOCK_BYTES], index * BLOCK_BYTES as u64)?;
+        file.sync_data()?;
+        samples.push(before.elapsed());
+        if started.elapsed() > FSYNC_TIME_MAX {
+            break;
+        }
+    }
+    Ok(samples)
+}
+
+fn judge_fsync(mut samples: Vec<Duration>, stall: Duration) -> Finding {
+    samples.sort();
+    let percentile = |p: usize| samples.get(samples.len() * p / 100).copied().unwrap_or_default();
+    let (p50, p99) = (percentile(50), percentile(99));
+    let fix = "every bid waits for an fsync: put node.dir on a local SSD that nothing else keeps busy";
+    Finding::ok(
+        "fsync",
+        format!("p50 {p50:.1?}, p99 {p99:.1?} over {} writes", samples.len()),
+    )
+    .warn_if(p99 > FSYNC_P99_MAX, fix)
+    .fail_if(p50 >= stall, fix)
+}
+
+fn open_files(config: &Config) -> Finding {
+    raise_open_file_limit();
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let sockets = Limits::of(config).sockets;
+    let fix = format!("raise the hard limit (`ulimit -Hn`) to {OPEN_FILES_MIN} or more; the systemd unit sets its own");
+    Finding::ok(
+        "open files",
+        format!("the limit is {limit}, and the node accepts {sockets} WebSockets"),
+    )
+    .warn_if(limit < OPEN_FILES_MIN || sockets < config.limits_sockets, fix)
+}
+
+/// `None` if the kernel hides the setting, as some do inside a network namespace.
+fn sysctl(name: &str, wanted: u64, effect: &str) -> Option<Finding> {
+    let text = std::fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok()?;
+    let value: u64 = text.trim().parse().ok()?;
+    let fix = format!("set {name}={wanted} in /etc/sysctl.d, or {effect}");
+    Some(Finding::ok("kernel", format!("{name} is {value}")).warn_if(value < wanted, fix))
+}
+
+pub(super) async fn check_sandbox(config: &Config) -> Vec<Finding> {
+    if !config.node_roles.shard && !config.node_roles.edge {
+        return Vec::new();
+    }
+    let fix = "install the packages and allow unprivileged user namespaces, or item videos and HEIC photos fail";
+    let finding = |(tool, result): (&str, Result<(), String>)| match result {
+        Ok(()) => Finding::ok("sandbox", format!("{tool} runs in the sandbox")),
+        Err(why) => Finding::warning("sandbox", why, fix),
+    };
+    Box::pin(goods::check_tools()).await.map(finding).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Status;
+    use super::*;
+
+    #[test]
+    fn a_slow_tail_warns_and_a_stalled_disk_fails() {
+        let status = |usual_ms: u64, slowest_ms: u64| {
+            let mut samples = vec![Duration::from_millis(usual_ms); 99];
+            samples.insert(0, Duration::from_millis(slowest_ms));
+            judge_fsync(samples, Duration::from_secs(1)).status
+        };
+        assert_eq!(status(1, 9), Status::Ok);
+        assert_eq!(status(1, 2_000), Status::Warning);
+        assert_eq!(status(1_000, 1_000), Status::Failed);
+    }
+}
