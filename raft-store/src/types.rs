@@ -10,7 +10,7 @@
 
 use auction::{ApplyResult, ShardEntry};
 use bytes::Bytes;
-use marketplace::{account, item_media, moderation, order};
+use marketplace::{account, item_media, moderation, order, record};
 use openraft::{impls, type_config::alias};
 use placement::{ClusterMap, NodeId};
 use std::{fmt, sync::Arc};
@@ -48,6 +48,8 @@ pub enum Payload {
     Order(order::OrderCommand),
     /// An item media command.
     ItemMedia(item_media::MediaCommand),
+    /// A conditional write of records.
+    Records(record::RecordCommit),
 }
 
 impl Payload {
@@ -102,6 +104,11 @@ pub enum ApplyResponse {
     Order(order::OrderResult),
     /// The result of an item media command.
     ItemMedia(item_media::MediaResult),
+    /// The result of a record commit.
+    Records {
+        /// Whether every record had the expected version.
+        committed: bool,
+    },
 }
 
 impl fmt::Display for ApplyResponse {
@@ -113,6 +120,7 @@ impl fmt::Display for ApplyResponse {
             ApplyResponse::Moderation(_) => f.write_str("moderation"),
             ApplyResponse::Order(_) => f.write_str("order"),
             ApplyResponse::ItemMedia(_) => f.write_str("item media"),
+            ApplyResponse::Records { committed } => write!(f, "records committed {committed}"),
             ApplyResponse::Meta { epoch, stored } => write!(f, "meta epoch {epoch} stored {stored}"),
         }
     }
@@ -175,6 +183,7 @@ impl fmt::Display for EncodedPayload {
             Payload::Moderation(command) => write!(f, "moderation {}", command.auction),
             Payload::Order(command) => write!(f, "order {}", command.auction),
             Payload::ItemMedia(command) => write!(f, "item media {}", command.auction),
+            Payload::Records(commit) => write!(f, "records {}", commit.partition),
         }
     }
 }

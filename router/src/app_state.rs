@@ -26,10 +26,14 @@ use crate::{
     live_updates::LiveUpdates,
     options::Options,
     orders::{handlers::OrdersState, payments::Payments, service::OrderService, settlement},
-    ports::{Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, ShardClocks, Streams},
+    ports::{
+        Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, Records, ShardClocks,
+        Streams,
+    },
     public_pages::{PublicPagesState, snapshot},
     push::{self, PushSender, PushService},
     rate_limits::RateLimits,
+    record_store::RecordStore,
     recordings::cache::RecordingsState,
     records::AuditLog,
     redis_state::RedisState,
@@ -62,6 +66,8 @@ pub struct Ports {
     pub accounts: Arc<dyn Accounts>,
     /// Replicated orders.
     pub orders: Arc<dyn Orders>,
+    /// Replicated records.
+    pub records: Arc<dyn Records>,
     /// Replicated item media and its processing jobs.
     pub media_jobs: Arc<dyn MediaJobs>,
     /// The shards' clocks and leaders.
@@ -108,6 +114,7 @@ pub(crate) struct Services {
     pub(crate) uptime: Uptime,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) records: Arc<RecordStore>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) auction_lists: Arc<AuctionLists>,
@@ -126,6 +133,7 @@ impl Services {
         let limits = Arc::new(RateLimits::new(&options, redis.is_configured()));
         let signer = Arc::new(Signer::new(&options));
         let capacity = CacheCapacity::of(options.cache_bytes);
+        let records = wire!(RecordStore: routes; port: ports.records.clone());
         let accounts = wire!(AccountStore:
             routes, limits;
             port: ports.accounts.clone(), names: Cache::new(capacity.names),
@@ -153,6 +161,7 @@ impl Services {
             signer,
             uptime,
             accounts,
+            records,
             rooms,
             push,
         }
@@ -199,6 +208,7 @@ impl AppState {
             uptime,
             draining,
             accounts,
+            records,
             rooms,
             submitter,
             auction_lists,

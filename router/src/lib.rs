@@ -45,6 +45,7 @@ pub mod presence;
 mod public_pages;
 mod push;
 mod rate_limits;
+mod record_store;
 mod recordings;
 pub mod records;
 mod redis_state;

@@ -4,13 +4,14 @@ use crate::grpc::{ClockReading, EdgeCensus, ShardBackend};
 use crate::roster::Leaders;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Verdict};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
+    record::{Record, RecordReply, RecordRequest},
     topic::Topic,
 };
 use placement::{NodeId, ShardId};
@@ -131,6 +132,18 @@ impl ShardBackend for HostBackend {
             .execute_order_command(shard, auction, command)
             .await
             .map_err(port_error)
+    }
+
+    async fn record_request(&self, shard: ShardId, request: RecordRequest) -> Result<RecordReply, PortError> {
+        self.0.execute_record_request(shard, request).await.map_err(port_error)
+    }
+
+    fn led_records(&self, kind: &str) -> Vec<Record> {
+        self.0.led_records(kind)
+    }
+
+    async fn standing(&self, shard: ShardId, auction: &AuctionId, bidder: &Id) -> Result<Standing, PortError> {
+        self.0.standing(shard, auction, bidder).await.map_err(port_error)
     }
 
     fn pending_jobs(&self) -> Vec<MediaJob> {

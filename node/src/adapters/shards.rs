@@ -3,17 +3,19 @@
 use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend, follow_head};
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Standing, Verdict};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, OrderResult},
+    record::{Record, RecordReply, RecordRequest},
     topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId};
 use router::ports::{
-    Accounts, AuctionHead, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, ShardClocks, Subscribed,
+    Accounts, AuctionHead, Auctions, ClockEstimate, Freshness, MediaJobs, Orders, PortError, Records, ShardClocks,
+    Subscribed,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -46,6 +48,19 @@ impl ShardAdapter {
 
 #[async_trait]
 impl Auctions for ShardAdapter {
+    async fn standing(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        bidder: &Id,
+    ) -> Result<Standing, PortError> {
+        if node == self.me {
+            return self.local.standing(shard, auction, bidder).await;
+        }
+        self.peers.get(node)?.standing(shard, auction, bidder).await
+    }
+
     async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply {
         if node == self.me {
             return self.local.submit(shard, epoch, command).await;
@@ -174,6 +189,25 @@ impl Accounts for ShardAdapter {
 
     fn push_subscribers(&self) -> Vec<Arc<Account>> {
         self.local.push_subscribers()
+    }
+}
+
+#[async_trait]
+impl Records for ShardAdapter {
+    async fn record_request(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        request: RecordRequest,
+    ) -> Result<RecordReply, PortError> {
+        if node == self.me {
+            return self.local.record_request(shard, request).await;
+        }
+        self.peers.get(node)?.record_request(shard, request).await
+    }
+
+    fn led_records(&self, kind: &str) -> Vec<Record> {
+        self.local.led_records(kind)
     }
 }
 

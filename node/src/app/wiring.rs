@@ -198,6 +198,7 @@ impl Parts<'_> {
             auctions: shards.clone(),
             accounts: shards.clone(),
             orders: shards.clone(),
+            records: shards.clone(),
             media_jobs: shards.clone(),
             clocks: shards,
             map: Arc::new(MapAdapter { me, map, roster }),

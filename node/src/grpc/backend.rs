@@ -4,7 +4,8 @@
 use archive::{Cursor, ListEntry, Record};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime, Verdict,
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply, ShardTime,
+    Standing, Verdict,
 };
 use futures_util::stream::BoxStream;
 use marketplace::{
@@ -12,6 +13,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
+    record::{self, RecordReply, RecordRequest},
     topic::Topic,
 };
 use placement::ShardId;
@@ -130,6 +132,18 @@ pub(crate) trait ShardBackend: Send + Sync + 'static {
         _command: Option<order::OrderCommand>,
     ) -> Result<OrderResult, PortError> {
         Err(PortError::NotFound)
+    }
+    /// Reads or writes records.
+    async fn record_request(&self, _shard: ShardId, _request: RecordRequest) -> Result<RecordReply, PortError> {
+        Err(PortError::NotLeader { hint: None })
+    }
+    /// The records of one kind in the shards that this node leads.
+    fn led_records(&self, _kind: &str) -> Vec<record::Record> {
+        Vec::new()
+    }
+    /// A bidder's position in an auction.
+    async fn standing(&self, _shard: ShardId, _auction: &AuctionId, _bidder: &Id) -> Result<Standing, PortError> {
+        Err(PortError::NotLeader { hint: None })
     }
     /// A room's chat moderation settings, from the local replica.
     fn moderation_settings(&self, _shard: ShardId, _auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {

@@ -5,13 +5,14 @@ use super::subscriptions::Multiplexer;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, PING_INTERVAL, QUIESCED_PONG_DELAY, convert};
 use crate::metrics;
 use archive::{Cursor, ListEntry, Record};
-use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply};
+use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Standing};
 use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::{
     account::{AccountCommand, AccountOp, AccountResult},
     item_media,
     moderation::ModerationResult,
     order::{self, OrderResult},
+    record::{RecordReply, RecordRequest},
 };
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::admin_client::AdminClient;
@@ -251,6 +252,44 @@ impl PeerClient {
         });
         let reply = self.shards().person(request).await.map_err(|s| self.port_error(&s))?;
         convert::decode_account_result(reply.into_inner()).map_err(|e| self.malformed(e))
+    }
+
+    /// Reads or writes records.
+    pub(crate) async fn record_request(
+        &self,
+        shard: ShardId,
+        request: RecordRequest,
+    ) -> Result<RecordReply, PortError> {
+        let request = self.request(pb::RecordsRequest {
+            shard: shard.0,
+            request: Some(request.to_proto()),
+        });
+        let reply = self.shards().records(request).await.map_err(|s| self.port_error(&s))?;
+        RecordReply::from_proto(reply.into_inner()).map_err(|e| self.malformed(e))
+    }
+
+    /// Reads a bidder's position in an auction. A node of release 0.1.0 reports none.
+    pub(crate) async fn standing(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        bidder: &Id,
+    ) -> Result<Standing, PortError> {
+        let request = self.request(pb::StandingRequest {
+            shard: shard.0,
+            auction: auction.into(),
+            bidder: bidder.into(),
+        });
+        let reply = match self.shards().standing(request).await {
+            Ok(reply) => reply.into_inner(),
+            Err(status) if status.code() == Code::Unimplemented => return Ok(Standing::default()),
+            Err(status) => return Err(self.port_error(&status)),
+        };
+        Ok(Standing {
+            seq: reply.seq,
+            has_bid: reply.has_bid,
+            max_bid: reply.max_bid,
+        })
     }
 
     /// Applies the command, if any, and returns the auction's order.

@@ -10,10 +10,11 @@ use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, convert, trace};
 use async_trait::async_trait;
 use auction::{AuctionId, Command, FeedPosition, Id, Reply};
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt as _};
-use marketplace::{account, item_media, order};
+use marketplace::{account, item_media, order, record::RecordRequest};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::cluster_server::Cluster;
 use proto::cluster::v1::{StatusReply, StatusRequest, StopReply, StopRequest};
+use proto::log::v1::RecordReply;
 use proto::shard::v1::{self as pb, chats_server::Chats, shards_server::Shards};
 use raft_store::codec::ProtoCodec as _;
 use router::ports::{Freshness, PortError};
@@ -211,6 +212,27 @@ impl Shards for ShardsService {
             &auction,
             &result.map_err(to_status)?,
         )))
+    }
+
+    async fn records(&self, request: Request<pb::RecordsRequest>) -> Result<Response<RecordReply>, Status> {
+        let pb::RecordsRequest { shard, request } = request.into_inner();
+        let request = RecordRequest::from_proto(request.unwrap_or_default());
+        let request = request.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let reply = self.local.record_request(ShardId(shard), request).await;
+        Ok(Response::new(reply.map_err(to_status)?.to_proto()))
+    }
+
+    async fn standing(&self, request: Request<pb::StandingRequest>) -> Result<Response<pb::StandingReply>, Status> {
+        let request = request.into_inner();
+        let auction = parse_auction_id(&request.auction)?;
+        let bidder = Id::parse(&request.bidder).ok_or_else(|| Status::invalid_argument("invalid bidder id"))?;
+        let standing = self.local.standing(ShardId(request.shard), &auction, &bidder).await;
+        let standing = standing.map_err(to_status)?;
+        Ok(Response::new(pb::StandingReply {
+            seq: standing.seq,
+            has_bid: standing.has_bid,
+            max_bid: standing.max_bid,
+        }))
     }
 
     async fn goods(&self, request: Request<pb::ItemMediaRequest>) -> Result<Response<pb::ItemMediaReply>, Status> {

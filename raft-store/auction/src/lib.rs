@@ -56,5 +56,5 @@ pub use rules::reserve::Reserve;
 pub use rules::terms::{Definition, Terms, TimeRule};
 pub use shard::finalized::{ColdSummary, FinalizedAuction};
 pub use shard::snapshot::{AuctionSnapshot, IdempotencyRecord, InvalidSnapshot, ShardSnapshot};
-pub use shard::{ApplyOutput, ApplyResult, DedupResult, RejectionLimits, Sale, Shard};
+pub use shard::{ApplyOutput, ApplyResult, DedupResult, RejectionLimits, Sale, Shard, Standing};
 pub use time::{LeaderEpoch, ShardTime};

@@ -1,4 +1,4 @@
-//! The replicated state around auctions: accounts, orders, chat moderation and item media.
+//! The replicated state around auctions: accounts, orders, chat moderation, item media and general records.
 //!
 //! Each module is a deterministic state machine that a shard's Raft group replicates next to its `auction::Shard`.
 //! Their commands use the same log but not the shard's clock: each carries the leader's wall time instead. They can
@@ -18,4 +18,5 @@ mod digest_map;
 pub mod item_media;
 pub mod moderation;
 pub mod order;
+pub mod record;
 pub mod topic;

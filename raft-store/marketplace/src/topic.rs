@@ -13,6 +13,8 @@ pub enum Topic {
     Order(AuctionId),
     /// An account's profile, rights and list of auctions. Sign-ins and token refreshes are not reported.
     Account(Id),
+    /// Any record of a partition.
+    Records(Id),
 }
 
 impl Topic {
@@ -20,7 +22,7 @@ impl Topic {
     #[must_use]
     pub fn id(&self) -> &Id {
         match self {
-            Topic::Auction(id) | Topic::Media(id) | Topic::Order(id) | Topic::Account(id) => id,
+            Topic::Auction(id) | Topic::Media(id) | Topic::Order(id) | Topic::Account(id) | Topic::Records(id) => id,
         }
     }
 }

@@ -15,6 +15,7 @@ mod moderation;
 mod order;
 pub(crate) mod raft_proto;
 mod rebalance;
+mod record;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -31,7 +32,7 @@ use proto::log::v1 as pb;
 use std::sync::Arc;
 
 /// The newest cluster version that this build supports. The `next` feature adds one, for testing rolling upgrades.
-pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 5 } else { 4 };
+pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 6 } else { 5 };
 /// The newest log entry format that this build reads.
 pub(crate) const MAX_ENTRY_FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
 
@@ -182,6 +183,7 @@ impl ProtoCodec for Payload {
             Payload::Moderation(command) => pb::payload::Kind::House(command.to_proto()),
             Payload::Order(command) => pb::payload::Kind::Order(command.to_proto()),
             Payload::ItemMedia(command) => pb::payload::Kind::Goods(command.to_proto()),
+            Payload::Records(commit) => pb::payload::Kind::Records(commit.to_proto()),
         };
         pb::Payload {
             kind: Some(kind),
@@ -207,6 +209,7 @@ impl ProtoCodec for Payload {
             pb::payload::Kind::House(command) => Payload::Moderation(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::Order(command) => Payload::Order(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::Goods(command) => Payload::ItemMedia(ProtoCodec::from_proto(command)?),
+            pb::payload::Kind::Records(commit) => Payload::Records(ProtoCodec::from_proto(commit)?),
         })
     }
 }

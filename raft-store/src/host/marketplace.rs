@@ -1,4 +1,4 @@
-//! Accounts, chat moderation, orders and item media. Their commands use the Raft log but bypass the shard's clock.
+//! Accounts, chat moderation, orders, item media and records. They use the Raft log but bypass the shard's clock.
 
 use super::{Host, read_barrier};
 use crate::{
@@ -6,13 +6,14 @@ use crate::{
     state::{cluster_version, lookup::AuctionLocation, replicated_log::ProposeError},
     types::{ApplyResponse, Payload},
 };
-use auction::{AuctionId, Id, Reason};
+use auction::{AuctionId, Id, Reason, Standing};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountCommand, AccountError, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
+    record::{RECORDS_VERSION, Record, RecordReply, RecordRequest},
     topic::Topic,
 };
 use placement::ShardId;
@@ -223,6 +224,54 @@ impl Host {
         item_media::first_page(jobs, limit)
     }
 
+    /// Executes a linearizable query or a commit on a shard's records.
+    ///
+    /// # Errors
+    /// As for `execute_account_op`.
+    pub async fn execute_record_request(
+        &self,
+        shard: ShardId,
+        request: RecordRequest,
+    ) -> Result<RecordReply, ReadError> {
+        match request {
+            RecordRequest::Query(query) => {
+                let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+                read_barrier(&local.group).await?;
+                Ok(local.group.replica.state.read().records.query(&query))
+            }
+            RecordRequest::Commit(commit) => {
+                let applied = self.commit_payload(shard, RECORDS_VERSION, Payload::Records(commit));
+                let ApplyResponse::Records { committed } = applied.await? else {
+                    return Err(ReadError::Unavailable);
+                };
+                Ok(RecordReply {
+                    committed,
+                    ..RecordReply::default()
+                })
+            }
+        }
+    }
+
+    /// The records of one kind in the shards that this node leads.
+    #[must_use]
+    pub fn led_records(&self, kind: &str) -> Vec<Record> {
+        let (mut all, locals) = (Vec::new(), self.inner.replicas());
+        for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
+            all.extend(local.group.replica.state.read().records.of_kind(kind).cloned());
+        }
+        all
+    }
+
+    /// Linearizable read of a bidder's position in an auction.
+    ///
+    /// # Errors
+    /// If this node is not the leader, or there is no quorum.
+    pub async fn standing(&self, shard: ShardId, auction: &AuctionId, bidder: &Id) -> Result<Standing, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        read_barrier(&local.group).await?;
+        Ok(local.group.replica.state.read().shard.standing(auction, bidder))
+    }
+
     /// Cluster wall time: the median of the nodes' clocks.
     #[must_use]
     pub fn wall_ms(&self) -> u64 {
@@ -261,6 +310,7 @@ impl Host {
             Payload::Order(_) => "orders",
             Payload::ItemMedia(_) => "item media",
             Payload::Moderation(_) => "chat moderation",
+            Payload::Records(_) => "records",
             _ => "accounts",
         };
         tracing::warn!(

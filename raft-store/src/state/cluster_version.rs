@@ -48,8 +48,8 @@ pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
 /// The log entry format of a cluster version.
 fn format_of(version: u32) -> u32 {
     match version {
-        0..5 => 1,
-        5.. => MAX_ENTRY_FORMAT,
+        0..6 => 1,
+        6.. => MAX_ENTRY_FORMAT,
     }
 }
 
@@ -58,8 +58,8 @@ pub(crate) fn rules_of(version: u32) -> u32 {
     match version {
         0..2 => 1,
         2..4 => 2,
-        4 => auction::rules::RULES_V3,
-        5.. => auction::RULES_VERSION,
+        4..6 => auction::rules::RULES_V3,
+        6.. => auction::RULES_VERSION,
     }
 }
 

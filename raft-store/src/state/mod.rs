@@ -1,4 +1,4 @@
-//! A Raft group's replicated state: auctions, accounts, chat moderation, orders, item media and the cluster map.
+//! A Raft group's replicated state: auctions, accounts, chat moderation, orders, item media, records and the map.
 //!
 //! Log entries change it only through `ReplicatedState::apply`, which is deterministic. The same log gives the same
 //! state on every replica, and `ReplicatedState::digest` lets replicas verify that.
@@ -23,7 +23,9 @@ use crate::{
     types::{ApplyResponse, MetaCommand, Payload},
 };
 use auction::{Action, ApplyResult, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access};
-use marketplace::{account::Accounts, item_media::Galleries, moderation::ChatModerations, order::Orders};
+use marketplace::{
+    account::Accounts, item_media::Galleries, moderation::ChatModerations, order::Orders, record::RecordTable,
+};
 use placement::{ClusterMap, RecoverySource};
 use std::sync::Arc;
 
@@ -53,6 +55,8 @@ pub struct ReplicatedState {
     pub orders: Orders,
     /// Item images and videos.
     pub item_media: Galleries,
+    /// Records whose formats belong to the edge, such as shows and checkouts.
+    pub records: RecordTable,
 }
 
 /// The feed epoch of a shard that was never restored.
@@ -73,6 +77,7 @@ impl ReplicatedState {
             moderation: ChatModerations::default(),
             orders: Orders::default(),
             item_media: Galleries::default(),
+            records: RecordTable::default(),
         }
     }
 
@@ -130,6 +135,9 @@ impl ReplicatedState {
                 let shard = &self.shard;
                 ApplyResponse::Order(self.orders.apply(command, |auction| shard.sale(auction)))
             }
+            Payload::Records(commit) => ApplyResponse::Records {
+                committed: self.records.apply(commit),
+            },
             Payload::ItemMedia(command) => {
                 let shard = &self.shard;
                 ApplyResponse::ItemMedia(
@@ -188,7 +196,8 @@ impl ReplicatedState {
         }
         // Likewise, an empty table leaves the digest unchanged.
         let (accounts, moderation) = (self.accounts.digest(), self.moderation.digest());
-        for more in [accounts, moderation, self.orders.digest(), self.item_media.digest()] {
+        let (orders, item_media) = (self.orders.digest(), self.item_media.digest());
+        for more in [accounts, moderation, orders, item_media, self.records.digest()] {
             digest.iter_mut().zip(more).for_each(|(byte, more)| *byte ^= more);
         }
         digest

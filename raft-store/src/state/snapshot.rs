@@ -15,6 +15,7 @@ use marketplace::{
     item_media::Galleries,
     moderation::ChatModerations,
     order::Orders,
+    record::RecordTable,
 };
 use placement::ClusterMap;
 use prost::Message;
@@ -33,6 +34,7 @@ pub(crate) struct StateSnapshot {
     moderation: ChatModerations,
     orders: Orders,
     item_media: Galleries,
+    records: RecordTable,
 }
 
 impl StateSnapshot {
@@ -48,6 +50,7 @@ impl StateSnapshot {
             moderation: state.moderation.clone(),
             orders: state.orders.clone(),
             item_media: state.item_media.clone(),
+            records: state.records.clone(),
         }
     }
 
@@ -91,6 +94,7 @@ impl StateSnapshot {
             moderation: self.moderation,
             orders: self.orders,
             item_media: self.item_media,
+            records: self.records,
         })
     }
 
@@ -124,6 +128,8 @@ impl StateSnapshot {
                 .iter()
                 .map(|(auction, gallery)| (auction.clone(), gallery.clone()).to_proto())
                 .collect(),
+            records: self.records.iter().map(ProtoCodec::to_proto).collect(),
+            record_revision: self.records.revision(),
         };
         proto.encode_to_vec()
     }
@@ -186,6 +192,9 @@ pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<Replica
             .map_err(|error| invalid(error.to_string()))?,
         orders: codec::decode_all(proto.orders)
             .map(Orders::from_snapshot)
+            .map_err(|error| invalid(error.to_string()))?,
+        records: codec::decode_all(proto.records)
+            .map(|records| RecordTable::from_snapshot(proto.record_revision, records))
             .map_err(|error| invalid(error.to_string()))?,
         item_media: codec::decode_all(proto.galleries)
             .map(Galleries::from_snapshot)

@@ -88,6 +88,9 @@ fn changed_topics(payload: &Payload, response: &ApplyResponse, mut changed: impl
         (Payload::ItemMedia(command), ApplyResponse::ItemMedia(Ok(_))) => {
             changed(Topic::Media(command.auction.clone()));
         }
+        (Payload::Records(commit), ApplyResponse::Records { committed: true }) => {
+            changed(Topic::Records(commit.partition.clone()));
+        }
         (Payload::Account(command), ApplyResponse::Account(Ok(_))) if !is_session_upkeep(&command.op) => {
             changed(Topic::Account(command.account.clone()));
         }

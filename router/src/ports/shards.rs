@@ -2,12 +2,13 @@
 
 use super::{PortError, Subscribed, top_auctions};
 use async_trait::async_trait;
-use auction::{AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ShardTime, Verdict};
+use auction::{AuctionId, AuctionView, Command, FeedItem, FeedPosition, Id, Reply, ShardTime, Standing, Verdict};
 use futures_util::stream::BoxStream;
 use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, OrderResult},
+    record::{Record, RecordReply, RecordRequest},
     topic::Topic,
 };
 use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
@@ -82,6 +83,15 @@ pub trait Auctions: Send + Sync + 'static {
         fresh: Freshness,
     ) -> Result<AuctionView, PortError>;
 
+    /// Reads a bidder's private position in an auction, at the shard's leader.
+    async fn standing(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        auction: &AuctionId,
+        bidder: &Id,
+    ) -> Result<Standing, PortError>;
+
     /// Lists the auctions in `node`'s replica that are not closed, sorted by id.
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
 
@@ -150,6 +160,21 @@ pub trait Accounts: Send + Sync + 'static {
 
     /// Accounts with push subscriptions in the shards that this node leads.
     fn push_subscribers(&self) -> Vec<Arc<Account>>;
+}
+
+/// The versioned records stored in the shards.
+#[async_trait]
+pub trait Records: Send + Sync + 'static {
+    /// Runs a query or a commit at the shard's leader.
+    async fn record_request(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        request: RecordRequest,
+    ) -> Result<RecordReply, PortError>;
+
+    /// The records of one kind in the shards that this node leads.
+    fn led_records(&self, kind: &str) -> Vec<Record>;
 }
 
 /// The orders that follow a sale.

@@ -64,6 +64,7 @@ impl TestEdge {
             auctions: port.clone(),
             accounts: port.clone(),
             orders: port.clone(),
+            records: port.clone(),
             media_jobs: port.clone(),
             clocks: port.clone(),
             map: port.clone(),

@@ -55,6 +55,7 @@ impl PeerClient {
             Topic::Media(id) => watch_request::Topic::Media(id.into()),
             Topic::Order(id) => watch_request::Topic::Order(id.into()),
             Topic::Account(id) => watch_request::Topic::Account(id.into()),
+            Topic::Records(id) => watch_request::Topic::Records(id.into()),
         });
         let request = Request::Watch(pb::WatchRequest { shard: shard.0, topic });
         let subscription = self.subscribe(request).await?;

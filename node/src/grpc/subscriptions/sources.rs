@@ -71,6 +71,7 @@ impl Sources {
             Some(watch_request::Topic::Media(id)) => Topic::Media(parse_id(&id)?),
             Some(watch_request::Topic::Order(id)) => Topic::Order(parse_id(&id)?),
             Some(watch_request::Topic::Account(id)) => Topic::Account(parse_id(&id)?),
+            Some(watch_request::Topic::Records(id)) => Topic::Records(parse_id(&id)?),
             None => return Err(PortError::Refused("unknown topic".into())),
         };
         let changes = self.shards.watch(ShardId(request.shard), topic)?;

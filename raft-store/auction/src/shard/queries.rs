@@ -15,6 +15,22 @@ use crate::{
 };
 use alloc::{sync::Arc, vec::Vec};
 
+/// What only a bidder may know about their own position in an auction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Standing {
+    /// The auction's version.
+    pub seq: u64,
+    /// The bidder leads, or placed one of the recent bids.
+    pub has_bid: bool,
+    /// The bidder's hidden maximum, while it is above the price.
+    pub max_bid: Option<crate::Money>,
+}
+
+impl Standing {
+    /// Bounds the time for which a query holds the state.
+    const MAX_EVENTS_SCANNED: usize = 20_000;
+}
+
 impl Shard {
     /// The current shard time: the highest timestamp applied.
     #[must_use]
@@ -160,6 +176,24 @@ impl Shard {
     pub fn is_banned(&self, auction: &AuctionId, bidder: &Id) -> bool {
         self.get(auction)
             .is_some_and(|a| a.bidders.check_may_bid(bidder, false).is_err())
+    }
+
+    /// A bidder's position in an auction. The default if the auction is not in memory.
+    #[must_use]
+    pub fn standing(&self, auction: &AuctionId, bidder: &Id) -> Standing {
+        let Some(auction) = self.get(auction) else {
+            return Standing::default();
+        };
+        let leads = auction.leader.as_ref() == Some(bidder);
+        let mut recent = auction.events.iter().rev().take(Standing::MAX_EVENTS_SCANNED);
+        let is_own_bid = |event: &Arc<Event>| {
+            matches!(event.kind, crate::EventKind::Bid { .. }) && event.actor.as_ref() == Some(bidder)
+        };
+        Standing {
+            seq: auction.events.last().map_or(0, |event| event.seq),
+            has_bid: leads || recent.any(is_own_bid),
+            max_bid: (leads && auction.leader_maximum > auction.price).then_some(auction.leader_maximum),
+        }
     }
 
     /// Detail views of all auctions that are not cold, by id.

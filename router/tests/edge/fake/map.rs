@@ -15,7 +15,7 @@ pub(crate) fn three_nodes() -> ClusterMap {
         trunk: String::new(),
     };
     let replicas = NODES.map(|n| (NodeId(n), ReplicaId(n))).to_vec();
-    ClusterMap {
+    let mut map = ClusterMap {
         epoch: 1,
         shards: 2,
         nodes: NODES.map(|n| (NodeId(n), node(n))).into(),
@@ -30,7 +30,9 @@ pub(crate) fn three_nodes() -> ClusterMap {
             })
             .collect(),
         ..ClusterMap::default()
-    }
+    };
+    map.rebalance.cluster_version = marketplace::record::RECORDS_VERSION;
+    map
 }
 
 /// The same nodes with `shards` shards, none of them on node 1.

@@ -19,7 +19,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use map::NODES;
-use marketplace::order::Orders;
+use marketplace::{order::Orders, record::RecordTable};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{
@@ -37,6 +37,7 @@ use tokio::sync::{mpsc, watch};
 struct Inner {
     shard: Shard,
     orders: Orders,
+    records: RecordTable,
     now: ShardTime,
     leader: u64,
     /// Overrides the leader that `ShardClocks::leader` reports.
@@ -81,7 +82,7 @@ pub(crate) struct Fake {
     blocked_cursor: watch::Sender<Option<AuctionId>>,
     /// Reads of auctions, lists and media so far.
     reads: watch::Sender<usize>,
-    /// Wakes every watch after any media, order or account command.
+    /// Wakes every watch after any media, order, account or record command.
     topics: watch::Sender<()>,
     pub(crate) accounts: Arc<FakeAccounts>,
     pub(crate) media: Arc<media::FakeMedia>,
@@ -103,6 +104,7 @@ impl Fake {
         let inner = Inner {
             shard,
             orders: Orders::default(),
+            records: RecordTable::default(),
             now: ShardTime(1_000),
             leader: 2,
             reported_leader: None,

@@ -3,7 +3,8 @@
 use super::{Fake, Inner};
 use async_trait::async_trait;
 use auction::{
-    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Verdict, rules::phase::Access,
+    AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict,
+    rules::phase::Access,
 };
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
@@ -11,11 +12,13 @@ use marketplace::{
     account::{Account, AccountOp, AccountResult},
     item_media::{self, JobFilter, MediaJob},
     order::{self, Order, OrderResult},
+    record::{Record, RecordReply, RecordRequest},
     topic::Topic,
 };
 use placement::{NodeId, ShardId};
 use router::ports::{
-    Accounts, Auctions, ClockEstimate, ClusterMapSource as _, Freshness, MediaJobs, Orders, PortError, ShardClocks,
+    Accounts, Auctions, ClockEstimate, ClusterMapSource as _, Freshness, MediaJobs, Orders, PortError, Records,
+    ShardClocks,
 };
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -23,6 +26,18 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 
 #[async_trait]
 impl Auctions for Fake {
+    async fn standing(
+        &self,
+        node: NodeId,
+        _: ShardId,
+        auction: &AuctionId,
+        bidder: &Id,
+    ) -> Result<Standing, PortError> {
+        let inner = self.inner.lock();
+        inner.leads(node)?;
+        Ok(inner.shard.standing(auction, bidder))
+    }
+
     async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: Command) -> Reply {
         // `stall` holds this lock to block commands.
         let _slow = self.slow.clone().lock_owned().await;
@@ -192,6 +207,29 @@ impl Accounts for Fake {
 
     fn push_subscribers(&self) -> Vec<Arc<Account>> {
         self.accounts.push_subscribers()
+    }
+}
+
+#[async_trait]
+impl Records for Fake {
+    async fn record_request(&self, node: NodeId, _: ShardId, request: RecordRequest) -> Result<RecordReply, PortError> {
+        let mut inner = self.inner.lock();
+        inner.leads(node)?;
+        Ok(match request {
+            RecordRequest::Query(query) => inner.records.query(&query),
+            RecordRequest::Commit(commit) => {
+                let committed = inner.records.apply(&commit);
+                self.topics.send_replace(());
+                RecordReply {
+                    committed,
+                    ..RecordReply::default()
+                }
+            }
+        })
+    }
+
+    fn led_records(&self, kind: &str) -> Vec<Record> {
+        self.inner.lock().records.of_kind(kind).cloned().collect()
     }
 }
 

@@ -1,0 +1,377 @@
+//! A table of versioned, opaque records with compare-and-swap, like etcd's keys.
+//!
+//! The edge stores shows, follows, checkouts and the like here, and owns their formats and rules. Replicas only compare
+//! versions, so a new kind of record needs no new log format.
+//!
+//! A record's key is its kind, its partition and its name. The partition selects the shard, and one commit can change
+//! several records of a partition atomically. Versions come from one counter per shard, so a record that is deleted and
+//! created again never repeats a version.
+
+use crate::digest_map::FieldHasher;
+use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
+use auction::{DigestSum, Id};
+use core::ops::Bound;
+use sha2::{Digest, Sha256};
+
+/// The first cluster version with records.
+pub const RECORDS_VERSION: u32 = 5;
+/// Maximum size of a value.
+pub const MAX_VALUE_BYTES: usize = 64 * 1024;
+/// A list ends with the record that takes it past this size.
+pub const MAX_LIST_BYTES: usize = 256 * 1024;
+
+/// A stored record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Record {
+    /// The format of the value, such as `show`.
+    pub kind: String,
+    /// The id that selects the shard.
+    pub partition: Id,
+    /// Distinguishes the records of one kind and partition. May be empty.
+    pub name: String,
+    /// The revision of the commit that wrote the record. Never 0.
+    pub version: u64,
+    /// The value, which replicas do not interpret.
+    pub value: Arc<[u8]>,
+}
+
+impl Record {
+    fn digest(&self) -> [u8; 32] {
+        let mut key = FieldHasher::default();
+        for part in [&self.kind, self.partition.as_str(), &self.name] {
+            key.part(part, self.version);
+        }
+        let hasher = Sha256::new().chain_update(key.finish());
+        hasher.chain_update(&self.value).finalize().into()
+    }
+}
+
+/// What a write does.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Change {
+    /// Creates or replaces the record.
+    Put(Arc<[u8]>),
+    /// Deletes the record if it exists.
+    Delete,
+    /// Deletes all of the partition's records of this kind.
+    Clear,
+}
+
+/// One write of a commit.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RecordWrite {
+    /// The record's kind.
+    pub kind: String,
+    /// The record's name.
+    pub name: String,
+    /// The version that the record must have. 0 means that it must not exist.
+    pub if_version: Option<u64>,
+    /// The change.
+    pub change: Change,
+}
+
+/// Writes that are applied together, or not at all if a version differs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RecordCommit {
+    /// The partition of all the records.
+    pub partition: Id,
+    /// The writes, in order.
+    pub writes: Vec<RecordWrite>,
+}
+
+/// A read of one partition's records of one kind.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RecordQuery {
+    /// The records' kind.
+    pub kind: String,
+    /// The records' partition.
+    pub partition: Id,
+    /// Which of them to return.
+    pub select: Selection,
+}
+
+/// The records that a query returns.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Selection {
+    /// The record with this name.
+    Name(String),
+    /// Records in the order of their names. Without any (`limit` 0), the reply has only the total.
+    Range {
+        /// Start after this name, in the direction of the range.
+        after: Option<String>,
+        /// Maximum number of records.
+        limit: u32,
+        /// Start from the last name.
+        descending: bool,
+    },
+}
+
+/// A request to a shard's leader.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RecordRequest {
+    /// A linearizable read.
+    Query(RecordQuery),
+    /// A conditional write.
+    Commit(RecordCommit),
+}
+
+/// The reply to a `RecordRequest`.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RecordReply {
+    /// A query's records.
+    pub records: Vec<Record>,
+    /// The number of records of a query's kind and partition.
+    pub total: u64,
+    /// A range ended early at `MAX_LIST_BYTES`.
+    pub truncated: bool,
+    /// A commit was applied.
+    pub committed: bool,
+}
+
+type ByName = BTreeMap<String, Arc<Record>>;
+
+/// A shard's records.
+#[derive(Clone, Debug, Default)]
+pub struct RecordTable {
+    by_kind: BTreeMap<String, BTreeMap<Id, ByName>>,
+    revision: u64,
+    sum: DigestSum,
+}
+
+impl RecordTable {
+    /// Rebuilds the table from a snapshot.
+    #[must_use]
+    pub fn from_snapshot(revision: u64, records: Vec<Record>) -> RecordTable {
+        let mut table = RecordTable {
+            revision,
+            ..RecordTable::default()
+        };
+        records.into_iter().for_each(|record| table.insert(record));
+        table
+    }
+
+    /// The number of commits applied.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// All records, by kind, partition and name.
+    pub fn iter(&self) -> impl Iterator<Item = &Record> {
+        self.by_kind.keys().flat_map(|kind| self.of_kind(kind))
+    }
+
+    /// All records of one kind, by partition and name.
+    pub fn of_kind<'a>(&'a self, kind: &str) -> impl Iterator<Item = &'a Record> + use<'a> {
+        let partitions = self.by_kind.get(kind).into_iter().flat_map(BTreeMap::values);
+        partitions.flat_map(BTreeMap::values).map(Arc::as_ref)
+    }
+
+    /// A checksum that replicas compare. Zero for a table that was never written.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
+        let mut revision = [0; 32];
+        revision[..8].copy_from_slice(&self.revision.to_le_bytes());
+        self.sum.plus(&revision).0
+    }
+
+    /// Executes a query.
+    #[must_use]
+    pub fn query(&self, query: &RecordQuery) -> RecordReply {
+        let Some(all) = self.partition(&query.kind, &query.partition) else {
+            return RecordReply::default();
+        };
+        let mut reply = match &query.select {
+            Selection::Name(name) => page(all.get(name).into_iter(), 1),
+            Selection::Range {
+                after,
+                limit,
+                descending,
+            } => {
+                let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+                if *descending {
+                    let range = all.range::<str, _>((Bound::Unbounded, start));
+                    page(range.rev().map(|(_, record)| record), *limit)
+                } else {
+                    let range = all.range::<str, _>((start, Bound::Unbounded));
+                    page(range.map(|(_, record)| record), *limit)
+                }
+            }
+        };
+        reply.total = all.len() as u64;
+        reply
+    }
+
+    /// Applies a commit. Returns `false`, and changes nothing, if a record does not have the expected version.
+    pub fn apply(&mut self, commit: &RecordCommit) -> bool {
+        let partition = &commit.partition;
+        let holds = |write: &RecordWrite| {
+            let found = self.partition(&write.kind, partition);
+            let version = found
+                .and_then(|all| all.get(&write.name))
+                .map_or(0, |record| record.version);
+            write.if_version.is_none_or(|expected| expected == version)
+        };
+        if !commit.writes.iter().all(holds) {
+            return false;
+        }
+        self.revision += 1;
+        for write in &commit.writes {
+            match &write.change {
+                Change::Put(value) => self.insert(Record {
+                    kind: write.kind.clone(),
+                    partition: partition.clone(),
+                    name: write.name.clone(),
+                    version: self.revision,
+                    value: value.clone(),
+                }),
+                Change::Delete => self.remove(&write.kind, partition, Some(&write.name)),
+                Change::Clear => self.remove(&write.kind, partition, None),
+            }
+        }
+        true
+    }
+
+    fn partition(&self, kind: &str, partition: &Id) -> Option<&ByName> {
+        self.by_kind.get(kind)?.get(partition)
+    }
+
+    fn insert(&mut self, record: Record) {
+        self.sum = self.sum.plus(&record.digest());
+        let partitions = self.by_kind.entry(record.kind.clone()).or_default();
+        let all = partitions.entry(record.partition.clone()).or_default();
+        if let Some(replaced) = all.insert(record.name.clone(), Arc::new(record)) {
+            self.sum = self.sum.minus(&replaced.digest());
+        }
+    }
+
+    /// Removes the named record, or without a name all of them.
+    fn remove(&mut self, kind: &str, partition: &Id, name: Option<&str>) {
+        let Some(partitions) = self.by_kind.get_mut(kind) else {
+            return;
+        };
+        let Some(all) = partitions.get_mut(partition) else {
+            return;
+        };
+        let removed: Vec<_> = match name {
+            Some(name) => all.remove(name).into_iter().collect(),
+            None => core::mem::take(all).into_values().collect(),
+        };
+        if all.is_empty() {
+            partitions.remove(partition);
+        }
+        for record in removed {
+            self.sum = self.sum.minus(&record.digest());
+        }
+    }
+}
+
+fn page<'a>(records: impl Iterator<Item = &'a Arc<Record>>, limit: u32) -> RecordReply {
+    let (mut reply, mut bytes) = (RecordReply::default(), 0);
+    for record in records.take(limit as usize) {
+        if bytes > MAX_LIST_BYTES {
+            reply.truncated = true;
+            break;
+        }
+        bytes += record.name.len() + record.value.len();
+        reply.records.push(Record::clone(record));
+    }
+    reply
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use alloc::vec;
+
+    fn write(name: &str, if_version: Option<u64>, change: Change) -> RecordWrite {
+        RecordWrite {
+            kind: "note".into(),
+            name: name.into(),
+            if_version,
+            change,
+        }
+    }
+
+    fn put(name: &str, if_version: Option<u64>) -> RecordWrite {
+        write(name, if_version, Change::Put(name.as_bytes().into()))
+    }
+
+    fn commit(table: &mut RecordTable, partition: &str, writes: Vec<RecordWrite>) -> bool {
+        let partition = Id::parse(partition).unwrap();
+        table.apply(&RecordCommit { partition, writes })
+    }
+
+    fn range(table: &RecordTable, after: Option<&str>, limit: u32, descending: bool) -> RecordReply {
+        table.query(&RecordQuery {
+            kind: "note".into(),
+            partition: Id::parse("kim").unwrap(),
+            select: Selection::Range {
+                after: after.map(String::from),
+                limit,
+                descending,
+            },
+        })
+    }
+
+    fn names(reply: RecordReply) -> Vec<String> {
+        reply.records.into_iter().map(|record| record.name).collect()
+    }
+
+    #[test]
+    fn a_commit_with_one_stale_version_changes_nothing() {
+        let mut table = RecordTable::default();
+        assert!(commit(&mut table, "kim", vec![put("a", Some(0))]));
+        let before = table.digest();
+        assert!(!commit(&mut table, "kim", vec![put("b", None), put("a", Some(0))]));
+        assert_eq!((table.digest(), table.iter().count()), (before, 1));
+        assert!(commit(&mut table, "kim", vec![put("b", None), put("a", Some(1))]));
+    }
+
+    #[test]
+    fn a_recreated_record_does_not_repeat_its_version() {
+        let mut table = RecordTable::default();
+        commit(&mut table, "kim", vec![put("a", None)]);
+        commit(&mut table, "kim", vec![write("a", Some(1), Change::Delete)]);
+        commit(&mut table, "kim", vec![put("a", Some(0))]);
+        assert!(!commit(&mut table, "kim", vec![put("a", Some(1))]));
+    }
+
+    #[test]
+    fn ranges_and_clearing_stay_within_their_partition() {
+        let mut table = RecordTable::default();
+        commit(&mut table, "kim", vec![put("a", None), put("b", None), put("c", None)]);
+        commit(&mut table, "lee", vec![put("d", None)]);
+        assert_eq!(names(range(&table, Some("a"), 9, false)), ["b", "c"]);
+        assert_eq!(names(range(&table, None, 2, true)), ["c", "b"]);
+        assert_eq!(names(range(&table, Some("b"), 9, true)), ["a"]);
+        assert_eq!(range(&table, None, 0, false).total, 3);
+        commit(&mut table, "kim", vec![write("", None, Change::Clear)]);
+        assert_eq!((range(&table, None, 9, false).total, table.iter().count()), (0, 1));
+    }
+
+    #[test]
+    fn a_large_range_is_truncated_and_says_so() {
+        let mut table = RecordTable::default();
+        let large = |name| write(name, None, Change::Put(vec![0; MAX_VALUE_BYTES].into()));
+        commit(&mut table, "kim", ["a", "b", "c", "d", "e"].map(large).into());
+        let first = range(&table, None, 9, false);
+        assert_eq!((first.records.len(), first.truncated), (4, true));
+        assert!(!range(&table, Some("d"), 9, false).truncated);
+    }
+
+    #[test]
+    fn a_table_rebuilt_from_its_records_has_the_same_digest() {
+        let mut table = RecordTable::default();
+        assert_eq!(table.digest(), [0; 32]);
+        commit(&mut table, "kim", vec![put("a", None), put("b", None)]);
+        commit(
+            &mut table,
+            "kim",
+            vec![put("a", None), write("b", None, Change::Delete)],
+        );
+        let rebuilt = RecordTable::from_snapshot(table.revision(), table.iter().cloned().collect());
+        assert_eq!(rebuilt.digest(), table.digest());
+    }
+}
