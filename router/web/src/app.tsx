@@ -60,7 +60,7 @@ type Page = ComponentType<{ id?: string }>;
 const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   list: () => import('./pages/list'),
   room: () => import('./pages/room') as Promise<{ default: Page }>,
-  show: () => import('./pages/room') as Promise<{ default: Page }>,
+  show: () => import('./pages/show') as Promise<{ default: Page }>,
 
   search: () => import('./pages/list'),
   purchases: () => import('./pages/me'),

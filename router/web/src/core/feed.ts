@@ -177,7 +177,7 @@ function onEvent(feed: Feed, event: AuctionEvent): Step {
     offset: event.seq,
     auction: applyEvent(feed.auction, event),
     events: [...feed.events, event].slice(-EVENTS_KEPT),
-    ...(event.ty === 'bid' && { chat: [...feed.chat, told(event)].slice(-CHAT_KEPT) }),
+    ...(event.ty === 'bid' && { chat: [...feed.chat, bidLine(event, feed.auction)].slice(-CHAT_KEPT) }),
   };
   return { feed: next, effects: [{ do: 'show', event, before: feed.auction }] };
 }
@@ -202,13 +202,16 @@ function onState(feed: Feed, state: Extract<ServerMessage, { t: 'state' }>, even
     offset: state.seq,
     auction: { ...auction, seq: state.seq, price: state.price, least: state.least, leader: state.leader ?? null, ends_at: state.ends_at ?? null, bids: state.bids ?? auction.bids },
     events: [...feed.events, ...fresh].slice(-EVENTS_KEPT),
-    ...(newest && { chat: [...feed.chat, ...bids.map(told)].slice(-CHAT_KEPT) }),
+    ...(newest && { chat: [...feed.chat, ...bids.map((bid) => bidLine(bid, auction))].slice(-CHAT_KEPT) }),
   };
   return { feed: next, effects };
 }
 
 /** A bid among the lines of chat. */
-const told = (bid: AuctionEvent): ChatLine => ({ chat_epoch: -1, cseq: bid.seq, from: bid.actor ?? '', name: '', id: '', text: '', bid });
+const bidLine = (bid: AuctionEvent, { id, currency }: Auction): ChatLine => ({ chat_epoch: -1, cseq: bid.seq, from: bid.actor ?? '', name: '', id, text: '', bid, currency });
+
+/** Appends a lot's bids to its show's chat. */
+export const withLines = (feed: Feed, lines: readonly ChatLine[]): Feed => ({ ...feed, chat: [...feed.chat, ...lines].slice(-CHAT_KEPT) });
 
 /** What an event makes of an auction, as far as a viewer can see it. */
 export function applyEvent(auction: Auction, event: AuctionEvent): Auction {

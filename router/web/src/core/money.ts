@@ -56,7 +56,7 @@ export function plainMoney(minor: number, currency: string): string {
 export type ParsedMoney = { ok: true; minor: number } | { ok: false; why: 'empty' | 'format' | 'precision' | 'too_big' };
 
 /** How people write a currency beside its amount, besides its code; on Korean keyboards `\\` is where ₩ was. */
-const SIGNS: Record<string, string> = { KRW: '₩\\원', USD: '$', EUR: '€', GBP: '£', JPY: '¥円' };
+const SIGNS: Record<string, string> = { KRW: '₩\\원', USD: '$', CAD: '$', AUD: '$', NZD: '$', HKD: '$', SGD: '$', EUR: '€', GBP: '£', JPY: '¥円' };
 
 /** Korean number words and their powers of ten, the largest first. */
 const KOREAN_UNITS = [['조', 12n], ['억', 8n], ['만', 4n], ['천', 3n], ['백', 2n], ['십', 1n]] as const;
@@ -92,7 +92,9 @@ function expandKoreanUnits(text: string): string {
 export function parseMoney(text: string, currency: string): ParsedMoney {
   const digits = minorDigits(currency);
   const signs = SIGNS[currency] ?? '';
-  let bare = text.normalize('NFKC').toUpperCase().replace(currency, '');
+  let bare = text.normalize('NFKC').replace(/\p{Default_Ignorable_Code_Point}/gu, '').toUpperCase().replace(currency, '');
+  // A dollar sign may carry its country, as in US$17.
+  if (signs.includes('$')) bare = bare.replace(`${currency.slice(0, 2)}$`, '');
   bare = [...bare].filter((one) => !/[\s_']/u.test(one) && !signs.includes(one)).join('');
   if (bare === '') return { ok: false, why: 'empty' };
   bare = expandKoreanUnits(bare);
@@ -107,4 +109,30 @@ export function parseMoney(text: string, currency: string): ParsedMoney {
   const minor = Number(whole + fraction.padEnd(digits, '0'));
   if (whole.length > 16 || minor > MAX_MINOR) return { ok: false, why: 'too_big' };
   return { ok: true, minor };
+}
+
+/** Inserts thousands separators into a plain number. Returns any other text unchanged. */
+export function groupDigits(text: string): string {
+  const [, whole, fraction = ''] = /^([\d,]+)(\.\d*)?$/.exec(text) ?? [];
+  return whole === undefined ? text : whole.replaceAll(',', '').replace(/\B(?=(\d{3})+$)/g, ',') + fraction;
+}
+
+export interface AmountEdit {
+  before: string;
+  text: string;
+  caret: number;
+  /** Whether the edit typed one digit or point, or deleted. */
+  isKeystroke: boolean;
+}
+
+/**
+ * Groups an amount after an edit, and keeps the caret after the same digit. Only our own commas move: one that the user
+ * entered may be a decimal comma, and dropping it would multiply the amount by 100.
+ */
+export function regroup({ before, text, caret, isKeystroke }: AmountEdit): { text: string; caret: number } {
+  const grouped = groupDigits(text);
+  const hasForeignComma = text.includes(',') && !(isKeystroke && before === groupDigits(before));
+  if (hasForeignComma || grouped === text) return { text, caret };
+  const digitsBefore = text.slice(0, caret).replaceAll(',', '').length;
+  return { text: grouped, caret: new RegExp(`^(,?[^,]){${digitsBefore}}`).exec(grouped)?.[0].length ?? grouped.length };
 }

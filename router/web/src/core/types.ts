@@ -27,7 +27,7 @@ export type Receipt = Schemas['Receipt'];
 export type Tape = Pick<Recording, 'stream' | 'playlist' | 'file' | 'duration_ms' | 'codecs'>;
 
 /** `bid`: no line, but a bid told among them. */
-export type ChatLine = Schemas['Chat'] & { bid?: AuctionEvent };
+export type ChatLine = Schemas['Chat'] & { bid?: AuctionEvent; currency?: string };
 /** What all viewers felt so far. */
 export const FEELINGS = ['heart', 'clap', 'fire', 'wow'] as const;
 export type Feeling = (typeof FEELINGS)[number];

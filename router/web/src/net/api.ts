@@ -8,6 +8,9 @@ import { type Hat, lapsed, ready, session, signedIn } from './session';
 /** What a caught error says to people: whatever isn't a refusal has no words of its own. */
 export const problemOf = (caught: unknown): Problem => (caught instanceof Refused ? caught.problem : { code: 'other', title: '', status: 0 });
 
+/** Whether repeating the request would only get the same refusal. */
+export const isFinalRefusal = (caught: unknown): boolean => [400, 401, 403, 404, 405, 410, 422].includes(problemOf(caught).status);
+
 const { ask, call } = client({
   base: origin,
   token: async (hat) => {

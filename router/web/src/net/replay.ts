@@ -22,13 +22,13 @@ async function ask<T>(url: string, signal: AbortSignal): Promise<T | undefined> 
 
 const whole = <T extends Tape>(at: string, tape: T): T => ({ ...tape, playlist: at + tape.playlist, ...(tape.file && { file: at + tape.file }) });
 
-/** `seq`: of the close, so that nobody answers who hasn't heard of it. */
-export async function find(auction: string, seq: number, signal: AbortSignal): Promise<Found> {
+/** `seq`: of the close, so that nobody answers who hasn't heard of it. A show has none, and no receipt. */
+export async function find(auction: string, seq: number | undefined, signal: AbortSignal): Promise<Found> {
   const path = `/api/v1/auctions/${encodeURIComponent(auction)}`;
   const found: Found = { receipt: undefined, recordings: [] };
   for (const at of everywhere()) {
     const [receipt, list] = await Promise.all([
-      ask<Receipt>(`${at}${path}/receipt?at_least=${seq}`, signal), ask<RecordingList>(`${at}${path}/recordings`, signal),
+      seq === undefined ? undefined : ask<Receipt>(`${at}${path}/receipt?at_least=${seq}`, signal), ask<RecordingList>(`${at}${path}/recordings`, signal),
     ]);
     if (receipt && !found.receipt?.clip) found.receipt = { ...receipt, ...(receipt.clip && { clip: whole(at, receipt.clip) }) };
     // Nodes list each other's recordings, except during an upgrade from 0.1.0.

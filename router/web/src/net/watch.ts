@@ -3,6 +3,10 @@ import type { ServerMessage } from '../core/types';
 import type { Hat } from './session';
 import { connect, type Subscriber } from './socket';
 
+/** The first and the longest delay before a refused watch is sent again. */
+const RETRY_MS = 1_000;
+const RETRY_MAX_MS = 30_000;
+
 export type Topic = { what: 'me' } | { what: 'media' | 'order' | 'bidders'; a: string };
 
 /**
@@ -17,6 +21,22 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
   const key = `${topic.what}/${a}`;
   let state: 'new' | 'started' | 'interrupted' = 'new';
   let poll = 0;
+  let retry = 0;
+  let refusals = 0;
+  // A refusal does not name its topic. Repeating a watch that the edge did accept is harmless.
+  const retryLater = (): void => {
+    if (retry !== 0 || state !== 'started' || !connection.hears('watch')) return;
+    refusals += 1;
+    retry = window.setTimeout(() => {
+      retry = 0;
+      connection.send({ t: 'watch', ...topic });
+    }, Math.min(RETRY_MAX_MS, RETRY_MS * 2 ** (refusals - 1)) * (0.5 + Math.random() / 2));
+  };
+  const stopTimers = (): void => {
+    window.clearInterval(poll);
+    window.clearTimeout(retry);
+    [retry, refusals] = [0, 0];
+  };
   const start = (): void => {
     if (state === 'started' || !connection.isGreeted) return;
     const isResumed = state === 'interrupted';
@@ -32,11 +52,12 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
   const subscriber: Subscriber = {
     opened: start,
     closed: () => {
-      window.clearInterval(poll);
+      stopTimers();
       if (state === 'started') state = 'interrupted';
     },
     message: (message) => {
       if (message.t === 'hello') start();
+      else if (message.t === 'problem' && message.id == null && (message.a ?? a) === a) retryLater();
       else if (message.t === 'media' && topic.what === 'media' && message.a === a) changed(message);
       else if (message.t === 'invalidate' && message.what === topic.what && (message.a ?? undefined) === a) changed(message);
     },
@@ -44,7 +65,7 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
   const connection = connect(hat, subscriber);
   connection.hold(key);
   return () => {
-    window.clearInterval(poll);
+    stopTimers();
     if (connection.drop(key) && connection.hears('watch')) connection.send({ t: 'unwatch', ...topic });
     connection.release(subscriber);
   };

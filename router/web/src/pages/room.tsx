@@ -1,122 +1,103 @@
-/** The room: one auction, live. */
+/** The room of a single auction. A lot that is still to be sold in a show leads to that show instead. */
+import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { formatMoney } from '../core/money';
+import { hasLost, type Told } from '../core/order';
+import { refetcher } from '../core/refetch';
 import { href } from '../core/routes';
-import { rushWords } from '../core/terms';
+import { asLot, type Show, wonBy } from '../core/show';
 import type { Auction } from '../core/types';
-import { locale, reason, t, tn } from '../i18n';
-import { isModerator, users } from '../net/session';
+import { t } from '../i18n';
+import { call, isFinalRefusal } from '../net/api';
+import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
-import { Bidders } from '../ui/admission';
-import { BidPanel } from '../ui/bidpanel';
-import { Chat } from '../ui/chat';
-import { CountdownView } from '../ui/countdown';
-import { Gallery } from '../ui/gallery';
-import { Back, Eye } from '../ui/icons';
-import { LinkState } from '../ui/link';
-import { BidLog, sellerName } from '../ui/log';
-import { Reactions } from '../ui/reactions';
-import { Player, Replay, type Watched } from '../ui/replay';
-import { Video } from '../ui/video';
+import { coverOf } from '../ui/cover';
+import { OrderCard } from '../ui/order';
+import { ItemDetails, TechnicalDetails } from '../ui/room/details';
+import { LotDock, studioPathOf } from '../ui/room/dock';
+import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
+import { Player, ReplayButtons, SaleRecord, useRecordings, type Watched } from '../ui/room/replay';
+import { Celebration, Outcome } from '../ui/room/result';
+import { Video } from '../ui/room/video';
 import { WatchStar } from '../ui/watch';
 import Missing from './missing';
-import '../styles/room.css';
 
-/** How long a passing remark stays. */
-const NOTICE_MS = 5_000;
-
-export default function RoomPage({ id = '' }: { id?: string }) {
+export default function RoomPage({ id = '' }: { id?: string }): VNode {
   const room = useMemo(() => new Room(id), [id]);
   useEffect(() => () => room.end(), [room]);
   const auction = room.auction.value;
-  const [again, watchAgain] = useState<Watched>();
+  // A lot has no stream of its own, and is a private draft until it starts.
+  const show = useShowOf(id, auction ? auction.stream == null : room.missing.value);
+  const leadsToShow = show != null && show.phase !== 'ended' && auction?.phase !== 'closed';
   useEffect(() => {
-    document.title = auction ? `${auction.title} · Rushroom` : 'Rushroom';
-  }, [auction?.title]);
-  const problem = room.notice.value;
+    if (leadsToShow) navigate(href({ page: 'show', id: show.id }), { replace: true });
+  }, [leadsToShow]);
+  if (auction) return <AuctionRoom room={room} auction={auction} show={show ?? undefined} />;
+  return room.missing.value && show !== undefined && !leadsToShow ? <Missing /> : <RoomLoading room={room} />;
+}
+
+/** The show that an auction belongs to: `null` for none, and `undefined` until that is known. */
+function useShowOf(id: string, mayBeLot: boolean): Show | null | undefined {
+  const [show, setShow] = useState<Show | null | undefined>(undefined);
+  const isWanted = mayBeLot && show === undefined;
   useEffect(() => {
-    if (!problem) return undefined;
-    const timer = window.setTimeout(() => {
-      room.notice.value = undefined;
-    }, NOTICE_MS);
-    return () => window.clearTimeout(timer);
-  }, [problem]);
-  if (room.missing.value && !auction) return <Missing />;
-  if (!auction) {
-    return (
-      <div class="loading">
-        <h1 tabIndex={-1} class="quiet">{t('room.loading')}</h1>
-        <p role="status"><span class="spinner" aria-hidden="true" />{t('room.loading')}…</p>
-        <LinkState room={room} />
-      </div>
-    );
-  }
-  const { events, viewers } = room.feed.value;
-  const own = users.seller.value?.id === auction.seller;
-  return (
-    <div class="room" data-testid="room" data-phase={auction.phase} data-seq={auction.seq} data-bids={auction.bids}>
-      <div class="room-head">
-        <a class="back" href="/"><Back />{t('room.back')}</a>
-        <LinkState room={room} />
-      </div>
-      <div class="stage">
-        {again ? <Player key={again.tape.playlist} watched={again} title={auction.title} /> : <Video auction={auction} room={room} />}
-        <div class="title-line">
-          <h1 tabIndex={-1}>{auction.title}</h1>
-          <p class="sub">
-            <span>{t('room.seller')} <strong>{sellerName(auction.seller)}</strong></span>
-            <span class="watching"><Eye />{tn('room.viewers', viewers)}</span>
-            {!own && <WatchStar id={auction.id} />}
-          </p>
-          {auction.again_of != null && <p class="sub"><a href={href({ page: 'room', id: auction.again_of })} data-testid="earlier-auction">{t('room.again')}</a></p>}
-        </div>
-        <Gallery goods={room.media.value} />
-        {auction.phase !== 'closed' && <Reactions room={room} />}
-        {auction.phase === 'closed' && <Replay auction={auction} me={room.me.value?.id} watched={again} watch={watchAgain} />}
-      </div>
-      <aside class="desk" aria-label={t('room.price')}>
-        <div class="panel desk-panel">
-          <CountdownView room={room} />
-          {own && auction.phase !== 'closed' && <p class="banner">{t('room.ownItem')} <a href={`/studio/${auction.id}`}>{t('room.toStudio')}</a></p>}
-          <BidPanel room={room} />
-        </div>
-        {problem && <p class="banner warn" role="status" data-testid="notice">{reason(problem.code, problem)}</p>}
-        <Chat room={room} />
-        {isModerator.value && <Bidders auction={auction} />}
-      </aside>
-      <div class="below">
-        <BidLog auction={auction} events={events} me={room.me.value?.id} />
-        <About auction={auction} />
-      </div>
+    if (!isWanted) return undefined;
+    const fetcher = refetcher(async (signal) => {
+      try {
+        setShow((await (await call(`/api/v1/auctions/${id}/show`, { signal })).json()) as Show);
+      } catch (caught) {
+        if (!isFinalRefusal(caught)) throw caught;
+        setShow(null);
+      }
+    });
+    fetcher.run();
+    return fetcher.stop;
+  }, [id, isWanted]);
+  return show;
+}
+
+function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; show: Show | undefined }): VNode {
+  const [panel, setPanel] = useState<Panel | undefined>(undefined);
+  const [watched, watch] = useState<Watched | undefined>(undefined);
+  const isClosed = auction.phase === 'closed';
+  const found = useRecordings(auction.id, isClosed, { seq: auction.seq, isSold: auction.outcome === 'sold', hadStream: auction.stream != null || show !== undefined });
+  const me = room.me.value?.id;
+  const cover = coverOf(room.media.value ?? []);
+  const showLink = show && <a class="link" href={href({ page: 'show', id: show.id })}>{t('room.toShow', { title: show.title })}</a>;
+  const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={auction.title} />
+    : <Video room={room} title={auction.title} cover={cover} isUp={auction.stream != null && !isClosed && auction.phase !== 'draft'} />;
+  const dock = isClosed ? (
+    <div class="dock-stack">
+      <Result key={me} room={room} auction={auction} />
+      <ReplayButtons found={found} watched={watched} onWatch={watch} />
+      {showLink}
     </div>
+  ) : <LotDock room={room} auction={auction} cover={cover} studioPath={studioPathOf(auction.id, false)} onDetails={() => setPanel('details')} />;
+  const details = (
+    <>
+      <ItemDetails room={room} auction={auction}>{me !== auction.seller && <WatchStar id={auction.id} />}</ItemDetails>
+      {found?.receipt && <SaleRecord receipt={found.receipt} id={auction.id} me={me} />}
+      <TechnicalDetails channel={room} lot={room} />
+    </>
+  );
+  const state = { 'data-lot': auction.id, 'data-phase': auction.phase, 'data-seq': auction.seq, 'data-bids': auction.bids };
+  return (
+    <RoomLayout room={room} kind="auction" title={auction.title} seller={auction.seller} state={state} stage={stage} dock={dock} details={details} panel={panel} onPanel={setPanel}>
+      {!watched && <Celebration key={me} wins={wonBy([{ ...asLot(auction), cover: cover ?? null }], me)} isShowRunning={false} />}
+    </RoomLayout>
   );
 }
 
-function About({ auction }: { auction: Auction }) {
+/** The outcome, and the order for those whom it concerns. */
+function Result({ room, auction }: { room: Room; auction: Auction }): VNode {
+  const [order, setOrder] = useState<Told>(undefined);
+  const me = room.me.value?.id;
+  const role = me === auction.seller || me === auction.leader ? 'party' : room.ownBids.value.hasBid ? 'bidder' : 'viewer';
   return (
-    <section class="panel about">
-      {auction.description !== '' && (
-        <>
-          <h2>{t('room.about')}</h2>
-          <p class="prose">{auction.description}</p>
-        </>
-      )}
-      <h2>{t('room.rules')}</h2>
-      <Rules auction={auction} />
-    </section>
-  );
-}
-
-export function Rules({ auction }: { auction: Auction }) {
-  const { rush, soft_close: soft } = auction;
-  const words = rush && rushWords(rush);
-  return (
-    <ul class="rules">
-      {words && <li>{t('room.rule.rush', { per: words.perPercent, most: words.most, floor: words.floorS })}</li>}
-      {!rush && !soft && <li>{t('room.rule.fixed')}</li>}
-      {auction.buy_now != null && <li>{t('room.rule.buyNow', { amount: formatMoney(auction.buy_now, auction.currency, locale.value) })}</li>}
-      {auction.approval && <li>{t('room.rule.approval')}</li>}
-      {soft && <li>{t('room.rule.soft', { window: soft.window_ms / 1000, reset: soft.reset_to_ms / 1000, n: soft.extensions_max })}</li>}
-    </ul>
+    <>
+      <Outcome lot={asLot(auction)} me={me} isForfeited={me !== undefined && hasLost(order, me)} />
+      {auction.cancel_reason && <p class="muted small" data-testid="why">{t('room.cancelledWhy', { why: auction.cancel_reason })}</p>}
+      {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} role={role} onChange={setOrder} />}
+      {role !== 'party' && !order && <a class="button" href="/">{t('room.browse')}</a>}
+    </>
   );
 }

@@ -1,28 +1,34 @@
 /**
- * A room: the shell around the pure parts. It feeds messages to `feed`, readings to `countdown`, taps to `bids`, and
- * carries out what they ask for. Pages read its signals and call `bid`, `say`.
+ * One auction, stand-alone or as a lot of a show. This is the I/O shell around the pure `feed`, `countdown` and `bids`
+ * modules: it passes them frames and taps, and performs their effects.
  */
 import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import * as bids from '../core/bids';
 import { Countdown } from '../core/countdown';
 import * as feed from '../core/feed';
-import { freshId, learnName } from '../core/names';
+import { freshId } from '../core/names';
 import { refetcher } from '../core/refetch';
-import type { Auction, AuctionEvent, Feeling, Good, Problem, ServerMessage } from '../core/types';
+import { NO_OWN_BIDS, standingOf } from '../core/standing';
+import type { Auction, AuctionEvent, ChatLine, Good, Problem, ServerMessage } from '../core/types';
 import { getAuction, getSnapshot, listEvents, listGoods } from '../net/api';
 import type { DelayMeter } from '../net/delay';
-import { connect, type Connection, type Subscriber } from '../net/socket';
-import { type Hat, session } from '../net/session';
+import type { Hat } from '../net/session';
 import { watch } from '../net/watch';
-import { hearNames } from './names';
+import { Channel } from './channel';
+import { OwnBidsTracker } from './ownbids';
+
+/** What a lot needs from its show, which owns the join, the video and the chat. */
+export interface LotHost {
+  meter: ReadonlySignal<DelayMeter | undefined>;
+  rejoin(): void;
+  announce(lines: ChatLine[]): void;
+}
 
 export interface Shown { event: AuctionEvent; key: number; leftBefore: number | undefined; fromLeader: string | undefined }
 
 const TICK_MS = 250;
 /** Events of history that a page wants to show. */
 const HISTORY = 50;
-/** A join that was refused (a draft is not open yet; its shard may be electing) is tried again. */
-const REJOIN_MS = 1_500;
 /** A reading of the clock says when a bid is first sent for so long. */
 const TOLD_MS = 60_000;
 /** So long a crowd takes to ask why an auction was called off. */
@@ -34,77 +40,85 @@ const LAST_SECONDS_MS = 15_000;
 /** For nodes that do not push an item's media. */
 const MEDIA_POLL_MS = 20_000;
 
-export class Room {
-  readonly feed = signal<feed.Feed>(feed.newFeed(''));
+export class Room extends Channel {
   readonly bids = signal<bids.Bids>(bids.noBids);
   readonly held = signal(false);
   readonly clockKnown = signal(false);
   readonly clockErr = signal<number | undefined>(undefined);
   /** The newest event that came while we watched: what animations hang on. */
   readonly shown = signal<Shown | undefined>(undefined);
-  readonly missing = signal(false);
-  readonly notice = signal<Problem | undefined>(undefined);
   readonly auction = computed(() => this.feed.value.auction);
+  readonly seller = computed(() => this.auction.value?.seller);
+  readonly isOver = computed(() => this.auction.value?.phase === 'closed');
   readonly pending = computed(() => bids.pending(this.bids.value));
   readonly latest = computed(() => bids.latest(this.bids.value));
   /** Whether our newest accepted bid is missing from the feed so far. A verdict can be ahead of the next `state`. */
   readonly isBehind = computed(() => this.#ownSeq.value > (this.auction.value?.seq ?? 0));
+  readonly ownBids = computed(() => this.#tracker.value?.own.value ?? NO_OWN_BIDS);
+  readonly standing = computed(() => {
+    const newest = this.isBehind.value ? this.bids.value.list.findLast((bid) => bid.status === 'accepted')?.verdict : undefined;
+    return standingOf(newest ?? this.auction.value ?? { price: 0 }, this.me.value?.id, this.ownBids.value);
+  });
   /** The item's images and videos, for viewers. */
   readonly media = signal<Good[] | undefined>(undefined);
-  /** Counts the nodes that sent us elsewhere since we entered. */
-  readonly moves: ReadonlySignal<number>;
   readonly countdown = new Countdown();
-  /** Told of what the video's delay needs to know, while there is a video. */
-  meter: DelayMeter | undefined;
-  readonly connection: Connection;
-  readonly me = computed(() => session(this.hat).value?.user);
+  #host: LotHost | undefined;
   #ownSeq = signal(0);
-  #subscriber: Subscriber;
   #unwatchMedia: (() => void) | undefined;
   #timer: number;
-  #rejoin = 0;
   #bidder: string | undefined;
-  #unwatch: () => void;
+  #tracker = signal<OwnBidsTracker | undefined>(undefined);
+  #unwatchUser: () => void;
   #shownCount = 0;
   #askedWhy = false;
   #told: { now: number; at: number } | undefined;
-  #chatWaiting = new Map<string, string>();
 
-  constructor(readonly id: string, readonly hat: Hat = 'bidder') {
-    this.feed.value = feed.newFeed(id);
-    this.#subscriber = {
-      opened: () => this.#opened(),
-      closed: () => this.#closed(),
-      message: (message) => this.#message(message),
-      isUrgent: () => this.#isUrgent(),
-      // The seller and bidders come back first.
-      crowd: () => (hat === 'seller' || this.latest.peek() ? 0 : this.feed.peek().viewers),
-    };
-    this.connection = connect(hat, this.#subscriber);
-    this.connection.hold(`room/${id}`);
-    const movesBefore = this.connection.moves.peek();
-    this.moves = computed(() => this.connection.moves.value - movesBefore);
+  constructor(id: string, hat: Hat = 'bidder', host?: LotHost) {
+    super(id, hat);
+    this.#host = host;
     // A bid's id counts once per bidder: what one identity has open must never go out as another's.
-    this.#unwatch = this.me.subscribe((user) => {
+    this.#unwatchUser = this.me.subscribe((user) => {
       if (user?.id === this.#bidder) return;
       this.#bidder = user?.id;
       this.bids.value = bids.restore(this.#stored(), performance.now());
+      this.#tracker.peek()?.end();
+      this.#tracker.value = user && hat === 'bidder' ? new OwnBidsTracker(id, user.id) : undefined;
+      this.#refreshOwnBids();
     });
     this.#timer = window.setInterval(() => this.#tick(), TICK_MS);
   }
 
-  end(): void {
+  override end(): void {
     window.clearInterval(this.#timer);
-    window.clearTimeout(this.#rejoin);
-    this.#unwatch();
+    this.#unwatchUser();
+    this.#tracker.peek()?.end();
     this.#unwatchMedia?.();
-    if (this.connection.drop(`room/${this.id}`)) this.connection.send({ t: 'leave', a: this.id });
-    this.connection.release(this.#subscriber);
+    super.end();
   }
 
-  #isUrgent(): boolean {
-    if (this.pending.peek() || this.#chatWaiting.size > 0) return true;
+  protected override isUrgent(): boolean {
+    if (this.pending.peek()) return true;
     return this.auction.peek()?.phase === 'live' && (this.hat === 'seller' || (this.left() ?? Infinity) < LAST_SECONDS_MS);
+  }
+
+  protected override hasPriority(): boolean {
+    return this.latest.peek() !== undefined;
+  }
+
+  #refreshOwnBids(): void {
+    if ((this.auction.peek()?.bids ?? 0) > 0) this.#tracker.peek()?.refresh();
+  }
+
+  /** Looks for the user's bids among new events. One that this tab did not place may have changed their max bid. */
+  #trackOwnBids(before: feed.Feed, { auction, events }: feed.Feed): void {
+    const me = this.#bidder;
+    if (me === undefined) return;
+    const own = events.filter(({ ty, actor, seq }) => (ty === 'bid' || ty === 'raise') && actor === me && seq > before.offset);
+    // State mode may skip the bid with which the user took the lead.
+    const newestSeq = own.at(-1)?.seq ?? (auction?.leader === me && before.auction?.leader !== me ? auction.seq : undefined);
+    if (newestSeq === undefined) return;
+    this.#tracker.peek()?.learn({ hasBid: true, max: 0 });
+    if (!this.pending.peek() && newestSeq > this.#ownSeq.peek()) this.#refreshOwnBids();
   }
 
   #watchMedia(): () => void {
@@ -137,27 +151,26 @@ export class Room {
     return this.#told && performance.now() - this.#told.at < TOLD_MS ? this.#told.now : undefined;
   }
 
-  react(kind: Feeling): void {
-    if (this.connection.hears('react')) this.connection.send({ t: 'react', a: this.id, kind });
-  }
-
-  say(text: string): void {
-    const id = freshId();
-    this.#chatWaiting.set(id, text);
-    this.connection.send({ t: 'chat', a: this.id, id, text });
-  }
-
-  #opened(): void {
-    this.#join();
+  protected override opened(): void {
+    if (!this.#host) this.join();
     this.#keep(bids.reconnected(this.bids.value, performance.now()));
-    // A line's id makes it the same line however often it is sent.
-    for (const [id, text] of this.#chatWaiting) this.connection.send({ t: 'chat', a: this.id, id, text });
   }
 
-  #join(): void {
+  protected override join(): void {
     const step = feed.join(this.feed.value);
     this.feed.value = step.feed;
     this.#effects(step.effects);
+  }
+
+  protected override joinRefused(problem: Problem): void {
+    super.joinRefused(problem);
+    if (problem.code !== 'not_found' && this.feed.value.epoch === undefined) void this.#peek();
+  }
+
+  /** Where a join can resume this auction's feed. */
+  resumePoint(): { epoch: number; offset: number } | undefined {
+    const { epoch, offset } = this.feed.peek();
+    return epoch === undefined ? undefined : { epoch, offset };
   }
 
   #read(): Promise<Auction> {
@@ -207,8 +220,7 @@ export class Room {
     }
   }
 
-  #closed(): void {
-    window.clearTimeout(this.#rejoin);
+  protected override closed(): void {
     this.countdown.disconnected();
     this.clockKnown.value = false;
   }
@@ -247,7 +259,8 @@ export class Room {
       if (effect.do === 'join') {
         const { do: _, ...from } = effect;
         // The seller's console keeps every event.
-        this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' && { mode: 'state' }) });
+        if (this.#host) this.#host.rejoin();
+        else this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' && { mode: 'state' }) });
       } else {
         this.#shownCount += 1;
         const leftBefore = this.left();
@@ -269,19 +282,21 @@ export class Room {
   #hammer(ct: number): void {
     const now = this.connection.edgeTime();
     const reading = now === undefined ? undefined : this.countdown.reading(now);
-    if (now !== undefined && reading !== undefined && !this.countdown.isHeld) this.meter?.hammer(now - (reading - ct));
+    if (now !== undefined && reading !== undefined && !this.countdown.isHeld) (this.#host ?? this).meter.peek()?.hammer(now - (reading - ct));
   }
 
-  #message(message: ServerMessage): void {
-    this.meter?.message(message);
-    if (message.t === 'names') hearNames(message.names);
-    const step = feed.reduce(this.feed.value, message);
+  protected override receive(message: ServerMessage): void {
+    const before = this.feed.value;
+    const step = feed.reduce(before, message);
+    // A rejoin reads the feed's new position.
+    this.feed.value = step.feed;
     this.#effects(step.effects);
-    if (step.feed !== this.feed.value) {
-      this.feed.value = step.feed;
+    if (step.feed.chat !== before.chat) this.#host?.announce(step.feed.chat.filter((line) => !before.chat.includes(line)));
+    if (step.feed !== before) {
       const auction = step.feed.auction;
       if (auction) {
         this.missing.value = false;
+        this.#trackOwnBids(before, step.feed);
         if (this.hat === 'bidder' && auction.phase !== 'draft') this.#unwatchMedia ??= this.#watchMedia();
         this.countdown.rule(auction.phase, auction.ends_at ?? undefined, auction.left_ms ?? undefined);
       }
@@ -292,6 +307,7 @@ export class Room {
       this.countdown.held();
       // After a restore, the feed may never reach it.
       this.#ownSeq.value = 0;
+      this.#refreshOwnBids();
       if (this.hat === 'seller' && message.offset > 0 && (message.recent ?? []).length === 0) void this.#history(message.epoch, message.offset);
     }
     if (message.t === 'clock' && message.a === this.id) {
@@ -305,34 +321,13 @@ export class Room {
       if (verdict?.ok) this.#ownSeq.value = Math.max(this.#ownSeq.peek(), verdict.seq);
       const next = bids.answer(this.bids.value, message.id, { ...(verdict && { verdict }), ...(problem && { problem }) }, performance.now());
       this.#keep({ bids: next, send: [] });
-    } else if (message.t === 'chat') {
-      learnName(message.chat.from, message.chat.name);
-      this.#chatWaiting.delete(message.chat.id);
-    } else if (message.t === 'problem') {
-      this.#problem(message);
+      this.#tracker.peek()?.learn({ hasBid: next.list.some((bid) => bid.status === 'accepted'), max: bids.maximum(next) ?? 0 });
+    } else if (message.t === 'problem' && message.id && this.bids.value.list.some(({ id }) => id === message.id)) {
+      this.#keep({ bids: bids.answer(this.bids.value, message.id, { problem: message.problem }, performance.now()), send: [] });
     } else if (message.t === 'pong') {
       const best = this.connection.clock.best(performance.now());
       const edge = this.countdown.errMs;
       this.clockErr.value = best && edge !== undefined ? best.errMs + edge : undefined;
     }
-  }
-
-  #problem({ problem, a, id }: Extract<ServerMessage, { t: 'problem' }>): void {
-    // Notices join other auctions on the same socket.
-    if (a != null && a !== this.id) return;
-    if (id && this.bids.value.list.some((b) => b.id === id)) {
-      this.#keep({ bids: bids.answer(this.bids.value, id, { problem }, performance.now()), send: [] });
-      return;
-    }
-    if (id) this.#chatWaiting.delete(id);
-    if (id || a !== this.id) {
-      this.notice.value = problem;
-      return;
-    }
-    // Without an id of a command it is about the join.
-    if (problem.code === 'not_found') this.missing.value = true;
-    else if (this.feed.value.epoch === undefined) void this.#peek();
-    window.clearTimeout(this.#rejoin);
-    this.#rejoin = window.setTimeout(() => this.connection.isOpen && this.#join(), REJOIN_MS * (0.75 + Math.random() / 2));
   }
 }

@@ -1,191 +1,164 @@
-/** The chat of a room. Follows the newest line unless the reader has scrolled up. Who keeps order has a menu at each line. */
-import { Fragment } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+/** The chat of an auction or show. It follows the newest message unless the reader has scrolled up. */
+import { Fragment, type VNode } from 'preact';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { hue } from '../core/names';
-import { formatMoney } from '../core/money';
-import type { ChatLine, House } from '../core/types';
-import { locale, reason, t, when } from '../i18n';
-import { type ChatOrder, chatRules, letIn, listNames, orderChat, pastChat, problemOf } from '../net/api';
+import type { AuctionEvent, ChatLine } from '../core/types';
+import { money, reason, t, when } from '../i18n';
+import { pastChat } from '../net/api';
 import { isModerator } from '../net/session';
-import { findNames } from '../state/names';
-import type { Room } from '../state/room';
+import { type Channel, OUTBOX_MAX } from '../state/channel';
+import { openSignIn } from '../state/chrome';
+import { Down, Gavel, More, Send, Shield } from './icons';
 import { personName } from './log';
-import { SignIn } from './signin';
+import { ChatSettings, LineActions } from './moderation';
+import '../styles/chat.css';
 
-const MAX = 300;
-const QUIET_MIN = 10;
-/** Seconds between two lines of one person. */
-const PACES = [0, 5, 30, 120];
+const MESSAGE_MAX = 300;
+/** Within this distance of the end, the list keeps following new messages. */
+const FOLLOW_PX = 40;
+const REFUSAL_VISIBLE_MS = 8_000;
+/** Archive pages to skip through in search of a message that is not on screen yet. */
+const ARCHIVE_PAGES = 5;
 
-export function Chat({ room }: { room: Room }) {
-  const { chat, chatBreaks, auction, house } = room.feed.value;
-  const [text, setText] = useState('');
-  const box = useRef<HTMLDivElement>(null);
-  const pinned = useRef(true);
+const lineKey = (line: { chat_epoch: number; cseq: number }): string => `${line.chat_epoch}/${line.cseq}`;
+
+export function Chat({ room, overlay = false }: { room: Channel; overlay?: boolean }): VNode {
+  const { chat, chatBreaks, house } = room.feed.value;
+  const outbox = room.outbox.value;
   const me = room.me.value;
-  const owns = me !== undefined && (me.id === auction?.seller || isModerator.value);
-  const keeps = owns || (me !== undefined && house?.hosts.includes(me.id) === true);
-  useEffect(() => {
-    if (box.current && pinned.current) box.current.scrollTop = box.current.scrollHeight;
-  }, [chat]);
-  const send = (event: Event) => {
-    event.preventDefault();
-    const line = text.trim();
-    if (line === '') return;
-    room.say(line);
-    setText('');
-    pinned.current = true;
+  const list = useRef<HTMLDivElement>(null);
+  const [isFollowing, setFollowing] = useState(true);
+  const [selected, select] = useState<ChatLine | undefined>(undefined);
+  const canBan = me !== undefined && (me.id === room.seller.value || isModerator.value);
+  const canModerate = canBan || (me !== undefined && house?.hosts.includes(me.id) === true);
+  const scrollToEnd = () => list.current?.scrollTo(0, list.current.scrollHeight);
+  useLayoutEffect(() => void (isFollowing && scrollToEnd()), [chat, outbox, isFollowing]);
+  useLayoutEffect(() => {
+    if (!isFollowing || !list.current) return undefined;
+    const resizes = new ResizeObserver(scrollToEnd);
+    resizes.observe(list.current);
+    return () => resizes.disconnect();
+  }, [isFollowing]);
+  const scrolledTo = useRef(0);
+  const onScroll = ({ scrollHeight, scrollTop, clientHeight }: HTMLElement) => {
+    if (scrollHeight - scrollTop - clientHeight < FOLLOW_PX) setFollowing(true);
+    else if (scrollTop < scrolledTo.current) setFollowing(false);
+    scrolledTo.current = scrollTop;
   };
   return (
-    <section class="panel chat-panel" aria-labelledby="chat-title">
-      <h2 id="chat-title">{t('room.chat')}</h2>
-      {house?.pinned && <p class="banner pinned" data-testid="pinned">{house.pinned}</p>}
-      {keeps && auction?.phase !== 'closed' && <Order room={room} />}
-      <div class="chat" role="log" aria-live="off" aria-labelledby="chat-title" tabIndex={0} ref={box} data-testid="chat"
-        onScroll={(e) => {
-          const el = e.currentTarget;
-          pinned.current = el.scrollHeight - el.scrollTop - el.clientHeight < 40;
-        }}>
-        <Earlier room={room} />
+    <section class={overlay ? 'chat-panel overlay' : 'chat-panel'} aria-label={t('room.chat')}>
+      {house?.pinned && <p class="chat-pinned" data-testid="pinned"><strong>{t('chat.pinned')}</strong> {house.pinned}</p>}
+      <div class="chat" role="log" aria-live="off" aria-label={t('chat.messages')} tabIndex={0} ref={list} data-testid="chat" onScroll={(event) => onScroll(event.currentTarget)}>
+        <Archive room={room} onOpen={() => setFollowing(false)} />
         <ol>
-        {chat.length === 0 && <li class="empty small">{t('room.chatEmpty')}</li>}
-        {chat.map((line) => {
-          const key = `${line.chat_epoch}/${line.cseq}`;
-          if (line.bid) return <li key={key} class="told" data-bid={line.bid.seq}>{t(line.bid.actor === me?.id ? 'log.bidYou' : 'log.bid', { name: personName(line.bid.actor, me?.id), amount: formatMoney(line.bid.amount ?? line.bid.price, auction?.currency ?? 'KRW', locale.value) })}</li>;
-          return (
-            <Fragment key={key}>
-              {chatBreaks.includes(key) && <li class="chat-break">{t('room.chatBreak')}</li>}
-              <li class={`${line.from === me?.id ? 'mine' : ''} ${line.loud ? 'loud' : ''}`}>
-                <span class={`who tint-${Math.floor(hue(line.from) / 60)}`}>{line.name}{line.from === auction?.seller && <span class="badge plain tiny">{t('room.seller')}</span>}</span>
-                <span class="said">{line.text}</span>
-                {keeps && <Menu room={room} line={line} owns={owns} />}
+          {chat.length === 0 && outbox.length === 0 && !room.isOver.value && <li class="chat-note">{t('room.chatEmpty')}</li>}
+          {chat.map((line) => (line.bid ? <BidLine key={`${line.id}/${line.cseq}`} bid={line.bid} currency={line.currency ?? ''} me={me?.id} /> : (
+            <Fragment key={lineKey(line)}>
+              {chatBreaks.includes(lineKey(line)) && <li class="chat-note">{t('room.chatBreak')}</li>}
+              <li class={line.loud ? 'loud' : ''}>
+                <Message from={line.from} name={line.name} text={line.text} isSeller={line.from === room.seller.value} />
+                {canModerate && <button type="button" class="line-menu" aria-label={t('chat.menu', { name: line.name })} onClick={() => select(line)}><More /></button>}
               </li>
             </Fragment>
-          );
-        })}
+          )))}
+          {me && outbox.map(({ id, text }) => (
+            <li key={id} data-testid="chat-sending"><Message from={me.id} name={me.name} text={text} /> <span class="chat-sending">{t('chat.sending')}</span></li>
+          ))}
         </ol>
       </div>
-      {me ? (
-        <form class="row" onSubmit={send}>
-          <label class="quiet" for="chat-text">{t('room.chatPlaceholder')}</label>
-          <input id="chat-text" maxLength={MAX} autocomplete="off" placeholder={t('room.chatPlaceholder')} value={text} onInput={(e) => setText(e.currentTarget.value)} />
-          <button type="submit" class="button soft">{t('room.chatSend')}</button>
-        </form>
-      ) : room.hat === 'seller' ? <SignIn hat="seller" label={t('room.chatSignin')} /> : <p class="hint">{t('room.chatSignin')}</p>}
-      {house !== undefined && house.slow_s > 0 && <p class="hint" data-testid="slow">{t('chat.slow', { s: house.slow_s })}</p>}
+      {!isFollowing && <button type="button" class="button small ink chat-latest" onClick={() => setFollowing(true)}><Down />{t('chat.latest')}</button>}
+      <Composer room={room} canModerate={canModerate} onSend={() => setFollowing(true)} />
+      {selected && <LineActions room={room} line={selected} canBan={canBan} onClose={() => select(undefined)} />}
     </section>
   );
 }
 
-type Past = Awaited<ReturnType<typeof pastChat>>['items'][number];
+function Message({ from, name, text, isSeller = false }: { from: string; name: string; text: string; isSeller?: boolean }): VNode {
+  return (
+    <>
+      <bdi class="who" style={{ '--hue': hue(from) }}>{name}</bdi>
+      {isSeller && <span class="chat-host">{t('room.seller')}</span>}
+      <bdi class="said">{text}</bdi>
+    </>
+  );
+}
 
-/** What was said before the lines that the room remembers: from the archive, a page at a time. */
-function Earlier({ room }: { room: Room }) {
-  const [lines, setLines] = useState<Past[]>([]);
-  /** Where it goes on; `null`: there is no more. */
+function BidLine({ bid, currency, me }: { bid: AuctionEvent; currency: string; me: string | undefined }): VNode {
+  const values = { name: personName(bid.actor, me), amount: money(bid.amount ?? bid.price, currency) };
+  return <li class="chat-bid" data-bid={bid.seq}><Gavel />{t(bid.actor === me ? 'log.bidYou' : 'log.bid', values)}</li>;
+}
+
+function Composer({ room, canModerate, onSend }: { room: Channel; canModerate: boolean; onSend: () => void }): VNode {
+  const [text, setText] = useState('');
+  const [hasSettings, showSettings] = useState(false);
+  const refused = room.refusedLine.value;
+  const slowS = room.feed.value.house?.slow_s ?? 0;
+  useEffect(() => {
+    if (!refused) return undefined;
+    // A refused message returns to the field, unless the user is already typing the next one.
+    setText((typed) => typed || refused.text);
+    const timer = window.setTimeout(() => (room.refusedLine.value = undefined), REFUSAL_VISIBLE_MS);
+    return () => window.clearTimeout(timer);
+  }, [room, refused]);
+  if (!room.me.value) return <button type="button" class="chat-field" data-testid="room-signin" onClick={() => openSignIn({ hat: room.hat })}>{t('room.chatSignin')}</button>;
+  const send = (event: Event) => {
+    event.preventDefault();
+    if (text.trim() === '' || room.outbox.value.length >= OUTBOX_MAX) return;
+    room.say(text.trim());
+    setText('');
+    onSend();
+  };
+  return (
+    <>
+      {refused && <p class="banner bad chat-refused" role="alert" data-testid="notice">{reason(refused.problem.code, refused.problem)}</p>}
+      {slowS > 0 && <p class="chat-note" data-testid="slow">{t('chat.slow', { s: slowS })}</p>}
+      <div class="chat-compose">
+        <form onSubmit={send}>
+          <input id="chat-text" class="chat-field" maxLength={MESSAGE_MAX} autocomplete="off" enterkeyhint="send" aria-label={t('room.chatPlaceholder')} placeholder={t('room.chatPlaceholder')}
+            value={text} onInput={(event) => setText(event.currentTarget.value)} />
+          {/* Cancelling mousedown keeps the focus in the field, and so the keyboard open. */}
+          <button type="submit" class="icon-button" aria-label={t('room.chatSend')} onMouseDown={(event) => event.preventDefault()}><Send /></button>
+        </form>
+        {canModerate && !room.isOver.value && (
+          <button type="button" class="icon-button soft" aria-label={t('chat.settings')} data-testid="chat-settings" onClick={() => showSettings(true)}><Shield /></button>
+        )}
+      </div>
+      {hasSettings && <ChatSettings room={room} onClose={() => showSettings(false)} />}
+    </>
+  );
+}
+
+type ArchivedLine = Awaited<ReturnType<typeof pastChat>>['items'][number];
+
+/** Messages from before the live list, fetched from the archive a page at a time. */
+function Archive({ room, onOpen }: { room: Channel; onOpen: () => void }): VNode {
+  const [lines, setLines] = useState<ArchivedLine[]>([]);
+  /** The next page's cursor, or `null` after the last page. */
   const [next, setNext] = useState<string | null | undefined>(undefined);
-  const more = async () => {
-    const known = new Set([...room.feed.value.chat, ...lines].map((line) => `${line.chat_epoch}/${line.cseq}`));
+  const loadMore = async () => {
+    const known = new Set([...room.feed.value.chat, ...lines].map(lineKey));
     let cursor = next ?? undefined;
-    // The newest are those that are shown already.
-    for (let pages = 0; pages < 5; pages += 1) {
+    for (let pages = 0; pages < ARCHIVE_PAGES; pages += 1) {
       const page = await pastChat(room.id, room.hat, cursor);
-      const older = page.items.filter((line) => !known.has(`${line.chat_epoch}/${line.cseq}`)).reverse();
+      const older = page.items.filter((line) => !known.has(lineKey(line))).reverse();
+      if (older.length > 0) onOpen();
       setLines((before) => [...older, ...before]);
       setNext(page.next ?? null);
       cursor = page.next ?? undefined;
       if (older.length > 0 || cursor === undefined) return;
     }
   };
+  const mayHaveMore = next !== null && (room.isOver.value || room.feed.value.chat.some((line) => !line.bid));
   return (
-    <>
-      {next !== null && <button type="button" class="link small" data-testid="chat-earlier" onClick={() => void more().catch(() => undefined)}>{t('chat.earlier')}</button>}
+    <div class="chat-archive">
+      {mayHaveMore && <button type="button" class="link" data-testid="chat-earlier" onClick={() => void loadMore().catch(() => undefined)}>{t('chat.earlier')}</button>}
       {lines.length > 0 && (
         <ol data-testid="chat-past">
           {lines.map((line) => (
-            <li key={`${line.chat_epoch}/${line.cseq}`} class={line.gone_by == null ? '' : 'gone'} title={when(line.at_ms)}>
-              <span class={`who tint-${Math.floor(hue(line.from) / 60)}`}>{line.name || t('person.member')}</span>
-              <span class="said">{line.text}</span>
-            </li>
+            <li key={lineKey(line)} class={line.gone_by == null ? '' : 'gone'} title={when(line.at_ms)}><Message from={line.from} name={line.name || t('person.member')} text={line.text} /></li>
           ))}
         </ol>
       )}
-    </>
-  );
-}
-
-/** Has something done, and says why it isn't. */
-function useWork(): [(work: Promise<unknown>) => void, string] {
-  const [error, setError] = useState('');
-  const follow = (work: Promise<unknown>) => {
-    setError('');
-    work.catch((caught) => {
-      const problem = problemOf(caught);
-      setError(reason(problem.code, problem));
-    });
-  };
-  return [follow, error];
-}
-
-/** What holds for everybody. */
-function Order({ room }: { room: Room }) {
-  const [rules, setRules] = useState<House | undefined>(undefined);
-  const [text, setText] = useState('');
-  const [follow, error] = useWork();
-  const hear = (told: House) => {
-    setRules(told);
-    void findNames((told.quiet ?? []).map(({ who }) => who), listNames);
-  };
-  const say = (order: ChatOrder) => follow(orderChat(room.id, order, room.hat).then(hear));
-  const house = room.feed.value.house;
-  // All are told that something changed, and only who keeps order what it was.
-  useEffect(() => void chatRules(room.id, room.hat).then(hear, () => undefined), [room, house]);
-  const send = (order: ChatOrder) => {
-    if (text.trim() !== '') say(order);
-    setText('');
-  };
-  const pace = house?.slow_s ?? 0;
-  const [words, quiet] = [rules?.words ?? [], rules?.quiet ?? []];
-  return (
-    <div class="chat-order">
-      <label for="pace">{t('chat.pace')}</label>
-      <select id="pace" value={String(pace)} onChange={(e) => say({ kind: 'slow', s: Number(e.currentTarget.value) })}>
-        {[...new Set([...PACES, pace])].map((s) => <option key={s} value={s}>{s === 0 ? t('chat.paceFree') : t('chat.paceOf', { s })}</option>)}
-      </select>
-      {house?.pinned && <button type="button" class="link" onClick={() => say({ kind: 'pin', text: '' })}>{t('chat.unpin')}</button>}
-      <details class="keeper">
-        <summary>{t('chat.more')}</summary>
-        <label class="quiet" for="keeper-text">{t('chat.moreText')}</label>
-        <div class="row">
-          <input id="keeper-text" maxLength={MAX} autocomplete="off" placeholder={t('chat.moreText')} value={text} onInput={(e) => setText(e.currentTarget.value)} />
-          <button type="button" class="button soft" data-order="announce" onClick={() => send({ kind: 'announce', text })}>{t('chat.announce')}</button>
-          <button type="button" class="button soft" data-order="word" onClick={() => send({ kind: 'word', word: text, is: true })}>{t('chat.ban')}</button>
-        </div>
-        {words.length > 0 && <p class="hint" data-testid="words">{t('chat.banned')} {words.map((word) => <button key={word} type="button" class="link" aria-label={t('chat.unban', { word })} onClick={() => say({ kind: 'word', word, is: false })}>{word} ×</button>)}</p>}
-      </details>
-      {quiet.length > 0 && <p class="hint" data-testid="silenced">{t('chat.silenced')} {quiet.map(({ who, until_ms: until }) => {
-        const said = { name: personName(who, undefined), when: when(until) };
-        return <button key={who} type="button" class="link" aria-label={t('chat.speak', said)} onClick={() => say({ kind: 'quiet', who, minutes: 0 })}>{t('chat.silencedUntil', said)} ×</button>;
-      })}</p>}
-      {error && <p class="field-error" role="alert">{error}</p>}
     </div>
-  );
-}
-
-/** `owns`: who shuts people out of the whole auction, too; a seller's hosts see to the chat alone. */
-function Menu({ room, line, owns }: { room: Room; line: ChatLine; owns: boolean }) {
-  const [follow, error] = useWork();
-  const say = (order: ChatOrder) => follow(orderChat(room.id, order, room.hat));
-  const { chat_epoch, cseq, from, name, text } = line;
-  const others = from !== room.me.value?.id && from !== room.feed.value.auction?.seller;
-  return (
-    <details class="line-menu">
-      <summary aria-label={t('chat.menu', { name })}>⋯</summary>
-      <button type="button" class="link" data-order="delete" onClick={() => say({ kind: 'delete', chat_epoch, cseq })}>{t('chat.delete')}</button>
-      <button type="button" class="link" data-order="pin" onClick={() => say({ kind: 'pin', text })}>{t('chat.pin')}</button>
-      {others && <button type="button" class="link" data-order="quiet" onClick={() => say({ kind: 'quiet', who: from, minutes: QUIET_MIN })}>{t('chat.quiet', { min: QUIET_MIN })}</button>}
-      {others && owns && <button type="button" class="link" data-order="bar" onClick={() => follow(letIn(room.id, from, { standing: 'barred' }))}>{t('admission.bar')}</button>}
-      {error && <p class="field-error" role="alert">{error}</p>}
-    </details>
   );
 }

@@ -1,120 +1,102 @@
 /**
- * The countdown as drawn: digits and a bar, moved before each paint, straight in the DOM.
+ * The countdown's digits and bar, written straight to the DOM before each paint.
  *
- * A cut is shown three ways at once, so that nobody misses why the number jumped: the digits pulse, the lost part of
- * the bar stays for a moment in another colour, and a chip says how much ('−3.2 s'). With reduced motion the chip alone.
+ * When a bid cuts the time, the lost chunk breaks off the bar, the digits jolt and the lost seconds fly off. With
+ * reduced motion the chunk and the seconds appear without moving.
  */
+import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatLeft, spokenMark } from '../core/countdown';
-import { seconds, t, when } from '../i18n';
+import { t, when } from '../i18n';
 import type { Room } from '../state/room';
 import { announce } from './announce';
 import { useFrames } from './frame';
-import { Clock, Hold } from './icons';
+import { Bolt, Hold } from './icons';
+import { formatShift, formatSpan } from './words';
+import '../styles/countdown.css';
 
-const CHIP_MS = 2_600;
+const JUMP_VISIBLE_MS = 2_400;
 const URGENT_MS = 10_000;
+/** The bar moves in steps of about half a pixel, which looks smooth and saves most repaints. */
 const BAR_STEPS = 800;
 
+/** A change of the deadline, with the bar's length before and after it as shares of the whole. */
 interface Jump { key: number; ms: number; from: number; to: number }
 
-export function CountdownView({ room }: { room: Room }) {
+function clockText(leftMs: number | undefined): string {
+  if (leftMs === undefined) return '–:––';
+  const text = formatLeft(leftMs);
+  return text.includes(':') ? text : t('time.seconds', { s: text });
+}
+
+export function CountdownView({ room }: { room: Room }): VNode | null {
   const digits = useRef<HTMLSpanElement>(null);
   const bar = useRef<HTMLDivElement>(null);
-  const box = useRef<HTMLDivElement>(null);
   const last = useRef(Infinity);
-  const drawn = useRef(-1);
-  const [closing, setClosing] = useState(false);
+  const [stage, setStage] = useState<'calm' | 'urgent' | 'closing'>('calm');
   const auction = room.auction.value;
-  const running = auction?.phase === 'live';
-  const total = useRef(1);
-  if (auction) total.current = Math.max(1, auction.duration_ms);
+  const isRunning = auction?.phase === 'live';
+  const totalMs = Math.max(1, auction?.duration_ms ?? 1);
 
   useFrames(() => {
     const left = room.left();
     const span = digits.current;
     if (!span) return;
-    const text = left === undefined ? '–:––' : formatLeft(left);
+    const text = clockText(left);
     if (span.textContent !== text) span.textContent = text;
-    if (left === undefined) delete span.dataset.leftMs;
-    else {
-      span.dataset.held = String(room.countdown.isHeld);
-      span.dataset.leftMs = left.toFixed(1);
+    if (left === undefined) {
+      delete span.dataset.leftMs;
+      return;
     }
-    // Half a pixel at a time: as smooth to the eye as every frame, and a hundred times less to paint.
-    const share = Math.round(Math.min(1, (left ?? 0) / total.current) * BAR_STEPS) / BAR_STEPS;
-    if (bar.current && share !== drawn.current) bar.current.style.transform = `scaleX(${(drawn.current = share)})`;
-    box.current?.classList.toggle('urgent', left !== undefined && left < URGENT_MS && running);
-    if (left !== undefined && running) {
-      const mark = spokenMark(last.current, left);
-      if (mark !== undefined && Number.isFinite(last.current)) announce(t('say.left', { n: mark }));
-      last.current = left;
-      if ((left === 0) !== closing) setClosing(left === 0);
-    }
-  }, running === true, [room, auction?.phase, auction?.left_ms, closing]);
+    span.dataset.held = String(room.countdown.isHeld);
+    span.dataset.leftMs = left.toFixed(1);
+    const scale = `scaleX(${Math.round(Math.min(1, left / totalMs) * BAR_STEPS) / BAR_STEPS})`;
+    if (bar.current && bar.current.style.transform !== scale) bar.current.style.transform = scale;
+    setStage(!isRunning || left >= URGENT_MS ? 'calm' : left > 0 ? 'urgent' : 'closing');
+    if (!isRunning) return;
+    const mark = spokenMark(last.current, left);
+    if (mark !== undefined && Number.isFinite(last.current)) announce(t('say.left', { n: mark }));
+    last.current = left;
+  }, isRunning, [room, auction?.phase, auction?.left_ms, totalMs]);
 
-  const jump = useJump(room, total.current);
+  const jump = useJump(room, totalMs);
   if (!auction || auction.phase === 'closed') return null;
+  const isHeld = room.held.value && isRunning;
+  const isCut = jump !== undefined && jump.ms < 0;
+  const label = isRunning ? t(stage === 'closing' ? 'room.closing' : 'room.timeLeft')
+    : auction.phase === 'paused' ? t('room.paused')
+      : auction.start_at_ms == null ? t('room.notStarted') : t('room.startsAt', { when: when(auction.start_at_ms) });
   return (
-    <div class={`clock ${room.held.value ? 'held' : ''}`} ref={box}>
-      <p class="clock-label" id="clock-label"><Clock />{label(auction.phase, closing, auction.start_at_ms ?? undefined)}</p>
-      <div class="clock-line">
+    <div class={`clock ${stage} ${isHeld ? 'held' : ''}`} data-jolt={isCut ? jump.key % 2 : undefined}>
+      <div class="clock-face">
+        <p class="clock-label" id="clock-label">{label}</p>
         <div role="timer" aria-live="off" aria-labelledby="clock-label" class="digits" data-testid="countdown">
-          {running || auction.phase === 'paused'
-            ? <span key="run" ref={digits} class={jump ? 'pulse' : ''} data-jump={jump?.key} />
-            : <span key="rest">{formatLeft(auction.duration_ms)}</span>}
+          {isRunning || auction.phase === 'paused' ? <span key="running" ref={digits} /> : <span key="waiting">{formatSpan(auction.duration_ms)}</span>}
         </div>
-        {jump && (
-          <span key={jump.key} class={`chip ${jump.ms < 0 ? 'cut' : 'more'}`} data-testid="cut-chip">
-            {jump.ms < 0 ? t('room.cutChip', { s: seconds(-jump.ms) }) : t('room.extendChip', { s: seconds(jump.ms) })}
-          </span>
-        )}
+        {jump && <span key={jump.key} class={`clock-shift ${isCut ? 'cut' : 'more'}`} data-testid="cut-chip">{isCut && <Bolt />}{formatShift(jump.ms)}</span>}
       </div>
-      <div class="bar" aria-hidden="true">
-        <div class="bar-left" ref={bar} />
-        {jump && jump.from > jump.to && <Ghost key={jump.key} from={jump.from} to={jump.to} />}
+      <div class="clock-bar" aria-hidden="true">
+        <div class="clock-fill" ref={bar} />
+        {isCut && <div key={jump.key} class="clock-chunk" style={{ left: `${jump.to * 100}%`, width: `${(jump.from - jump.to) * 100}%` }} />}
       </div>
-      {room.held.value && running && <p class="held-note" role="status"><Hold /><strong>{t('room.held')}</strong> {t('room.heldWhy')}</p>}
+      {isHeld && <p class="held-note" role="status"><Hold />{t('room.held')}</p>}
     </div>
   );
 }
 
-/** The part of the bar that a cut took, fading. */
-function Ghost({ from, to }: { from: number; to: number }) {
-  const ref = useRef<HTMLDivElement>(null);
-  useEffect(() => {
-    if (!ref.current) return;
-    ref.current.style.left = `${to * 100}%`;
-    ref.current.style.width = `${(from - to) * 100}%`;
-  }, [from, to]);
-  return <div class="bar-ghost" ref={ref} />;
-}
-
-function label(phase: string, closing: boolean, startAt: number | undefined): string {
-  switch (phase) {
-    case 'live':
-      return closing ? t('room.closing') : t('room.timeLeft');
-    case 'paused':
-      return t('room.paused');
-    default:
-      return startAt === undefined ? t('room.notStarted') : t('room.startsAt', { when: when(startAt) });
-  }
-}
-
-/** The newest jump of the deadline, for as long as its chip is shown. */
-function useJump(room: Room, total: number): Jump | undefined {
+function useJump(room: Room, totalMs: number): Jump | undefined {
   const [jump, setJump] = useState<Jump | undefined>(undefined);
   const shown = room.shown.value;
   useEffect(() => {
-    if (!shown) return undefined;
-    const { event, key, leftBefore } = shown;
+    if (!shown) return;
+    const { event, key, leftBefore = 0 } = shown;
     const ms = event.ty === 'bid' ? (event.extended_ms ?? 0) - (event.cut_ms ?? 0) : event.ty === 'extend' ? (event.dms ?? 0) : 0;
-    if (ms === 0) return undefined;
-    const share = (left: number) => Math.min(1, Math.max(0, left / total));
-    const before = leftBefore ?? 0;
-    setJump({ key, ms, from: share(before), to: share(before + ms) });
-    const timer = window.setTimeout(() => setJump((now) => (now?.key === key ? undefined : now)), CHIP_MS);
-    return () => window.clearTimeout(timer);
+    const share = (left: number) => Math.min(1, Math.max(0, left / totalMs));
+    if (ms !== 0) setJump({ key, ms, from: share(leftBefore), to: share(leftBefore + ms) });
   }, [shown?.key]);
+  useEffect(() => {
+    const timer = jump && window.setTimeout(() => setJump(undefined), JUMP_VISIBLE_MS);
+    return () => window.clearTimeout(timer);
+  }, [jump]);
   return jump;
 }

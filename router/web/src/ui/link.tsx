@@ -1,17 +1,14 @@
-/** How the connection is: state, where to, and how exactly the clock is known. */
+/** The state of the page's socket. It is visible only while the socket is down. */
+import type { VNode } from 'preact';
 import { t } from '../i18n';
-import type { Room } from '../state/room';
+import type { Channel } from '../state/channel';
 
-export function LinkState({ room }: { room: Room }) {
+export function LinkState({ room }: { room: Channel }): VNode {
   const link = room.connection.link.value;
-  const node = room.connection.node.value;
-  const err = room.clockErr.value;
+  const isDown = link === 'retrying' || link === 'stopped';
   return (
-    <p class={`link-state link-${link}`} data-testid="link" data-link={link} data-node={node?.node}>
-      <span class="lamp" aria-hidden="true" />
-      <span role="status">{t(`link.${link}`)}</span>
-      {link === 'open' && node && <span class="faint">{t('link.via', { region: node.region, node: node.node })}</span>}
-      {link === 'open' && <span class="faint">{room.clockKnown.value && err !== undefined ? t('room.clockErr', { ms: Math.max(1, Math.ceil(err)) }) : t('room.syncing')}</span>}
+    <p class={isDown ? 'link-state badge warn' : 'quiet'} role="status" data-testid="link" data-link={link} data-node={room.connection.node.value?.node}>
+      {link === 'retrying' && <span class="spinner" aria-hidden="true" />}{t(`link.${link}`)}
     </p>
   );
 }

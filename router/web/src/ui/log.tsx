@@ -1,14 +1,15 @@
 /** The bid history: every event of the auction in words, newest first. */
 import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
-import { formatLeft } from '../core/countdown';
 import { fillGaps, gapsBefore, logRows, withPast } from '../core/feed';
 import { formatMoney } from '../core/money';
 import { isMember, nameTail } from '../core/names';
 import type { Auction, AuctionEvent } from '../core/types';
-import { locale, seconds, t, tn } from '../i18n';
+import { locale, t, tn } from '../i18n';
 import { listEvents } from '../net/api';
 import { shownName } from '../state/names';
+import { formatShift, formatSpan } from './words';
+import '../styles/log.css';
 
 const SHOWN = 60;
 /** So many more at a time, for whoever looks back. */
@@ -44,10 +45,10 @@ export function BidLog({ auction, events, me }: { auction: Auction; events: read
     }
   };
   return (
-    <section class="panel log-panel" aria-labelledby="log-title">
+    <section class="log-panel" aria-labelledby="log-title">
       <h2 id="log-title">{t('room.log')}</h2>
       {rows.length === 0 && <p class="empty small">{t('room.logEmpty')}</p>}
-      <div class="log" role="log" aria-live="off" aria-labelledby="log-title" tabIndex={0} data-testid="log">
+      <div class="log" role="log" aria-live="off" aria-labelledby="log-title" tabIndex={rows.length > 0 ? 0 : -1} data-testid="log">
         <ol>
           {rows.map((event, index) => (
             <Fragment key={event.seq}>
@@ -70,7 +71,7 @@ function Row({ auction, event, me }: { auction: Auction; event: AuctionEvent; me
       <span class="log-text">{words(auction, event, me)}</span>
       {event.ty === 'bid' && change !== 0 && (
         <span class={`log-cut ${change < 0 ? 'cut' : 'more'}`}>
-          {change < 0 ? t('room.cutChip', { s: seconds(-change) }) : t('room.extendChip', { s: seconds(change) })}
+          {formatShift(change)}
         </span>
       )}
     </li>
@@ -105,13 +106,13 @@ function words(auction: Auction, event: AuctionEvent, me: string | undefined): s
       if (event.actor != null && event.actor === me) return t('log.raiseYou');
       return t('log.raise', { name: personName(event.actor, me) });
     case 'pause':
-      return t('log.pause', { left: formatLeft(event.left_ms ?? 0) });
+      return t('log.pause', { left: formatSpan(event.left_ms ?? 0) });
     case 'resume':
       return t('log.resume');
     case 'extend':
-      return t('log.extend', { s: seconds(event.dms ?? 0) });
+      return t('log.extend', { time: formatSpan(event.dms ?? 0) });
     case 'held':
-      return t('log.held', { s: seconds(event.dms ?? 0) });
+      return t('log.held', { time: formatSpan(event.dms ?? 0) });
     case 'stream':
       return event.node == null ? t('log.streamDown') : t('log.streamUp');
     case 'close':

@@ -47,6 +47,8 @@ export async function person(browser, { lang = 'en', width = 1280, height = 800 
 }
 
 export async function signIn(page, hat, name) {
+  await page.waitForSelector(`#signin-${hat}, [data-testid=room-signin]`);
+  if (!(await page.$(`#signin-${hat}`))) await page.locator('[data-testid=room-signin]').first().click();
   await page.fill(`#signin-${hat}`, name);
   await page.click('.signin button[type=submit]');
 }

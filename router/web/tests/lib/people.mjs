@@ -66,25 +66,44 @@ export async function onAir(seller, source = 'test') {
 export async function enter(cluster, viewer, where, auction, name) {
   await viewer.page.goto(`${cluster.base(where)}/a/${auction.id}`);
   await viewer.page.waitForSelector(`${b.at('room')}[data-phase=live]`);
-  if (await viewer.page.$('#signin-bidder')) await b.signIn(viewer.page, 'bidder', name);
+  if (await viewer.page.$(b.at('room-signin'))) await b.signIn(viewer.page, 'bidder', name);
   await viewer.page.waitForSelector(b.at('bid-now'));
   await viewer.page.waitForSelector(`${b.at('link')}[data-link=open]`);
 }
 
+/** Opens a show at the node `where`, and signs in as `name` unless already signed in. */
+export async function enterShow(cluster, viewer, where, show, name) {
+  await viewer.page.goto(`${cluster.base(where)}/s/${show.id}`);
+  await viewer.page.waitForSelector(`${b.at('room')}[data-show]`);
+  if (await viewer.page.$(b.at('room-signin'))) await b.signIn(viewer.page, 'bidder', name);
+  await viewer.page.waitForSelector('#chat-text');
+}
+
+/** Brings the room's details on screen. Only a wide stand-alone room shows them from the start. */
+export async function details({ page }) {
+  await page.waitForSelector(b.at('room'));
+  if (!(await page.$(b.at('technical')))) await page.click(b.at('open-details'));
+  await page.waitForSelector(b.at('technical'));
+}
+
 /** One tap on 'bid the next amount'; gives the amount. */
 export async function tap(viewer) {
-  const button = viewer.page.locator(`${b.at('bid-now')}:not([disabled])`);
+  const button = viewer.page.locator(`${b.at('bid-now')}[data-state=ready]`);
   await button.waitFor();
   const amount = Number(await button.getAttribute('data-minor'));
   await button.click();
   return amount;
 }
 
-/** An amount of one's own, typed. */
-export async function custom(viewer, amount) {
-  await viewer.page.locator(`${b.at('bid-now')}:not([disabled])`).waitFor();
-  await viewer.page.fill('#amount', String(amount));
-  await viewer.page.press('#amount', 'Enter');
+/** Types a custom bid or, with `max`, a max bid. Confirms a large amount, but leaves the question about buying now open. */
+export async function custom({ page }, amount, { max = false } = {}) {
+  await page.waitForSelector(`${b.at('bid-now')}${max ? ':not([data-state=busy])' : '[data-state=ready]'}`);
+  if (!(await page.isVisible('#amount'))) await page.click(b.at('custom-bid'));
+  await page.setChecked('#max', max);
+  await page.fill('#amount', String(amount));
+  await page.press('#amount', 'Enter');
+  await page.waitForFunction(() => !document.querySelector('#amount')?.value || document.querySelector('#amount-error, [role=alertdialog]'));
+  if (await page.$(b.at('large-bid'))) await page.click(b.at('yes'));
   return amount;
 }
 

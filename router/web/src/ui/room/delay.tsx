@@ -1,8 +1,8 @@
 /** The picture's delay, part by part, over the picture: for whoever asks (the button, or the key D). */
 import { useEffect } from 'preact/hooks';
-import { LEGS } from '../core/delay';
-import { locale, t } from '../i18n';
-import type { DelayMeter } from '../net/delay';
+import { LEGS } from '../../core/delay';
+import { locale, t } from '../../i18n';
+import type { DelayMeter } from '../../net/delay';
 
 const ms = (value: number) => t('delay.ms', { ms: Math.round(value).toLocaleString(locale.value) });
 

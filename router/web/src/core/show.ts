@@ -1,0 +1,62 @@
+/** Views of a show's list of lots. */
+import type { Auction, Outcome } from './types';
+
+export interface Lot {
+  auction: string;
+  title: string;
+  cover?: string | null;
+  currency: string;
+  start_price: number;
+  duration_ms: number;
+  buy_now?: number | null;
+  status: 'queued' | 'skipped' | 'starting' | 'live' | 'closed';
+  outcome?: Outcome | null;
+  price?: number | null;
+  winner?: string | null;
+  winner_name?: string | null;
+  relisted_as?: string | null;
+}
+
+export interface Show {
+  id: string;
+  version: number;
+  seller: string;
+  seller_name?: string | null;
+  title: string;
+  description: string;
+  phase: 'upcoming' | 'live' | 'ended';
+  start_at_ms?: number | null;
+  created_at_ms: number;
+  live_at_ms?: number | null;
+  ended_at_ms?: number | null;
+  stream?: { node: number; id: string } | null;
+  cover?: string | null;
+  current: string | null;
+  last: string | null;
+  lots: Lot[];
+}
+
+/** The lots still to run, in order. */
+export const upcoming = (show: Show): Lot[] => show.lots.filter((lot) => lot.status === 'queued');
+
+export const lastClosed = (show: Show): Lot | undefined => show.lots.findLast((lot) => lot.status === 'closed');
+
+/** The lots that shoppers see. A lot's number is its position in this list. */
+export const listedLots = (show: Show): Lot[] => show.lots.filter((lot) => lot.status !== 'skipped');
+
+/** An auction in the form of a lot, so that stand-alone auctions and shows share one result view. */
+export function asLot(auction: Auction): Lot {
+  const { id, title, currency, start_price, duration_ms, phase, outcome, price, leader } = auction;
+  const lot = { auction: id, title, currency, start_price, duration_ms };
+  if (phase !== 'closed') return { ...lot, status: phase === 'live' || phase === 'paused' ? 'live' : 'queued' };
+  return { ...lot, status: 'closed', outcome: outcome ?? 'unsold', ...(outcome === 'sold' && { price, winner: leader ?? null }) };
+}
+
+/** The show with a lot's result, which can arrive on the lot's own feed before the show reports it. */
+export function withResult(show: Show, auction: Auction | undefined): Show {
+  if (auction?.phase !== 'closed') return show;
+  const lots = show.lots.map((lot) => (lot.auction === auction.id && lot.status !== 'closed' ? { ...lot, ...asLot(auction) } : lot));
+  return { ...show, lots, current: show.current === auction.id ? null : show.current };
+}
+
+export const wonBy = (lots: readonly Lot[], user: string | undefined): Lot[] => lots.filter((lot) => user !== undefined && lot.winner === user);

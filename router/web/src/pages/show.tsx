@@ -1,0 +1,109 @@
+/** The room of a show: the lobby, lot after lot with the results between them, and the replay once it has ended. */
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { lastClosed, listedLots, type Lot, type Show, upcoming, wonBy } from '../core/show';
+import { t, tn, when } from '../i18n';
+import { ShowRoom } from '../state/show';
+import { announce } from '../ui/announce';
+import { coverOf } from '../ui/cover';
+import { Trophy } from '../ui/icons';
+import { ItemDetails, TechnicalDetails } from '../ui/room/details';
+import { LotDock, SignInButton, studioPathOf } from '../ui/room/dock';
+import { type Panel, RoomLayout, RoomLoading } from '../ui/room/layout';
+import { LotList, UpNext } from '../ui/room/lots';
+import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
+import { Celebration, CheckoutLink, Outcome } from '../ui/room/result';
+import { Video } from '../ui/room/video';
+import Missing from './missing';
+
+export default function ShowPage({ id = '' }: { id?: string }): VNode {
+  const room = useMemo(() => new ShowRoom(id), [id]);
+  useEffect(() => () => room.end(), [room]);
+  const show = room.show.value;
+  if (show) return <ShowView room={room} show={show} />;
+  return room.missing.value ? <Missing /> : <RoomLoading room={room} />;
+}
+
+function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
+  const [panel, setPanel] = useState<Panel | undefined>(undefined);
+  const [watched, watch] = useState<Watched | undefined>(undefined);
+  const isEnded = show.phase === 'ended';
+  const found = useRecordings(show.id, isEnded, { hadStream: show.live_at_ms != null });
+  const me = room.me.value?.id;
+  const lot = room.lot.value;
+  const auction = lot?.auction.value;
+  const listed = listedLots(show);
+  const current = listed.find((one) => one.auction === show.current);
+  const wins = wonBy(show.lots, me);
+  const openLots = () => setPanel('lots');
+  useEffect(() => current && announce(t('say.lot', { title: current.title })), [current?.auction]);
+
+  const stage = watched ? <Player key={watched.tape.playlist} watched={watched} title={show.title} />
+    : <Video room={room} title={show.title} cover={current?.cover ?? show.cover} isUp={show.stream != null && !isEnded}>{show.phase === 'upcoming' && <Lobby show={show} />}</Video>;
+  const dock = isEnded ? <Ended show={show} wins={wins} onLots={openLots}><ReplayButtons found={found} watched={watched} onWatch={watch} /></Ended>
+    : lot && current && auction?.id === current.auction ? (
+      <LotDock key={lot.id} room={lot} auction={auction} cover={current.cover ?? coverOf(lot.media.value ?? [])} studioPath={studioPathOf(show.id, true)}
+        position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })} onDetails={() => setPanel('details')} />
+    ) : <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} onLots={openLots} />;
+  const details = (
+    <>
+      {lot && auction && <ItemDetails key={lot.id} room={lot} auction={auction} />}
+      <section class="room-section">
+        <h2>{t('show.about')}</h2>
+        <p><strong>{show.title}</strong></p>
+        {show.description !== '' && <p class="room-prose">{show.description}</p>}
+      </section>
+      <TechnicalDetails channel={room} lot={lot} />
+    </>
+  );
+  const state = { 'data-show': show.phase, 'data-lot': auction?.id, 'data-phase': auction?.phase, 'data-seq': auction?.seq, 'data-bids': auction?.bids };
+  const lots = { count: upcoming(show).length, list: <LotList show={show} me={me} /> };
+  return (
+    <RoomLayout room={room} kind="show" title={show.title} seller={show.seller} state={state} stage={stage} dock={dock} details={details} lots={lots} panel={panel} onPanel={setPanel}>
+      {wins.length > 0 && !isEnded && <button type="button" class="button small room-wins" data-testid="wins" onClick={openLots}><Trophy />{tn('room.wins', wins.length)}</button>}
+      <Celebration key={me} wins={wins} isShowRunning={!isEnded} />
+    </RoomLayout>
+  );
+}
+
+function Lobby({ show }: { show: Show }): VNode {
+  const startsAt = show.start_at_ms;
+  return (
+    <div class="lobby" data-testid="lobby">
+      <p class="badge accent">{startsAt != null && startsAt > Date.now() ? t('room.startsAt', { when: when(startsAt) }) : t('show.soon')}</p>
+      <p class="lobby-title clamp">{show.title}</p>
+      {show.description !== '' && <p class="clamp">{show.description}</p>}
+    </div>
+  );
+}
+
+function BetweenLots({ show, next, me, onLots }: { show: Show; next: Lot | undefined; me: string | undefined; onLots: () => void }): VNode {
+  const last = lastClosed(show);
+  return (
+    <div class="dock-stack">
+      {last && <Outcome key={last.auction} lot={last} me={me} />}
+      {last && me !== undefined && last.winner === me && <CheckoutLink lot={last} newTab />}
+      {next && <UpNext lot={next} isFirst={!last} onOpen={onLots} />}
+      {me === undefined ? <SignInButton />
+        : me === show.seller ? <a class="button big soft" href={studioPathOf(show.id, true)}>{t('room.toStudio')}</a>
+          : <p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p>}
+    </div>
+  );
+}
+
+function Ended({ show, wins, onLots, children }: { show: Show; wins: Lot[]; onLots: () => void; children: VNode }): VNode {
+  const sold = show.lots.filter((lot) => lot.outcome === 'sold').length;
+  const [firstWin] = wins;
+  return (
+    <div class="dock-stack" data-testid="show-ended">
+      <div role="status"><h2>{t('show.ended')}</h2>{sold > 0 && <p class="muted">{tn('show.sold', sold)}</p>}</div>
+      {firstWin ? (
+        <div class="dialog-actions">
+          <button type="button" class="button soft" onClick={onLots}><Trophy />{tn('room.wins', wins.length)}</button>
+          <CheckoutLink lot={firstWin} newTab={false} />
+        </div>
+      ) : <a class="button" href="/">{t('room.browse')}</a>}
+      {children}
+    </div>
+  );
+}

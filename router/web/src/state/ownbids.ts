@@ -1,0 +1,48 @@
+/**
+ * Tracks what the user has bid in one auction, wherever they bid: this tab reports its verdicts, other tabs broadcast
+ * theirs, and the server knows about reloads and other devices.
+ */
+import { signal } from '@preact/signals';
+import { refetcher } from '../core/refetch';
+import { mergeOwnBids, NO_OWN_BIDS, type OwnBids } from '../core/standing';
+import { call, isFinalRefusal } from '../net/api';
+
+interface StandingResponse { status: string; max_bid?: number | null }
+
+export class OwnBidsTracker {
+  readonly own = signal(NO_OWN_BIDS);
+  #tabs: BroadcastChannel;
+  #fetcher = refetcher((stopped) => this.#fetch(stopped));
+
+  constructor(readonly auction: string, bidder: string) {
+    this.#tabs = new BroadcastChannel(`rushroom.bids/${auction}/${bidder}`);
+    this.#tabs.addEventListener('message', ({ data }: MessageEvent<OwnBids>) => (this.own.value = mergeOwnBids(this.own.peek(), data)));
+  }
+
+  learn(more: OwnBids): void {
+    const merged = mergeOwnBids(this.own.peek(), more);
+    if (merged === this.own.peek()) return;
+    this.own.value = merged;
+    this.#tabs.postMessage(merged);
+  }
+
+  refresh(): void {
+    this.#fetcher.run();
+  }
+
+  end(): void {
+    this.#fetcher.stop();
+    this.#tabs.close();
+  }
+
+  async #fetch(stopped: AbortSignal): Promise<void> {
+    try {
+      const response = await call(`/api/v1/auctions/${this.auction}/standing`, { hat: 'bidder', signal: stopped });
+      const { status, max_bid: max } = (await response.json()) as StandingResponse;
+      if (!stopped.aborted) this.learn({ hasBid: status !== 'none', max: max ?? 0 });
+    } catch (caught) {
+      // Nodes of release 0.1.0 lack the route.
+      if (!isFinalRefusal(caught)) throw caught;
+    }
+  }
+}

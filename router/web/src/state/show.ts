@@ -1,0 +1,82 @@
+/**
+ * A show: one join that carries the chat, the list of lots and each lot's feed in turn. The edge joins the socket to a
+ * lot when it starts, so a lot's `Room` only listens.
+ */
+import { computed, signal } from '@preact/signals';
+import * as feed from '../core/feed';
+import { type Show, withResult } from '../core/show';
+import type { ServerMessage } from '../core/types';
+import type { Hat } from '../net/session';
+import { Channel } from './channel';
+import { hearNames } from './names';
+import { Room } from './room';
+
+type ShowFrame = { t: 'show'; a: string; show: Show };
+
+export class ShowRoom extends Channel {
+  /** The running lot, or the last one that ran while we were here. */
+  readonly lot = signal<Room | undefined>(undefined);
+  #reported = signal<Show | undefined>(undefined);
+  readonly show = computed(() => this.#reported.value && withResult(this.#reported.value, this.lot.value?.auction.value));
+  readonly seller = computed(() => this.#reported.value?.seller);
+  readonly isOver = computed(() => this.#reported.value?.phase === 'ended');
+  #isRejoining = false;
+
+  constructor(id: string, hat: Hat = 'bidder') {
+    super(id, hat);
+  }
+
+  override end(): void {
+    this.lot.peek()?.end();
+    super.end();
+  }
+
+  /** Applies the show from an HTTP response. */
+  changed(show: Show): void {
+    if (show.version >= (this.#reported.peek()?.version ?? 0)) this.#report(show);
+  }
+
+  protected override join(): void {
+    const lot = this.lot.peek();
+    const resume = lot && !lot.isOver.peek() && lot.resumePoint();
+    this.#isRejoining = true;
+    this.connection.send({ t: 'join', show: this.id, mode: this.hat === 'seller' ? 'events' : 'state', ...(resume && { lot: lot.id, ...resume }) });
+  }
+
+  protected override hasPriority(): boolean {
+    return this.lot.peek()?.latest.peek() !== undefined;
+  }
+
+  protected override receive(message: ServerMessage | ShowFrame): void {
+    if (message.t !== 'show') this.feed.value = feed.reduce(this.feed.peek(), message).feed;
+    else if (message.a === this.id) this.#receiveShow(message.show);
+  }
+
+  #receiveShow(show: Show): void {
+    const isFirst = this.#isRejoining;
+    this.#isRejoining = false;
+    // After a restore the version can go back, so the answer to a join always applies.
+    if (isFirst) this.#report(show);
+    else this.changed(show);
+    const lot = this.lot.peek();
+    if (show.current != null && show.current !== lot?.id) this.#follow(show.current);
+    // The edge resumes only a running lot, and this one closed while we were disconnected.
+    else if (isFirst && show.current == null && lot && !lot.isOver.peek()) this.#follow(undefined);
+  }
+
+  #report(show: Show): void {
+    const names = [[show.seller, show.seller_name], ...show.lots.map((lot) => [lot.winner, lot.winner_name])];
+    hearNames(Object.fromEntries(names.filter(([id, name]) => id && name)) as Record<string, string>);
+    this.missing.value = false;
+    this.#reported.value = show;
+  }
+
+  #follow(id: string | undefined): void {
+    this.lot.peek()?.end();
+    this.lot.value = id === undefined ? undefined : new Room(id, this.hat, {
+      meter: this.meter,
+      rejoin: () => this.join(),
+      announce: (lines) => (this.feed.value = feed.withLines(this.feed.peek(), lines)),
+    });
+  }
+}

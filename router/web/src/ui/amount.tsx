@@ -1,0 +1,28 @@
+/** A text field for an amount of money that groups its digits while the user types. */
+import type { InputHTMLAttributes, Ref, VNode } from 'preact';
+import { minorDigits, regroup } from '../core/money';
+
+interface AmountInputProps extends Pick<InputHTMLAttributes, 'id' | 'name' | 'placeholder' | 'aria-invalid' | 'aria-describedby' | 'aria-label' | 'enterkeyhint'> {
+  value: string;
+  currency: string;
+  onValue: (text: string) => void;
+  inputRef?: Ref<HTMLInputElement>;
+}
+
+export function AmountInput({ value, currency, onValue, inputRef, ...rest }: AmountInputProps): VNode {
+  const edit = (input: HTMLInputElement, { data, inputType = '', isComposing }: InputEvent) => {
+    // Changing the text would end an IME composition.
+    if (isComposing) return onValue(input.value);
+    const isKeystroke = inputType.startsWith('delete') || /^[\d.]$/.test(data ?? '');
+    const next = regroup({ before: value, text: input.value, caret: input.selectionStart ?? input.value.length, isKeystroke });
+    if (next.text !== input.value) {
+      input.value = next.text;
+      input.setSelectionRange(next.caret, next.caret);
+    }
+    onValue(next.text);
+  };
+  return (
+    <input {...rest} ref={inputRef ?? null} class="money" inputMode={minorDigits(currency) > 0 ? 'decimal' : 'numeric'} autocomplete="off" value={value}
+      onInput={(event) => edit(event.currentTarget, event)} />
+  );
+}

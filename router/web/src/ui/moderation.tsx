@@ -1,0 +1,104 @@
+/** The dialogs in which sellers and moderators moderate a chat. */
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { ChatLine, House } from '../core/types';
+import { reason, t, when } from '../i18n';
+import { type ChatOrder, chatRules, letIn, listNames, orderChat, problemOf } from '../net/api';
+import type { Channel } from '../state/channel';
+import { findNames } from '../state/names';
+import { Close } from './icons';
+import { Dialog } from './kit/dialog';
+import { personName } from './log';
+
+const ANNOUNCEMENT_MAX = 300;
+const MUTE_MINUTES = 10;
+const SLOW_MODE_S = [0, 5, 30, 120];
+
+/** A function that runs a request, and the error message of the last one. */
+function useRequest(): [(request: Promise<unknown>) => void, VNode | null] {
+  const [error, setError] = useState('');
+  const run = (request: Promise<unknown>) => {
+    setError('');
+    request.catch((caught: unknown) => setError(reason(problemOf(caught).code, problemOf(caught))));
+  };
+  return [run, error ? <p class="field-error" role="alert">{error}</p> : null];
+}
+
+export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => void }): VNode {
+  const [rules, setRules] = useState<House | undefined>(undefined);
+  const [text, setText] = useState('');
+  const [run, error] = useRequest();
+  const apply = (next: House) => {
+    setRules(next);
+    void findNames((next.quiet ?? []).map(({ who }) => who), listNames);
+  };
+  const moderate = (action: ChatOrder) => run(orderChat(room.id, action, room.hat).then(apply));
+  const house = room.feed.value.house;
+  // The `house` frame omits blocked words and muted users, so each change is fetched.
+  useEffect(() => void chatRules(room.id, room.hat).then(apply, () => undefined), [room, house]);
+  const submitText = (action: ChatOrder) => {
+    if (text.trim() !== '') moderate(action);
+    setText('');
+  };
+  const slowS = house?.slow_s ?? 0;
+  const [words, muted] = [rules?.words ?? [], rules?.quiet ?? []];
+  return (
+    <Dialog title={t('chat.settings')} onClose={onClose}>
+      <div class="field">
+        <label for="pace">{t('chat.pace')}</label>
+        <select id="pace" value={String(slowS)} onChange={(event) => moderate({ kind: 'slow', s: Number(event.currentTarget.value) })}>
+          {[...new Set([...SLOW_MODE_S, slowS])].map((s) => <option key={s} value={s}>{s === 0 ? t('chat.paceFree') : t('chat.paceOf', { s })}</option>)}
+        </select>
+      </div>
+      <div class="field">
+        <label for="keeper-text">{t('chat.moreText')}</label>
+        <input id="keeper-text" maxLength={ANNOUNCEMENT_MAX} autocomplete="off" value={text} onInput={(event) => setText(event.currentTarget.value)} />
+        <div class="dialog-actions">
+          <button type="button" class="button soft" data-order="announce" onClick={() => submitText({ kind: 'announce', text })}>{t('chat.announce')}</button>
+          <button type="button" class="button soft" data-order="word" onClick={() => submitText({ kind: 'word', word: text, is: true })}>{t('chat.ban')}</button>
+        </div>
+      </div>
+      {house?.pinned && <button type="button" class="button outline" data-order="unpin" onClick={() => moderate({ kind: 'pin', text: '' })}>{t('chat.unpin')}</button>}
+      {words.length > 0 && (
+        <div class="field" data-testid="words">
+          <h3>{t('chat.banned')}</h3>
+          <div class="lever-row">
+            {words.map((word) => <button key={word} type="button" class="chip" aria-label={t('chat.unban', { word })} onClick={() => moderate({ kind: 'word', word, is: false })}>{word}<Close /></button>)}
+          </div>
+        </div>
+      )}
+      {muted.length > 0 && (
+        <div class="field" data-testid="silenced">
+          <h3>{t('chat.silenced')}</h3>
+          <div class="lever-row">
+            {muted.map(({ who, until_ms: untilMs }) => {
+              const values = { name: personName(who, undefined), when: when(untilMs) };
+              return <button key={who} type="button" class="chip" aria-label={t('chat.speak', values)} onClick={() => moderate({ kind: 'quiet', who, minutes: 0 })}>{t('chat.silencedUntil', values)}<Close /></button>;
+            })}
+          </div>
+        </div>
+      )}
+      {error}
+    </Dialog>
+  );
+}
+
+/** `canBan`: the seller and site moderators may also ban a user from bidding. The seller's hosts moderate only the chat. */
+export function LineActions({ room, line, canBan, onClose }: { room: Channel; line: ChatLine; canBan: boolean; onClose: () => void }): VNode {
+  const [run, error] = useRequest();
+  const moderate = (action: ChatOrder) => run(orderChat(room.id, action, room.hat).then(onClose));
+  const { chat_epoch, cseq, from, name, text } = line;
+  const isOther = from !== room.me.value?.id && from !== room.seller.value;
+  return (
+    <Dialog title={name} onClose={onClose}>
+      <p class="muted">{text}</p>
+      <div class="plain-list">
+        <button type="button" class="button soft" data-order="pin" onClick={() => moderate({ kind: 'pin', text })}>{t('chat.pin')}</button>
+        <button type="button" class="button soft" data-order="delete" onClick={() => moderate({ kind: 'delete', chat_epoch, cseq })}>{t('chat.delete')}</button>
+        {isOther && <button type="button" class="button soft" data-order="quiet" onClick={() => moderate({ kind: 'quiet', who: from, minutes: MUTE_MINUTES })}>{t('chat.quiet', { min: MUTE_MINUTES })}</button>}
+        {isOther && canBan && <button type="button" class="button danger" data-order="bar" onClick={() => run(letIn(room.id, from, { standing: 'barred' }).then(onClose))}>{t('chat.banUser')}</button>}
+      </div>
+      {error}
+    </Dialog>
+  );
+}

@@ -1,0 +1,99 @@
+/** The dock of an auction that has not closed: the lot, its price and countdown, the user's standing, and the bid controls. */
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { href } from '../../core/routes';
+import type { Auction } from '../../core/types';
+import { money, reason, t, tn } from '../../i18n';
+import { openSignIn } from '../../state/chrome';
+import type { Room } from '../../state/room';
+import { Admission } from '../admission';
+import { CountdownView } from '../countdown';
+import { Cover } from '../cover';
+import { Check, Up } from '../icons';
+import { Avatar } from '../kit/avatar';
+import { personName } from '../log';
+import { BidForm } from './bidform';
+import { useBidFeedback } from './feedback';
+
+const VERDICT_VISIBLE_MS = 5_000;
+
+interface DockProps {
+  room: Room;
+  auction: Auction;
+  cover: string | null | undefined;
+  /** The lot's position in its show. */
+  position?: string;
+  studioPath: string;
+  onDetails: () => void;
+}
+
+export function LotDock({ room, auction, cover, position, studioPath, onDetails }: DockProps): VNode {
+  useBidFeedback(room);
+  const { bids, currency, reserve_met: isReserveMet } = auction;
+  const facts = [position, bids > 0 && tn('room.bids', bids), isReserveMet != null && t(isReserveMet ? 'room.reserve.met' : 'room.reserve.not')];
+  return (
+    <div class="dock-lot" data-standing={room.standing.value.is}>
+      <button type="button" class="dock-item" onClick={onDetails}>
+        <span class="thumb"><Cover id={auction.id} known={cover ?? null} /></span>
+        <span class="dock-item-text">
+          <strong class="clamp">{auction.title}</strong>
+          <span class="dock-facts truncate">{facts.filter(Boolean).join(' · ')}</span>
+        </span>
+      </button>
+      <div class="dock-price">
+        <p class="dock-label">{t(bids > 0 ? 'room.price' : 'room.startPrice')}</p>
+        <p key={auction.price} class="price money" data-testid="price" data-minor={auction.price}>{money(bids > 0 ? auction.price : auction.start_price, currency)}</p>
+      </div>
+      <CountdownView room={room} />
+      <Standing room={room} auction={auction} />
+      <div class="dock-controls"><Controls room={room} auction={auction} studioPath={studioPath} /></div>
+    </div>
+  );
+}
+
+function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'auction' | 'studioPath'>): VNode | null {
+  const me = room.me.value;
+  if (!me) return <SignInButton />;
+  if (me.id === auction.seller) return <a class="button big soft" href={studioPath}>{t('room.toStudio')}</a>;
+  if (auction.phase !== 'live') return null;
+  return <Admission room={room} auction={auction}><BidForm room={room} auction={auction} /></Admission>;
+}
+
+export const SignInButton = (): VNode => <button type="button" class="button big" data-testid="room-signin" onClick={() => openSignIn()}>{t('room.signinToBid')}</button>;
+
+export const studioPathOf = (id: string, isShow: boolean): string => href(isShow ? { page: 'studioShow', id } : { page: 'studio', id });
+
+function Standing({ room, auction }: { room: Room; auction: Auction }): VNode {
+  const { is, max } = room.standing.value;
+  const { leader, currency } = auction;
+  const name = personName(leader, undefined);
+  return (
+    <div class="dock-standing">
+      <p key={is} class={`leader ${is === 'leading' ? 'you' : is}`} data-testid="leader" data-standing={is}>
+        {is === 'leading' ? <Check /> : is === 'outbid' ? <Up /> : leader && <Avatar id={leader} name={name} size={20} />}
+        <span class="truncate">{is === 'leading' ? t('room.leader.you') : is === 'outbid' ? t('room.outbid', { name }) : leader ? t('room.leader.other', { name }) : t('room.leader.none')}</span>
+      </p>
+      {max !== undefined && <p class="dock-max money" data-testid="maximum">{t('room.maxHeld', { amount: money(max, currency) })}</p>}
+      <p class="bid-status" role="status" data-testid="bid-status"><BidStatus room={room} currency={currency} /></p>
+    </div>
+  );
+}
+
+/** The newest bid's progress. A bid without a verdict is never called failed, and an accepted one is mentioned only while it leads. */
+function BidStatus({ room, currency }: { room: Room; currency: string }): VNode | null {
+  const bid = room.latest.value;
+  const [expired, expire] = useState<string | undefined>(undefined);
+  useEffect(() => {
+    const timer = bid && bid.status !== 'sending' ? window.setTimeout(() => expire(bid.id), VERDICT_VISIBLE_MS) : undefined;
+    return () => window.clearTimeout(timer);
+  }, [bid?.id, bid?.status]);
+  if (!bid || bid.id === expired) return null;
+  const amount = money(bid.amount, currency);
+  if (bid.status === 'sending') {
+    const isSlow = bid.tries > 1 || room.connection.link.value !== 'open';
+    return <span class={isSlow ? 'sending' : 'sending quiet'}>{t(isSlow ? 'room.resending' : 'room.sending', { amount })}</span>;
+  }
+  if (bid.status === 'refused') return <span class="refused">{reason(bid.problem?.code ?? bid.verdict?.code ?? undefined, bid.problem)}</span>;
+  if (bid.verdict?.leader && bid.verdict.leader !== room.me.value?.id) return <span class="refused">{t('room.answered')}</span>;
+  return room.standing.value.is === 'leading' ? <span class="accepted quiet">{t(bid.max ? 'room.maxIn' : 'room.accepted', { amount })}</span> : null;
+}
