@@ -8,6 +8,7 @@ use crate::{
     admin::{
         AdminState,
         dependency_probe::{self, DependencyProbe},
+        tokens::ApiTokens,
     },
     auctions::{
         AuctionsState,
@@ -176,7 +177,7 @@ pub(crate) struct Features {
     pub(crate) search: Arc<SearchState>,
     pub(crate) ws: Arc<SocketState>,
     accounts: Arc<AccountsState>,
-    admin: Arc<AdminState>,
+    pub(crate) admin: Arc<AdminState>,
     auctions: Arc<AuctionsState>,
     export: Arc<ExportState>,
     extractors: ExtractorConfig,
@@ -233,7 +234,8 @@ impl AppState {
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
                 options, routes, limits, tokens, signer, providers, redis, audit, accounts, auctions),
-            admin: wire!(AdminState: options, admin; restore_permits: Semaphore::new(1)),
+            admin: wire!(AdminState:
+                options, admin, tokens; restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens: records, audit)),
             export: wire!(ExportState: routes, accounts, auction_lists, search, history),
             extractors: ExtractorConfig {
                 proxies: options.proxies.clone(),
@@ -289,6 +291,12 @@ impl Deref for AppState {
 impl AsRef<Tokens> for AppState {
     fn as_ref(&self) -> &Tokens {
         &self.services.tokens
+    }
+}
+
+impl AsRef<RecordStore> for AppState {
+    fn as_ref(&self) -> &RecordStore {
+        &self.services.records
     }
 }
 

@@ -1,6 +1,7 @@
 //! [`Edge`], the crate's entry point: serves the API, reports warnings and drains at shutdown.
 
 use crate::{
+    admin::tokens::ApiTokens,
     api,
     app_state::{AppState, Ports},
     auth::Tokens,
@@ -76,6 +77,12 @@ impl Edge {
     #[must_use]
     pub fn tokens(&self) -> &Tokens {
         &self.state.services.tokens
+    }
+
+    /// The tokens of the admin API.
+    #[must_use]
+    pub fn api_tokens(&self) -> Arc<ApiTokens> {
+        self.state.admin.api_tokens.clone()
     }
 
     /// Rotates the secrets: the first one signs, and all of them verify. Authenticated connections stay authenticated.

@@ -59,7 +59,9 @@ mod video;
 mod ws;
 
 pub use self::api::{asyncapi, openapi};
+pub use admin::tokens::{ApiTokenError, ApiTokenInfo, ApiTokens, NewApiToken};
 pub use app_state::Ports;
+pub use auth::api_token::API_SCOPES;
 pub use bid_stats::BidStats;
 pub use edge::Edge;
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};

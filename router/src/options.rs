@@ -50,8 +50,6 @@ pub struct Options {
     pub region: String,
     /// Demo mode: the cluster page is public and can stop nodes.
     pub demo: bool,
-    /// Where `rushroom demo` looks for requests to add or restart a node.
-    pub demo_control_dir: Option<std::path::PathBuf>,
     /// Enables `/api/v1/admin/*`.
     pub admin: bool,
 
@@ -210,7 +208,6 @@ impl Default for Options {
         Options {
             region: "local".into(),
             demo: false,
-            demo_control_dir: None,
             admin: false,
             token_secret: Secret::random(),
             previous_token_secrets: Vec::new(),

@@ -117,13 +117,13 @@ pub(crate) fn to_refusal(error: &ChangeError) -> pb::Rejection {
     }
 }
 
-fn caller<T>(request: &Request<T>) -> Option<Identity> {
+pub(super) fn caller<T>(request: &Request<T>) -> Option<Identity> {
     let caller = request.extensions().get::<Caller>();
     caller.and_then(|caller| caller.identity.clone())
 }
 
 /// The name for the audit log: the certificate's identity, plus the claimed name if that differs.
-fn audit_name(caller: Option<&Identity>, claimed: &str) -> String {
+pub(super) fn audit_name(caller: Option<&Identity>, claimed: &str) -> String {
     match caller {
         None => claimed.to_owned(),
         Some(identity) => {

@@ -18,6 +18,7 @@ pub(crate) mod json;
 mod leaders;
 mod node_admin;
 mod stateless;
+mod tokens;
 mod wildcard;
 
 pub(crate) use activity::{ActivityMonitor, ActivityService};
@@ -25,3 +26,4 @@ pub(crate) use forwarding::ForwardingService;
 pub(crate) use grpc::AdminService;
 pub(crate) use node_admin::NodeAdmin;
 pub(crate) use stateless::{Forwarder, StatelessAdmin};
+pub(crate) use tokens::TokenService;

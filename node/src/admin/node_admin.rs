@@ -21,6 +21,7 @@ use router::ports::{
 use serde_json::{Value, json};
 use sfu::Media;
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -40,6 +41,8 @@ const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct NodeAdmin {
     /// Whether demo mode is on, which allows stopping nodes.
     pub(crate) demo: bool,
+    /// `demo.control_dir`, which may be empty.
+    pub(crate) demo_control_dir: String,
     /// The local shard replicas.
     pub(crate) host: Host,
     /// The local media plane, if this node has the `sfu` role.
@@ -453,6 +456,10 @@ impl Admin for NodeAdmin {
 
     fn restore(&self, ask: RestoreRequest) -> BoxStream<'static, AdminProgress> {
         self.run_restore(ask)
+    }
+
+    fn demo_control_dir(&self) -> Option<&Path> {
+        (self.demo && !self.demo_control_dir.is_empty()).then(|| Path::new(&self.demo_control_dir))
     }
 
     async fn stop_node(&self, node: NodeId) -> Result<(), PortError> {

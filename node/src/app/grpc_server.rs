@@ -2,7 +2,7 @@
 
 use super::options::grpc_limits;
 use crate::adapters::ChatAdapter;
-use crate::admin::{ActivityMonitor, ActivityService, AdminService, ForwardingService, NodeAdmin};
+use crate::admin::{ActivityMonitor, ActivityService, AdminService, ForwardingService, NodeAdmin, TokenService};
 use crate::config::Config;
 use crate::grpc::{AdminBackend, ChatsService, ClusterService, Metered, PeerMediaService, ShardsService};
 use crate::roster::{RosterHub, RosterService};
@@ -10,12 +10,14 @@ use crate::tls::{AuthzLayer, Incoming};
 use placement::NodeId;
 use proto::cluster::v1::activity_server::ActivityServer;
 use proto::cluster::v1::admin_server::AdminServer;
+use proto::cluster::v1::api_tokens_server::ApiTokensServer;
 use proto::cluster::v1::cluster_server::ClusterServer;
 use proto::cluster::v1::forwarding_server::ForwardingServer;
 use proto::cluster::v1::roster_server::RosterServer;
 use proto::shard::v1::chats_server::ChatsServer;
 use proto::shard::v1::peer_media_server::PeerMediaServer;
 use proto::shard::v1::shards_server::ShardsServer;
+use router::ApiTokens;
 use sfu::Media;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,7 +71,12 @@ pub(super) fn add_common_services(
 }
 
 /// Adds the operators' services that need no local replica.
-pub(super) fn add_operator_services(routes: &mut RoutesBuilder, activity: Arc<ActivityMonitor>) {
+pub(super) fn add_operator_services(
+    routes: &mut RoutesBuilder,
+    activity: Arc<ActivityMonitor>,
+    tokens: Arc<ApiTokens>,
+) {
+    routes.add_service(ApiTokensServer::new(TokenService(tokens)));
     routes.add_service(ActivityServer::new(ActivityService(activity)));
 }
 

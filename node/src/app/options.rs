@@ -110,7 +110,6 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
     Ok(router::Options {
         region: config.node_region.clone(),
         demo: config.demo_enabled,
-        demo_control_dir: (!config.demo_control_dir.is_empty()).then(|| config.demo_control_dir.as_str().into()),
         admin: config.demo_enabled || config.admin_http,
         token_secret: secrets.remove(0),
         previous_token_secrets: secrets,

@@ -98,7 +98,7 @@ pub(super) async fn build(config: &Config, grpc: TcpListener) -> Result<RunningN
         tasks.spawn(tls.watch_files(Duration::from_millis(config.tls_reload_interval_ms)));
     }
     let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
-    grpc_server::add_operator_services(&mut routes, parts.activity.clone());
+    grpc_server::add_operator_services(&mut routes, parts.activity.clone(), edge.api_tokens());
     let grpc_stop = grpc_server::serve(routes, Incoming::new(grpc, parts.tls.clone()));
     tasks.spawn(parts.activity.clone().run(edge.clone()));
     let public_edge = config.node_roles.edge.then(|| edge.clone());
@@ -144,6 +144,7 @@ impl Parts<'_> {
         }
         let admin = Arc::new(NodeAdmin {
             demo: config.demo_enabled,
+            demo_control_dir: config.demo_control_dir.clone(),
             host: host.clone(),
             media: self.media.clone(),
             shards: shards.clone(),

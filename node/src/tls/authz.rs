@@ -7,6 +7,7 @@
 //! | `Admin` reads, `Cluster.Status`, `Activity` | yes | yes | yes | yes |
 //! | `Admin.Change` | own join or address only (`admin::grpc`) | | yes | |
 //! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | | yes | |
+//! | `ApiTokens` | | | yes | `List` only |
 //! | `Cluster.Stop` (demo) | yes | yes | yes | |
 //!
 //! Paths that are not in the table are denied, so a new service must declare its roles. Without TLS there are no
@@ -44,6 +45,8 @@ const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.shard.v1.PeerMedia/", NODES),
     ("/rushroom.relay.v1.Relay/", NODES),
     ("/rushroom.cluster.v1.Activity/", READ),
+    ("/rushroom.cluster.v1.ApiTokens/List", OPERATORS | AUDITORS),
+    ("/rushroom.cluster.v1.ApiTokens/", OPERATORS),
     ("/rushroom.cluster.v1.Cluster/Status", READ),
     ("/rushroom.cluster.v1.Cluster/Stop", NODES | OPERATORS),
     ("/rushroom.cluster.v1.Admin/Overview", READ),
@@ -195,6 +198,9 @@ mod tests {
             ("/rushroom.cluster.v1.Admin/Transfer", false, true, false),
             ("/rushroom.cluster.v1.Admin/Image", false, true, false),
             ("/rushroom.cluster.v1.Admin/Refound", false, true, false),
+            ("/rushroom.cluster.v1.ApiTokens/Create", false, true, false),
+            ("/rushroom.cluster.v1.ApiTokens/Revoke", false, true, false),
+            ("/rushroom.cluster.v1.ApiTokens/List", false, true, true),
             ("/rushroom.cluster.v1.Admin/Unheard", false, false, false),
             ("/", false, false, false),
             ("", false, false, false),

@@ -4,3 +4,4 @@ pub(crate) mod busy_shard;
 pub(crate) mod cli;
 pub(crate) mod five_nodes;
 pub(crate) mod http;
+pub(crate) mod tokens;

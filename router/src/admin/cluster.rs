@@ -80,7 +80,7 @@ pub(crate) async fn start(
 
 /// Creates the file by which `rushroom demo`, the nodes' parent process, receives a request.
 async fn request_from_demo(state: &AdminState, request: &str) -> Result<StatusCode, Problem> {
-    let Some(dir) = state.options.demo_control_dir.as_ref().filter(|_| state.options.demo) else {
+    let Some(dir) = state.admin.demo_control_dir() else {
         return Err(Problem::reason(Reason::Auth).with_detail("only `rushroom demo` can start nodes"));
     };
     tokio::fs::write(dir.join(request), "").await.map_err(|error| {

@@ -6,7 +6,7 @@
 
 use super::AdminState;
 use crate::{
-    auth::{Caller, User},
+    auth::{Caller, User, api_token, extract::bearer},
     http::{
         Json,
         problem::{EdgeCode, Problem},
@@ -17,13 +17,13 @@ use crate::{
 use auction::{Reason, Rights};
 use axum::{
     extract::{Path, State},
-    http::StatusCode,
+    http::{HeaderMap, StatusCode},
     response::{
         IntoResponse, Response,
         sse::{Event, KeepAlive, Sse},
     },
 };
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use placement::{Constraint, MapChange, Node, NodeId, Override, ShardId};
 use serde::Deserialize;
 use serde_json::Value;
@@ -32,6 +32,8 @@ use utoipa::ToSchema;
 
 /// Polling interval of the overview stream.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How often an open overview stream checks that its API token is still valid.
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Default lifetime of a placement override.
 const DEFAULT_OVERRIDE_HOURS: u64 = 168;
 
@@ -241,7 +243,11 @@ pub(crate) async fn overview(
 /// Stream the overview as server-sent events, one per change.
 #[utoipa::path(get, path = "/api/v1/admin/events",
     responses((status = 200, content_type = "text/event-stream", body = String), (status = 403, body = Problem)))]
-pub(crate) async fn events(State(state): State<Arc<AdminState>>, Caller(user): Caller) -> Result<Response, Problem> {
+pub(crate) async fn events(
+    State(state): State<Arc<AdminState>>,
+    Caller(user): Caller,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
     authorize(&state, user.as_ref(), Access::Read)?;
     let admin = state.admin.clone();
     let events_stream = stream::unfold(
@@ -257,7 +263,20 @@ pub(crate) async fn events(State(state): State<Arc<AdminState>>, Caller(user): C
             }
         },
     );
+    let token = bearer(&headers)?.filter(|token| api_token::is_api_token(token));
+    let revoked = until_revoked(state, token.map(str::to_owned));
+    let events_stream = events_stream.take_until(revoked);
     Ok(Sse::new(events_stream).keep_alive(KeepAlive::default()).into_response())
+}
+
+/// Completes when the API token can no longer be verified, and never without one.
+async fn until_revoked(state: Arc<AdminState>, token: Option<String>) {
+    let Some(token) = token else {
+        return std::future::pending().await;
+    };
+    while api_token::verify(&state.api_tokens.records, &token).await.is_ok() {
+        tokio::time::sleep(TOKEN_CHECK_INTERVAL).await;
+    }
 }
 
 /// Explain a shard's placement.

@@ -88,6 +88,16 @@ fn cluster_routes() -> Router<AppState> {
         .route("/api/v1/admin/shards/{id}/leader", post(admin::handlers::transfer))
         .route("/api/v1/admin/changes", post(admin::handlers::change))
         .route("/api/v1/admin/versions", get(admin::handlers::versions))
+        .route("/api/v1/admin/access", get(admin::tokens::access))
+}
+
+fn api_token_routes() -> Router<AppState> {
+    Router::new()
+        .route(
+            "/api/v1/admin/tokens",
+            get(admin::tokens::list).post(admin::tokens::create),
+        )
+        .route("/api/v1/admin/tokens/{id}", delete(admin::tokens::revoke))
 }
 
 /// Backup and restore routes, which are exempt from the request timeout.
@@ -128,6 +138,7 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
             get(orders::handlers::order).post(orders::handlers::advance),
         )
         .route("/api/v1/orders", get(history::handlers::sales))
+        .merge(api_token_routes())
         .route("/api/v1/admin/audit", get(history::handlers::audit))
         .renamed_route("/api/v1/admin/media-jobs", get(jobs::list))
         .renamed_route("/api/v1/admin/media-jobs/{id}/{media}/retry", post(jobs::retry))

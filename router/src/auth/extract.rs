@@ -1,9 +1,9 @@
 //! Axum extractors that authenticate the caller by a bearer token.
 
-use super::{TokenError, Tokens, User};
-use crate::http::problem::Problem;
+use super::{TokenError, Tokens, User, api_token};
+use crate::{http::problem::Problem, record_store::RecordStore};
 use axum::{
-    extract::FromRequestParts,
+    extract::{FromRequestParts, MatchedPath},
     http::{HeaderMap, header, request::Parts},
 };
 
@@ -24,22 +24,32 @@ pub(crate) fn invalid_token(why: TokenError) -> Problem {
     Problem::unauthenticated(&why.to_string())
 }
 
-/// The caller, if authenticated. An invalid token is rejected even where none is required.
+/// The caller, if authenticated. An invalid token is rejected even where none is required. An API token is
+/// accepted only if one of its scopes covers the route.
 pub(crate) struct Caller(pub(crate) Option<User>);
 
-impl<S: AsRef<Tokens> + Send + Sync> FromRequestParts<S> for Caller {
+impl<S: AsRef<Tokens> + AsRef<RecordStore> + Send + Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Caller, Problem> {
-        let user = bearer(&parts.headers)?.map(|token| state.as_ref().verify(token));
-        user.transpose().map(Caller).map_err(invalid_token)
+        let user = match bearer(&parts.headers)? {
+            None => return Ok(Caller(None)),
+            Some(token) if api_token::is_api_token(token) => {
+                let route = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
+                let records = AsRef::<RecordStore>::as_ref(state);
+                // Boxed, so that the lookup does not enlarge the future of every request.
+                Box::pin(api_token::authorize(records, token, &parts.method, route)).await?
+            }
+            Some(token) => AsRef::<Tokens>::as_ref(state).verify(token).map_err(invalid_token)?,
+        };
+        Ok(Caller(Some(user)))
     }
 }
 
 /// A caller that must be authenticated.
 pub(crate) struct AuthUser(pub(crate) User);
 
-impl<S: AsRef<Tokens> + Send + Sync> FromRequestParts<S> for AuthUser {
+impl<S: AsRef<Tokens> + AsRef<RecordStore> + Send + Sync> FromRequestParts<S> for AuthUser {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<AuthUser, Problem> {

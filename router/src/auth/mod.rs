@@ -8,8 +8,10 @@
 //! - A ban or a global logout puts the user on the `revocation` list. On edges that miss it, tokens last until they
 //!   expire.
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
+//! - An `api_token` is not a JWT. It is looked up on each use, and is valid only in the admin API.
 //! - No token can carry the `SYSTEM` right.
 
+pub(crate) mod api_token;
 pub(crate) mod extract;
 mod jwt_crypto;
 pub(crate) mod login;

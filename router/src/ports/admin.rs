@@ -115,6 +115,10 @@ pub trait Admin: Send + Sync + 'static {
             AdminProgress::Refused(serde_json::Value::Null)
         }))
     }
+    /// Demo only: where `rushroom demo` looks for requests to add or restart a node.
+    fn demo_control_dir(&self) -> Option<&std::path::Path> {
+        None
+    }
     /// Demo only: stops a node's process as if it had crashed.
     async fn stop_node(&self, node: NodeId) -> Result<(), PortError>;
 }

@@ -1,5 +1,6 @@
 //! Command-line arguments of `rushroom admin`.
 
+use super::token::TokenCommand;
 use crate::tls::{Tls, TlsError};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
@@ -125,6 +126,9 @@ pub(crate) enum AdminCommand {
     /// An alias of `rebalance resume`.
     #[command(hide = true)]
     Go(ChangeArgs),
+    /// Create, list and revoke tokens for the HTTP admin API and the console.
+    #[command(subcommand)]
+    Token(TokenCommand),
     /// Show the audit log and the moves in progress.
     Ops {
         #[command(subcommand)]

@@ -3,7 +3,9 @@
 use super::args::TlsArgs;
 use crate::admin::convert::{ClusterOverview, decode_overview};
 use crate::tls;
-use proto::cluster::v1::{self as pb, admin_client::AdminClient, cluster_client::ClusterClient};
+use proto::cluster::v1::{
+    self as pb, admin_client::AdminClient, api_tokens_client::ApiTokensClient, cluster_client::ClusterClient,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -69,6 +71,21 @@ impl NodeClient {
 
     fn admin(&self) -> AdminClient<Channel> {
         AdminClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    pub(crate) fn tokens(&self) -> ApiTokensClient<Channel> {
+        ApiTokensClient::new(self.channel.clone())
+    }
+
+    /// Converts the failure of a call through [`NodeClient::tokens`].
+    pub(crate) fn token_error(&self, status: &tonic::Status) -> RequestError {
+        match status.code() {
+            tonic::Code::FailedPrecondition => RequestError::Denied(status.message().to_owned()),
+            tonic::Code::Unimplemented => {
+                RequestError::Denied(format!("[too_old] {} runs a release without API tokens", self.node))
+            }
+            _ => self.error_from_status(status),
+        }
     }
 
     fn unreachable(&self, why: impl ToString) -> RequestError {

@@ -14,6 +14,7 @@ mod restore_all;
 mod rolling_restart;
 mod run;
 mod tables;
+mod token;
 
 pub(super) use args::AdminArgs;
 pub(super) use run::run;

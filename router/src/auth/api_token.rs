@@ -1,0 +1,186 @@
+//! API tokens: long-lived bearer tokens for automation, each limited to some scopes of the admin API.
+//!
+//! A token is `rushroom_<name>_<secret>`, where the secret is 256 random bits. The record store holds only its SHA-256
+//! hash, which suffices for a secret of that strength. Every request reads the record linearizably, so a revocation
+//! takes effect on all edges at once, and no token works while the shard that stores them has no leader.
+//!
+//! [`accepted_scopes`] lists the routes on which a token is valid. It is refused on every other route, and is never
+//! valid where a JWT is verified directly, such as on a WebSocket.
+
+use super::User;
+use crate::{
+    http::problem::Problem,
+    record_store::{RecordKind, RecordStore},
+    util::time::wall_ms,
+};
+use auction::{Id, Reason, Rights};
+use axum::http::Method;
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+
+const PREFIX: &str = "rushroom_";
+const NAME_MAX: usize = 48;
+
+const CLUSTER_READ: &str = "cluster:read";
+const CLUSTER_WRITE: &str = "cluster:write";
+const BACKUPS_CREATE: &str = "backups:create";
+const BACKUPS_RESTORE: &str = "backups:restore";
+const AUDIT_READ: &str = "audit:read";
+const USERS_READ: &str = "users:read";
+const USERS_WRITE: &str = "users:write";
+const ORDERS_READ: &str = "orders:read";
+const ORDERS_MARK_PAID: &str = "orders:mark-paid";
+
+/// The scopes of API tokens, each with what it allows.
+pub const API_SCOPES: [(&str, &str); 9] = [
+    (
+        CLUSTER_READ,
+        "Read the cluster's status, traffic, placement and media jobs",
+    ),
+    (
+        CLUSTER_WRITE,
+        "Also change placement, transfer leadership and retry media jobs",
+    ),
+    (
+        BACKUPS_CREATE,
+        "Download backups, which include hidden maximum bids and personal data",
+    ),
+    (BACKUPS_RESTORE, "Restore shards and run unsafe recovery"),
+    (AUDIT_READ, "Read the audit log and the list of API tokens"),
+    (USERS_READ, "Read accounts"),
+    (USERS_WRITE, "Also ban accounts and grant any role, including operator"),
+    (ORDERS_READ, "List all orders"),
+    (ORDERS_MARK_PAID, "Mark orders as paid"),
+];
+
+/// The scopes that correspond to the auditor role.
+pub(crate) const READ_SCOPES: [&str; 4] = [CLUSTER_READ, AUDIT_READ, USERS_READ, ORDERS_READ];
+
+/// A token as it is stored, under its name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct TokenRecord {
+    /// SHA-256 of the whole token, in hex.
+    pub(crate) hash: String,
+    pub(crate) scopes: Vec<String>,
+    pub(crate) created_by: String,
+    pub(crate) created_ms: u64,
+    pub(crate) expires_ms: Option<u64>,
+}
+
+impl RecordKind for TokenRecord {
+    const KIND: &'static str = "api_token";
+}
+
+/// The partition that holds all tokens.
+pub(crate) fn partition() -> Result<Id, Problem> {
+    Id::parse("api-tokens").ok_or_else(|| Problem::reason(Reason::Invalid))
+}
+
+/// Whether a bearer token is an API token rather than a JWT.
+pub(crate) fn is_api_token(token: &str) -> bool {
+    token.starts_with(PREFIX)
+}
+
+/// The id under which the token `name` acts and appears in the audit log. `None` if the name is invalid.
+pub(crate) fn actor_id(name: &str) -> Option<Id> {
+    Id::parse(&format!("token-{name}")).filter(|_| (1..=NAME_MAX).contains(&name.len()))
+}
+
+/// Generates a new token for `name`.
+pub(crate) fn generate(name: &str) -> String {
+    format!("{PREFIX}{name}_{}", hex::encode(rand::random::<[u8; 32]>()))
+}
+
+pub(crate) fn hash(token: &str) -> String {
+    hex::encode(digest(&SHA256, token.as_bytes()))
+}
+
+/// Looks up a token that is neither revoked nor expired, and returns its actor id and record.
+pub(crate) async fn verify(records: &RecordStore, token: &str) -> Result<(Id, TokenRecord), Problem> {
+    let unknown = || Problem::unauthenticated("the API token is unknown or has been revoked");
+    let parts = token.strip_prefix(PREFIX).and_then(|rest| rest.rsplit_once('_'));
+    let (name, _) = parts.ok_or_else(unknown)?;
+    let id = actor_id(name).ok_or_else(unknown)?;
+    let stored = records.get::<TokenRecord>(&partition()?, name).await?;
+    // The time of this comparison can reveal only the hash, from which the token cannot be derived.
+    let record = stored
+        .map(|stored| stored.value)
+        .filter(|record| record.hash == hash(token));
+    let record = record.ok_or_else(unknown)?;
+    if record.expires_ms.is_some_and(|expires_ms| expires_ms <= wall_ms()) {
+        return Err(Problem::unauthenticated("the API token has expired"));
+    }
+    Ok((id, record))
+}
+
+/// Authorizes one request to `route`, a path pattern. The returned user's rights hold for that request only.
+pub(super) async fn authorize(
+    records: &RecordStore,
+    token: &str,
+    method: &Method,
+    route: &str,
+) -> Result<User, Problem> {
+    let accepted = accepted_scopes(method, route);
+    let Some(narrowest) = accepted.first() else {
+        return Err(Problem::unauthenticated("API tokens are not valid on this route"));
+    };
+    let (id, record) = verify(records, token).await?;
+    if !record.scopes.iter().any(|scope| accepted.contains(&scope.as_str())) {
+        let detail = format!("the API token lacks the scope {narrowest}");
+        return Err(Problem::reason(Reason::Auth).with_detail(detail));
+    }
+    let is_read = READ_SCOPES.contains(narrowest);
+    Ok(User {
+        name: id.to_string(),
+        id,
+        rights: if is_read { Rights::AUDITOR } else { Rights::OPERATOR },
+        expires_at_ms: record.expires_ms.unwrap_or(u64::MAX),
+    })
+}
+
+/// The scopes of which a token needs one for a route, narrowest first. Routes are matched with their deprecated paths.
+fn accepted_scopes(method: &Method, route: &str) -> &'static [&'static str] {
+    let route = route.strip_prefix("/api/v1/").unwrap_or_default();
+    match (method.as_str(), route) {
+        (
+            "GET",
+            "cluster" | "cluster/activity" | "admin/overview" | "admin/events" | "admin/versions" | "admin/shards/{id}",
+        )
+        | ("GET", "admin/media-jobs" | "admin/work") => &[CLUSTER_READ, CLUSTER_WRITE],
+        ("POST", "admin/changes" | "admin/shards/{id}/leader" | "admin/nodes/{id}/stop")
+        | ("POST", "admin/media-jobs/{id}/{media}/retry" | "admin/work/{id}/{good}/retry") => &[CLUSTER_WRITE],
+        ("GET", "admin/shards/{id}/backup" | "admin/shards/{id}/image") => &[BACKUPS_CREATE],
+        ("POST", "admin/shards/{id}/restore" | "admin/shards/{id}/unsafe-recover") => &[BACKUPS_RESTORE],
+        ("GET", "admin/audit" | "admin/tokens") => &[AUDIT_READ],
+        ("GET", "admin/users/{id}" | "admin/people/{id}") => &[USERS_READ, USERS_WRITE],
+        ("PUT", "admin/users/{id}" | "admin/people/{id}") => &[USERS_WRITE],
+        ("GET", "admin/orders") => &[ORDERS_READ],
+        ("POST", "admin/orders/{id}/mark-paid") => &[ORDERS_MARK_PAID],
+        _ => &[],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_format_is_stable() -> serde_json::Result<()> {
+        let stored = r#"{"hash":"ab","scopes":["audit:read"],"created_by":"olga","created_ms":1,"expires_ms":2}"#;
+        assert_eq!(
+            serde_json::to_string(&serde_json::from_str::<TokenRecord>(stored)?)?,
+            stored
+        );
+        let abc = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        assert_eq!((hash("abc").as_str(), TokenRecord::KIND), (abc, "api_token"));
+        Ok(())
+    }
+
+    #[test]
+    fn names_are_short_ids() {
+        assert!(actor_id("ci_deploy-2").is_some() && actor_id(&"x".repeat(NAME_MAX)).is_some());
+        for name in ["", "two words", "줄", &"x".repeat(NAME_MAX + 1)] {
+            assert!(actor_id(name).is_none(), "{name}");
+        }
+    }
+}
