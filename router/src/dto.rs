@@ -104,6 +104,7 @@ impl AuctionBody {
             buy_now: terms.buy_now,
             approval: terms.approval,
             again_of: relist_of.as_ref().map(Into::into),
+            show: None,
             rules: view.rules,
             phase: view.phase.as_str().into(),
             outcome: match view.phase {

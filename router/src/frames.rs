@@ -31,6 +31,11 @@ pub(crate) enum ServerFrame<'a> {
         auction: AuctionBody,
         recent: Vec<EventBody>,
     },
+    /// A show and its queue. Sent after `join`, and on each change.
+    Show {
+        a: &'a str,
+        show: &'a api::Show,
+    },
     Resumed {
         a: &'a str,
         epoch: u64,

@@ -16,9 +16,9 @@
 //! A module imports only the modules listed before it:
 //!
 //! 1. `util`, `metrics`, `bid_stats`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
-//! 2. `routing`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`
+//! 2. `routing`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`, `show_store`
 //! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
-//!    `orders`, `live_updates`, `ws`, `search`, `public_pages`, `history`, `accounts`, `admin`, `redis_sync`
+//!    `orders`, `live_updates`, `shows`, `ws`, `search`, `public_pages`, `history`, `accounts`, `admin`, `redis_sync`
 //! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
 
 mod account_store;
@@ -54,6 +54,8 @@ mod room;
 mod routing;
 mod search;
 mod server;
+mod show_store;
+mod shows;
 mod util;
 mod video;
 mod ws;
@@ -69,3 +71,4 @@ pub use options::{IceServers, LoginProtocol, Options, ProviderOptions, Secret, S
 pub use orders::payments;
 pub use redis_state::RedisState;
 pub use room::RoomStats;
+pub use util::ids::is_show;

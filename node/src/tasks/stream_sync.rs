@@ -13,7 +13,7 @@
 
 use crate::adapters::ShardAdapter;
 use crate::metrics;
-use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Reply, Rights};
+use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Phase, Reply, Rights};
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
@@ -193,6 +193,14 @@ impl StreamSync {
         });
     }
 
+    /// Disconnects a show's publisher, because the show has ended or its stream was reaped. A show's stage emits no
+    /// `stream` events.
+    fn stop_show_stream(&self, auction: &AuctionId, stream: Option<(u64, Id)>) {
+        if let Some((_, stream)) = stream.filter(|_| router::is_show(auction)) {
+            self.media.stop_publisher(auction.as_str(), stream.as_str());
+        }
+    }
+
     /// Applies origin changes from one feed subscription until it ends. Returns true if the auction has closed.
     async fn apply_origin_changes(&self, auction: &AuctionId) -> bool {
         let map = self.reporter.map.borrow().clone();
@@ -204,12 +212,18 @@ impl StreamSync {
             return false;
         };
         let mut check = tokio::time::interval_at(tokio::time::Instant::now() + IDLE_CHECK, IDLE_CHECK);
+        let mut stream: Option<(u64, Id)> = None;
         loop {
             tokio::select! {
                 item = feed.next() => match item {
                     Some(FeedItem::Snapshot { view, .. } | FeedItem::Changed(view)) => {
-                        let stream = view.stream.as_ref();
-                        self.media.set_origin(auction.as_str(), stream.map(|(node, id)| (*node, id.as_str())));
+                        let previous = std::mem::replace(&mut stream, view.stream);
+                        self.media.set_origin(auction.as_str(), stream.as_ref().map(|(node, id)| (*node, id.as_str())));
+                        if stream.is_none() {
+                            self.stop_show_stream(auction, previous);
+                        } else if matches!(view.phase, Phase::Closed(_)) {
+                            self.stop_show_stream(auction, stream.take());
+                        }
                     }
                     Some(FeedItem::Event(event)) => match &event.kind {
                         EventKind::Stream { node, stream } => {
@@ -218,7 +232,10 @@ impl StreamSync {
                                 self.media.stop_publisher(auction.as_str(), stream.as_str());
                             }
                         }
-                        EventKind::Close { .. } => return true,
+                        EventKind::Close { .. } => {
+                            self.stop_show_stream(auction, stream.take());
+                            return true;
+                        }
                         _ => {}
                     },
                     None => return false,

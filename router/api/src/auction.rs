@@ -42,6 +42,9 @@ pub struct Auction {
     /// The earlier auction that this one relists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub again_of: Option<String>,
+    /// The show of which this is a lot. Only a linearizable `GET` of the auction reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub show: Option<String>,
     /// Version of the auction rules that apply.
     pub rules: u32,
     /// `draft`, `scheduled`, `live`, `paused` or `closed`.

@@ -12,9 +12,11 @@ mod auction;
 mod event;
 mod moderation;
 mod order;
+mod show;
 
 pub use account::{Session, User};
 pub use auction::{Auction, Reserve, Rush, SoftClose, StreamLocation};
 pub use event::{Event, Verdict};
 pub use moderation::{ModerationAction, MutedUser};
 pub use order::{Order, OrderAction};
+pub use show::{Lot, LotStatus, Show, ShowCard, ShowPhase};

@@ -16,8 +16,12 @@ pub(super) enum ClientFrame {
     /// Authenticates the connection.
     Hello { token: String },
     /// Subscribes to an auction. Resumes after `offset` if both `epoch` and `offset` are given.
+    /// With `show` instead of `a`, subscribes to a show and to each of its lots in turn.
     Join {
-        a: String,
+        a: Option<String>,
+        show: Option<String>,
+        /// The show's lot to which `epoch` and `offset` refer.
+        lot: Option<String>,
         epoch: Option<u64>,
         offset: Option<u64>,
         /// Follows the auction without being counted as a viewer.
@@ -25,8 +29,8 @@ pub(super) enum ClientFrame {
         /// `events` (the default) for every event, or `state` for at most four `batch` frames a second.
         mode: Option<String>,
     },
-    /// Unsubscribes from an auction.
-    Leave { a: String },
+    /// Unsubscribes from an auction, or from a show and its lots.
+    Leave { a: Option<String>, show: Option<String> },
     /// Watches `me`, or the `media`, `order` or `bidders` of auction `a`. Only `media` needs no token.
     Watch { what: String, a: Option<String> },
     /// Ends a watch.

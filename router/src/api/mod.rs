@@ -27,6 +27,7 @@ use crate::{
     rate_limits::rate_limit_headers,
     recordings::{self, receipt},
     search,
+    shows::{self, lots, stage},
     video::{encoder, stream_key, whip_whep},
     ws,
 };
@@ -190,6 +191,7 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
         )
         .route("/ws", get(ws::handshake::connect))
         .merge(public_page_routes())
+        .merge(show_routes())
         .merge(video_routes())
         .merge(account_routes())
         .merge(item_media_routes())
@@ -201,6 +203,26 @@ fn public_page_routes() -> Router<AppState> {
     Router::new()
         .route("/api/v1/home", get(home::home))
         .route("/api/v1/auctions/{id}/snapshot", get(snapshot::snapshot))
+}
+
+/// Routes for shows and their lots.
+fn show_routes() -> Router<AppState> {
+    Router::new()
+        .route("/api/v1/shows", get(shows::handlers::list).post(shows::handlers::create))
+        .route("/api/v1/shows/{id}", get(shows::handlers::get).put(shows::handlers::edit))
+        .route("/api/v1/shows/{id}/end", post(shows::handlers::end))
+        .route("/api/v1/shows/{id}/next", post(lots::next))
+        .route("/api/v1/shows/{id}/lots", post(lots::add).put(lots::reorder))
+        .route("/api/v1/shows/{id}/lots/{lot}", delete(lots::remove))
+        .route("/api/v1/shows/{id}/lots/{lot}/skip", post(lots::skip))
+        .route("/api/v1/shows/{id}/lots/{lot}/requeue", post(lots::requeue))
+        .route("/api/v1/shows/{id}/lots/{lot}/relist", post(lots::relist))
+        .route("/api/v1/shows/{id}/stream-key", post(stage::create_stream_key))
+        .route("/api/v1/shows/{id}/encoder", get(stage::encoder_status))
+        .route("/api/v1/shows/{id}/chat", get(stage::chat))
+        .route("/api/v1/shows/{id}/chat/moderation", get(stage::chat_settings).post(stage::moderate))
+        .route("/api/v1/shows/{id}/bidders/{who}", put(stage::set_bidder_status))
+        .route("/api/v1/auctions/{id}/show", get(shows::handlers::of_auction))
 }
 
 /// Routes that start a live video session.

@@ -17,6 +17,7 @@ use crate::{
     push::handlers as push,
     recordings::{handlers as recordings, receipt},
     search::handlers as search,
+    shows::{handlers as shows, lots, stage},
     video::{stream_key, whip_whep as media},
 };
 use axum::http::StatusCode;
@@ -43,6 +44,9 @@ use utoipa::{
         auctions::create, auctions::edit, auctions::delete, auctions::schedule, auctions::start, auctions::resume, auctions::pause,
         auctions::extend, auctions::cancel, auctions::bid,
         bidders::list, bidders::request_approval, bidders::set_status,
+        shows::create, shows::get, shows::of_auction, shows::list, shows::edit, shows::end,
+        lots::add, lots::reorder, lots::remove, lots::skip, lots::requeue, lots::relist, lots::next,
+        stage::create_stream_key, stage::encoder_status, stage::chat, stage::chat_settings, stage::moderate, stage::set_bidder_status,
         media::publish, media::watch, media::patch, media::select_layer, media::end,
         media::get_whip, media::get_whep, media::get_session,
         stream_key::create, crate::video::encoder::status,
@@ -102,7 +106,7 @@ fn add_enums(schema: &mut Value) {
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     for (name, field) in fields.into_iter().flatten() {
         let known = ENUM_FIELDS.iter().find(|(known, _)| known == name);
-        let (Some((_, values)), false) = (known, field.get("enum").is_some()) else {
+        let (Some((_, values)), false) = (known, field.get("enum").or(field.get("$ref")).is_some()) else {
             continue;
         };
         let mut values: Vec<Value> = values.iter().map(|value| json!(value)).collect();
@@ -266,7 +270,7 @@ fn add_error_responses(path: &str, operation: &mut Value) {
 fn parameters(path: &str, method: &str, operation: &mut Value) {
     let mut all = operation["parameters"].as_array().cloned().unwrap_or_default();
     for parameter in &mut all {
-        let named = ["id", "who"].iter().any(|name| parameter["name"] == *name);
+        let named = ["id", "who", "lot"].iter().any(|name| parameter["name"] == *name);
         if parameter["name"] == "Idempotency-Key" || named && parameter["schema"]["type"] == "string" {
             parameter["schema"]["pattern"] = json!(ID_PATTERN);
         }

@@ -9,7 +9,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
-    util::{ids::base32, renamed_fields::with_standard_names},
+    util::{ids::{base32, is_show}, renamed_fields::with_standard_names},
 };
 use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};
@@ -193,7 +193,7 @@ pub(crate) async fn set_banned_everywhere(
     let active = state.auction_lists.active().await?;
     let mut updates = Vec::new();
     for view in active.views.iter() {
-        if view.phase == Phase::Draft || view.definition.seller == *who {
+        if (view.phase == Phase::Draft && !is_show(&view.id)) || view.definition.seller == *who {
             continue;
         }
         let command = auction::Command {

@@ -1,6 +1,6 @@
 //! Endpoints that change an auction. Each request becomes one command, which is retried until it has a verdict.
 
-use super::{AuctionsState, submit::max_bid};
+use super::{AuctionsState, show_rules, submit::max_bid};
 use crate::{
     auth::{AuthUser, User},
     dto::{Amount, AuctionBody, VerdictBody},
@@ -179,6 +179,7 @@ pub(crate) async fn submit_action(
     action: Action,
 ) -> Result<Verdict, Problem> {
     state.limits.check_command(user)?;
+    show_rules::check(&state.show_store, &auction, &action).await?;
     // Generate a key if the client sent none, so that the edge's own retries are idempotent.
     let id = key
         .0
@@ -252,7 +253,7 @@ fn audit_text(action: &Action) -> Option<(&'static str, Option<String>)> {
 }
 
 /// A user who lost the seller role cannot start auctions, but can still pause and cancel running ones.
-fn require_seller(user: &User) -> Result<(), Problem> {
+pub(crate) fn require_seller(user: &User) -> Result<(), Problem> {
     let allowed = user.rights.has(Rights::SELLER) || user.rights.has(Rights::OPERATOR);
     let refused = || Problem::reason(Reason::Auth).with_detail("only sellers start auctions");
     allowed.then_some(()).ok_or_else(refused)
@@ -273,7 +274,7 @@ pub(crate) async fn create(
     }
     let auction = match &input.id {
         Some(text) => Id::parse(text),
-        None => Id::parse(&new_id(&user, &key)),
+        None => Id::parse(&new_id("auction", &user.id, &key)),
     };
     let auction =
         auction.ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("id: 1 to 64 of A-Z a-z 0-9 _ -"))?;
@@ -285,13 +286,12 @@ pub(crate) async fn create(
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], axum::Json(body)).into_response())
 }
 
-/// Generates a ten-character auction id. It is derived from the idempotency key, if any, so that a retry gets the same
-/// id.
-fn new_id(user: &User, IdempotencyKey(key): &IdempotencyKey) -> String {
+/// Generates a ten-character id. It is derived from the idempotency key, if any, so that a retry gets the same id.
+pub(crate) fn new_id(kind: &str, user: &Id, IdempotencyKey(key): &IdempotencyKey) -> String {
     let bits = match key {
         None => rand::random(),
         Some(key) => {
-            let text = format!("auction of {} {}", user.id, key);
+            let text = format!("{kind} of {user} {key}");
             let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
             digest
                 .as_ref()
@@ -325,8 +325,11 @@ pub(crate) async fn edit(
         version: tag.or(edit.version).ok_or_else(version_required)?,
         definition: to_definition(&state, edit.auction, &user).await?,
     };
-    let edited = submit_and_read(state, user, auction, key, action).await;
-    edited.map_err(|problem| as_precondition_failure(tag, problem))
+    let edited = submit_and_read(state.clone(), user, auction.clone(), key, action).await;
+    let edited = edited.map_err(|problem| as_precondition_failure(tag, problem))?;
+    let refreshed = show_rules::refresh_lot(&state.show_store, &auction, &edited).await;
+    refreshed.map_err(|_| Problem::edge(EdgeCode::Timeout))?;
+    Ok(edited)
 }
 
 /// The definition version in `If-Match`.
@@ -380,6 +383,17 @@ const START_MAX_MS: u64 = 253_402_300_799_999;
 /// Start times that are a date after 2001 in seconds, but before 1974 in milliseconds.
 const START_IN_SECONDS: std::ops::Range<u64> = 1_000_000_000..100_000_000_000;
 
+pub(crate) fn check_start_time(start_at_ms: u64) -> Result<(), Problem> {
+    if start_at_ms > START_MAX_MS {
+        return Err(Problem::reason(Reason::Invalid).with_detail("start_at_ms: unix ms, before the year 10000"));
+    }
+    if START_IN_SECONDS.contains(&start_at_ms) {
+        let detail = "start_at_ms: must be Unix milliseconds, but this looks like seconds; multiply it by 1000";
+        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
+    }
+    Ok(())
+}
+
 /// The time of an automatic start.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct ScheduleInput {
@@ -399,13 +413,7 @@ pub(crate) async fn schedule(
     Json(input): Json<ScheduleInput>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     require_seller(&user)?;
-    if input.start_at_ms > START_MAX_MS {
-        return Err(Problem::reason(Reason::Invalid).with_detail("start_at_ms: unix ms, before the year 10000"));
-    }
-    if START_IN_SECONDS.contains(&input.start_at_ms) {
-        let detail = "start_at_ms: must be Unix milliseconds, but this looks like seconds; multiply it by 1000";
-        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
-    }
+    check_start_time(input.start_at_ms)?;
     submit_and_read(
         state,
         user,

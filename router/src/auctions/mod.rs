@@ -4,6 +4,7 @@ pub(crate) mod bidders;
 pub(crate) mod commands;
 pub(crate) mod lists;
 pub(crate) mod queries;
+mod show_rules;
 pub(crate) mod submit;
 
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
     rate_limits::RateLimits,
     records::AuditLog,
     routing::ShardRouter,
+    show_store::ShowStore,
 };
 use lists::AuctionLists;
 use std::sync::Arc;
@@ -27,6 +29,7 @@ pub(crate) struct AuctionsState {
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) auction_lists: Arc<AuctionLists>,
+    pub(crate) show_store: Arc<ShowStore>,
     pub(crate) chats: Arc<dyn Chats>,
     /// Reports the replica's position for a local export.
     pub(crate) admin: Arc<dyn Admin>,

@@ -17,6 +17,7 @@ use crate::{
     },
     ports::Freshness,
     routing::ShardRouter,
+    util::ids::is_show,
 };
 use auction::{AuctionId, AuctionView, Event, Id, Reason};
 use axum::{
@@ -102,7 +103,8 @@ pub(crate) async fn list(
     let cached = state.auction_lists.active().await?;
     let seller = params.seller.as_deref();
     let sold_by = |v: &AuctionView| seller.is_none_or(|s| s == v.definition.seller.as_str());
-    let is_visible = |v: &AuctionView| authorize_view(v, caller.as_ref().map(|u| (&u.id, u.rights))).is_ok();
+    let viewer = caller.as_ref().map(|user| (&user.id, user.rights));
+    let is_visible = |v: &AuctionView| !is_show(&v.id) && authorize_view(v, viewer).is_ok();
     let is_listed = |v: &&AuctionView| {
         groups[group(v.phase)]
             && is_visible(v)
@@ -177,20 +179,30 @@ pub(crate) async fn get(
     let freshness = query(params)?
         .at_least
         .map_or(Freshness::Linearizable, Freshness::AtLeast);
+    if is_show(&auction) {
+        return Err(Problem::reason(Reason::NotFound).with_detail("this is a show: see /api/v1/shows"));
+    }
     let view = read_visible(&state.routes, &auction, freshness, user.as_ref()).await?;
-    let tag = etag(&view);
+    let mut body = auction_body(&state.routes, &view);
+    // Only leaders serve records, and `at_least` must work without one.
+    if freshness == Freshness::Linearizable {
+        let show = state.show_store.show_of(&auction).await?;
+        body.0.show = show.map(|show| String::from(&show.id));
+    }
+    let tag = etag(&body);
     if headers
         .get(header::IF_NONE_MATCH)
         .is_some_and(|known| known.as_bytes() == tag.as_bytes())
     {
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
     }
-    Ok(([(header::ETAG, tag)], axum::Json(auction_body(&state.routes, &view))).into_response())
+    Ok(([(header::ETAG, tag)], axum::Json(body)).into_response())
 }
 
-/// The ETag: the definition's version and the latest event's sequence number.
-pub(crate) fn etag(view: &AuctionView) -> String {
-    format!("\"{}.{}\"", view.version, view.seq)
+/// The ETag: the definition's version, the latest event's sequence number, and the show.
+fn etag(auction: &api::Auction) -> String {
+    let show = auction.show.as_ref().map(|show| format!(".{show}"));
+    format!("\"{}.{}{}\"", auction.version, auction.seq, show.unwrap_or_default())
 }
 
 /// Range and read consistency.

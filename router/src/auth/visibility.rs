@@ -1,16 +1,17 @@
 //! Decides who may see an auction, and reads auctions with that check.
 
 use super::User;
-use crate::{http::problem::Problem, ports::Freshness, routing::ShardRouter};
+use crate::{http::problem::Problem, ports::Freshness, routing::ShardRouter, util::ids::is_show};
 use auction::{AuctionId, AuctionView, Id, Reason, Rights};
 
 /// Authorizes a read. A private auction is visible to its seller and operators only, a deleted one to nobody.
+/// A show's stage is a draft, but public.
 pub(crate) fn authorize_view(view: &AuctionView, user: Option<(&Id, Rights)>) -> Result<(), Problem> {
     if view.definition.is_deleted() {
         return Err(Problem::reason(Reason::NotFound));
     }
     let is_privileged = user.is_some_and(|(id, rights)| *id == view.definition.seller || rights.has(Rights::OPERATOR));
-    if view.is_private() && !is_privileged {
+    if view.is_private() && !is_privileged && !is_show(&view.id) {
         return Err(Problem::reason(Reason::NotOpen));
     }
     Ok(())

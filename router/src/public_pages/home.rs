@@ -1,4 +1,4 @@
-//! The home page's list: the top live and scheduled auctions and the latest closed ones, as cards.
+//! The home page's list: shows, and the top live and scheduled auctions and the latest closed ones, as cards.
 //!
 //! Each node ranks the shards that it serves, and the edge merges the results. Sellers' names, covers and closed
 //! auctions come from other services, and the list does not wait long for them.
@@ -14,11 +14,11 @@ use crate::{
     ports::top_auctions,
     routing::ShardRouter,
     search::handlers::latest_closed,
-    util::shared_cache::SharedCache,
+    util::{best_effort::optional, shared_cache::SharedCache},
 };
 use auction::{AuctionView, Id, Phase};
 use axum::{extract::State, http::HeaderMap, response::Response};
-use futures_util::future::{join, join_all};
+use futures_util::future::{join, join_all, join3};
 use parking_lot::Mutex;
 use placement::{NodeId, ShardId};
 use serde::Serialize;
@@ -33,10 +33,6 @@ const CLOSED_MAX: u32 = 12;
 const CLOSED_TTL_FACTOR: u32 = 3;
 /// The same for covers, which cost a read each.
 const COVER_TTL_FACTOR: u32 = 15;
-/// How long the list waits for a name, a cover or the archive.
-const OPTIONAL_TIMEOUT: Duration = Duration::from_millis(500);
-/// Bounds the lookups that pile up while their service hangs.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The cached list, and the closed auctions in it.
 pub(crate) struct HomeCache {
@@ -44,6 +40,8 @@ pub(crate) struct HomeCache {
     closed: SharedCache<(), Vec<api::Auction>, Problem>,
     /// Shown while the archive is slow.
     last_closed: Mutex<Option<Vec<api::Auction>>>,
+    /// Shown while a shard is slow.
+    last_shows: Mutex<Vec<api::ShowCard>>,
 }
 
 impl Default for HomeCache {
@@ -52,6 +50,7 @@ impl Default for HomeCache {
             page: SharedCache::new(8),
             closed: SharedCache::new(8),
             last_closed: Mutex::default(),
+            last_shows: Mutex::default(),
         }
     }
 }
@@ -82,6 +81,9 @@ pub(crate) struct AuctionCard {
     /// Time until a running auction's deadline, when the list was built.
     #[serde(skip_serializing_if = "Option::is_none")]
     ends_in_ms: Option<u64>,
+    /// The listed show whose current lot this is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    show: Option<String>,
 }
 
 impl AuctionCard {
@@ -92,6 +94,7 @@ impl AuctionCard {
             cover,
             has_video: auction.stream.is_some() && auction.outcome.is_none(),
             ends_in_ms: deadline.zip(auction.now).map(|(end, now)| end.saturating_sub(now)),
+            show: auction.show,
             id: auction.id,
             title: auction.title,
             seller: auction.seller,
@@ -111,6 +114,8 @@ impl AuctionCard {
 pub(crate) struct HomePage {
     /// Live auctions by rank (running, with video, most bids), scheduled ones by start time, then the latest closed.
     items: Vec<AuctionCard>,
+    /// Live shows (with video first, then by viewers), then upcoming ones by start time.
+    shows: Vec<api::ShowCard>,
     /// Search finds more live auctions than are listed.
     more_live: bool,
     /// Search finds more scheduled auctions than are listed.
@@ -133,7 +138,7 @@ pub(crate) async fn home(State(state): State<Arc<PublicPagesState>>, headers: He
 
 async fn build(state: &Arc<PublicPagesState>) -> Result<Arc<PublicJson>, Problem> {
     // One extra in each section shows whether there are more.
-    let ((views, missing), closed) = join(gather(&state.routes, SECTION_MAX + 1), closed(state)).await;
+    let ((views, missing), closed, shows) = join3(gather(&state.routes, SECTION_MAX + 1), closed(state), shows(state)).await;
     if missing.len() == state.routes.map().shards as usize {
         return Err(Problem {
             retry_after_s: Some(1),
@@ -150,8 +155,13 @@ async fn build(state: &Arc<PublicPagesState>) -> Result<Arc<PublicJson>, Problem
         auctions.retain(|listed| listed.id != auction.id);
         auctions.push(auction);
     }
+    for auction in &mut auctions {
+        let show = shows.iter().find(|show| show.current.as_ref() == Some(&auction.id));
+        auction.show = show.map(|show| show.id.clone());
+    }
     let page = HomePage {
         items: cards(state, auctions).await,
+        shows,
         more_live,
         more_scheduled,
         archive_unavailable,
@@ -219,6 +229,17 @@ async fn closed(state: &Arc<PublicPagesState>) -> Option<Vec<api::Auction>> {
     state.home.last_closed.lock().clone()
 }
 
+async fn shows(state: &Arc<PublicPagesState>) -> Vec<api::ShowCard> {
+    let shared = state.clone();
+    let refresh = async move {
+        if let Ok(cards) = shared.show_directory.cards().await {
+            *shared.home.last_shows.lock() = cards;
+        }
+    };
+    optional(refresh).await;
+    state.home.last_shows.lock().clone()
+}
+
 /// Adds sellers' names and covers.
 async fn cards(state: &PublicPagesState, auctions: Vec<api::Auction>) -> Vec<AuctionCard> {
     let mut sellers: Vec<Id> = auctions
@@ -244,10 +265,4 @@ async fn cards(state: &PublicPagesState, auctions: Vec<api::Auction>) -> Vec<Auc
     cards
         .map(|(auction, cover)| AuctionCard::of(auction, &names, cover.flatten()))
         .collect()
-}
-
-/// Waits briefly for a lookup. A slow one continues in the background and fills its cache for the next list.
-async fn optional<T: Send + 'static>(lookup: impl Future<Output = T> + Send + 'static) -> Option<T> {
-    let lookup = tokio::spawn(time::timeout(LOOKUP_TIMEOUT, lookup));
-    time::timeout(OPTIONAL_TIMEOUT, lookup).await.ok()?.ok()?.ok()
 }

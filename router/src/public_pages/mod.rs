@@ -8,7 +8,7 @@ pub(crate) mod snapshot;
 
 use crate::{
     account_store::AccountStore, item_media::ItemMediaState, options::Options, room::Rooms, routing::ShardRouter,
-    search::SearchState,
+    search::SearchState, shows::ShowDirectory,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -20,6 +20,7 @@ pub(crate) struct PublicPagesState {
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) item_media: Arc<ItemMediaState>,
     pub(crate) search: Arc<SearchState>,
+    pub(crate) show_directory: Arc<ShowDirectory>,
     pub(crate) home: home::HomeCache,
     pub(crate) snapshots: snapshot::SnapshotCache,
 }

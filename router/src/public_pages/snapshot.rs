@@ -8,7 +8,7 @@ use crate::{
     http::{AuctionPath, problem::Problem, public_json::PublicJson},
     ports::Freshness,
     routing::RouteError,
-    util::shared_cache::SharedCache,
+    util::{ids::is_show, shared_cache::SharedCache},
 };
 use auction::AuctionId;
 use axum::{extract::State, http::HeaderMap, response::Response};
@@ -38,6 +38,9 @@ pub(crate) async fn snapshot(
 }
 
 async fn load(state: &PublicPagesState, auction: &AuctionId) -> Result<Snapshot, Problem> {
+    if is_show(auction) {
+        return Ok(Err(RouteError::NotFound.into()));
+    }
     let view = match state.rooms.current_view(auction).await {
         Some(view) => view,
         None => match state.routes.read(auction, Freshness::AtLeast(0)).await {

@@ -7,7 +7,8 @@ use crate::{
     ports::{Freshness, PortError, Recording, Recordings, Segment},
     room::Rooms,
     routing::ShardRouter,
-    util::{shared_cache::SharedCache, time::wall_ms},
+    show_store::ShowStore,
+    util::{ids::is_show, shared_cache::SharedCache, time::wall_ms},
 };
 use auction::{AuctionId, AuctionView, Event, Phase, Rights};
 use std::{sync::Arc, time::Duration};
@@ -28,6 +29,8 @@ pub(crate) struct AuctionRecordings {
     /// The latest events.
     pub(crate) tail: Vec<Arc<Event>>,
     pub(crate) recordings: Vec<Recording>,
+    /// The id under which the recordings are stored: the auction's own, or its show's.
+    pub(crate) source: AuctionId,
 }
 
 /// State of the recording and receipt endpoints.
@@ -35,6 +38,7 @@ pub(crate) struct RecordingsState {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) recordings: Arc<dyn Recordings>,
+    pub(crate) show_store: Arc<ShowStore>,
     pub(crate) cache: RecordingCache,
 }
 
@@ -82,13 +86,22 @@ async fn read(state: &RecordingsState, auction: &AuctionId, at_least: u64) -> Re
     let first = state.routes.events(auction, 0, 1, view.seq.min(1)).await?;
     let before = view.seq.saturating_sub(TAIL as u64);
     let tail = state.routes.events(auction, before, TAIL, view.seq).await?;
-    let recordings = state.recordings.list(auction).await.map_err(store_error)?;
+    let mut source = auction.clone();
+    let mut recordings = state.recordings.list(auction).await.map_err(store_error)?;
+    if let Some(open) = first.first().filter(|_| recordings.is_empty())
+        && let Some(show) = state.show_store.show_of(auction).await?
+    {
+        let of_show = state.recordings.list(&show.id).await.map_err(store_error)?;
+        recordings = of_show.into_iter().map(|recording| recording.for_lot(open)).collect();
+        source = show.id;
+    }
     let all = first.iter().chain(&tail).map(|event| &**event);
     Ok(Arc::new(AuctionRecordings {
         timeline: Timeline::of(all),
         view,
         tail,
         recordings,
+        source,
     }))
 }
 
@@ -121,7 +134,8 @@ impl AuctionRecordings {
     }
 
     pub(crate) fn visible_segments<'a>(&self, recording: &'a Recording, own: bool) -> Vec<&'a Segment> {
-        if own {
+        // All of a show was public. A lot is only its part of the show, for the seller too.
+        if is_show(&self.view.id) || (own && self.source == self.view.id) {
             recording.segments.iter().collect()
         } else {
             recording.public(&self.timeline)

@@ -11,7 +11,7 @@
 //! only what it could have watched live, so footage from before the opening or after the close stays private to the
 //! seller.
 
-use crate::ports::{InitSegment, Recording, Segment};
+use crate::ports::{ClockMark, InitSegment, Recording, Segment};
 use auction::{Event, EventKind, Outcome, ShardTime};
 use bytes::Bytes;
 use std::{fmt::Write as _, ops::Range};
@@ -139,6 +139,18 @@ impl Recording {
             (false, _) if end.saturating_add(INTERRUPTED_AFTER_US) > now_us => RecordingStatus::Live,
             _ => RecordingStatus::Interrupted,
         }
+    }
+
+    /// Adapts a show's recording to one of its lots, given the lot's `open` event. The recorded marks are on the clock
+    /// of the show's shard, so they are replaced by the opening, which is known on both clocks.
+    pub(crate) fn for_lot(mut self, open: &Event) -> Recording {
+        let stamp = open.shard_time;
+        let mut mark = open.at_ms.map(|at_ms| ClockMark {
+            at_us: at_ms.saturating_mul(1_000),
+            stamp,
+        });
+        self.segments.iter_mut().for_each(|segment| segment.mark = mark.take());
+        self
     }
 
     /// Whether a playlist of these segments is final.

@@ -315,6 +315,8 @@ pub(super) struct RoomState {
     pub(super) latest: Option<Arc<LatestState>>,
     pub(super) frames: LatestFrames,
     pub(super) chat: ChatRing,
+    /// The room is a show's stage, whose auction is of no interest to viewers.
+    pub(super) is_chat_only: bool,
 }
 
 impl RoomState {
@@ -324,6 +326,7 @@ impl RoomState {
             latest: None,
             frames: LatestFrames::default(),
             chat: ChatRing::new(chat_max),
+            is_chat_only: false,
         }
     }
 
@@ -392,11 +395,11 @@ impl RoomState {
         out: &mut Vec<Utf8Bytes>,
     ) -> ReadOutcome {
         let mut outcome = ReadOutcome::default();
-        if !request.awaits_snapshot {
+        if !request.awaits_snapshot && !self.is_chat_only {
             outcome = self.read_events(at, head, request, out);
             head.frames.read(&mut at.changed, |topic| topic == Topic::Changed, out);
         }
-        if !outcome.more {
+        if !outcome.more && !self.is_chat_only {
             // A clock frame must follow the event that moved its deadline.
             head.frames.read(&mut at.clock, |topic| topic == Topic::Clock, out);
         }

@@ -36,7 +36,7 @@ use crate::{
     presence::{HyperLogLog, PresenceReport, RemotePresence},
     redis_state::RedisState,
     routing::{RouteError, ShardRouter},
-    util::time::Uptime,
+    util::{ids::is_show, time::Uptime},
 };
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
@@ -143,10 +143,10 @@ pub(crate) struct Room {
 impl Room {
     fn new(registry: Arc<Rooms>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
         let options = &registry.options;
-        let buffers = Arc::new(Mutex::new(RoomState::new(
-            options.event_buffer_len,
-            options.chat_buffer_len,
-        )));
+        let buffers = Arc::new(Mutex::new(RoomState {
+            is_chat_only: is_show(&id),
+            ..RoomState::new(options.event_buffer_len, options.chat_buffer_len)
+        }));
         let fanout = Fanout::new(&id, &buffers, options.viewer_lag_max);
         Room {
             shard: registry.routes.shard_of(&id),

@@ -1,7 +1,7 @@
 //! Answers HTTP reads of an auction from its room, so that an audience's requests share the room's view.
 
 use super::{Room, RoomStatus, Rooms};
-use crate::{auth::visibility::authorize_read, http::problem::Problem, ports::Freshness};
+use crate::{auth::visibility::authorize_read, http::problem::Problem, ports::Freshness, presence::PresenceReport};
 use auction::{AuctionId, AuctionView, Id, Phase};
 use std::sync::{Arc, atomic::Ordering};
 
@@ -15,6 +15,20 @@ impl Rooms {
         let room = self.open_room(id)?;
         let seq = *room.head.borrow();
         Some(seq)
+    }
+
+    /// The people in a room on all edges. The leader knows those on other edges, so this opens no room.
+    pub(crate) async fn audience(&self, id: &AuctionId) -> u64 {
+        let report = match self.open_room(id) {
+            Some(room) => room.presence_report([0; 4]),
+            None => PresenceReport {
+                edge: self.routes.me(),
+                ..PresenceReport::default()
+            },
+        };
+        let exchange = |node| self.chats.report_presence(node, id, report.clone());
+        let others = self.routes.at_leader(self.routes.shard_of(id), exchange).await;
+        report.viewers + others.map_or(0, |others| others.viewers)
     }
 
     /// The seller of a public auction whose room is open. Any version will do, because neither fact can change.

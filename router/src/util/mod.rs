@@ -1,5 +1,6 @@
 //! General-purpose building blocks that depend on nothing else in this crate.
 
+pub(crate) mod best_effort;
 pub(crate) mod cache_capacity;
 pub(crate) mod frame_buffer;
 pub(crate) mod ids;

@@ -2,6 +2,7 @@
 //!
 //! Only an auction's seller may publish. The seller may publish to and watch a draft, to test the camera, and others
 //! may watch only once it is public. A closed auction allows neither.
+//! A show's id addresses its stage, which anyone may watch until the show ends.
 
 use super::{VideoState, ice_session};
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::{Freshness, LayerLimit, MediaAnswer, PortError, parse_reason},
-    util::time::wall_ms,
+    util::{ids::is_show, time::wall_ms},
 };
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
@@ -57,7 +58,7 @@ where
 /// Checks that the caller may watch or publish.
 pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access) -> Result<(), Problem> {
     let own = user.is_some_and(|u| u.id == view.definition.seller && u.rights.has(Rights::SELLER));
-    let access = if own { Access::Publish } else { action };
+    let access = if own || is_show(&view.id) { Access::Publish } else { action };
     check_access(view.phase, access).map_err(Problem::reason)?;
     if action == Access::Publish && !own {
         return Err(Problem::reason(Reason::Auth).with_detail("only the auction's seller publishes"));

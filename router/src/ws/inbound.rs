@@ -6,6 +6,7 @@
 use super::{
     Close, Flow, Joined, Session, SocketState,
     reply_queue::{InFlightGuard, Reply, ReplyQueue},
+    shows::{self, JoinRole},
 };
 use crate::{
     auctions::submit::max_bid,
@@ -19,6 +20,7 @@ use crate::{
     ports::{ChatMessage, Freshness},
     presence,
     room::{Mode, RoomGuard, StartPoint, audience::Viewer},
+    util::ids::is_show,
 };
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Money, Reason, Rights, ShardTime,
@@ -133,8 +135,8 @@ impl Session {
     }
 
     fn join(&mut self, fields: &Fields) -> Flow {
-        let Some(a) = id(fields, "a") else {
-            return self.strike("join needs an auction id a");
+        let Some(a) = room_id(fields) else {
+            return self.strike("join needs an auction id a, or a show id show");
         };
         let from = match (optional_u64(fields, "epoch"), optional_u64(fields, "offset")) {
             (Ok(Some(epoch)), Ok(Some(offset))) => Some(FeedPosition { epoch, offset }),
@@ -144,7 +146,7 @@ impl Session {
         let Some(mode) = join_mode(fields) else {
             return self.strike("mode must be events or state");
         };
-        self.joined.retain(|s| s.auction != a);
+        self.leave_room(&a);
         let joins_max = self.state.options.joins_max;
         // Pending joins count too, even for auctions that the client has left, because each holds a task.
         let in_flight = InFlightGuard::begin(&self.replies.joins, joins_max).filter(|_| self.joined.len() < joins_max);
@@ -165,11 +167,18 @@ impl Session {
             mode,
             is_background: fields.get("background").and_then(Value::as_bool) == Some(true),
             subscription: None,
+            role: JoinRole::Direct,
         });
         let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
         let user = self.user.as_ref().map(|u| (u.id.clone(), u.rights));
+        let (wants_show, resume) = (is_show(&a) || !fields.contains_key("a"), id(fields, "lot").zip(from));
         tokio::spawn(async move {
-            match enter(&state, &a, user, from, mode).await {
+            let entered = if wants_show {
+                Box::pin(shows::enter_show(&state, &replies, join, &a, resume)).await
+            } else {
+                enter(&state, &a, user, from, mode).await
+            };
+            match entered {
                 Ok((guard, start)) => replies.push_reply(Reply::Joined { join, guard, start }),
                 Err(problem) => {
                     replies.push(encode(&ServerFrame::Problem {
@@ -186,10 +195,10 @@ impl Session {
     }
 
     fn leave(&mut self, fields: &Fields) -> Flow {
-        let Some(a) = id(fields, "a") else {
-            return self.strike("leave needs an auction id a");
+        let Some(a) = room_id(fields) else {
+            return self.strike("leave needs an auction id a, or a show id show");
         };
-        self.joined.retain(|s| s.auction != a);
+        self.leave_room(&a);
         Flow::Continue
     }
 
@@ -282,7 +291,7 @@ impl Session {
     fn react(&mut self, fields: &Fields) -> Flow {
         let kind = fields.get("kind").and_then(Value::as_str);
         let kind = REACTIONS.iter().position(|known| Some(*known) == kind);
-        let (Some(a), Some(kind)) = (id(fields, "a"), kind) else {
+        let (Some(a), Some(kind)) = (room_id(fields).map(|a| self.chat_room(a)), kind) else {
             return self.strike("react needs an auction id a, and a kind: heart, clap, fire or wow");
         };
         let entry = self.joined.iter().find(|entry| entry.auction == a);
@@ -294,7 +303,7 @@ impl Session {
 
     fn chat(&mut self, fields: &Fields) -> Flow {
         let (Some(a), Some(id), Some(text)) = (
-            id(fields, "a"),
+            room_id(fields).map(|a| self.chat_room(a)),
             id(fields, "id"),
             fields.get("text").and_then(Value::as_str),
         ) else {
@@ -386,7 +395,7 @@ fn spawn_chat_task(state: Arc<SocketState>, replies: Arc<ReplyQueue>) -> mpsc::S
 }
 
 /// Authorizes the viewer and returns the room and the starting point.
-async fn enter(
+pub(super) async fn enter(
     state: &Arc<SocketState>,
     a: &AuctionId,
     user: Option<(Id, Rights)>,
@@ -443,6 +452,11 @@ fn join_mode(fields: &Fields) -> Option<Mode> {
         Some(mode) if mode == "state" => Some(Mode::State),
         Some(_) => None,
     }
+}
+
+/// The auction or show that a frame addresses.
+fn room_id(fields: &Fields) -> Option<Id> {
+    id(fields, "a").or_else(|| id(fields, "show"))
 }
 
 fn id(fields: &Fields, key: &str) -> Option<Id> {

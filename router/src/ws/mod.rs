@@ -21,6 +21,7 @@ mod inbound;
 mod latency;
 mod reader;
 mod reply_queue;
+mod shows;
 mod upgrade;
 mod watches;
 
@@ -36,6 +37,7 @@ use crate::{
     rate_limits::RateLimits,
     room::{Mode, RoomGuard, Rooms, StartPoint, Subscription, audience::Viewer},
     routing::ShardRouter,
+    shows::feed::ShowFeeds,
     util::{
         frame_buffer::FrameBuffer,
         rate_limit::TokenBuckets,
@@ -47,6 +49,7 @@ use connection::{Connection, UpgradedStream};
 use parking_lot::Mutex;
 use reader::{MessageReader, Received};
 use reply_queue::{InFlightGuard, Reply, ReplyQueue};
+use self::shows::JoinRole;
 use std::{
     collections::HashMap,
     future::poll_fn,
@@ -70,6 +73,7 @@ pub(crate) struct SocketState {
     pub(crate) uptime: Uptime,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) live_updates: Arc<LiveUpdates>,
+    pub(crate) show_feeds: Arc<ShowFeeds>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) chat: Arc<ChatService>,
     pub(crate) streams: Arc<dyn Streams>,
@@ -150,6 +154,7 @@ struct Joined {
     is_background: bool,
     /// `None` while the join is pending.
     subscription: Option<Subscription>,
+    role: JoinRole,
 }
 
 struct Session {
@@ -386,10 +391,12 @@ impl Session {
                 Reply::Frame(frame) => out.push_text(&frame),
                 Reply::Ping => out.push_ping(),
                 Reply::Joined { join, guard, start } => self.on_joined(join, guard, &start, &mut out),
+                Reply::ShowJoined { join, show } => self.on_show_joined(join, show),
                 Reply::Refused { join } => self.joined.retain(|s| s.join != join),
                 Reply::Snapshot { join, start } => self.on_snapshot(join, start.as_ref(), &mut out),
             }
         }
+        self.follow_shows(&mut out);
         for entry in &self.joined {
             self.read(entry, &mut out);
         }

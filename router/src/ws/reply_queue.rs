@@ -3,6 +3,7 @@
 //! Replies are never dropped silently. On overflow the connection is closed with 4408, and the client reconnects and
 //! retries with the same ids.
 
+use super::shows::JoinedShow;
 use crate::{
     live_updates::FrameQueue,
     room::{RoomGuard, StartPoint},
@@ -26,6 +27,11 @@ pub(super) enum Reply {
         join: u64,
         guard: RoomGuard,
         start: StartPoint,
+    },
+    /// A join of a show has its first `show` frame. `Joined` follows.
+    ShowJoined {
+        join: u64,
+        show: Box<JoinedShow>,
     },
     /// A join failed. The error frame is queued separately.
     Refused {

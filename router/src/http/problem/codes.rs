@@ -49,6 +49,11 @@ codes! {
     BannedWord = FORBIDDEN, "word", "This message contains a banned word.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
     IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to another active account.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity is linked to another account, or its own account has auctions, bids or roles.", Stop;
     HandleTaken = CONFLICT, "handle_taken", "That handle is already taken.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
+    InShow = CONFLICT, "in_show", "This item is part of a show.", "방송에 등록된 상품입니다.", "The auction is a lot of a show, which alone can start it. Remove it from the show first.", CheckState;
+    LotRunning = CONFLICT, "lot_running", "The current lot is still running.", "아직 진행 중인 경매가 있습니다.", "The show's current lot must close or be cancelled first.", CheckState;
+    QueueEmpty = CONFLICT, "queue_empty", "There are no more lots in the queue.", "대기 중인 상품이 없습니다.", "The show has no queued lot.", CheckState;
+    ShowEnded = CONFLICT, "show_ended", "This show has ended.", "이미 종료된 방송입니다.", "An ended show cannot be changed.", Stop;
+    ShowFull = CONFLICT, "show_full", "This show can't hold any more lots.", "방송에 상품을 더 추가할 수 없습니다.", "The show has reached its limit of lots or of text.", FixRequest;
     JobNotFound = NOT_FOUND, "no_work", "There is no such job.", "해당 작업이 없습니다.", "No image or video with this id is being processed.", CheckState;
     JobNotFailed = CONFLICT, "not_given_up", "This job has finished or was rejected, so it cannot be retried.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only a job that has exhausted its attempts can be retried.", Stop;
 }

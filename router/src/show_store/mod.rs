@@ -1,0 +1,253 @@
+//! Shows as replicated records, and the rule that an auction is a lot of at most one show.
+//!
+//! | Partition | Record | Purpose |
+//! |---|---|---|
+//! | show id | `Show` | details, queue and results |
+//! | show id | `ActiveShow` | exists while the show needs a supervisor |
+//! | lot id | `LotClaim` | names the only show that may list the lot |
+//! | seller id | `SellerShow` | the seller's shows |
+//! | `shows` | `Listing` | the shows on the home page |
+//!
+//! A lot and its show are on different shards. An auction is a lot if its claim names a show and that show lists it.
+//! Adding a lot reads the show, writes the claim, and then writes the show at the version that it read. Another show
+//! may take over a claim whose show does not list the lot, after raising that show's version to fence off an addition
+//! in flight. Removing a lot is therefore one write, and a failure at any step leaves nothing to clean up.
+
+mod show;
+
+use crate::{
+    http::problem::{EdgeCode, Problem},
+    record_store::{Page, RecordKind, RecordStore, Stored, Write},
+    util::ids::is_show,
+};
+use auction::{AuctionId, Id, Reason};
+use serde::{Deserialize, Serialize};
+use show::id_text;
+pub(crate) use show::{After, Lot, LotSummary, Show, ShowDetails};
+use std::{cmp::Reverse, sync::Arc};
+
+/// The name of a record of which a partition has only one.
+const ONLY: &str = "show";
+/// The partition of the listings.
+const LISTINGS: &str = "shows";
+/// The record store's largest page.
+const PAGE_MAX: usize = 1_000;
+/// Conflicts after which adding a lot gives up. Each means that another change of the show succeeded.
+const ADD_ATTEMPTS: usize = 2 * show::LOTS_MAX;
+
+impl RecordKind for Show {
+    const KIND: &'static str = "show";
+}
+
+#[derive(Serialize, Deserialize)]
+struct ActiveShow {}
+
+impl RecordKind for ActiveShow {
+    const KIND: &'static str = "active_show";
+}
+
+#[derive(Serialize, Deserialize)]
+struct LotClaim {
+    #[serde(with = "id_text")]
+    show: Id,
+    /// Makes every claim a change, which fails a concurrent takeover.
+    nonce: u32,
+}
+
+impl RecordKind for LotClaim {
+    const KIND: &'static str = "lot_claim";
+}
+
+/// Named by the show's creation time, so that a page is sorted by age.
+#[derive(Serialize, Deserialize)]
+struct SellerShow {
+    #[serde(with = "id_text")]
+    show: Id,
+}
+
+impl RecordKind for SellerShow {
+    const KIND: &'static str = "seller_show";
+}
+
+/// A show's entry in the list for the home page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Listing {
+    pub(crate) is_live: bool,
+    pub(crate) has_video: bool,
+    /// When it went live, or is due to.
+    pub(crate) at_ms: u64,
+}
+
+impl RecordKind for Listing {
+    const KIND: &'static str = "show_listing";
+}
+
+fn listings_partition() -> Result<Id, Problem> {
+    Id::parse(LISTINGS).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
+}
+
+fn no_such_show() -> Problem {
+    Problem::reason(Reason::NotFound).with_detail("there is no such show")
+}
+
+/// Reads and writes shows. Every read is linearizable.
+pub(crate) struct ShowStore {
+    pub(crate) records: Arc<RecordStore>,
+}
+
+impl ShowStore {
+    async fn find(&self, id: &Id) -> Result<Option<Stored<Show>>, Problem> {
+        if !is_show(id) {
+            return Ok(None);
+        }
+        self.records.get::<Show>(id, ONLY).await
+    }
+
+    pub(crate) async fn get(&self, id: &Id) -> Result<Show, Problem> {
+        Ok(self.find(id).await?.ok_or_else(no_such_show)?.value)
+    }
+
+    /// Stores a new show. If its id exists, returns that show instead.
+    pub(crate) async fn create(&self, show: Show) -> Result<Show, Problem> {
+        let writes = vec![Write::put(ONLY, &show).if_version(0), Write::put(ONLY, &ActiveShow {})];
+        let is_new = self.records.commit(&show.id, writes).await?;
+        let show = if is_new { show } else { self.get(&show.id).await? };
+        let name = format!("{:016}-{}", show.created_at_ms, show.id);
+        let entry = SellerShow { show: show.id.clone() };
+        self.records.put(&show.seller, &name, &entry).await?;
+        Ok(show)
+    }
+
+    /// Changes a show by compare-and-swap. `change` must be idempotent. A failed one writes nothing.
+    pub(crate) async fn update(
+        &self,
+        id: &Id,
+        mut change: impl FnMut(&mut Show) -> Result<(), Problem> + Send,
+    ) -> Result<Show, Problem> {
+        let apply = move |old: Option<Show>| -> Result<Show, Problem> {
+            let old = old.ok_or_else(no_such_show)?;
+            let mut show = old.clone();
+            change(&mut show)?;
+            show.revision += u64::from(show != old);
+            Ok(show)
+        };
+        self.records.update(id, ONLY, apply).await
+    }
+
+    /// Writes the next revision, unless the show has changed since it was read.
+    async fn replace(&self, stored: &mut Stored<Show>) -> Result<bool, Problem> {
+        stored.value.revision += 1;
+        let write = Write::put(ONLY, &stored.value).if_version(stored.version);
+        self.records.commit(&stored.value.id, vec![write]).await
+    }
+
+    /// Claims `lot` for a show, and applies `add`, which must insert it. Does nothing if the show already has the lot.
+    pub(crate) async fn add_lot(
+        &self,
+        id: &Id,
+        lot: &AuctionId,
+        add: impl Fn(&mut Show) -> Result<(), Problem> + Send + Sync,
+    ) -> Result<Show, Problem> {
+        for _ in 0..ADD_ATTEMPTS {
+            let mut stored = self.find(id).await?.ok_or_else(no_such_show)?;
+            if stored.value.lot(lot).is_some() {
+                return Ok(stored.value);
+            }
+            add(&mut stored.value)?;
+            if self.claim(lot, id).await? && self.replace(&mut stored).await? {
+                return Ok(stored.value);
+            }
+        }
+        Err(Problem::reason(Reason::Stale).with_detail("the show kept changing while the lot was added"))
+    }
+
+    /// Returns false after a conflict.
+    async fn claim(&self, lot: &AuctionId, show: &Id) -> Result<bool, Problem> {
+        let old = self.records.get::<LotClaim>(lot, ONLY).await?;
+        if let Some(claim) = old.as_ref().filter(|claim| claim.value.show != *show)
+            && let Some(mut other) = self.find(&claim.value.show).await?
+        {
+            if other.value.lot(lot).is_some() {
+                let detail = format!("the auction is a lot of show {}", other.value.id);
+                return Err(Problem::edge(EdgeCode::InShow).with_detail(detail));
+            }
+            if !self.replace(&mut other).await? {
+                return Ok(false);
+            }
+        }
+        let claim = LotClaim {
+            show: show.clone(),
+            nonce: rand::random(),
+        };
+        let write = Write::put(ONLY, &claim).if_version(old.map_or(0, |old| old.version));
+        self.records.commit(lot, vec![write]).await
+    }
+
+    /// The show of which an auction is a lot.
+    pub(crate) async fn show_of(&self, auction: &AuctionId) -> Result<Option<Show>, Problem> {
+        let Some(claim) = self.records.get::<LotClaim>(auction, ONLY).await? else {
+            return Ok(None);
+        };
+        let show = self.find(&claim.value.show).await?.map(|stored| stored.value);
+        Ok(show.filter(|show| show.lot(auction).is_some()))
+    }
+
+    /// The ids of a seller's shows, newest first.
+    pub(crate) async fn of_seller(&self, seller: &Id, limit: usize) -> Result<Vec<Id>, Problem> {
+        let mut entries = self.records.list::<SellerShow>(seller, Page::last(limit)).await?;
+        entries.sort_by_key(|entry| Reverse(entry.name.clone()));
+        Ok(entries.into_iter().map(|entry| entry.value.show).collect())
+    }
+
+    /// Deletes a seller's list of shows, when the account is erased.
+    pub(crate) async fn forget_seller(&self, seller: &Id) -> Result<(), Problem> {
+        self.records.clear::<SellerShow>(seller).await
+    }
+
+    /// The shows that need a supervisor, in the shards that this node leads.
+    pub(crate) fn led(&self) -> Vec<Id> {
+        let active = self.records.led::<ActiveShow>();
+        active.into_iter().map(|stored| stored.partition).collect()
+    }
+
+    /// Records that an ended show needs no more work.
+    pub(crate) async fn retire(&self, id: &Id) -> Result<(), Problem> {
+        self.records.delete::<ActiveShow>(id, ONLY).await
+    }
+
+    pub(crate) async fn set_listing(&self, id: &Id, listing: Option<Listing>) -> Result<(), Problem> {
+        let partition = listings_partition()?;
+        match listing {
+            Some(listing) => self.records.put(&partition, id.as_str(), &listing).await,
+            None => self.records.delete::<Listing>(&partition, id.as_str()).await,
+        }
+    }
+
+    pub(crate) async fn listings(&self) -> Result<Vec<(Id, Listing)>, Problem> {
+        let partition = listings_partition()?;
+        let stored = self.records.list::<Listing>(&partition, Page::first(PAGE_MAX)).await?;
+        let entry = |stored: Stored<Listing>| Some((Id::parse(&stored.name)?, stored.value));
+        Ok(stored.into_iter().filter_map(entry).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn round_trip<T: RecordKind>(kind: &str, stored: &Value) {
+        let record: T = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!((T::KIND, &json!(record)), (kind, stored));
+    }
+
+    #[test]
+    fn the_stored_formats_are_stable() {
+        round_trip::<ActiveShow>("active_show", &json!({}));
+        round_trip::<LotClaim>("lot_claim", &json!({"show": "s", "nonce": 1}));
+        round_trip::<SellerShow>("seller_show", &json!({"show": "s"}));
+        let listing = json!({"is_live": true, "has_video": false, "at_ms": 1});
+        round_trip::<Listing>("show_listing", &listing);
+    }
+}

@@ -1,0 +1,453 @@
+//! A show's stored state and its transitions. No I/O. The JSON of these types is a stored format.
+//!
+//! ```text
+//!   skipped <--> queued --next--> starting --its auction opened--> live --its auction closed--> closed
+//! ```
+//!
+//! At most one lot is starting or live, and a lot never returns to the queue. A delayed or repeated start command can
+//! therefore only concern a lot whose turn has come. Every transition is idempotent, because a compare-and-swap whose
+//! response is lost runs again on its own result.
+
+use crate::http::problem::{EdgeCode, Problem};
+use api::{LotStatus, ShowPhase, StreamLocation};
+use auction::{AuctionId, AuctionView, Definition, Id, Outcome, Phase, Reason};
+use serde::{Deserialize, Serialize};
+
+/// Lots in one show, closed ones included.
+pub(crate) const LOTS_MAX: usize = 100;
+/// The size that a seller's changes may reach. The rest of a record's 64 KiB is left for the show's own fields.
+const BYTES_MAX: usize = 60 * 1024;
+/// Space reserved for each lot's result, so that a full show can still run to its end.
+const RESULT_BYTES: usize = 200;
+
+/// Serializes an [`Id`] as a string.
+pub(super) mod id_text {
+    use auction::Id;
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    pub(crate) fn serialize<S: Serializer>(id: &Id, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(id.as_str())
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Id, D::Error> {
+        Id::parse(&String::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid id"))
+    }
+}
+
+/// The fields of a show that its seller edits.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ShowDetails {
+    pub(crate) title: String,
+    pub(crate) description: String,
+    pub(crate) start_at_ms: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Show {
+    #[serde(with = "id_text")]
+    pub(crate) id: Id,
+    #[serde(with = "id_text")]
+    pub(crate) seller: Id,
+    /// Counts the writes.
+    pub(crate) revision: u64,
+    pub(crate) details: ShowDetails,
+    pub(crate) created_at_ms: u64,
+    pub(crate) live_at_ms: Option<u64>,
+    pub(crate) ended_at_ms: Option<u64>,
+    /// When a lot last closed or the stream last changed.
+    pub(crate) active_at_ms: u64,
+    /// The seller's followers have been notified.
+    pub(crate) is_announced: bool,
+    pub(crate) stream: Option<StreamLocation>,
+    /// Started lots, followed by waiting ones.
+    pub(crate) lots: Vec<Lot>,
+}
+
+/// The public part of a lot's definition. The show keeps a copy, so that reading it needs no other shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LotSummary {
+    pub(crate) title: String,
+    pub(crate) currency: String,
+    pub(crate) start_price: u64,
+    pub(crate) duration_ms: u64,
+    pub(crate) buy_now: Option<u64>,
+}
+
+impl From<&Definition> for LotSummary {
+    fn from(definition: &Definition) -> LotSummary {
+        LotSummary {
+            title: definition.title.clone(),
+            currency: definition.terms.currency.as_str().into(),
+            start_price: definition.terms.start_price,
+            duration_ms: definition.terms.duration_ms,
+            buy_now: definition.terms.buy_now,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lot {
+    #[serde(with = "id_text")]
+    pub(crate) auction: AuctionId,
+    pub(crate) summary: LotSummary,
+    pub(crate) status: LotStatus,
+    /// A hash of the idempotency key of the request that started it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) started_by: Option<u64>,
+    /// The auction's `seq` at which the loss of the stream paused it, until it resumes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) paused_at_seq: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) outcome: Option<String>,
+    /// The winner and the price.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sale: Option<(String, u64)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) relisted_as: Option<String>,
+    /// For a relisted lot, the auction that has the item's media.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) media_of: Option<String>,
+}
+
+impl Lot {
+    pub(crate) fn queued(auction: AuctionId, definition: &Definition) -> Lot {
+        Lot {
+            auction,
+            summary: definition.into(),
+            status: LotStatus::Queued,
+            started_by: None,
+            paused_at_seq: None,
+            outcome: None,
+            sale: None,
+            relisted_as: None,
+            media_of: None,
+        }
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        matches!(self.status, LotStatus::Queued | LotStatus::Skipped)
+    }
+
+    fn is_running(&self) -> bool {
+        matches!(self.status, LotStatus::Starting | LotStatus::Live)
+    }
+}
+
+/// The precondition of a request for the next lot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum After {
+    /// There is none.
+    #[default]
+    Any,
+    /// No lot has started yet.
+    Nothing,
+    /// This lot started most recently.
+    Lot(AuctionId),
+}
+
+fn no_such_lot() -> Problem {
+    Problem::reason(Reason::NotFound).with_detail("the show has no such lot")
+}
+
+fn already_started() -> Problem {
+    Problem::reason(Reason::WrongPhase).with_detail("the lot has already started")
+}
+
+impl Show {
+    pub(crate) fn new(id: Id, seller: Id, details: ShowDetails, now_ms: u64) -> Show {
+        Show {
+            id,
+            seller,
+            revision: 0,
+            details,
+            created_at_ms: now_ms,
+            live_at_ms: None,
+            ended_at_ms: None,
+            active_at_ms: now_ms,
+            is_announced: false,
+            stream: None,
+            lots: Vec::new(),
+        }
+    }
+
+    pub(crate) fn phase(&self) -> ShowPhase {
+        match (self.live_at_ms, self.ended_at_ms) {
+            (_, Some(_)) => ShowPhase::Ended,
+            (Some(_), None) => ShowPhase::Live,
+            (None, None) => ShowPhase::Upcoming,
+        }
+    }
+
+    pub(crate) fn lot(&self, auction: &AuctionId) -> Option<&Lot> {
+        self.lots.iter().find(|lot| lot.auction == *auction)
+    }
+
+    pub(crate) fn lot_mut(&mut self, auction: &AuctionId) -> Result<&mut Lot, Problem> {
+        let lot = self.lots.iter_mut().find(|lot| lot.auction == *auction);
+        lot.ok_or_else(no_such_lot)
+    }
+
+    pub(crate) fn first_with(&self, status: LotStatus) -> Option<&Lot> {
+        self.lots.iter().find(|lot| lot.status == status)
+    }
+
+    /// The lot that is starting or live.
+    pub(crate) fn running(&self) -> Option<&Lot> {
+        self.lots.iter().find(|lot| lot.is_running())
+    }
+
+    /// The lots that have started, oldest first.
+    pub(crate) fn started(&self) -> &[Lot] {
+        &self.lots[..self.lots.partition_point(|lot| !lot.is_waiting())]
+    }
+
+    fn check_not_ended(&self) -> Result<(), Problem> {
+        match self.ended_at_ms {
+            Some(_) => Err(Problem::edge(EdgeCode::ShowEnded)),
+            None => Ok(()),
+        }
+    }
+
+    fn check_size(&self) -> Result<(), Problem> {
+        let full = |detail: String| Err(Problem::edge(EdgeCode::ShowFull).with_detail(detail));
+        if self.lots.len() > LOTS_MAX {
+            return full(format!("a show has at most {LOTS_MAX} lots"));
+        }
+        let unfinished = self.lots.iter().filter(|lot| lot.status != LotStatus::Closed).count();
+        let bytes = serde_json::to_vec(self).map_or(0, |json| json.len());
+        if bytes + unfinished * RESULT_BYTES > BYTES_MAX {
+            return full("the show's description and lot titles are too long together".into());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn edit(&mut self, details: ShowDetails) -> Result<(), Problem> {
+        self.check_not_ended()?;
+        self.details = details;
+        self.check_size()
+    }
+
+    pub(crate) fn edit_lot(&mut self, auction: &AuctionId, summary: LotSummary) -> Result<(), Problem> {
+        if let Ok(lot) = self.lot_mut(auction) {
+            lot.summary = summary;
+        }
+        self.check_size()
+    }
+
+    /// Inserts a new lot at `position` in the queue, or at its end.
+    pub(crate) fn add(&mut self, lot: Lot, position: Option<usize>) -> Result<(), Problem> {
+        self.check_not_ended()?;
+        let index = self.started().len().saturating_add(position.unwrap_or(usize::MAX));
+        self.lots.insert(index.min(self.lots.len()), lot);
+        self.check_size()
+    }
+
+    pub(crate) fn remove(&mut self, auction: &AuctionId) -> Result<(), Problem> {
+        if self.lot(auction).is_some_and(|lot| !lot.is_waiting()) {
+            return Err(already_started());
+        }
+        self.lots.retain(|lot| lot.auction != *auction);
+        Ok(())
+    }
+
+    /// Moves these waiting lots to the front of the queue. The others keep their order.
+    pub(crate) fn reorder(&mut self, order: &[AuctionId]) -> Result<(), Problem> {
+        self.check_not_ended()?;
+        if let Some(unknown) = order.iter().find(|auction| self.lot(auction).is_none()) {
+            return Err(Problem::reason(Reason::Stale).with_detail(format!("order: {unknown} is not in this show")));
+        }
+        let rank = |lot: &Lot| order.iter().position(|id| *id == lot.auction).unwrap_or(usize::MAX);
+        let started = self.started().len();
+        self.lots[started..].sort_by_key(rank);
+        Ok(())
+    }
+
+    /// Sets a waiting lot's status to `Skipped` or `Queued`.
+    pub(crate) fn set_waiting(&mut self, auction: &AuctionId, status: LotStatus) -> Result<(), Problem> {
+        self.check_not_ended()?;
+        let lot = self.lot_mut(auction)?;
+        if !lot.is_waiting() {
+            return Err(already_started());
+        }
+        lot.status = status;
+        Ok(())
+    }
+
+    /// Records the intent to start the first queued lot. A request that has already taken effect changes nothing.
+    pub(crate) fn next(&mut self, after: &After, key: u64, now_ms: u64) -> Result<(), Problem> {
+        let started = self.started();
+        if started.iter().any(|lot| lot.started_by == Some(key)) {
+            return Ok(());
+        }
+        let seen = match after {
+            After::Any => started.len(),
+            After::Nothing => 0,
+            After::Lot(auction) => {
+                let unknown = || Problem::reason(Reason::Stale).with_detail("after: this show has not started that lot");
+                1 + started.iter().position(|lot| lot.auction == *auction).ok_or_else(unknown)?
+            }
+        };
+        let turn = started.len();
+        if seen < turn {
+            return Ok(());
+        }
+        self.check_not_ended()?;
+        if self.running().is_some() {
+            // Without a precondition, this cannot be told from a repeat of the request that started the running lot.
+            return match after {
+                After::Any => Ok(()),
+                After::Nothing | After::Lot(_) => Err(Problem::edge(EdgeCode::LotRunning)),
+            };
+        }
+        let queued = self.lots.iter().position(|lot| lot.status == LotStatus::Queued);
+        let mut lot = self.lots.remove(queued.ok_or_else(|| Problem::edge(EdgeCode::QueueEmpty))?);
+        (lot.status, lot.started_by) = (LotStatus::Starting, Some(key));
+        self.lots.insert(turn, lot);
+        self.live_at_ms.get_or_insert(now_ms);
+        Ok(())
+    }
+
+    /// Advances the running lot to the phase of its auction. `None` means that the auction no longer exists.
+    pub(crate) fn observe(&mut self, auction: &AuctionId, view: Option<&AuctionView>, now_ms: u64) {
+        let Some(lot) = self.lot_mut(auction).ok().filter(|lot| lot.is_running()) else {
+            return;
+        };
+        match view.map_or(Phase::Closed(Outcome::Cancelled), |view| view.phase) {
+            Phase::Draft | Phase::Scheduled => {}
+            Phase::Paused => lot.status = LotStatus::Live,
+            Phase::Live => {
+                lot.status = LotStatus::Live;
+                lot.paused_at_seq
+                    .take_if(|paused| view.is_some_and(|view| view.seq > *paused));
+            }
+            Phase::Closed(outcome) => {
+                let sold = view.filter(|_| outcome == Outcome::Sold);
+                lot.sale = sold.and_then(|view| Some((String::from(view.leader.as_ref()?), view.price)));
+                lot.outcome = Some(outcome.as_str().into());
+                (lot.status, lot.paused_at_seq) = (LotStatus::Closed, None);
+                self.active_at_ms = now_ms;
+            }
+        }
+    }
+
+    /// Records the seller's stream. The first one makes the show live.
+    pub(crate) fn set_stream(&mut self, stream: Option<StreamLocation>, now_ms: u64) {
+        if self.ended_at_ms.is_some() || self.stream == stream {
+            return;
+        }
+        (self.stream, self.active_at_ms) = (stream, now_ms);
+        self.live_at_ms.get_or_insert(now_ms);
+    }
+
+    /// Ends the show and releases its waiting lots. A running lot remains, to be cancelled.
+    pub(crate) fn end(&mut self, now_ms: u64) {
+        self.ended_at_ms.get_or_insert(now_ms);
+        self.stream = None;
+        self.lots.retain(|lot| !lot.is_waiting());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use auction::{Currency, Terms};
+    use serde_json::json;
+
+    fn id(text: &str) -> Id {
+        Id::parse(text).unwrap()
+    }
+
+    fn lot(auction: &str, title: &str) -> Lot {
+        let definition = Definition {
+            seller: id("sue"),
+            title: title.into(),
+            description: String::new(),
+            terms: Terms::new(Currency::parse("KRW").unwrap(), 1_000, 10_000),
+            relist_of: None,
+        };
+        Lot::queued(id(auction), &definition)
+    }
+
+    fn show(lots: &[&str]) -> Show {
+        let mut show = Show::new(id("s"), id("sue"), ShowDetails::default(), 1);
+        for auction in lots {
+            show.add(lot(auction, "Teapot"), None).unwrap();
+        }
+        show
+    }
+
+    fn order(show: &Show) -> Vec<&str> {
+        show.lots.iter().map(|lot| lot.auction.as_str()).collect()
+    }
+
+    #[test]
+    fn a_repeated_request_starts_no_further_lot() {
+        let mut show = show(&["a", "b", "c"]);
+        show.next(&After::Nothing, 1, 2).unwrap();
+        show.next(&After::Any, 2, 2).unwrap();
+        assert_eq!(show.next(&After::Lot(id("a")), 3, 2).unwrap_err().code, "lot_running");
+        assert_eq!(show.next(&After::Lot(id("b")), 3, 2).unwrap_err().code, "stale");
+        show.observe(&id("a"), None, 3);
+        show.next(&After::Any, 1, 4).unwrap();
+        show.next(&After::Nothing, 4, 4).unwrap();
+        assert_eq!((show.started().len(), show.running()), (1, None));
+        show.next(&After::Lot(id("a")), 5, 4).unwrap();
+        assert_eq!(show.running().unwrap().auction, id("b"));
+    }
+
+    #[test]
+    fn started_lots_stay_ahead_of_the_queue() {
+        let mut show = show(&["a", "b", "c"]);
+        show.set_waiting(&id("a"), LotStatus::Skipped).unwrap();
+        show.next(&After::Any, 1, 2).unwrap();
+        show.add(lot("d", "Cup"), Some(0)).unwrap();
+        assert_eq!(order(&show), ["b", "d", "a", "c"]);
+        show.reorder(&[id("c"), id("b")]).unwrap();
+        assert_eq!(order(&show), ["b", "c", "d", "a"]);
+        assert!(show.remove(&id("b")).is_err());
+        assert!(show.set_waiting(&id("b"), LotStatus::Queued).is_err());
+        show.end(3);
+        assert_eq!(order(&show), ["b"]);
+    }
+
+    #[test]
+    fn a_full_show_has_room_for_its_results() {
+        for (title, least) in [("가".repeat(40), LOTS_MAX), ("🏺".repeat(120), 60)] {
+            let mut full = show(&[]);
+            for n in 0.. {
+                let mut larger = full.clone();
+                match larger.add(lot(&format!("{n:064}"), &title), None) {
+                    Ok(()) => full = larger,
+                    Err(problem) => {
+                        assert_eq!(problem.code, "show_full");
+                        break;
+                    }
+                }
+            }
+            assert!((least..=LOTS_MAX).contains(&full.lots.len()), "{}", full.lots.len());
+            for lot in &mut full.lots {
+                (lot.started_by, lot.outcome) = (Some(u64::MAX), Some("cancelled".into()));
+                lot.sale = Some(("w".repeat(64), u64::MAX));
+            }
+            assert!(serde_json::to_vec(&full).unwrap().len() < 64 * 1024);
+        }
+    }
+
+    #[test]
+    fn the_stored_format_is_stable() {
+        let stored = json!({
+            "id": "s", "seller": "sue", "revision": 4,
+            "details": {"title": "Tea", "description": "", "start_at_ms": 5},
+            "created_at_ms": 1, "live_at_ms": 2, "ended_at_ms": null, "active_at_ms": 3, "is_announced": true,
+            "stream": {"node": 1, "id": "cam"},
+            "lots": [{
+                "auction": "a", "status": "closed", "started_by": 7, "paused_at_seq": 2, "outcome": "sold",
+                "sale": ["ann", 1_200], "relisted_as": "b", "media_of": "z",
+                "summary": {"title": "Pot", "currency": "KRW", "start_price": 1, "duration_ms": 9, "buy_now": null},
+            }],
+        });
+        let show: Show = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!(json!(show), stored);
+    }
+}

@@ -1,0 +1,224 @@
+//! The public form of shows: the record with names, covers and viewer counts from other services.
+
+use super::runner::read_lot;
+use crate::{
+    account_store::AccountStore,
+    http::problem::Problem,
+    item_media::{ItemMediaState, gallery},
+    options::Options,
+    room::Rooms,
+    routing::ShardRouter,
+    show_store::{Lot, Show, ShowStore},
+    util::{best_effort::optional, time::wall_ms},
+};
+use api::{LotStatus, ShowCard, ShowPhase};
+use auction::Id;
+use futures_util::future::{join, join_all};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// Shows in a seller's list.
+const SELLER_SHOWS_MAX: usize = 50;
+/// Live shows on the home page, and upcoming ones.
+const SECTION_MAX: usize = 36;
+/// Covers are cached this many times longer than public pages, because each costs a read.
+const COVER_TTL_FACTOR: u32 = 5;
+
+/// The results of best-effort lookups for a show, by id. An id is absent if its lookup failed.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Lookups {
+    names: BTreeMap<String, String>,
+    covers: BTreeMap<String, Option<String>>,
+}
+
+impl Lookups {
+    /// Fills the gaps with earlier results, so that a slow shard does not make covers and names disappear.
+    pub(super) fn or_earlier(mut self, earlier: &Lookups, show: &Show) -> Lookups {
+        for (user, name) in &earlier.names {
+            self.names.entry(user.clone()).or_insert_with(|| name.clone());
+        }
+        for id in media_sources(show, &show.lots) {
+            if let Some(cover) = earlier.covers.get(&id) {
+                self.covers.entry(id).or_insert_with(|| cover.clone());
+            }
+        }
+        self
+    }
+
+    fn cover(&self, id: &str) -> Option<String> {
+        self.covers.get(id).cloned().flatten()
+    }
+
+    fn lot(&self, lot: &Lot) -> api::Lot {
+        let winner = lot.sale.as_ref().map(|(winner, _)| winner);
+        api::Lot {
+            auction: String::from(&lot.auction),
+            title: lot.summary.title.clone(),
+            cover: self.cover(lot.auction.as_str()).or_else(|| self.cover(lot.media_of.as_ref()?)),
+            currency: lot.summary.currency.clone(),
+            start_price: lot.summary.start_price,
+            duration_ms: lot.summary.duration_ms,
+            buy_now: lot.summary.buy_now,
+            status: lot.status,
+            outcome: lot.outcome.clone(),
+            price: lot.sale.as_ref().map(|(_, price)| *price),
+            winner: winner.cloned(),
+            winner_name: winner.and_then(|winner| self.names.get(winner)).cloned(),
+            relisted_as: lot.relisted_as.clone(),
+            media_of: lot.media_of.clone(),
+        }
+    }
+
+    pub(super) fn body(&self, show: &Show) -> api::Show {
+        let id = |lot: &Lot| String::from(&lot.auction);
+        let lot_cover = || self.lot(featured(show).first()?).cover;
+        api::Show {
+            id: String::from(&show.id),
+            version: show.revision,
+            seller: String::from(&show.seller),
+            seller_name: self.names.get(show.seller.as_str()).cloned(),
+            title: show.details.title.clone(),
+            description: show.details.description.clone(),
+            phase: show.phase(),
+            start_at_ms: show.details.start_at_ms,
+            created_at_ms: show.created_at_ms,
+            live_at_ms: show.live_at_ms,
+            ended_at_ms: show.ended_at_ms,
+            stream: show.stream.clone(),
+            cover: self.cover(show.id.as_str()).or_else(lot_cover),
+            current: show.first_with(LotStatus::Live).map(id),
+            last: show.started().last().map(id),
+            lots: show.lots.iter().map(|lot| self.lot(lot)).collect(),
+        }
+    }
+}
+
+/// The lot that stands for the show, as a slice of at most one.
+fn featured(show: &Show) -> &[Lot] {
+    let next = || show.first_with(LotStatus::Queued);
+    let lot = show.running().or_else(next).or(show.lots.first());
+    lot.map(std::slice::from_ref).unwrap_or_default()
+}
+
+/// The ids whose item media may be the cover of the show or of these lots.
+fn media_sources(show: &Show, lots: &[Lot]) -> BTreeSet<String> {
+    let mut ids = BTreeSet::from([String::from(&show.id)]);
+    for lot in lots {
+        ids.insert(String::from(&lot.auction));
+        ids.extend(lot.media_of.clone());
+    }
+    ids
+}
+
+/// Reads shows for the public.
+pub(crate) struct ShowDirectory {
+    pub(crate) options: Arc<Options>,
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) rooms: Arc<Rooms>,
+    pub(crate) item_media: Arc<ItemMediaState>,
+    pub(crate) show_store: Arc<ShowStore>,
+}
+
+impl ShowDirectory {
+    pub(crate) async fn get(&self, id: &Id) -> Result<api::Show, Problem> {
+        Ok(self.describe(self.show_store.get(id).await?).await)
+    }
+
+    /// A seller's latest shows, newest first. Only the featured lot of each has its cover.
+    pub(crate) async fn of_seller(&self, seller: &Id) -> Result<Vec<api::Show>, Problem> {
+        let mut reads = Vec::new();
+        for id in self.show_store.of_seller(seller, SELLER_SHOWS_MAX).await? {
+            reads.push(self.summary(id));
+        }
+        join_all(reads).await.into_iter().collect()
+    }
+
+    async fn summary(&self, id: Id) -> Result<api::Show, Problem> {
+        let show = self.show_store.get(&id).await?;
+        Ok(self.look_up(&show, featured(&show)).await.body(&show))
+    }
+
+    pub(super) async fn describe(&self, mut show: Show) -> api::Show {
+        self.observe(&mut show).await;
+        self.look_up(&show, &show.lots).await.body(&show)
+    }
+
+    /// Applies the running lot's latest phase, which the record may not have yet.
+    pub(super) async fn observe(&self, show: &mut Show) {
+        let Some(lot) = show.running().map(|lot| lot.auction.clone()) else {
+            return;
+        };
+        let (routes, id) = (self.routes.clone(), lot.clone());
+        if let Some(Ok(view)) = optional(async move { read_lot(&routes, &id).await }).await {
+            show.observe(&lot, view.as_ref(), wall_ms());
+        }
+    }
+
+    /// Looks up the seller's name, the show's cover, and the winners' names and covers of `lots`.
+    pub(super) async fn look_up(&self, show: &Show, lots: &[Lot]) -> Lookups {
+        let mut users = BTreeSet::from([show.seller.clone()]);
+        users.extend(lots.iter().filter_map(|lot| Id::parse(&lot.sale.as_ref()?.0)));
+        let accounts = self.accounts.clone();
+        let names = optional(async move { accounts.names_of(users).await });
+        let max_age = self.options.public_cache_ttl() * COVER_TTL_FACTOR;
+        let mut covers = Vec::new();
+        for id in media_sources(show, lots) {
+            let media = self.item_media.clone();
+            covers.push(optional(async move {
+                let items = gallery::public(&media, &Id::parse(&id)?, max_age).await.ok()?;
+                Some((id, gallery::cover_url(&items, "webp")))
+            }));
+        }
+        let (names, covers) = join(names, join_all(covers)).await;
+        Lookups {
+            names: names.unwrap_or_default(),
+            covers: covers.into_iter().flatten().flatten().collect(),
+        }
+    }
+
+    /// The home page's shows: live ones with video first and then by audience, followed by upcoming ones by time.
+    pub(crate) async fn cards(self: &Arc<Self>) -> Result<Vec<ShowCard>, Problem> {
+        let listings = self.show_store.listings().await?;
+        let (mut live, mut upcoming): (Vec<_>, Vec<_>) = listings.into_iter().partition(|(_, entry)| entry.is_live);
+        live.sort_by_key(|(_, entry)| Reverse((entry.has_video, entry.at_ms)));
+        upcoming.sort_by_key(|(_, entry)| entry.at_ms);
+        live.truncate(SECTION_MAX);
+        upcoming.truncate(SECTION_MAX);
+        live.append(&mut upcoming);
+        let mut reads = Vec::new();
+        for (id, _) in live {
+            reads.push(self.card(id));
+        }
+        let mut cards: Vec<ShowCard> = join_all(reads).await.into_iter().flatten().collect();
+        // The sort is stable, so upcoming shows keep their order.
+        cards.sort_by_key(|card| Reverse((card.phase == ShowPhase::Live).then_some((card.has_video, card.viewers))));
+        Ok(cards)
+    }
+
+    /// `None` if the show has ended or its shard is slow.
+    async fn card(&self, id: Id) -> Option<ShowCard> {
+        let (store, rooms, stage) = (self.show_store.clone(), self.rooms.clone(), id.clone());
+        let show = optional(async move { store.get(&id).await });
+        let (show, viewers) = join(show, optional(async move { rooms.audience(&stage).await })).await;
+        let show = show?.ok().filter(|show| show.ended_at_ms.is_none())?;
+        let body = self.look_up(&show, featured(&show)).await.body(&show);
+        Some(ShowCard {
+            id: body.id,
+            title: body.title,
+            seller: body.seller,
+            seller_name: body.seller_name,
+            cover: body.cover,
+            phase: body.phase,
+            start_at_ms: body.start_at_ms,
+            has_video: body.stream.is_some(),
+            viewers: viewers.unwrap_or(0),
+            lots: body.lots.len() as u64,
+            current: body.current,
+            current_title: show.first_with(LotStatus::Live).map(|lot| lot.summary.title.clone()),
+        })
+    }
+}

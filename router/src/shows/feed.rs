@@ -1,0 +1,194 @@
+//! The `show` frame. One task per show on each edge reads the record and encodes the frame for all of its viewers.
+//!
+//! A socket is only woken, and then takes the latest state, so a slow viewer skips versions and queues nothing.
+
+use super::{ShowDirectory, directory::Lookups, follow_record, read_with_retries};
+use crate::{
+    frames::{ServerFrame, encode},
+    http::problem::{EdgeCode, Problem},
+    metrics,
+    show_store::Show,
+};
+use api::LotStatus;
+use auction::{AuctionId, Id};
+use axum::extract::ws::Utf8Bytes;
+use futures_util::future::join3;
+use parking_lot::Mutex;
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{
+    sync::{Notify, watch},
+    task::AbortHandle,
+    time,
+};
+
+/// How often a starting lot is read. Viewers then get the lot even if the show's shard cannot record that it opened.
+const STARTING_POLL: Duration = Duration::from_millis(50);
+/// How often covers are looked up again, because images are processed in the background and their URLs expire.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// One version of a show, as sockets need it.
+pub(crate) struct ShowUpdate {
+    pub(crate) frame: Utf8Bytes,
+    /// The live lot.
+    pub(crate) current: Option<AuctionId>,
+    /// The lots that have started.
+    pub(crate) started: Vec<AuctionId>,
+}
+
+type Latest = Option<Arc<ShowUpdate>>;
+
+/// A show that has viewers on this edge.
+pub(crate) struct ShowFeed {
+    latest: watch::Receiver<Latest>,
+    sockets: HashMap<u64, Arc<Notify>>,
+    task: AbortHandle,
+}
+
+/// The show feeds of an edge.
+pub(crate) struct ShowFeeds {
+    pub(crate) show_directory: Arc<ShowDirectory>,
+    pub(crate) feeds: Mutex<HashMap<Id, ShowFeed>>,
+    pub(crate) next_socket: AtomicU64,
+}
+
+impl ShowFeeds {
+    /// Subscribes a socket, which `wake` wakes after each change. Returns once the first version is known.
+    pub(crate) async fn subscribe(self: &Arc<Self>, show: &Id, wake: Arc<Notify>) -> Result<ShowSubscription, Problem> {
+        let mut subscription = self.register(show, wake);
+        let timeout = Duration::from_millis(self.show_directory.options.deadline_ms);
+        let first = async { subscription.latest.wait_for(Option::is_some).await.is_ok() };
+        if time::timeout(timeout, first).await != Ok(true) {
+            return Err(Problem::edge(EdgeCode::Unavailable));
+        }
+        subscription.latest.mark_changed();
+        Ok(subscription)
+    }
+
+    fn register(self: &Arc<Self>, show: &Id, wake: Arc<Notify>) -> ShowSubscription {
+        let socket = self.next_socket.fetch_add(1, Ordering::Relaxed);
+        let mut feeds = self.feeds.lock();
+        let feed = feeds.entry(show.clone()).or_insert_with(|| {
+            let (updates, latest) = watch::channel(None);
+            ShowFeed {
+                latest,
+                sockets: HashMap::new(),
+                task: tokio::spawn(self.clone().run(show.clone(), updates)).abort_handle(),
+            }
+        });
+        feed.sockets.insert(socket, wake);
+        ShowSubscription {
+            feeds: self.clone(),
+            show: show.clone(),
+            socket,
+            latest: feed.latest.clone(),
+        }
+    }
+
+    /// Runs until the last subscription aborts it. Lookups have their own loop, so that they never delay a lot.
+    async fn run(self: Arc<Self>, id: Id, updates: watch::Sender<Latest>) {
+        let directory = &self.show_directory;
+        let show = read_with_retries(&directory.show_store, &id).await;
+        let lookups = watch::Sender::new(directory.look_up(&show, &show.lots).await);
+        let shows = watch::Sender::new(show);
+        let record = follow_record(&directory.routes, &directory.show_store, &shows);
+        let refresh = self.refresh_lookups(shows.subscribe(), &lookups);
+        let publish = self.publish_changes(shows.subscribe(), lookups.subscribe(), &updates);
+        Box::pin(join3(record, refresh, publish)).await;
+    }
+
+    async fn refresh_lookups(&self, mut shows: watch::Receiver<Show>, lookups: &watch::Sender<Lookups>) {
+        loop {
+            let _ = time::timeout(LOOKUP_INTERVAL, shows.changed()).await;
+            let show = shows.borrow_and_update().clone();
+            let found = self.show_directory.look_up(&show, &show.lots).await;
+            lookups.send_modify(|known| *known = found.or_earlier(known, &show));
+        }
+    }
+
+    async fn publish_changes(
+        &self,
+        mut shows: watch::Receiver<Show>,
+        mut lookups: watch::Receiver<Lookups>,
+        updates: &watch::Sender<Latest>,
+    ) {
+        let mut show = shows.borrow_and_update().clone();
+        let mut published: Option<api::Show> = None;
+        loop {
+            if show.first_with(LotStatus::Starting).is_some() {
+                self.show_directory.observe(&mut show).await;
+            }
+            let is_starting = show.first_with(LotStatus::Starting).is_some();
+            let body = lookups.borrow_and_update().body(&show);
+            // A frame goes to the whole audience, so neither a new version number nor a starting lot is worth one.
+            let is_new = published.as_mut().is_none_or(|published| {
+                published.version = body.version;
+                !is_starting && *published != body
+            });
+            if is_new {
+                self.publish(&show, &body, updates);
+                published = Some(body);
+            }
+            tokio::select! {
+                _ = shows.changed() => show = shows.borrow_and_update().clone(),
+                _ = lookups.changed() => {}
+                () = time::sleep(STARTING_POLL), if is_starting => {}
+            }
+        }
+    }
+
+    fn publish(&self, show: &Show, body: &api::Show, updates: &watch::Sender<Latest>) {
+        metrics::encoded();
+        let a = show.id.as_str();
+        updates.send_replace(Some(Arc::new(ShowUpdate {
+            frame: encode(&ServerFrame::Show { a, show: body }),
+            current: show.first_with(LotStatus::Live).map(|lot| lot.auction.clone()),
+            started: show.started().iter().map(|lot| lot.auction.clone()).collect(),
+        })));
+        let feeds = self.feeds.lock();
+        let sockets: Vec<Arc<Notify>> = match feeds.get(&show.id) {
+            Some(feed) => feed.sockets.values().cloned().collect(),
+            None => Vec::new(),
+        };
+        drop(feeds);
+        sockets.iter().for_each(|socket| socket.notify_one());
+    }
+}
+
+/// One socket's subscription to a show. It ends when it is dropped.
+pub(crate) struct ShowSubscription {
+    feeds: Arc<ShowFeeds>,
+    show: Id,
+    socket: u64,
+    latest: watch::Receiver<Latest>,
+}
+
+impl ShowSubscription {
+    /// The latest version, unless this socket has already taken it.
+    pub(crate) fn take_update(&mut self) -> Option<Arc<ShowUpdate>> {
+        if !self.latest.has_changed().unwrap_or(false) {
+            return None;
+        }
+        self.latest.borrow_and_update().clone()
+    }
+}
+
+impl Drop for ShowSubscription {
+    fn drop(&mut self) {
+        let mut feeds = self.feeds.feeds.lock();
+        let Some(feed) = feeds.get_mut(&self.show) else {
+            return;
+        };
+        feed.sockets.remove(&self.socket);
+        if feed.sockets.is_empty() {
+            feed.task.abort();
+            feeds.remove(&self.show);
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Endpoints that create, read, edit and end a show.
+
+use super::ShowsState;
+use crate::{
+    auctions::commands::{check_start_time, new_id},
+    auth::{AuthUser, Caller},
+    http::{
+        AuctionPath, IdempotencyKey, Json, Peer,
+        problem::{EdgeCode, Problem},
+        query,
+    },
+    ports::Freshness,
+    show_store::{Show, ShowDetails},
+    util::{ids::show_id, time::wall_ms},
+};
+use auction::{Id, Reason, Rights, rules::terms::TITLE_MAX};
+use axum::{
+    extract::{Query, State, rejection::QueryRejection},
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+/// Maximum length of a description, in characters.
+const DESCRIPTION_MAX: usize = 1_000;
+
+/// A show's details.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = NewShow)]
+pub(crate) struct ShowInput {
+    /// A single line.
+    #[schema(
+        min_length = 1,
+        max_length = 120,
+        pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$"
+    )]
+    title: String,
+    #[serde(default)]
+    #[schema(max_length = 1000, pattern = r"^[^\x00-\x08\x0b-\x1f\x7f-\x9f]*$")]
+    description: String,
+    /// The announced start in Unix milliseconds, which lists the show as upcoming. Nothing starts automatically.
+    #[schema(maximum = 253402300799999_u64)]
+    start_at_ms: Option<u64>,
+}
+
+impl ShowInput {
+    fn details(self) -> Result<ShowDetails, Problem> {
+        let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
+        let (title, description) = (self.title, self.description);
+        if title.trim().is_empty() || title.chars().count() > TITLE_MAX || title.contains(char::is_control) {
+            return invalid("title: one line of 1 to 120 characters");
+        }
+        let is_forbidden = |c: char| c.is_control() && c != '\n' && c != '\t';
+        if description.chars().count() > DESCRIPTION_MAX || description.contains(is_forbidden) {
+            return invalid("description: at most 1,000 characters, without control characters");
+        }
+        self.start_at_ms.map(check_start_time).transpose()?;
+        Ok(ShowDetails {
+            title,
+            description,
+            start_at_ms: self.start_at_ms,
+        })
+    }
+}
+
+/// Create a show. Its lobby is open at once to anyone who has the link.
+#[utoipa::path(post, path = "/api/v1/shows", tag = "shows", request_body = ShowInput,
+    params(("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 201, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn create(
+    State(state): State<Arc<ShowsState>>,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(input): Json<ShowInput>,
+) -> Result<Response, Problem> {
+    if !user.rights.has(Rights::SELLER) {
+        return Err(Problem::reason(Reason::Auth).with_detail("only sellers create shows"));
+    }
+    state.auctions.limits.check_command(&user)?;
+    let details = input.details()?;
+    let id = show_id(&new_id("show", &user.id, &key)).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let new = Show::new(id, user.id.clone(), details.clone(), wall_ms());
+    let show = state.show_store.create(new).await?;
+    if show.seller != user.id || (show.revision == 0 && show.details != details) {
+        return Err(Problem::reason(Reason::DupBody));
+    }
+    state.show_runner.stage(&show, Freshness::Linearizable).await?;
+    let location = format!("/api/v1/shows/{}", show.id);
+    let body = state.respond(show).await?;
+    Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
+}
+
+/// Get a show with its lots.
+#[utoipa::path(get, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 404, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(id): AuctionPath,
+) -> Result<axum::Json<api::Show>, Problem> {
+    state.show_directory.get(&id).await.map(axum::Json)
+}
+
+/// Get the show of which an auction is a lot.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/show", tag = "shows", params(("id" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 404, body = Problem)))]
+pub(crate) async fn of_auction(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(auction): AuctionPath,
+) -> Result<axum::Json<api::Show>, Problem> {
+    let show = state.show_store.show_of(&auction).await?;
+    let missing = || Problem::reason(Reason::NotFound).with_detail("the auction is not in a show");
+    state.respond(show.ok_or_else(missing)?).await
+}
+
+/// The seller whose shows to list.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct SellerQuery {
+    /// A user id. The default is the caller.
+    #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    seller: Option<String>,
+}
+
+/// A seller's shows.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ShowList {
+    items: Vec<api::Show>,
+}
+
+/// List a seller's latest 50 shows, newest first. Most lots lack their `cover` and `winner_name`.
+#[utoipa::path(get, path = "/api/v1/shows", tag = "shows", params(SellerQuery),
+    responses((status = 200, body = ShowList), (status = 400, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn list(
+    State(state): State<Arc<ShowsState>>,
+    Peer(peer): Peer,
+    Caller(caller): Caller,
+    params: Result<Query<SellerQuery>, QueryRejection>,
+) -> Result<axum::Json<ShowList>, Problem> {
+    state.auctions.limits.check_read(peer, caller.as_ref())?;
+    let invalid = || Problem::edge(EdgeCode::BadRequest).with_detail("seller: must be a user id");
+    let seller = match (query(params)?.seller, caller) {
+        (Some(seller), _) => Id::parse(&seller).ok_or_else(invalid)?,
+        (None, Some(caller)) => caller.id,
+        (None, None) => return Err(Problem::unauthenticated("name a seller, or send a bearer token")),
+    };
+    let items = state.show_directory.of_seller(&seller).await?;
+    Ok(axum::Json(ShowList { items }))
+}
+
+/// Replace a show's title, description and announced start.
+#[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn edit(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(id): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<ShowInput>,
+) -> Result<axum::Json<api::Show>, Problem> {
+    let details = input.details()?;
+    state.authorize(&id, &user, "edit").await?;
+    let edit = |show: &mut Show| show.edit(details.clone());
+    state.respond(state.show_store.update(&id, edit).await?).await
+}
+
+/// End a show. Its stream stops, and its waiting lots become ordinary drafts. The seller must wait for a running lot or
+/// cancel it first. An operator's request cancels it.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/end", tag = "shows", params(("id" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn end(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(id): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<api::Show>, Problem> {
+    let show = state.authorize(&id, &user, "end").await?;
+    let (is_seller, now_ms) = (show.seller == user.id, wall_ms());
+    if is_seller {
+        // The last lot may have closed a moment ago.
+        Box::pin(state.show_runner.advance(show)).await?;
+    }
+    let end = |show: &mut Show| {
+        if is_seller && show.ended_at_ms.is_none() && show.running().is_some() {
+            return Err(Problem::edge(EdgeCode::LotRunning));
+        }
+        show.end(now_ms);
+        Ok(())
+    };
+    let show = state.show_store.update(&id, end).await?;
+    state.respond(Box::pin(state.show_runner.finish(show)).await?).await
+}

@@ -1,0 +1,282 @@
+//! Endpoints that change a show's queue and start its next lot. All can be repeated safely.
+
+use super::ShowsState;
+use crate::{
+    auctions::commands::{new_id, require_seller},
+    auth::AuthUser,
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+    presence::viewer_hash,
+    routing::RouteError,
+    show_store::{After, Lot, Show},
+    util::{ids::is_show, time::wall_ms},
+};
+use api::LotStatus;
+use auction::{Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Phase, Reason, Rights};
+use axum::{
+    extract::{FromRequestParts, Path, State},
+    http::request::Parts,
+};
+use marketplace::account::Relations;
+use serde::{Deserialize, Deserializer};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+type ShowResponse = Result<axum::Json<api::Show>, Problem>;
+
+/// The show and the lot in the path. A malformed id is a 404.
+pub(crate) struct LotPath(Id, AuctionId);
+
+impl<S: Send + Sync> FromRequestParts<S> for LotPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<LotPath, Problem> {
+        let path = Path::<(String, String)>::from_request_parts(parts, state).await.ok();
+        let ids = path.and_then(|Path((show, lot))| Some(LotPath(Id::parse(&show)?, Id::parse(&lot)?)));
+        ids.ok_or_else(|| Problem::reason(Reason::NotFound))
+    }
+}
+
+fn auction_id(field: &str, text: &str) -> Result<AuctionId, Problem> {
+    let invalid = || Problem::reason(Reason::Invalid).with_detail(format!("{field}: must be an auction id"));
+    Id::parse(text).filter(|id| !is_show(id)).ok_or_else(invalid)
+}
+
+/// A draft to add to a show.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct NewLot {
+    /// The id of one of the seller's drafts.
+    #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    auction: String,
+    /// The index in the queue, where 0 is next. The default is the end.
+    #[schema(maximum = 65_535)]
+    position: Option<u16>,
+}
+
+/// Add a draft to a show's queue. From then on only the show can start it.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = NewLot,
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn add(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(id): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<NewLot>,
+) -> ShowResponse {
+    let auction = auction_id("auction", &input.auction)?;
+    let show = state.authorize(&id, &user, "add a lot to").await?;
+    let view = state.auctions.routes.read(&auction, Freshness::Linearizable).await?;
+    if view.definition.seller != show.seller {
+        return Err(Problem::reason(Reason::Auth).with_detail("auction: must belong to the show's seller"));
+    }
+    let add = |show: &mut Show| {
+        if view.phase != Phase::Draft {
+            return Err(Problem::reason(Reason::WrongPhase).with_detail("auction: must be a draft"));
+        }
+        show.add(Lot::queued(auction.clone(), &view.definition), input.position.map(usize::from))
+    };
+    state.respond(Box::pin(state.show_store.add_lot(&id, &auction, add)).await?).await
+}
+
+/// A new order of the queue.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct LotOrder {
+    /// These lots move to the front in this order, and the others follow. Started lots are ignored.
+    order: Vec<String>,
+}
+
+/// Reorder a show's queue.
+#[utoipa::path(put, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = LotOrder,
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn reorder(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(id): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<LotOrder>,
+) -> ShowResponse {
+    let order: Result<Vec<AuctionId>, Problem> = input.order.iter().map(|lot| auction_id("order", lot)).collect();
+    let order = order?;
+    state.authorize(&id, &user, "reorder").await?;
+    let reorder = |show: &mut Show| show.reorder(&order);
+    state.respond(state.show_store.update(&id, reorder).await?).await
+}
+
+/// Remove a waiting lot from a show. It becomes an ordinary draft.
+#[utoipa::path(delete, path = "/api/v1/shows/{id}/lots/{lot}", tag = "shows",
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn remove(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+) -> ShowResponse {
+    state.authorize(&id, &user, "remove a lot from").await?;
+    let remove = |show: &mut Show| show.remove(&lot);
+    state.respond(state.show_store.update(&id, remove).await?).await
+}
+
+/// Skip a waiting lot. It stays in the queue, but is passed over.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/skip", tag = "shows",
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn skip(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+) -> ShowResponse {
+    state.authorize(&id, &user, "skip a lot of").await?;
+    let skip = |show: &mut Show| show.set_waiting(&lot, LotStatus::Skipped);
+    state.respond(state.show_store.update(&id, skip).await?).await
+}
+
+/// Return a skipped lot to the queue.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/requeue", tag = "shows",
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn requeue(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+) -> ShowResponse {
+    state.authorize(&id, &user, "requeue a lot of").await?;
+    let requeue = |show: &mut Show| show.set_waiting(&lot, LotStatus::Queued);
+    state.respond(state.show_store.update(&id, requeue).await?).await
+}
+
+/// Where to queue a relisted lot.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct Relist {
+    /// The index in the queue, where 0 is next. The default is the end.
+    #[schema(maximum = 65_535)]
+    position: Option<u16>,
+}
+
+/// Queue a closed lot's item again, as a new auction with the same terms. Each lot is relisted at most once.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/relist", tag = "shows", request_body = Relist,
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn relist(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+    Json(input): Json<Relist>,
+) -> ShowResponse {
+    require_seller(&user)?;
+    let mut show = state.authorize(&id, &user, "relist a lot of").await?;
+    let media_of = show.lot_mut(&lot)?.media_of.clone();
+    let definition = relisted(state.auctions.routes.read(&lot, Freshness::Linearizable).await?)?;
+    let copy = new_id("relisting", &show.seller, &IdempotencyKey(Some(lot.clone())));
+    let copy = Id::parse(&copy).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let add = |show: &mut Show| {
+        show.lot_mut(&lot)?.relisted_as = Some(String::from(&copy));
+        let queued = Lot {
+            media_of: Some(media_of.clone().unwrap_or_else(|| String::from(&lot))),
+            ..Lot::queued(copy.clone(), &definition)
+        };
+        show.add(queued, input.position.map(usize::from))
+    };
+    if show.lot(&copy).is_none() {
+        // A dry run, so that a full or ended show leaves no draft behind.
+        add(&mut show)?;
+        Box::pin(create_draft(&state, &copy, definition.clone())).await?;
+    }
+    state.respond(Box::pin(state.show_store.add_lot(&id, &copy, add)).await?).await
+}
+
+/// The definition that relists a closed auction.
+fn relisted(view: AuctionView) -> Result<Definition, Problem> {
+    let refuse = |detail: &str| Err(Problem::reason(Reason::WrongPhase).with_detail(detail));
+    if !matches!(view.phase, Phase::Closed(_)) {
+        return refuse("only a closed lot can be relisted");
+    }
+    let mut definition = view.definition;
+    match &mut definition.terms.reserve {
+        Some(reserve) => reserve.salt = rand::random(),
+        None if view.reserve_met.is_some() => {
+            return refuse("a cancelled lot's reserve stays secret, so create a new draft and add that");
+        }
+        None => {}
+    }
+    definition.relist_of = Some(view.id);
+    Ok(definition)
+}
+
+/// Creates a draft, unless an earlier attempt already has.
+async fn create_draft(state: &ShowsState, id: &AuctionId, definition: Definition) -> Result<(), Problem> {
+    let (auctions, seller) = (&state.auctions, definition.seller.clone());
+    let command = Command {
+        auction: id.clone(),
+        actor: Actor {
+            id: seller.clone(),
+            rights: Rights::SELLER,
+        },
+        id: Some(id.clone()),
+        first_sent: None,
+        action: Action::Create(Box::new(definition)),
+    };
+    // A repeat has another salt and is rejected, so the outcome is read instead.
+    auctions.submitter.submit(command).await?;
+    match auctions.routes.read(id, Freshness::Linearizable).await {
+        Ok(view) if view.definition.seller == seller && view.phase == Phase::Draft => {}
+        Ok(_) | Err(RouteError::NotFound) => {
+            return Err(Problem::reason(Reason::Taken).with_detail("this lot has already been relisted"));
+        }
+        Err(why) => return Err(why.into()),
+    }
+    auctions.accounts.index_auction(&seller, id, Relations::SELLS);
+    Ok(())
+}
+
+/// The precondition for starting a lot.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct NextLot {
+    /// The show's `last`: the lot that started most recently, or `null` if none has. If a later lot has started, the
+    /// request succeeds and starts nothing.
+    #[serde(default, deserialize_with = "parse_after")]
+    #[schema(value_type = Option<String>, pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    after: After,
+}
+
+fn parse_after<'de, D: Deserializer<'de>>(from: D) -> Result<After, D::Error> {
+    let Some(text) = Option::<String>::deserialize(from)? else {
+        return Ok(After::Nothing);
+    };
+    let invalid = || <D::Error as serde::de::Error>::custom("after: must be an auction id or null");
+    Id::parse(&text).map(After::Lot).ok_or_else(invalid)
+}
+
+/// Start the first queued lot. While a lot is running, a request with `after` is refused and one without does nothing.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/next", tag = "shows", request_body = NextLot,
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    responses((status = 200, body = api::Show), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
+        (status = 504, body = Problem)))]
+pub(crate) async fn next(
+    State(state): State<Arc<ShowsState>>,
+    AuctionPath(id): AuctionPath,
+    AuthUser(user): AuthUser,
+    IdempotencyKey(key): IdempotencyKey,
+    Json(input): Json<NextLot>,
+) -> ShowResponse {
+    require_seller(&user)?;
+    let show = state.authorize(&id, &user, "start the next lot of").await?;
+    // The previous lot may have closed a moment ago.
+    Box::pin(state.show_runner.advance(show)).await?;
+    let (key, now_ms) = (key.map_or_else(rand::random, |key| viewer_hash(key.as_str())), wall_ms());
+    let next = |show: &mut Show| show.next(&input.after, key, now_ms);
+    let mut show = state.show_store.update(&id, next).await?;
+    if show.first_with(LotStatus::Starting).is_some() {
+        // The intent is committed and the supervisor will complete it, so a failure must not read as "not applied".
+        let started = Box::pin(state.show_runner.advance(show)).await;
+        show = started.map_err(|_| Problem::edge(EdgeCode::Timeout))?;
+    }
+    state.respond(show).await
+}

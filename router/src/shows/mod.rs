@@ -1,0 +1,97 @@
+//! Shows: one URL, stream, chat and audience for a queue of lots, each of which is an ordinary auction.
+//!
+//! A show is a record ([`crate::show_store`]) and a *stage*: a draft auction with the show's id that never starts. The
+//! stream, chat, moderation, bans and viewer count belong to the stage, so they work as for any auction and outlast
+//! each lot.
+//!
+//! ```text
+//!   seller --> handlers --intent--> show record <--results, stream-- supervisor (at the show shard's leader)
+//!                 |                      |                               |
+//!                 '--> runner <----------|-------------------------------'
+//!                        |               '--> feed (one per edge) --> sockets, which join the current lot
+//!                        '--start, pause, ban, cancel--> the lot's shard
+//! ```
+
+mod directory;
+pub(crate) mod feed;
+pub(crate) mod handlers;
+pub(crate) mod lots;
+pub(crate) mod runner;
+pub(crate) mod stage;
+pub(crate) mod supervisor;
+
+use crate::{
+    auctions::AuctionsState,
+    auth::User,
+    http::problem::Problem,
+    routing::ShardRouter,
+    show_store::{Show, ShowStore},
+};
+use auction::{Id, Reason, Rights};
+pub(crate) use directory::ShowDirectory;
+use futures_util::StreamExt as _;
+use marketplace::topic::Topic;
+use runner::ShowRunner;
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::watch, time};
+
+/// The delay before a background task retries a failed read or write.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// State of the show endpoints.
+pub(crate) struct ShowsState {
+    pub(crate) auctions: Arc<AuctionsState>,
+    pub(crate) show_store: Arc<ShowStore>,
+    pub(crate) show_directory: Arc<ShowDirectory>,
+    pub(crate) show_runner: Arc<ShowRunner>,
+}
+
+impl ShowsState {
+    /// Reads a show that the user may change, and audits an operator's access to another seller's show.
+    async fn authorize(&self, id: &Id, user: &User, action: &str) -> Result<Show, Problem> {
+        self.auctions.limits.check_command(user)?;
+        let show = self.show_store.get(id).await?;
+        if show.seller != user.id {
+            if !user.rights.has(Rights::OPERATOR) {
+                return Err(Problem::reason(Reason::Auth).with_detail("only the show's seller can change it"));
+            }
+            self.auctions.audit.record(user, &format!("{action} {id}"), None);
+        }
+        Ok(show)
+    }
+
+    async fn respond(&self, show: Show) -> Result<axum::Json<api::Show>, Problem> {
+        Ok(axum::Json(self.show_directory.describe(show).await))
+    }
+}
+
+/// Reads a show, and retries until that succeeds.
+async fn read_with_retries(store: &ShowStore, id: &Id) -> Show {
+    loop {
+        match store.get(id).await {
+            Ok(show) => return show,
+            Err(problem) => tracing::debug!(show = %id, code = problem.code, "failed to read a show"),
+        }
+        time::sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Replaces the show in `latest` if this one is newer.
+fn keep_newest(latest: &watch::Sender<Show>, show: Show) {
+    latest.send_if_modified(|known| {
+        let is_newer = show.revision > known.revision;
+        if is_newer {
+            *known = show;
+        }
+        is_newer
+    });
+}
+
+/// Keeps `latest` up to date. Never returns.
+async fn follow_record(routes: &Arc<ShardRouter>, store: &ShowStore, latest: &watch::Sender<Show>) {
+    let id = latest.borrow().id.clone();
+    let mut changes = routes.changes(Topic::Records(id.clone()));
+    while changes.next().await.is_some() {
+        keep_newest(latest, read_with_retries(store, &id).await);
+    }
+}
