@@ -13,6 +13,7 @@ mod lists;
 mod moderation;
 mod orders;
 mod session;
+mod shows;
 
 pub use crate::compat::api::*;
 use crate::{
@@ -21,11 +22,13 @@ use crate::{
     wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
 };
 pub use api::{ModerationAction, MutedUser, Order, OrderAction, Session};
+pub use api::{Lot, LotStatus, Show, ShowPhase};
 pub use lists::{MyAuction, Search, SearchResult};
 pub use moderation::ChatSettings;
 use parking_lot::Mutex;
 use reqwest::{Method, RequestBuilder, Response};
 use serde::{Serialize, de::DeserializeOwned};
+pub use shows::NewShow;
 use std::{
     sync::{
         Arc,

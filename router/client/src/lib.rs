@@ -31,6 +31,7 @@ pub use self::api::{
     Api, ApiError, ApiOptions, ChatSettings, ModerationAction, MyAuction, Order, OrderAction, Role, Search,
     SearchResult, Session,
 };
+pub use self::api::{Lot, LotStatus, NewShow, Show, ShowPhase};
 pub use clock::{Countdown, EdgeClock};
 #[allow(deprecated)]
 pub use compat::{

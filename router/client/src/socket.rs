@@ -25,13 +25,14 @@ use crate::{
     clock::{Countdown, EdgeClock},
     wire::{Auction, ChatMessage, Event, Problem, Verdict},
 };
+use api::Show;
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Configuration of a [`Socket`].
 #[derive(Clone, Debug)]
@@ -269,6 +270,7 @@ enum Request {
 struct Shared {
     edge: EdgeClock,
     countdowns: BTreeMap<String, Countdown>,
+    shows: BTreeMap<String, watch::Sender<Option<Show>>>,
     node: Option<u64>,
 }
 
@@ -308,12 +310,20 @@ impl Socket {
         self.request_join(auction, from, Some("state")).await;
     }
 
+    /// Subscribes to a show, and returns its latest version. Each lot's [`SocketEvent`]s follow under the lot's id. Chat
+    /// and the viewer count use the show's id. The subscription survives reconnects, until [`Socket::leave`].
+    pub async fn join_show(&self, show: &str) -> watch::Receiver<Option<Show>> {
+        let latest = self.shared.lock().shows.entry(show.into()).or_default().subscribe();
+        self.request_join(show, None, None).await;
+        latest
+    }
+
     async fn request_join(&self, auction: &str, from: Option<Position>, mode: Option<&'static str>) {
         let a = auction.into();
         let _ = self.requests.send(Request::Join { a, from, mode }).await;
     }
 
-    /// Unsubscribes from an auction.
+    /// Unsubscribes from an auction or a show.
     pub async fn leave(&self, auction: &str) {
         let _ = self.requests.send(Request::Leave { a: auction.into() }).await;
     }

@@ -1,6 +1,7 @@
 //! One WebSocket connection to one node, with typed messages. It keeps no state across connections.
 
 use crate::wire::{ClientFrame, Event, ServerFrame};
+use api::Show;
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -20,6 +21,9 @@ pub(super) struct JoinFrame<'a> {
     pub(super) join: ClientFrame<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) mode: Option<&'static str>,
+    /// For a show, the lot to which the join's position refers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) lot: Option<String>,
 }
 
 /// A frame inside a `batch`, and its events if it is a `state` frame.
@@ -38,6 +42,9 @@ enum NewerFrame {
     Batch {
         frames: Vec<BatchItem>,
     },
+    Show {
+        show: Box<Show>,
+    },
     #[serde(other)]
     Other,
 }
@@ -46,6 +53,7 @@ fn parse(text: &str) -> Result<Incoming, serde_json::Error> {
     Ok(match ServerFrame::parse(text)? {
         ServerFrame::Other => match serde_json::from_str::<NewerFrame>(text)? {
             NewerFrame::Batch { frames } => Incoming::Batch(frames),
+            NewerFrame::Show { show } => Incoming::Show(show),
             NewerFrame::Other => Incoming::Ignored,
         },
         frame => Incoming::Frame(Box::new(frame)),
@@ -58,6 +66,8 @@ pub(super) enum Incoming {
     Frame(Box<ServerFrame>),
     /// One round of a room in state mode.
     Batch(Vec<BatchItem>),
+    /// A new version of a show.
+    Show(Box<Show>),
     /// A control frame or an unparsable message.
     Ignored,
     /// The connection closed, with the edge's close code if it sent one.

@@ -1,6 +1,7 @@
 //! The background task of a socket. It owns everything that must survive a reconnect.
 
 mod inbound;
+mod shows;
 
 use super::{
     BidError, Position, Request, Shared, SocketEvent, SocketOptions,
@@ -61,6 +62,8 @@ pub(super) struct Task {
     t0: Instant,
     rng: SeededRng,
     rooms: BTreeMap<String, Room>,
+    /// For each show, the rooms that the server joined for it, oldest first.
+    show_lots: BTreeMap<String, Vec<String>>,
     bids: BTreeMap<(String, String), PendingBid>,
     /// Bids that ended without a verdict, with their `sent` field.
     given_up: VecDeque<((String, String), Option<u64>)>,
@@ -91,6 +94,7 @@ impl Task {
             t0,
             rng,
             rooms,
+            show_lots: BTreeMap::new(),
             bids,
             given_up: VecDeque::new(),
             due: t0,
@@ -239,6 +243,7 @@ impl Task {
                     }
                 }
                 Incoming::Batch(items) => self.on_batch(items, at).await,
+                Incoming::Show(show) => self.on_show(*show),
                 Incoming::Ignored => {}
                 Incoming::End(code) => return Some(Disconnect::Lost(code)),
             }
@@ -281,7 +286,7 @@ impl Task {
             return false;
         }
         for (a, room) in self.rooms.clone() {
-            if !self.send_join(&a, room.position, link).await {
+            if !self.is_show_lot(&a) && !self.send_join(&a, room.position, link).await {
                 return false;
             }
         }
@@ -306,13 +311,15 @@ impl Task {
         if let Some(room) = self.rooms.get_mut(a) {
             room.join_at = None;
         }
+        let (lot, position) = self.lot_to_resume(a).unzip();
+        let from = position.or(from);
         let join = ClientFrame::Join {
             a,
             epoch: from.map(|p| p.epoch),
             offset: from.map(|p| p.offset),
         };
         let mode = self.rooms.get(a).and_then(|room| room.mode);
-        link.send(&JoinFrame { join, mode }).await
+        link.send(&JoinFrame { join, mode, lot }).await
     }
 
     /// Sends the joins that are due.
@@ -466,6 +473,7 @@ impl Task {
             }
             Request::Leave { a } => {
                 self.rooms.remove(&a);
+                self.leave_show(&a);
                 self.shared.lock().countdowns.remove(&a);
                 Some(Request::Leave { a })
             }
