@@ -1,7 +1,9 @@
 //! Creates the demo's clients: guest users that sign in over the public API and open a WebSocket to a chosen node.
 
 use anyhow::{Context as _, Result};
+use client::bots::Watcher;
 use client::{Api, ApiOptions, Role, Session, Socket, SocketEvents, SocketOptions};
+use tokio_util::sync::CancellationToken;
 
 /// A factory for clients of the demo cluster.
 #[derive(Clone)]
@@ -60,6 +62,13 @@ impl ClientFactory {
             socket,
             notices,
         })
+    }
+
+    /// Waits until an auction closes or `stop` is cancelled.
+    pub(crate) async fn wait_for_close(&self, auction: &str, stop: &CancellationToken) {
+        let (socket, events) = self.connect(None, 0, 0);
+        let watched = Watcher::new(socket, events, auction.to_owned()).run(stop.clone()).await;
+        tracing::info!(auction, events = watched.events, "a demo auction closed");
     }
 
     /// Opens a WebSocket, which is anonymous if `token` is `None`.

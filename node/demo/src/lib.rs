@@ -2,16 +2,19 @@
 //!
 //! ```text
 //!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      the console can add, kill and restart nodes
-//!    '--public protocol--> scenario (auctions, seller's video, bots)   or   smoke (script, report)
+//!    '--public protocol--> scenario (a show, auctions, bots)   or   smoke (script, report)
 //! ```
 //!
 //! One directory holds the configuration, logs and data of all nodes. A temporary directory is deleted on exit. One
 //! given with `--dir` is kept, and the next demo continues with its auctions.
 
 mod cluster;
+mod crowd;
 mod guests;
+mod items;
 mod ports;
 mod scenario;
+mod show;
 mod smoke;
 mod supervisor;
 mod video;

@@ -1,4 +1,4 @@
-//! The demo's video clients: a WHIP publisher that sends a test clip, and a WHEP viewer that counts frames.
+//! The demo's video clients: a WHIP publisher that loops a clip, and a WHEP viewer that counts frames.
 
 use crate::guests::ClientFactory;
 use anyhow::{Context as _, Result};
@@ -24,6 +24,11 @@ impl DemoPublisher {
         let signal = HttpSignaling::new(urls.collect(), Some(token.to_string())).context("creating a WHIP client")?;
         let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal)).context("publishing")?;
         Ok(DemoPublisher(publisher))
+    }
+
+    /// Switches to another clip.
+    pub(crate) fn play(&self, clip: &'static [u8]) -> Result<()> {
+        self.0.play(&clip.into()).context("switching the video")
     }
 
     /// Stops publishing.

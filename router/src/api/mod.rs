@@ -208,8 +208,14 @@ fn public_page_routes() -> Router<AppState> {
 /// Routes for shows and their lots.
 fn show_routes() -> Router<AppState> {
     Router::new()
-        .route("/api/v1/shows", get(shows::handlers::list).post(shows::handlers::create))
-        .route("/api/v1/shows/{id}", get(shows::handlers::get).put(shows::handlers::edit))
+        .route(
+            "/api/v1/shows",
+            get(shows::handlers::list).post(shows::handlers::create),
+        )
+        .route(
+            "/api/v1/shows/{id}",
+            get(shows::handlers::get).put(shows::handlers::edit),
+        )
         .route("/api/v1/shows/{id}/end", post(shows::handlers::end))
         .route("/api/v1/shows/{id}/next", post(lots::next))
         .route("/api/v1/shows/{id}/lots", post(lots::add).put(lots::reorder))
@@ -220,7 +226,10 @@ fn show_routes() -> Router<AppState> {
         .route("/api/v1/shows/{id}/stream-key", post(stage::create_stream_key))
         .route("/api/v1/shows/{id}/encoder", get(stage::encoder_status))
         .route("/api/v1/shows/{id}/chat", get(stage::chat))
-        .route("/api/v1/shows/{id}/chat/moderation", get(stage::chat_settings).post(stage::moderate))
+        .route(
+            "/api/v1/shows/{id}/chat/moderation",
+            get(stage::chat_settings).post(stage::moderate),
+        )
         .route("/api/v1/shows/{id}/bidders/{who}", put(stage::set_bidder_status))
         .route("/api/v1/auctions/{id}/show", get(shows::handlers::of_auction))
 }

@@ -9,7 +9,10 @@ use crate::{
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
-    util::{ids::{base32, is_show}, renamed_fields::with_standard_names},
+    util::{
+        ids::{base32, is_show},
+        renamed_fields::with_standard_names,
+    },
 };
 use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};

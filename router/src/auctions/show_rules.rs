@@ -23,7 +23,10 @@ pub(super) async fn check(store: &ShowStore, auction: &AuctionId, action: &Actio
                 .lot(auction)
                 .is_some_and(|lot| lot.is_waiting() || (lot.status == LotStatus::Starting && !is_cancel));
             if is_held {
-                let detail = format!("the auction is a waiting lot of show {}: remove it from there first", show.id);
+                let detail = format!(
+                    "the auction is a waiting lot of show {}: remove it from there first",
+                    show.id
+                );
                 return Err(Problem::edge(EdgeCode::InShow).with_detail(detail));
             }
             Ok(())

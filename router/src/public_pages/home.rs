@@ -138,7 +138,8 @@ pub(crate) async fn home(State(state): State<Arc<PublicPagesState>>, headers: He
 
 async fn build(state: &Arc<PublicPagesState>) -> Result<Arc<PublicJson>, Problem> {
     // One extra in each section shows whether there are more.
-    let ((views, missing), closed, shows) = join3(gather(&state.routes, SECTION_MAX + 1), closed(state), shows(state)).await;
+    let ((views, missing), closed, shows) =
+        join3(gather(&state.routes, SECTION_MAX + 1), closed(state), shows(state)).await;
     if missing.len() == state.routes.map().shards as usize {
         return Err(Problem {
             retry_after_s: Some(1),

@@ -242,7 +242,13 @@ pub(crate) async fn file(
         RangeRequest::Part(part) => (part, true),
         RangeRequest::Unsatisfiable => return Ok(range_not_satisfiable(size)),
     };
-    let body = read(&state, loaded.source.clone(), stream, split_range(&parts, range.clone())).await?;
+    let body = read(
+        &state,
+        loaded.source.clone(),
+        stream,
+        split_range(&parts, range.clone()),
+    )
+    .await?;
     Ok(with_cache_headers(
         file_response(body, "video/mp4", size, range, part),
         &etag,

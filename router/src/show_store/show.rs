@@ -283,8 +283,12 @@ impl Show {
             After::Any => started.len(),
             After::Nothing => 0,
             After::Lot(auction) => {
-                let unknown = || Problem::reason(Reason::Stale).with_detail("after: this show has not started that lot");
-                1 + started.iter().position(|lot| lot.auction == *auction).ok_or_else(unknown)?
+                let unknown =
+                    || Problem::reason(Reason::Stale).with_detail("after: this show has not started that lot");
+                1 + started
+                    .iter()
+                    .position(|lot| lot.auction == *auction)
+                    .ok_or_else(unknown)?
             }
         };
         let turn = started.len();
@@ -300,7 +304,9 @@ impl Show {
             };
         }
         let queued = self.lots.iter().position(|lot| lot.status == LotStatus::Queued);
-        let mut lot = self.lots.remove(queued.ok_or_else(|| Problem::edge(EdgeCode::QueueEmpty))?);
+        let mut lot = self
+            .lots
+            .remove(queued.ok_or_else(|| Problem::edge(EdgeCode::QueueEmpty))?);
         (lot.status, lot.started_by) = (LotStatus::Starting, Some(key));
         self.lots.insert(turn, lot);
         self.live_at_ms.get_or_insert(now_ms);

@@ -57,7 +57,9 @@ impl Lookups {
         api::Lot {
             auction: String::from(&lot.auction),
             title: lot.summary.title.clone(),
-            cover: self.cover(lot.auction.as_str()).or_else(|| self.cover(lot.media_of.as_ref()?)),
+            cover: self
+                .cover(lot.auction.as_str())
+                .or_else(|| self.cover(lot.media_of.as_ref()?)),
             currency: lot.summary.currency.clone(),
             start_price: lot.summary.start_price,
             duration_ms: lot.summary.duration_ms,

@@ -76,9 +76,14 @@ pub(crate) async fn add(
         if view.phase != Phase::Draft {
             return Err(Problem::reason(Reason::WrongPhase).with_detail("auction: must be a draft"));
         }
-        show.add(Lot::queued(auction.clone(), &view.definition), input.position.map(usize::from))
+        show.add(
+            Lot::queued(auction.clone(), &view.definition),
+            input.position.map(usize::from),
+        )
     };
-    state.respond(Box::pin(state.show_store.add_lot(&id, &auction, add)).await?).await
+    state
+        .respond(Box::pin(state.show_store.add_lot(&id, &auction, add)).await?)
+        .await
 }
 
 /// A new order of the queue.
@@ -188,7 +193,9 @@ pub(crate) async fn relist(
         add(&mut show)?;
         Box::pin(create_draft(&state, &copy, definition.clone())).await?;
     }
-    state.respond(Box::pin(state.show_store.add_lot(&id, &copy, add)).await?).await
+    state
+        .respond(Box::pin(state.show_store.add_lot(&id, &copy, add)).await?)
+        .await
 }
 
 /// The definition that relists a closed auction.
@@ -270,7 +277,10 @@ pub(crate) async fn next(
     let show = state.authorize(&id, &user, "start the next lot of").await?;
     // The previous lot may have closed a moment ago.
     Box::pin(state.show_runner.advance(show)).await?;
-    let (key, now_ms) = (key.map_or_else(rand::random, |key| viewer_hash(key.as_str())), wall_ms());
+    let (key, now_ms) = (
+        key.map_or_else(rand::random, |key| viewer_hash(key.as_str())),
+        wall_ms(),
+    );
     let next = |show: &mut Show| show.next(&input.after, key, now_ms);
     let mut show = state.show_store.update(&id, next).await?;
     if show.first_with(LotStatus::Starting).is_some() {

@@ -99,7 +99,8 @@ impl ShowRunner {
         };
         if show.ended_at_ms.is_some() {
             let reason = "The show has ended.".to_owned();
-            self.submit(&lot, system()?, "cancel", Action::Cancel { reason }).await?;
+            self.submit(&lot, system()?, "cancel", Action::Cancel { reason })
+                .await?;
         } else if status == LotStatus::Starting {
             let stage = self.stage(&show, Freshness::Linearizable).await?;
             self.copy_bans(&show, &stage, &lot, None).await?;

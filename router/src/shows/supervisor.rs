@@ -94,7 +94,11 @@ impl ShowSupervisor {
         let (routes, store) = (&self.show_runner.routes, &self.show_runner.show_store);
         let latest = watch::Sender::new(read_with_retries(store, &id).await);
         // Separate loops, so that an unavailable shard delays only the work that needs it.
-        let work = Box::pin(join3(self.drive(&latest), self.list(&latest), self.watch_seller(&latest)));
+        let work = Box::pin(join3(
+            self.drive(&latest),
+            self.list(&latest),
+            self.watch_seller(&latest),
+        ));
         tokio::select! {
             () = follow_record(routes, store, &latest) => return,
             _ = work => {}
@@ -213,7 +217,12 @@ mod tests {
 
     #[test]
     fn an_idle_show_is_unlisted_and_later_ends() {
-        let state = |show: &Show, hour: u64| (listing(show, hour * HOUR_MS).is_some(), is_abandoned(show, hour * HOUR_MS));
+        let state = |show: &Show, hour: u64| {
+            (
+                listing(show, hour * HOUR_MS).is_some(),
+                is_abandoned(show, hour * HOUR_MS),
+            )
+        };
         let id = Id::parse("s").unwrap();
         let mut show = Show::new(id.clone(), id, ShowDetails::default(), 0);
         assert_eq!(state(&show, 0), (false, false));
@@ -221,10 +230,16 @@ mod tests {
         assert_eq!(state(&show, 4_000), (true, false));
         assert_eq!(state(&show, 5_002), (false, false));
         assert_eq!(state(&show, 8_000), (false, true));
-        let stream = api::StreamLocation { node: 1, id: "cam".into() };
+        let stream = api::StreamLocation {
+            node: 1,
+            id: "cam".into(),
+        };
         show.set_stream(Some(stream), HOUR_MS);
         assert_eq!(state(&show, 100), (true, false));
         show.set_stream(None, 100 * HOUR_MS);
-        assert_eq!([100, 102, 113].map(|hour| state(&show, hour)), [(true, false), (false, false), (false, true)]);
+        assert_eq!(
+            [100, 102, 113].map(|hour| state(&show, hour)),
+            [(true, false), (false, false), (false, true)]
+        );
     }
 }

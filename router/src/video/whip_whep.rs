@@ -58,7 +58,11 @@ where
 /// Checks that the caller may watch or publish.
 pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Access) -> Result<(), Problem> {
     let own = user.is_some_and(|u| u.id == view.definition.seller && u.rights.has(Rights::SELLER));
-    let access = if own || is_show(&view.id) { Access::Publish } else { action };
+    let access = if own || is_show(&view.id) {
+        Access::Publish
+    } else {
+        action
+    };
     check_access(view.phase, access).map_err(Problem::reason)?;
     if action == Access::Publish && !own {
         return Err(Problem::reason(Reason::Auth).with_detail("only the auction's seller publishes"));

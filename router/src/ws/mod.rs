@@ -25,6 +25,7 @@ mod shows;
 mod upgrade;
 mod watches;
 
+use self::shows::JoinRole;
 use crate::{
     auctions::submit::CommandSubmitter,
     auth::{Tokens, User},
@@ -49,7 +50,6 @@ use connection::{Connection, UpgradedStream};
 use parking_lot::Mutex;
 use reader::{MessageReader, Received};
 use reply_queue::{InFlightGuard, Reply, ReplyQueue};
-use self::shows::JoinRole;
 use std::{
     collections::HashMap,
     future::poll_fn,

@@ -79,7 +79,8 @@ pub(super) async fn enter_show(
 impl Session {
     /// Leaves an auction, or a show with its lots.
     pub(super) fn leave_room(&mut self, id: &Id) {
-        self.joined.retain(|entry| entry.auction != *id && entry.parent() != Some(id));
+        self.joined
+            .retain(|entry| entry.auction != *id && entry.parent() != Some(id));
     }
 
     /// The room for chat and reactions that are addressed to `id`. A show's lots share the show's.
@@ -127,7 +128,14 @@ impl Session {
 
     /// Joins a lot, and retries for as long as the socket needs it, because the client did not ask and cannot retry.
     fn join_lot(&mut self, request: LotJoin) {
-        let LotJoin { show, previous, lot, from, mode, is_background } = request;
+        let LotJoin {
+            show,
+            previous,
+            lot,
+            from,
+            mode,
+            is_background,
+        } = request;
         self.joined
             .retain(|entry| entry.parent() != Some(&show) || Some(&entry.auction) == previous.as_ref());
         if self.joined.iter().any(|entry| entry.auction == lot) {

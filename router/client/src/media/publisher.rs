@@ -53,6 +53,7 @@ impl Default for PublisherOptions {
 
 /// A running publisher.
 pub struct Publisher {
+    clip: watch::Sender<Clip>,
     stop: CancellationToken,
     skip_delete: Arc<AtomicBool>,
     sent: watch::Receiver<u64>,
@@ -62,7 +63,7 @@ pub struct Publisher {
 impl Publisher {
     /// Starts a publisher that reconnects until it is stopped.
     pub fn start(options: PublisherOptions, signal: Arc<dyn Signaling>) -> Result<Publisher, MediaClientError> {
-        let clip = Clip::parse(&options.clip)?;
+        let (clips, clip) = watch::channel(Clip::parse(&options.clip)?);
         let stop = CancellationToken::new();
         let (counter, sent) = watch::channel(0);
         let skip_delete = Arc::new(AtomicBool::new(false));
@@ -75,11 +76,18 @@ impl Publisher {
             stop: stop.clone(),
         };
         Ok(Publisher {
+            clip: clips,
             stop,
             skip_delete,
             sent,
             task: tokio::spawn(run.reconnect_loop()),
         })
+    }
+
+    /// Loops another VP8 IVF file from now on, in the same session. It must start with a keyframe.
+    pub fn play(&self, clip: &Bytes) -> Result<(), MediaClientError> {
+        self.clip.send_replace(Clip::parse(clip)?);
+        Ok(())
     }
 
     /// Watches the number of frames sent.
@@ -102,7 +110,7 @@ impl Publisher {
 
 struct PublisherTask {
     options: PublisherOptions,
-    clip: Clip,
+    clip: watch::Receiver<Clip>,
     signal: Arc<dyn Signaling>,
     counter: watch::Sender<u64>,
     skip_delete: Arc<AtomicBool>,
@@ -234,12 +242,30 @@ impl PublisherTask {
     }
 
     async fn send_video(&self, video: &mut OutgoingTrack) -> Result<(), MediaClientError> {
-        let (rate, scale) = self.clip.rate;
+        let mut clips = self.clip.clone();
+        loop {
+            let clip = clips.borrow_and_update().clone();
+            // A dropped `Publisher` keeps playing.
+            let is_replaced = || clips.has_changed().unwrap_or(false);
+            self.loop_clip(video, &clip, is_replaced).await?;
+        }
+    }
+
+    async fn loop_clip(
+        &self,
+        video: &mut OutgoingTrack,
+        clip: &Clip,
+        is_replaced: impl Fn() -> bool,
+    ) -> Result<(), MediaClientError> {
+        let (rate, scale) = clip.rate;
         let mut ticker = tokio::time::interval(Duration::from_secs_f64(f64::from(scale) / f64::from(rate)));
         let ticks = 90_000 * scale / rate;
         loop {
-            for frame in &self.clip.frames {
+            for frame in &clip.frames {
                 ticker.tick().await;
+                if is_replaced() {
+                    return Ok(());
+                }
                 let picture_id = *self.counter.borrow() as u16;
                 let payloads = packetise(frame, picture_id);
                 if let Some(callback) = &self.options.on_picture {

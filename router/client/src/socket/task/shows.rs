@@ -14,7 +14,13 @@ impl Task {
         };
         let mut shared = self.shared.lock();
         if let Some(current) = show.current.as_ref().filter(|lot| !self.rooms.contains_key(*lot)) {
-            self.rooms.insert(current.clone(), Room { mode, ..Room::default() });
+            self.rooms.insert(
+                current.clone(),
+                Room {
+                    mode,
+                    ..Room::default()
+                },
+            );
             let lots = self.show_lots.entry(show.id.clone()).or_default();
             lots.push(current.clone());
             if lots.len() > LOTS_JOINED {

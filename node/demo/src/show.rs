@@ -1,0 +1,115 @@
+//! The demo's show: a seller who streams each item while it is up for bids, and relists it for a later round.
+
+use crate::crowd::Crowd;
+use crate::guests::ClientFactory;
+use crate::items::{Item, LOTS};
+use crate::video::DemoPublisher;
+use anyhow::{Context as _, Result};
+use client::wire::{NewAuction, Rush};
+use client::{Api, LotStatus, NewShow, Role, SeededRng, Show, ShowPhase};
+use std::time::Duration;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+/// How long the seller presents an item before bidding opens.
+const INTRODUCTION: Duration = Duration::from_secs(4);
+/// How long a result is celebrated before the next item appears.
+const CELEBRATION: Duration = Duration::from_secs(5);
+/// Lots after which the show ends and another one starts. A show holds at most 100.
+const LOTS_PER_SHOW: usize = 96;
+const BOTS: usize = 6;
+
+fn lot(item: &Item, id: &str) -> NewAuction {
+    NewAuction {
+        rush: Some(Rush {
+            cut_ppm_max: 300_000,
+            cut_per_raise_ppm: 1_500_000,
+            floor_ms: 10_000,
+        }),
+        ..item.auction(id, 90_000)
+    }
+}
+
+/// Creates a show with one lot of each item.
+async fn prepare(api: &Api, token: &str) -> Result<Show> {
+    let details = NewShow {
+        title: "소담공방 도자기 라이브 · Korean ceramics and lacquerware".into(),
+        description: "Pieces from our studio, one after another. Every bid cuts the clock.".into(),
+        start_at_ms: None,
+    };
+    let show = api.create_show(&details).await.context("creating a show")?;
+    for (n, (item, _)) in LOTS.iter().enumerate() {
+        let id = format!("lot{n}-{}", show.id);
+        api.create(&lot(item, &id)).await.context("creating a lot")?;
+        item.upload_photo(api, token, &id).await;
+        api.add_lot(&show.id, &id, None).await.context("adding a lot")?;
+    }
+    Ok(show)
+}
+
+/// A show in progress.
+struct Broadcast {
+    clients: ClientFactory,
+    api: Api,
+    id: String,
+    video: DemoPublisher,
+    crowd: Crowd,
+}
+
+/// Runs one show from its creation to its end.
+pub(crate) async fn run(clients: &ClientFactory, rng: SeededRng, bots: bool, stop: &CancellationToken) -> Result<()> {
+    let seller = clients.sign_in("소담공방", Role::Seller).await?;
+    let api = clients.api().with_token(&seller.token);
+    let mut crowd = Crowd::sign_in(clients, if bots { BOTS } else { 0 }, rng).await?;
+    let id = prepare(&api, &seller.token).await?.id;
+    let ended = stop.child_token();
+    let _stop_bots = ended.clone().drop_guard();
+    crowd.chat(&id, &ended);
+    let mut broadcast = Broadcast {
+        video: DemoPublisher::publish(clients, 0, &id, &seller.token)?,
+        clients: clients.clone(),
+        api,
+        id,
+        crowd,
+    };
+    // Each round starts from the show's state, so the audience keeps its show after a failure.
+    while !ended.is_cancelled() {
+        match broadcast.sell_next(&ended).await {
+            Ok(true) => {}
+            Ok(false) => break,
+            Err(error) => tracing::warn!(error = %format!("{error:#}"), "a demo lot failed; retrying"),
+        }
+        sleep(CELEBRATION).await;
+    }
+    let result = broadcast.api.end_show(&broadcast.id).await;
+    broadcast.video.stop().await;
+    result.map(drop).context("ending a show")
+}
+
+impl Broadcast {
+    /// Presents the next item and sells it. Returns false if the show is over.
+    async fn sell_next(&mut self, stop: &CancellationToken) -> Result<bool> {
+        let show = self.api.show(&self.id).await.context("reading the show")?;
+        let next = show.lots.iter().find(|lot| lot.status != LotStatus::Closed);
+        let Some(next) = next.filter(|_| show.phase != ShowPhase::Ended) else {
+            return Ok(false);
+        };
+        let known = LOTS.iter().find(|(item, _)| item.title == next.title);
+        let (item, video) = known.context("the lot is not a demo item")?;
+        self.video.play(video)?;
+        if next.status == LotStatus::Queued {
+            sleep(INTRODUCTION).await;
+            let started = self.api.next_lot(&self.id, show.last.as_deref()).await;
+            started.context("starting a lot")?;
+        }
+        let closed = stop.child_token();
+        let _stop_bidders = closed.clone().drop_guard();
+        self.crowd.bid(&next.auction, item, &closed);
+        self.clients.wait_for_close(&next.auction, &closed).await;
+        if show.lots.len() < LOTS_PER_SHOW {
+            let relisted = self.api.relist_lot(&self.id, &next.auction).await;
+            relisted.context("relisting a lot")?;
+        }
+        Ok(true)
+    }
+}
