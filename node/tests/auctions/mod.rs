@@ -4,4 +4,5 @@ pub(crate) mod archive;
 pub(crate) mod bad_input;
 pub(crate) mod export_verification;
 pub(crate) mod orders;
+pub(crate) mod shows;
 pub(crate) mod upstream;

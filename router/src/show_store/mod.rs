@@ -201,6 +201,9 @@ impl ShowStore {
 
     /// Deletes a seller's list of shows, when the account is erased.
     pub(crate) async fn forget_seller(&self, seller: &Id) -> Result<(), Problem> {
+        if !self.records.is_available() {
+            return Ok(());
+        }
         self.records.clear::<SellerShow>(seller).await
     }
 

@@ -60,6 +60,8 @@ async fn every_documented_client_frame_is_accepted() {
         json!({"t": "watch", "what": "media", "a": "tea"}),
         json!({"t": "unwatch", "what": "media", "a": "tea"}),
         json!({"t": "leave", "a": "tea"}),
+        json!({"t": "join", "show": "none", "lot": "tea", "epoch": 1, "offset": 1}),
+        json!({"t": "leave", "show": "none"}),
         json!({"t": "ping", "c": 7}),
     ];
     let api: Value = serde_json::from_str(&router::asyncapi()).unwrap();

@@ -6,3 +6,4 @@ pub(crate) mod orders;
 pub(crate) mod public_pages;
 pub(crate) mod routing;
 pub(crate) mod search;
+pub(crate) mod shows;

@@ -334,6 +334,20 @@ impl Fake {
         })
     }
 
+    /// Applies a command that only a node may issue.
+    pub(crate) fn act_as_system(&self, auction: &str, action: Action) -> auction::Verdict {
+        self.inner.lock().apply_command(Command {
+            auction: id(auction),
+            actor: Actor {
+                id: id("system"),
+                rights: Rights::SYSTEM,
+            },
+            id: None,
+            first_sent: None,
+            action,
+        })
+    }
+
     pub(crate) fn view(&self, auction: &str) -> Option<AuctionView> {
         self.inner.lock().shard.view(&id(auction))
     }
