@@ -42,6 +42,13 @@ use crate::{
     room::Rooms,
     routing::ShardRouter,
     search::SearchState,
+    show_store::ShowStore,
+    shows::{
+        ShowDirectory, ShowsState,
+        feed::ShowFeeds,
+        runner::ShowRunner,
+        supervisor::{self, ShowSupervisor},
+    },
     util::cache_capacity::CacheCapacity,
     util::shared_cache::SharedCache,
     util::time::Uptime,
@@ -116,6 +123,7 @@ pub(crate) struct Services {
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) records: Arc<RecordStore>,
+    pub(crate) show_store: Arc<ShowStore>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) auction_lists: Arc<AuctionLists>,
@@ -135,6 +143,7 @@ impl Services {
         let signer = Arc::new(Signer::new(&options));
         let capacity = CacheCapacity::of(options.cache_bytes);
         let records = wire!(RecordStore: routes; port: ports.records.clone());
+        let show_store = wire!(ShowStore: records);
         let accounts = wire!(AccountStore:
             routes, limits;
             port: ports.accounts.clone(), names: Cache::new(capacity.names),
@@ -163,6 +172,7 @@ impl Services {
             uptime,
             accounts,
             records,
+            show_store,
             rooms,
             push,
         }
@@ -175,6 +185,7 @@ pub(crate) struct Features {
     pub(crate) item_media: Arc<ItemMediaState>,
     pub(crate) probe: Arc<DependencyProbe>,
     pub(crate) search: Arc<SearchState>,
+    pub(crate) show_directory: Arc<ShowDirectory>,
     pub(crate) ws: Arc<SocketState>,
     accounts: Arc<AccountsState>,
     pub(crate) admin: Arc<AdminState>,
@@ -187,6 +198,8 @@ pub(crate) struct Features {
     public_pages: Arc<PublicPagesState>,
     recordings: Arc<RecordingsState>,
     redis_sync: Arc<RedisSync>,
+    shows: Arc<ShowsState>,
+    show_supervisor: Arc<ShowSupervisor>,
     video: Arc<VideoState>,
 }
 
@@ -197,30 +210,16 @@ pub(crate) struct AppState(Arc<Features>);
 impl AppState {
     pub(crate) fn new(options: Options, ports: Ports) -> AppState {
         let services = Services::new(options, &ports);
-        let Services {
-            options,
-            routes,
-            limits,
-            tokens,
-            signer,
-            providers,
-            audit,
-            redis,
-            uptime,
-            draining,
-            accounts,
-            records,
-            rooms,
-            submitter,
-            auction_lists,
-            chat,
-            orders,
-            ..
-        } = &services;
+        let (options, routes, limits) = (&services.options, &services.routes, &services.limits);
+        let (tokens, signer, providers) = (&services.tokens, &services.signer, &services.providers);
+        let (audit, redis, uptime) = (&services.audit, &services.redis, &services.uptime);
+        let (draining, accounts, records) = (&services.draining, &services.accounts, &services.records);
+        let (show_store, rooms, submitter) = (&services.show_store, &services.rooms, &services.submitter);
+        let (auction_lists, chat, orders) = (&services.auction_lists, &services.chat, &services.orders);
         let (admin, archive, chats, store) = (&ports.admin, &ports.archive, &ports.chats, &ports.media_store);
         let (jobs, recordings, streams) = (&ports.media_jobs, &ports.recordings, &ports.streams);
         let auctions = wire!(AuctionsState:
-            options, routes, limits, audit, accounts, submitter, auction_lists, chats, admin);
+            options, routes, limits, audit, accounts, submitter, auction_lists, show_store, chats, admin);
         let history = wire!(HistoryState: routes, limits, accounts, archive, chats);
         let search = wire!(SearchState:
             options, routes, limits, auction_lists, archive, chats;
@@ -231,6 +230,9 @@ impl AppState {
             options, routes, limits, signer, audit, rooms, jobs, store; galleries: SharedCache::new(gallery::CAPACITY));
         let live_updates = wire!(LiveUpdates:
             options, routes, accounts, item_media, orders; topics: Mutex::default(), next_watch: Default::default());
+        let show_directory = wire!(ShowDirectory: options, routes, accounts, rooms, item_media, show_store);
+        let show_runner = wire!(ShowRunner: routes, submitter, show_store);
+        let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
                 options, routes, limits, tokens, signer, providers, redis, audit, accounts, auctions),
@@ -245,18 +247,22 @@ impl AppState {
             orders: wire!(OrdersState: limits, orders),
             probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
             public_pages: wire!(PublicPagesState:
-                options, routes, accounts, rooms, item_media, search;
+                options, routes, accounts, rooms, item_media, search, show_directory;
                 home: Default::default(), snapshots: SharedCache::new(snapshot::CAPACITY)),
-            recordings: wire!(RecordingsState: routes, rooms, recordings; cache: Default::default()),
+            recordings: wire!(RecordingsState: routes, rooms, recordings, show_store; cache: Default::default()),
             redis_sync: wire!(RedisSync: redis, routes, limits, tokens, rooms),
+            shows: wire!(ShowsState: auctions, show_store, show_directory, show_runner),
+            show_supervisor: wire!(ShowSupervisor: show_runner, accounts),
             video: wire!(VideoState: options, routes, limits, tokens, accounts, rooms, streams),
             ws: wire!(SocketState:
-                options, routes, limits, tokens, uptime, rooms, live_updates, submitter, chat, streams, draining;
+                options, routes, limits, tokens, uptime, rooms, live_updates, show_feeds, submitter, chat, streams,
+                draining;
                 sockets: AtomicUsize::new(0), address_sockets: Mutex::default()),
             auctions,
             history,
             item_media,
             search,
+            show_directory,
             services,
         }))
     }
@@ -271,6 +277,7 @@ impl AppState {
             tokio::spawn(async move { store.presign("none", 0).await });
             tokio::spawn(worker::run(Arc::downgrade(&self.item_media)));
         }
+        tokio::spawn(supervisor::run(Arc::downgrade(&self.show_supervisor)));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.orders)));
         if services.redis.is_configured() {
@@ -331,6 +338,7 @@ substates! {
     PushService => services.push,
     RecordingsState => recordings,
     SearchState => search,
+    ShowsState => shows,
     SocketState => ws,
     VideoState => video,
 }

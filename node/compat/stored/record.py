@@ -162,7 +162,7 @@ def require_log_beyond_snapshots(node: Node, old_snapshots: dict[str, bytes], ol
 
 
 def record_video(directory: Path) -> Path:
-    """Runs the demo, whose seller publishes over WHIP. Returns the directory with that auction's recording."""
+    """Runs the demo, whose seller publishes over WHIP. Returns the directory with that show's recording."""
     variables = {"RUSHROOM_MEDIA_RECORD_FREE_BYTES": "0"}
     command = [str(binary()), "demo", "--dir", str(directory), "--seconds", "3", "--no-bots", "--plain", "--quiet"]
     subprocess.run(command, env=environment() | variables, timeout=TIMEOUT_S, check=True)
@@ -171,8 +171,8 @@ def record_video(directory: Path) -> Path:
 
 
 def add_recording(recorder: Recorder, recording: Path) -> None:
-    """Copies the demo's recording into the first node, under a new auction with the same id."""
-    auction, user = recording.name, f"{PREFIXES[1]}-seller"
+    """Copies the demo's recording into the first node, under a new auction."""
+    auction, user = f"{PREFIXES[1]}-recorded", f"{PREFIXES[1]}-seller"
     seller = Client(recorder.url, recorder.manifest.tokens[user])
     seller.post("auctions", id=auction, title="Recorded", **TERMS)
     shutil.copytree(recording, recorder.cluster.nodes[0].data / "recordings" / auction)

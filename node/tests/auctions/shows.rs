@@ -93,7 +93,10 @@ async fn next_starts_each_lot_once_when_a_leader_is_killed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_stream_serves_the_lobby_the_lots_and_their_replays() {
     let dir = tempfile::tempdir().unwrap();
-    let recording = format!("media.record = true\nmedia.record_to = 'file://{}'", dir.path().display());
+    let recording = format!(
+        "media.record = true\nmedia.record_to = 'file://{}'",
+        dir.path().display()
+    );
     let cluster = Cluster::start(&recording).await;
     let api = cluster.api(0);
     let (seller, bidders) = create_users(&api, 1).await;
@@ -108,20 +111,29 @@ async fn one_stream_serves_the_lobby_the_lots_and_their_replays() {
     let mut seen = viewer.seen();
     for (after, lot) in [(None, "one"), (Some("one"), "two")] {
         let frames = seen.borrow().frames;
-        timeout(TIMEOUT, seen.wait_for(|seen| seen.frames > frames)).await.unwrap().unwrap();
+        timeout(TIMEOUT, seen.wait_for(|seen| seen.frames > frames))
+            .await
+            .unwrap()
+            .unwrap();
         selling.next_lot(&id, after).await.unwrap();
         wait_for_snapshot(&mut events, lot).await;
         if lot == "two" {
             poll_json(&cluster, 1, "two/recordings", |list| list["items"][0].is_object()).await;
         }
         assert!(socket.bid(lot, BUY_NOW, lot).await.unwrap().ok);
-        wait_for_show(&mut latest, |show| show.last.as_deref() == Some(lot) && show.current.is_none()).await;
+        wait_for_show(&mut latest, |show| {
+            show.last.as_deref() == Some(lot) && show.current.is_none()
+        })
+        .await;
     }
     assert_eq!(seen.borrow().connections, 1);
 
     // Ending the show disconnects its publisher, which completes the recording.
     assert_eq!(selling.end_show(&id).await.unwrap().phase, ShowPhase::Ended);
-    poll_json(&cluster, 1, &format!("{id}/recordings"), |list| list["items"][0]["state"] == "whole").await;
+    poll_json(&cluster, 1, &format!("{id}/recordings"), |list| {
+        list["items"][0]["state"] == "whole"
+    })
+    .await;
     let receipt = poll_json(&cluster, 1, "two/receipt", |receipt| receipt["clip"]["whole"] == true).await;
     let file = format!("{}{}", cluster.nodes[1].http, receipt["clip"]["file"].as_str().unwrap());
     assert_eq!(&reqwest::get(file).await.unwrap().bytes().await.unwrap()[4..8], b"ftyp");

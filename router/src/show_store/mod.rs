@@ -24,7 +24,7 @@ use auction::{AuctionId, Id, Reason};
 use serde::{Deserialize, Serialize};
 use show::id_text;
 pub(crate) use show::{After, Lot, LotSummary, Show, ShowDetails};
-use std::{cmp::Reverse, sync::Arc};
+use std::sync::Arc;
 
 /// The name of a record of which a partition has only one.
 const ONLY: &str = "show";
@@ -194,16 +194,12 @@ impl ShowStore {
 
     /// The ids of a seller's shows, newest first.
     pub(crate) async fn of_seller(&self, seller: &Id, limit: usize) -> Result<Vec<Id>, Problem> {
-        let mut entries = self.records.list::<SellerShow>(seller, Page::last(limit)).await?;
-        entries.sort_by_key(|entry| Reverse(entry.name.clone()));
+        let entries = self.records.list::<SellerShow>(seller, Page::last(limit)).await?;
         Ok(entries.into_iter().map(|entry| entry.value.show).collect())
     }
 
     /// Deletes a seller's list of shows, when the account is erased.
     pub(crate) async fn forget_seller(&self, seller: &Id) -> Result<(), Problem> {
-        if !self.records.is_available() {
-            return Ok(());
-        }
         self.records.clear::<SellerShow>(seller).await
     }
 

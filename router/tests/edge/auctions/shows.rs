@@ -23,7 +23,11 @@ impl TestShow {
     }
 
     async fn with_options(options: Options, lots: &[&str]) -> TestShow {
-        let kit = TestEdge::with(Options { list_cache_ms: 0, ..options }).await;
+        let kit = TestEdge::with(Options {
+            list_cache_ms: 0,
+            ..options
+        })
+        .await;
         let mut seller = kit.member("sue");
         let rights = Rights::MEMBER.and(Rights::SELLER);
         seller.token = kit.edge.tokens().mint(&id(&seller.id), "sue", rights).unwrap().0;
@@ -78,7 +82,11 @@ impl TestShow {
 
     fn stream(&self, stream: &str, is_up: bool) {
         let stream = id(stream);
-        let action = if is_up { Action::StreamUp { node: 2, stream } } else { Action::StreamDown { stream } };
+        let action = if is_up {
+            Action::StreamUp { node: 2, stream }
+        } else {
+            Action::StreamDown { stream }
+        };
         assert!(self.kit.fake.act_as_system(&self.id, action).outcome.is_ok());
     }
 }
@@ -106,7 +114,10 @@ async fn frame(socket: &mut Ws, wanted: impl Fn(&Value) -> bool) -> Value {
     loop {
         let frame = socket.next().await;
         assert!(frame.get("closed").is_none() && frame["t"] != "problem", "{frame}");
-        let frames = frame["frames"].as_array().cloned().unwrap_or_else(|| vec![frame.clone()]);
+        let frames = frame["frames"]
+            .as_array()
+            .cloned()
+            .unwrap_or_else(|| vec![frame.clone()]);
         if let Some(found) = frames.into_iter().find(&wanted) {
             return found;
         }
@@ -131,7 +142,9 @@ async fn one_socket_follows_every_lot_and_keeps_one_chat() {
         let show = TestShow::with_lots(&["a", "b", "c"]).await;
         let ann = show.kit.guest("bidder").await;
         let mut socket = show.join(&ann, mode).await;
-        socket.send(json!({"t": "chat", "a": show.id, "id": "lobby", "text": "hi"})).await;
+        socket
+            .send(json!({"t": "chat", "a": show.id, "id": "lobby", "text": "hi"}))
+            .await;
         assert_eq!(frame(&mut socket, |f| f["t"] == "chat").await["a"], show.id.as_str());
         for lot in ["a", "b", "c"] {
             assert_eq!(show.next(None).await["current"], lot);
@@ -139,18 +152,25 @@ async fn one_socket_follows_every_lot_and_keeps_one_chat() {
             let snap = frame(&mut socket, |f| f["t"] == "snap").await;
             assert_eq!([&snap["a"], &snap["auction"]["phase"]], [lot, "live"]);
             assert_eq!(socket.bid(lot, "bid", 1_200).await["verdict"]["ok"], true);
-            socket.send(json!({"t": "chat", "a": lot, "id": lot, "text": "mine"})).await;
+            socket
+                .send(json!({"t": "chat", "a": lot, "id": lot, "text": "mine"}))
+                .await;
             assert_eq!(frame(&mut socket, |f| f["t"] == "chat").await["a"], show.id.as_str());
             show.close_lot();
             let is_close = |event: &Value| event["ty"] == "close";
-            let closes = |f: &Value| is_close(&f["event"]) || f["events"].as_array().is_some_and(|all| all.iter().any(is_close));
+            let closes =
+                |f: &Value| is_close(&f["event"]) || f["events"].as_array().is_some_and(|all| all.iter().any(is_close));
             assert_eq!(frame(&mut socket, closes).await["a"], lot);
         }
         assert_eq!(show.next(None).await["code"], "queue_empty");
         show.post("/end", json!({})).await;
         let ended = frame(&mut socket, |f| f["show"]["phase"] == "ended").await;
         for lot in ended["show"]["lots"].as_array().unwrap() {
-            assert_eq!((&lot["price"], &lot["winner"]), (&json!(1_200), &json!(ann.id)), "{lot}");
+            assert_eq!(
+                (&lot["price"], &lot["winner"]),
+                (&json!(1_200), &json!(ann.id)),
+                "{lot}"
+            );
         }
     }
 }
@@ -168,13 +188,19 @@ async fn concurrent_and_repeated_requests_start_one_lot() {
     show.kit.fake.script(Reply::Unknown, true);
     assert_eq!(show.next(Some("tap")).await["current"], "b");
     show.close_lot();
-    assert_eq!(queue(&show.next(Some("tap")).await), ["a:closed", "b:closed", "c:queued"]);
+    assert_eq!(
+        queue(&show.next(Some("tap")).await),
+        ["a:closed", "b:closed", "c:queued"]
+    );
     assert_eq!(show.phase("c"), Phase::Draft);
 }
 
 #[tokio::test]
 async fn the_supervisor_completes_a_request_that_timed_out() {
-    let short = Options { deadline_ms: 700, ..options() };
+    let short = Options {
+        deadline_ms: 700,
+        ..options()
+    };
     let show = TestShow::with_options(short, &["a", "b"]).await;
     let mut socket = show.join(&show.seller, "events").await;
     let stall = show.kit.fake.stall().await;
@@ -199,7 +225,10 @@ async fn the_queue_can_be_changed_while_a_lot_runs() {
 
     let mut edit = item("c");
     (edit["title"], edit["version"]) = (json!("A cup"), json!(1));
-    let (status, body) = show.kit.call(Method::PUT, "/api/v1/auctions/c", Some(&show.seller), edit).await;
+    let (status, body) = show
+        .kit
+        .call(Method::PUT, "/api/v1/auctions/c", Some(&show.seller), edit)
+        .await;
     assert_eq!(status, 200, "{body}");
     show.close_lot();
     assert_eq!(show.next(None).await["lots"][1]["title"], "A cup");
@@ -209,7 +238,10 @@ async fn the_queue_can_be_changed_while_a_lot_runs() {
     let copy = &relisted["lots"][2];
     assert_eq!(copy["auction"], relisted["lots"][0]["relisted_as"], "{relisted}");
     assert_eq!(copy["cover"], "/goods/a/photo/w640.webp");
-    assert_eq!(show.post("/lots/d/requeue", json!({})).await["lots"][3]["status"], "queued");
+    assert_eq!(
+        show.post("/lots/d/requeue", json!({})).await["lots"][3]["status"],
+        "queued"
+    );
     show.close_lot();
     assert_eq!(show.next(None).await["current"], copy["auction"]);
 }
@@ -219,18 +251,42 @@ async fn a_lot_belongs_to_one_show_which_alone_starts_it() {
     let show = TestShow::with_lots(&["a"]).await;
     let (kit, seller) = (&show.kit, Some(&show.seller));
     let body = json!({"start_at_ms": 9_000_000_000_000_u64, "reason": ""});
-    for (method, path) in [(Method::POST, "/start"), (Method::POST, "/schedule"), (Method::POST, "/cancel"), (Method::DELETE, "")] {
-        let (_, lot) = kit.call(method.clone(), &format!("/api/v1/auctions/a{path}"), seller, body.clone()).await;
-        let (_, stage) = kit.call(method, &format!("/api/v1/auctions/{}{path}", show.id), seller, body.clone()).await;
+    for (method, path) in [
+        (Method::POST, "/start"),
+        (Method::POST, "/schedule"),
+        (Method::POST, "/cancel"),
+        (Method::DELETE, ""),
+    ] {
+        let (_, lot) = kit
+            .call(
+                method.clone(),
+                &format!("/api/v1/auctions/a{path}"),
+                seller,
+                body.clone(),
+            )
+            .await;
+        let (_, stage) = kit
+            .call(
+                method,
+                &format!("/api/v1/auctions/{}{path}", show.id),
+                seller,
+                body.clone(),
+            )
+            .await;
         assert_eq!([&lot["code"], &stage["code"]], ["in_show", "not_found"], "{path}");
     }
-    let (_, drafts) = kit.call(Method::GET, "/api/v1/auctions?state=draft", seller, json!({})).await;
+    let (_, drafts) = kit
+        .call(Method::GET, "/api/v1/auctions?state=draft", seller, json!({}))
+        .await;
     assert_eq!(drafts["items"].as_array().unwrap().len(), 1, "{drafts}");
     assert_eq!(kit.get("/api/v1/auctions/a/show").await.1["id"], show.id.as_str());
 
     let other = create_show(kit, &show.seller).await;
     let (lots, add) = (format!("/api/v1/shows/{other}/lots"), json!({"auction": "a"}));
-    assert_eq!(kit.call(Method::POST, &lots, seller, add.clone()).await.1["code"], "in_show");
+    assert_eq!(
+        kit.call(Method::POST, &lots, seller, add.clone()).await.1["code"],
+        "in_show"
+    );
     show.post("/end", json!({})).await;
     assert_eq!(show.post("/lots", add.clone()).await, "show_ended");
     assert_eq!(queue(&kit.call(Method::POST, &lots, seller, add).await.1), ["a:queued"]);
@@ -248,7 +304,9 @@ async fn two_shows_that_race_for_a_draft_do_not_both_get_it() {
     let paths = [&show.id, &other].map(|id| format!("/api/v1/shows/{id}/lots"));
     for lot in ["a", "b", "c", "d"] {
         kit.draft(&show.seller, lot).await;
-        let adds = paths.iter().map(|path| kit.call(Method::POST, path, seller, json!({"auction": lot})));
+        let adds = paths
+            .iter()
+            .map(|path| kit.call(Method::POST, path, seller, json!({"auction": lot})));
         let mut statuses: Vec<u16> = join_all(adds).await.iter().map(|(status, _)| status.as_u16()).collect();
         statuses.sort_unstable();
         assert_eq!(statuses, [200, 409]);
@@ -261,10 +319,19 @@ async fn bad_requests_are_refused() {
     let (kit, stranger) = (&show.kit, show.kit.guest("seller").await);
     kit.draft(&stranger, "theirs").await;
     kit.live(&show.seller, "running").await;
-    for (auction, code) in [("theirs", "auth"), ("running", "wrong_phase"), ("none", "not_found"), (show.id.as_str(), "invalid")] {
+    for (auction, code) in [
+        ("theirs", "auth"),
+        ("running", "wrong_phase"),
+        ("none", "not_found"),
+        (show.id.as_str(), "invalid"),
+    ] {
         assert_eq!(show.post("/lots", json!({"auction": auction})).await, code, "{auction}");
     }
-    for details in [json!({"title": " "}), json!({"title": "a\nb"}), json!({"title": "t", "start_at_ms": 1_800_000_000})] {
+    for details in [
+        json!({"title": " "}),
+        json!({"title": "a\nb"}),
+        json!({"title": "t", "start_at_ms": 1_800_000_000}),
+    ] {
         assert_eq!(show.call(Method::PUT, "", details).await, "invalid");
     }
     for path in ["next", "end", "lots/a/skip"] {
@@ -282,12 +349,22 @@ async fn the_lobby_has_video_and_the_home_page_lists_the_show() {
     let show = TestShow::with_lots(&["a"]).await;
     let kit = &show.kit;
     kit.fake.media.add_ready("a", &show.seller.id, "photo");
-    show.call(Method::PUT, "", json!({"title": "Tonight", "start_at_ms": 9_000_000_000_000_u64})).await;
+    show.call(
+        Method::PUT,
+        "",
+        json!({"title": "Tonight", "start_at_ms": 9_000_000_000_000_u64}),
+    )
+    .await;
     home_until(kit, |page| page["shows"][0]["phase"] == "upcoming").await;
     let ann = kit.guest("bidder").await;
     let offer = |endpoint: &str, user: &TestUser| {
         let request = kit.http.post(kit.url(&format!("/{endpoint}/{}", show.id)));
-        send_json(request.bearer_auth(&user.token).header("content-type", "application/sdp").body("v=0"))
+        send_json(
+            request
+                .bearer_auth(&user.token)
+                .header("content-type", "application/sdp")
+                .body("v=0"),
+        )
     };
     assert_eq!(offer("whip", &ann).await.0, 403);
     assert_eq!(offer("whip", &show.seller).await.0, 201);
@@ -298,11 +375,17 @@ async fn the_lobby_has_video_and_the_home_page_lists_the_show() {
     let mut socket = show.join(&ann, "events").await;
     assert_eq!(frame(&mut socket, |f| f["t"] == "counts").await["viewers"], 1);
     show.stream("cam", true);
-    assert_eq!(frame(&mut socket, |f| f["show"]["stream"].is_object()).await["show"]["phase"], "live");
+    assert_eq!(
+        frame(&mut socket, |f| f["show"]["stream"].is_object()).await["show"]["phase"],
+        "live"
+    );
     show.next(None).await;
     let page = home_until(kit, |page| page["shows"][0]["current"] == "a").await;
     let card = &page["shows"][0];
-    assert_eq!([&card["seller_name"], &card["cover"]], ["sue", "/goods/a/photo/w640.webp"]);
+    assert_eq!(
+        [&card["seller_name"], &card["cover"]],
+        ["sue", "/goods/a/photo/w640.webp"]
+    );
     assert_eq!((&card["viewers"], &page["items"][0]["show"]), (&json!(1), &card["id"]));
     show.close_lot();
     show.post("/end", json!({})).await;
@@ -315,7 +398,9 @@ async fn a_lot_pauses_while_the_stream_of_its_show_is_down() {
     let show = TestShow::with_lots(&[]).await;
     let mut lot = item("a");
     lot["pause_without_stream"] = json!(true);
-    show.kit.call(Method::POST, "/api/v1/auctions", Some(&show.seller), lot).await;
+    show.kit
+        .call(Method::POST, "/api/v1/auctions", Some(&show.seller), lot)
+        .await;
     show.post("/lots", json!({"auction": "a"})).await;
     let mut socket = show.join(&show.seller, "events").await;
     show.stream("one", true);
@@ -332,7 +417,13 @@ async fn a_lot_pauses_while_the_stream_of_its_show_is_down() {
 async fn a_ban_from_the_show_covers_its_later_lots() {
     let show = TestShow::with_lots(&["a"]).await;
     let ann = show.kit.guest("bidder").await;
-    let banned = show.call(Method::PUT, &format!("/bidders/{}", ann.id), json!({"status": "barred"})).await;
+    let banned = show
+        .call(
+            Method::PUT,
+            &format!("/bidders/{}", ann.id),
+            json!({"status": "barred"}),
+        )
+        .await;
     assert_eq!(banned["items"][0]["who"], ann.id.as_str(), "{banned}");
     show.next(None).await;
     assert_eq!(show.kit.bid("a", &ann, "bid", 1_000).await.1["code"], "barred");
@@ -344,7 +435,10 @@ async fn the_show_of_a_banned_seller_stops() {
     let mut socket = show.join(&show.kit.guest("bidder").await, "events").await;
     show.next(None).await;
     let (seller, reason) = (id(&show.seller.id), Some("fraud".to_owned()));
-    let ban = show.kit.fake.account_command(NodeId(2), ShardId(1), &seller, AccountOp::Ban { reason });
+    let ban = show
+        .kit
+        .fake
+        .account_command(NodeId(2), ShardId(1), &seller, AccountOp::Ban { reason });
     ban.await.unwrap().unwrap();
     let ended = frame(&mut socket, |f| f["show"]["lots"][0]["outcome"] == "cancelled").await;
     assert_eq!(ended["show"]["phase"], "ended");
