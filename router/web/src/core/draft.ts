@@ -61,6 +61,23 @@ export const presets: Record<Preset, Rules> = {
   fixed: {},
 };
 
+type Amounts = Pick<Form, 'currency' | 'start' | 'step' | 'ladder' | 'reserve' | 'buyNow'>;
+
+/** The amounts that a form starts with. They are never carried over from another currency. */
+export function defaultAmounts(currency: string): Amounts {
+  const [start, step] = currency === 'KRW' ? ['10000', '1000'] : ['10.00', '1.00'];
+  return { currency, start, step, ladder: [], reserve: '', buyNow: '' };
+}
+
+export const amountsOf = ({ currency, start, step, ladder, reserve, buyNow }: Form): Amounts => ({ currency, start, step, ladder, reserve, buyNow });
+
+export function blankForm(currency: string, durationMs: number): Form {
+  return { title: '', description: '', ...defaultAmounts(currency), durationMs, preset: 'rush', guests: true, pauseWithoutStream: false, approval: false };
+}
+
+/** The form for a show's next lot: the previous lot's format and pricing, without what describes the item. */
+export const nextLotForm = (previous: Form): Form => ({ ...previous, title: '', description: '', reserve: '', buyNow: '' });
+
 /** The rows after the first, in order of price. Undefined: not a ladder, or one on which a higher bid would ask for less. */
 function rows(form: Form, first: number): [number, number][] | undefined {
   const all: [number, number][] = [];

@@ -5,12 +5,13 @@
 import { signal } from '@preact/signals';
 import { encodings, type Sent, together } from '../core/layers';
 import { bytesIn } from '../core/stats';
+import { captureTrack, type DeviceChoice, openCamera, type TrackKind } from './capture';
 import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
 import { testPicture } from './testpicture';
 
 export type Source = 'camera' | 'screen' | 'test';
-export type OnAir = 'off' | 'preparing' | 'connecting' | 'live' | 'retrying' | 'denied' | 'insecure' | 'noScreen' | 'refused';
+export type OnAir = 'off' | 'preparing' | 'preview' | 'connecting' | 'live' | 'retrying' | 'denied' | 'insecure' | 'noScreen' | 'refused';
 
 const RETRY_MS = [200, 600, 1_200, 2_500];
 /** 'disconnected' often heals by itself; past this it won't. */
@@ -27,14 +28,16 @@ const SOON_MS = 40;
 const MOVE_ATTEMPTS = 3;
 
 /** A source that is open, and what else must end with it. */
-interface Taken { media: MediaStream; stop: () => void }
+interface Taken { source: Source; media: MediaStream; stop: () => void }
 
 export class Broadcaster {
   readonly onAir = signal<OnAir>('off');
   readonly preview = signal<MediaStream | undefined>(undefined);
   readonly stats = signal<Sent | undefined>(undefined);
   readonly code = signal<string | undefined>(undefined);
+  readonly isMuted = signal(false);
   #path: string;
+  #isSwitching = false;
   #taken: Taken | undefined;
   #session: MediaSession | undefined;
   /** The one that is to take over. */
@@ -51,24 +54,74 @@ export class Broadcaster {
     window.addEventListener('pagehide', this.stop);
   }
 
+  /** The source that is open. */
+  get source(): Source | undefined {
+    return this.#taken?.source;
+  }
+
+  /** Publishes the source, and opens it first unless it is being previewed. */
   async start(source: Source, title: string): Promise<void> {
+    if (this.onAir.value !== 'preview' || this.source !== source) await this.open(source, title);
+    if (this.onAir.value !== 'preview') return;
+    this.#failures = 0;
+    this.#connect();
+  }
+
+  /** Opens a source for a local preview. Nothing is sent. */
+  async open(source: Source, title: string): Promise<void> {
     this.stop();
     this.onAir.value = 'preparing';
     const turn = this.#turn;
     let taken: Taken;
     try {
-      taken = await open(source, title);
+      taken = { source, ...(await open(source, title)) };
     } catch {
       if (turn === this.#turn) this.onAir.value = captureFailure(source);
       return;
     }
     if (turn !== this.#turn) return letGo(taken);
+    this.#use(taken);
+    this.onAir.value = 'preview';
+  }
+
+  #use(taken: Taken): void {
     this.#taken = taken;
     this.preview.value = taken.media;
     // 'Stop sharing' in the browser's own bar ends the track.
     for (const track of taken.media.getVideoTracks()) track.onended = this.stop;
-    this.#failures = 0;
-    this.#connect();
+    this.setMuted(this.isMuted.value);
+  }
+
+  /** A disabled track sends silence, so the session is unaffected. */
+  setMuted(isMuted: boolean): void {
+    this.isMuted.value = isMuted;
+    for (const track of this.#taken?.media.getAudioTracks() ?? []) track.enabled = !isMuted;
+  }
+
+  /** Changes the camera or microphone without renegotiation. Returns false if the device could not be opened. */
+  async switchDevice(kind: TrackKind, choice: DeviceChoice): Promise<boolean> {
+    const taken = this.#taken;
+    const old = taken?.media.getTracks().find((track) => track.kind === kind);
+    if (taken?.source !== 'camera' || !old || this.#isSwitching) return true;
+    this.#isSwitching = true;
+    const { deviceId } = old.getSettings();
+    // Most phones can open only one camera at a time.
+    old.stop();
+    const chosen = await captureTrack(kind, choice);
+    const track = chosen ?? (await captureTrack(kind, { deviceId }));
+    this.#isSwitching = false;
+    if (taken !== this.#taken) {
+      track?.stop();
+    } else if (track) {
+      this.#use({ ...taken, media: new MediaStream(taken.media.getTracks().map((one) => (one === old ? track : one))) });
+      const transceivers = [this.#session, this.#next].flatMap((session) => session?.pc.getTransceivers() ?? []);
+      // A session that closes meanwhile is replaced by one with the new track.
+      await Promise.allSettled(transceivers.filter(({ receiver }) => receiver.track.kind === kind).map(({ sender }) => sender.replaceTrack(track)));
+    } else {
+      this.stop();
+      this.onAir.value = 'denied';
+    }
+    return chosen !== undefined;
   }
 
   stop = (): void => {
@@ -231,17 +284,11 @@ function letGo({ media, stop }: Taken): void {
   for (const track of media.getTracks()) track.stop();
 }
 
-async function open(source: Source, title: string): Promise<Taken> {
+async function open(source: Source, title: string): Promise<Omit<Taken, 'source'>> {
   const stop = () => undefined;
   switch (source) {
     case 'camera':
-      return {
-        media: await navigator.mediaDevices.getUserMedia({
-          video: { width: { ideal: 1280 }, height: { ideal: 720 }, frameRate: { ideal: 30 } },
-          audio: { echoCancellation: true },
-        }),
-        stop,
-      };
+      return { media: await openCamera(), stop };
     case 'screen':
       return { media: await navigator.mediaDevices.getDisplayMedia({ video: { frameRate: { ideal: 30 } }, audio: true }), stop };
     case 'test':

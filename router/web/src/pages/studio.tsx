@@ -1,97 +1,63 @@
-/** The seller's side: a form for a new auction and the list of one's own (`/studio`), or the console of one (`/studio/ID`). */
+/** The seller's pages: the studio's home, the form for a new listing, and the live studios of shows and stand-alone auctions. */
+import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { go } from '../app';
-import type { Body } from '../core/draft';
-import { formatMoney } from '../core/money';
-import { href } from '../core/routes';
-import type { Auction } from '../core/types';
-import { locale, t, tn } from '../i18n';
-import { createAuction, listAuctions, listEnded } from '../net/api';
+import { type Body, formOf } from '../core/draft';
+import { href, parseRoute } from '../core/routes';
+import { t } from '../i18n';
+import { createAuction } from '../net/api';
 import { users } from '../net/session';
 import { again } from '../state/again';
-import { AuctionForm } from '../ui/auctionform';
-import { SignIn, WhoAmI } from '../ui/signin';
-import { Console } from '../ui/console';
+import { useTitle } from '../state/chrome';
+import { useListingDraft } from '../state/listing';
+import { navigate, path, query } from '../state/navigation';
+import { startUploads } from '../state/uploads';
 import { Back } from '../ui/icons';
-import '../styles/room.css';
+import { SignIn } from '../ui/signin';
+import { AuctionStudio } from '../ui/studio/auction';
+import { StudioHome } from '../ui/studio/home';
+import { ListingForm } from '../ui/studio/listingform';
+import { MediaPicker } from '../ui/studio/media';
+import { ShowStudio } from '../ui/studio/show';
 import '../styles/studio.css';
+import '../styles/studio-live.css';
 
-const MINE_MS = 4_000;
-const ENDED_SHOWN = 50;
+const DEFAULT_DURATION_MS = 120_000;
 
-export default function Studio({ id }: { id?: string }) {
-  const user = users.seller.value;
-  useEffect(() => {
-    document.title = `${t('studio.title')} · Rushroom`;
-  });
-  return (
-    <div class="studio">
-      {id !== undefined ? <div class="studio-head"><a class="back" href="/studio"><Back />{t('studio.back')}</a><WhoAmI hat="seller" /></div> : (
-        <div class="hero">
-          <h1 tabIndex={-1}>{t('studio.title')}</h1>
-          <p>{t('studio.intro')}</p>
-          <WhoAmI hat="seller" />
-        </div>
-      )}
-      {!user ? <div class="panel narrow"><SignIn hat="seller" label={t('studio.signin')} /></div>
-        : id !== undefined ? <Console key={`${id}/${user.id}`} id={id} />
-          : <div class="studio-grid"><NewAuction /><Mine me={user.id} /></div>}
-    </div>
-  );
+export default function Studio({ id }: { id?: string }): VNode {
+  const seller = users.seller.value?.id;
+  const isNewListing = new URLSearchParams(query.value).get('new') === 'listing';
+  useTitle(t(isNewListing ? 'studio.new' : 'studio.title'));
+  if (seller === undefined) {
+    return (
+      <div class="studio-welcome">
+        <h1 tabIndex={-1}>{t('studio.welcome')}</h1>
+        <p class="muted">{t('studio.intro')}</p>
+        <div class="panel"><SignIn hat="seller" label={t('studio.signin')} /></div>
+      </div>
+    );
+  }
+  if (id === undefined) return isNewListing ? <NewListing key={seller} /> : <StudioHome seller={seller} />;
+  return parseRoute(path.peek()).page === 'studioShow' ? <ShowStudio key={seller} id={id} /> : <AuctionStudio key={seller} id={id} />;
 }
 
-function NewAuction() {
-  const [first] = useState(() => again.peek());
+function NewListing(): VNode {
+  const [original] = useState(() => again.peek());
   useEffect(() => {
     again.value = undefined;
+    document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true });
   }, []);
+  const draft = useListingDraft(original?.id ?? 'new', DEFAULT_DURATION_MS, original && formOf(original));
   const create = async (body: Body) => {
-    const auction = await createAuction({ ...body, ...(first && { again_of: first.id }) });
-    go({ page: 'studio', id: auction.id });
+    const { id } = await createAuction({ ...body, ...(original && { again_of: original.id }) });
+    void startUploads(id, draft.files);
+    draft.reset();
+    navigate(href({ page: 'studio', id }), { replace: true });
   };
-  return <AuctionForm title="studio.new" send="studio.create" first={first} onSend={create} />;
-}
-
-/** One's own, drafts too: those no one else can list. */
-function Mine({ me }: { me: string }) {
-  const [items, setItems] = useState<Auction[] | undefined>(undefined);
-  useEffect(() => {
-    const abort = new AbortController();
-    let timer = 0;
-    let ended: Auction[] = [];
-    const loop = async () => {
-      try {
-        // Shards tell all that goes on, and some of what is over: drafts that were called off, too, which nobody else knows of.
-        const { items: told } = await listAuctions({ states: 'draft,scheduled,live,closed', seller: me, hat: 'seller', signal: abort.signal });
-        const show = () => setItems([...told.filter((one) => !ended.some(({ id }) => id === one.id)), ...ended]);
-        show();
-        ended = await listEnded(ENDED_SHOWN, abort.signal, me);
-        show();
-      } catch {
-        // The next round tries again; the form beside it works without the list.
-      }
-      if (!abort.signal.aborted) timer = window.setTimeout(loop, MINE_MS);
-    };
-    void loop();
-    return () => {
-      abort.abort();
-      window.clearTimeout(timer);
-    };
-  }, [me]);
   return (
-    <section class="panel" aria-labelledby="mine-title">
-      <h2 id="mine-title">{t('studio.mine')}</h2>
-      {(items?.length ?? 0) === 0 && <p class="empty small">{t('studio.mineEmpty')}</p>}
-      <ul class="mine-list">
-        {(items ?? []).map((a) => (
-          <li key={a.id}>
-            <a href={href({ page: 'studio', id: a.id })}>{a.title}</a>
-            <span class={`badge ${a.phase === 'live' ? 'live' : 'plain'}`}>{t(`phase.${a.phase}`)}</span>
-            <span class="money">{formatMoney(a.price, a.currency, locale.value)}</span>
-            <span class="faint">{tn('card.bids', a.bids)}</span>
-          </li>
-        ))}
-      </ul>
-    </section>
+    <div class="studio-new">
+      <a class="back" href="/studio"><Back />{t('studio.title')}</a>
+      <h1 tabIndex={-1}>{t('studio.new')}</h1>
+      <ListingForm form={draft.form} onChange={draft.setForm} original={original} media={<MediaPicker files={draft.files} onChange={draft.setFiles} />} submitLabel="studio.create" onSubmit={create} />
+    </div>
   );
 }

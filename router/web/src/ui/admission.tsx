@@ -59,8 +59,17 @@ export function Admission({ room, auction, children }: { room: Room; auction: Au
   );
 }
 
+/** How many bidders are waiting for the seller's approval. */
+export function useRequestCount(auction: Auction | undefined): number {
+  const [bidders] = useBidders(auction?.id ?? '', 'seller', auction?.approval === true && auction.phase !== 'closed');
+  return bidders?.filter(({ standing }) => standing === 'asked').length ?? 0;
+}
+
+/** An auction, or a show, which has bans but no approvals. */
+type BidderScope = Pick<Auction, 'id' | 'approval' | 'currency' | 'phase'>;
+
 /** The list of the seller, and of moderators. Empty as long as nobody asked and nobody need ask. */
-export function Bidders({ auction }: { auction: Auction }) {
+export function Bidders({ auction }: { auction: BidderScope }) {
   const [bidders, setBidders] = useBidders(auction.id, 'seller', auction.phase !== 'closed');
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
   if (!auction.approval && (bidders?.length ?? 0) === 0) return null;
@@ -69,8 +78,8 @@ export function Bidders({ auction }: { auction: Auction }) {
     letIn(auction.id, who, standing).then(setBidders, (caught) => setProblem(problemOf(caught)));
   };
   return (
-    <section class="panel bidders" aria-labelledby="bidders-title" data-testid="bidders">
-      <h2 id="bidders-title">{t('admission.title')}</h2>
+    <section class="bidders" data-testid="bidders">
+      <h2>{t(auction.approval ? 'admission.title' : 'admission.banned')}</h2>
       {bidders?.length === 0 && <p class="empty small">{t('admission.nobody')}</p>}
       <ul>{bidders?.map((bidder) => <Row key={bidder.who} bidder={bidder} auction={auction} say={say} />)}</ul>
       {problem && <p class="field-error" role="alert">{reason(problem.code, problem)}</p>}
@@ -78,7 +87,7 @@ export function Bidders({ auction }: { auction: Auction }) {
   );
 }
 
-function Row({ bidder, auction, say }: { bidder: Bidder; auction: Auction; say: (who: string, standing: Standing) => void }) {
+function Row({ bidder, auction, say }: { bidder: Bidder; auction: BidderScope; say: (who: string, standing: Standing) => void }) {
   const [text, setText] = useState('');
   const [bad, setBad] = useState(false);
   const { who, standing, up_to: upTo } = bidder;
@@ -97,8 +106,8 @@ function Row({ bidder, auction, say }: { bidder: Bidder; auction: Auction; say: 
         <form class="row" onSubmit={admit}>
           <label class="quiet" for={`limit-${who}`}>{t('admission.limitOf', { name })}</label>
           <input id={`limit-${who}`} class="money" inputMode="decimal" autocomplete="off" placeholder={t('admission.limit')} value={text} aria-invalid={bad} onInput={(e) => setText(e.currentTarget.value)} />
-          <button type="submit" class="button soft">{t(standing === 'asked' ? 'admission.let' : 'admission.change')}</button>
-          <button type="button" class="button ghost-danger" onClick={() => say(who, { standing: 'barred' })}>{t('admission.bar')}</button>
+          <button type="submit" class="button small">{t(standing === 'asked' ? 'admission.let' : 'admission.change')}</button>
+          <button type="button" class="button small ghost-danger" onClick={() => say(who, { standing: 'barred' })}>{t('admission.bar')}</button>
         </form>
       )}
       {!over && standing === 'barred' && <button type="button" class="link" onClick={() => say(who, { standing: 'none' })}>{t('admission.forgive')}</button>}

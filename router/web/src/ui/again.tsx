@@ -1,6 +1,6 @@
 /** Puts an item up again that nobody has: the form for a new auction begins with what the old one was. */
 import { useState } from 'preact/hooks';
-import { go } from '../app';
+import { navigate } from '../app';
 import type { Auction, Problem } from '../core/types';
 import { reason, t } from '../i18n';
 import { getAuction, problemOf } from '../net/api';
@@ -18,7 +18,7 @@ export function Again({ id, known }: { id: string; known?: Auction }) {
       if (!known) return setProblem(problemOf(caught));
       again.value = known;
     }
-    go({ page: 'studio' });
+    navigate('/studio?new=listing');
   };
   return (
     <>

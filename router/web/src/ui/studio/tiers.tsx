@@ -1,6 +1,7 @@
 /** A seller's increment ladder: the step that bids are raised by, and larger ones from certain prices on. */
-import { RUNGS_MAX, type Rung } from '../core/draft';
-import { t } from '../i18n';
+import { RUNGS_MAX, type Rung } from '../../core/draft';
+import { t } from '../../i18n';
+import { Trash } from '../icons';
 
 export function Ladder({ rungs, wrong, onChange }: { rungs: Rung[]; wrong: boolean; onChange: (rungs: Rung[]) => void }) {
   const set = (at: number, change: Partial<Rung>) => onChange(rungs.map((rung, i) => (i === at ? { ...rung, ...change } : rung)));
@@ -11,7 +12,7 @@ export function Ladder({ rungs, wrong, onChange }: { rungs: Rung[]; wrong: boole
         <div key={i} class="rung">
           <label>{t('studio.field.ladderFrom')}<input class="money" name={`from-${i}`} inputMode="decimal" value={from} aria-invalid={wrong} onInput={(e) => set(i, { from: e.currentTarget.value })} /></label>
           <label>{t('studio.field.step')}<input class="money" name={`step-${i}`} inputMode="decimal" value={step} aria-invalid={wrong} onInput={(e) => set(i, { step: e.currentTarget.value })} /></label>
-          <button type="button" class="link" onClick={() => onChange(rungs.filter((_, j) => j !== i))}>{t('studio.field.ladderDrop')}</button>
+          <button type="button" class="icon-button" aria-label={t('studio.field.ladderDrop')} onClick={() => onChange(rungs.filter((_, j) => j !== i))}><Trash /></button>
         </div>
       ))}
       {wrong && <p class="field-error" id="e-ladder">{t('studio.err.ladder')}</p>}

@@ -1,9 +1,9 @@
 /** For sellers who send their picture with a program of their own: where to, and a key that opens this auction's stream only. */
 import { useEffect, useState } from 'preact/hooks';
-import type { Problem } from '../core/types';
-import { reason, t, when } from '../i18n';
-import { call, Refused } from '../net/api';
-import { origin } from '../net/origins';
+import type { Problem } from '../../core/types';
+import { reason, t, when } from '../../i18n';
+import { call, Refused } from '../../net/api';
+import { origin } from '../../net/origins';
 
 interface StreamKey { url: string; token: string; expires_ms: number }
 
@@ -50,15 +50,15 @@ export function Encoder({ id }: { id: string }) {
     }
   };
   return (
-    <details data-testid="encoder" onToggle={(e) => e.currentTarget.open && !key && void ask()}>
+    <details class="disclosure" data-testid="encoder" onToggle={(e) => e.currentTarget.open && !key && void ask()}>
       <summary>{t('studio.encoder')}</summary>
       {key && (
-        <div class="form">
+        <div class="stack">
           <Copied id="encoder-url" label={t('studio.encoder.url')} text={new URL(key.url, origin()).href} />
           <Copied id="encoder-key" label={t('studio.encoder.key')} text={key.token} secret />
           <p class="hint">{t('studio.encoder.hint', { when: when(key.expires_ms) })}</p>
-          <div data-testid="encoder-settings">
-            <p>{t('studio.obs')}</p>
+          <div class="field" data-testid="encoder-settings">
+            <h3>{t('studio.obs')}</h3>
             {OBS_SETTINGS.map((setting) => <p key={setting} class="hint">{t(`studio.obs.${setting}`)}</p>)}
           </div>
         </div>
@@ -80,7 +80,7 @@ function Copied({ id, label, text, secret = false }: { id: string; label: string
       <label for={id}>{label}</label>
       <div class="row">
         {secret && canCopy ? <input type="password" autocomplete="off" {...field} /> : <input type="text" {...field} />}
-        {canCopy && <button type="button" class="button soft" aria-label={`${t('studio.encoder.copy')}: ${label}`} onClick={() => void copy()}>{t(done ? 'studio.encoder.copied' : 'studio.encoder.copy')}</button>}
+        {canCopy && <button type="button" class="button soft" aria-label={`${t('ui.copy')}: ${label}`} onClick={() => void copy()}>{t(done ? 'ui.copied' : 'ui.copy')}</button>}
       </div>
     </div>
   );

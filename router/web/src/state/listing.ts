@@ -1,0 +1,53 @@
+/** An unsent listing form. Its text survives navigation and reloads, and its picked files survive navigation. */
+import { useState } from 'preact/hooks';
+import { blankForm, type Form } from '../core/draft';
+import { lang } from '../i18n';
+import { users } from '../net/session';
+
+export interface ListingDraft {
+  form: Form;
+  files: readonly File[];
+  setForm: (form: Form) => void;
+  setFiles: (files: readonly File[]) => void;
+  /** Drops the files, and starts again from `form` or from a blank form. */
+  reset: (form?: Form) => void;
+}
+
+const pickedFiles = new Map<string, readonly File[]>();
+
+function load(key: string): Partial<Form> | null {
+  try {
+    return JSON.parse(sessionStorage.getItem(key) ?? 'null') as Partial<Form> | null;
+  } catch {
+    return null;
+  }
+}
+
+function store(key: string, form: Form | undefined): void {
+  try {
+    sessionStorage.setItem(key, JSON.stringify(form ?? null));
+  } catch {
+    // Without storage, the form lasts as long as its page.
+  }
+}
+
+/** `scope` tells a seller's forms apart. `initial` is used when nothing is stored. */
+export function useListingDraft(scope: string, durationMs: number, initial?: Form): ListingDraft {
+  const key = `rushroom.listing.${users.seller.peek()?.id}.${scope}`;
+  const blank = () => blankForm(lang.peek() === 'ko' ? 'KRW' : 'USD', durationMs);
+  const [form, showForm] = useState<Form>(() => ({ ...(initial ?? blank()), ...load(key) }));
+  const [files, showFiles] = useState(pickedFiles.get(key) ?? []);
+  const setForm = (next: Form | undefined) => {
+    store(key, next);
+    showForm(next ?? blank());
+  };
+  const setFiles = (next: readonly File[]) => {
+    pickedFiles.set(key, next);
+    showFiles(next);
+  };
+  const reset = (next?: Form) => {
+    setFiles([]);
+    setForm(next);
+  };
+  return { form, files, setForm, setFiles, reset };
+}

@@ -1,0 +1,153 @@
+/** The live studio of a stand-alone auction. */
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { href } from '../../core/routes';
+import type { Auction } from '../../core/types';
+import { locale, t, when } from '../../i18n';
+import { command, deleteAuction, schedule } from '../../net/api';
+import { showOfLot } from '../../net/studio';
+import type { Broadcaster } from '../../net/whip';
+import Missing from '../../pages/missing';
+import { useAction } from '../../state/action';
+import { go, navigate } from '../../state/navigation';
+import { Room } from '../../state/room';
+import { uploads } from '../../state/uploads';
+import { Bidders, useRequestCount } from '../admission';
+import { Again } from '../again';
+import { Cover } from '../cover';
+import { Calendar, Edit, Gavel } from '../icons';
+import { Confirm, Dialog } from '../kit/dialog';
+import { BidLog } from '../log';
+import { OrderCard } from '../order';
+import { CameraStage, isPublishing, useBroadcaster } from './camera';
+import { CancelButton, LotResult, RunningLot, UpcomingLot } from './desk';
+import { ListingEditor } from './editors';
+import { ErrorBanner, localDateTime } from './fields';
+import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
+import { MediaEditor } from './media';
+
+/** The receipt's video clip runs for 3 s past the close. */
+const STOP_AFTER_CLOSE_MS = 5_000;
+
+/** A lot is run from its show's studio until the show ends. */
+function useShowRedirect(id: string): void {
+  useEffect(() => {
+    const abort = new AbortController();
+    // A stand-alone auction gets a 404.
+    showOfLot(id, abort.signal).then((show) => show.phase !== 'ended' && navigate(href({ page: 'studioShow', id: show.id }), { replace: true }), () => undefined);
+    return () => abort.abort();
+  }, [id]);
+}
+
+export function AuctionStudio({ id }: { id: string }): VNode {
+  const room = useMemo(() => new Room(id, 'seller'), [id]);
+  useEffect(() => () => room.end(), [room]);
+  useShowRedirect(id);
+  const broadcaster = useBroadcaster(id, room.moves.value);
+  const auction = room.auction.value;
+  const requests = useRequestCount(auction);
+  const isOver = auction?.phase === 'closed';
+  useEffect(() => {
+    if (!isOver) return undefined;
+    const timer = setTimeout(broadcaster.stop, STOP_AFTER_CLOSE_MS);
+    return () => clearTimeout(timer);
+  }, [broadcaster, isOver]);
+  if (!auction) return room.missing.value ? <Missing /> : <Loading />;
+  if (room.me.value?.id !== auction.seller) return <NotYours />;
+  const { phase, title } = auction;
+  const isPrivate = phase === 'draft';
+  const audience = t(isPrivate ? 'studio.audience.draft' : isOver ? 'studio.audience.closed' : 'studio.audience.public');
+  const hasUploadError = uploads.value.some(({ owner, problem }) => owner === id && problem);
+  return (
+    <StudioFrame room={room} title={title} publicPath={isPrivate ? undefined : href({ page: 'room', id })} isBroadcasting={!isOver && isPublishing(broadcaster.onAir.value)}
+      data={{ 'data-phase': phase, 'data-stream': auction.stream ? 'up' : 'down', 'data-bids': auction.bids }}
+      camera={<CameraStage id={id} title={title} broadcaster={broadcaster} hasStream={auction.stream != null} isOver={isOver} isPrivate={isPrivate} audience={audience} />}
+      panel={{ title: t('studio.details'), count: requests, content: <Details room={room} auction={auction} /> }}>
+      {hasUploadError && <ErrorBanner text={t('goods.failed')} />}
+      {isOver ? <Closed auction={auction} /> : phase === 'live' || phase === 'paused' ? <RunningLot room={room} auction={auction} /> : <BeforeStart room={room} auction={auction} broadcaster={broadcaster} />}
+    </StudioFrame>
+  );
+}
+
+function Details({ room, auction }: { room: Room; auction: Auction }): VNode {
+  const { events } = room.feed.value;
+  const newest = events.at(-1)?.ct ?? 0;
+  const bidsPerMinute = events.filter(({ ty, ct }) => ty === 'bid' && newest - ct < 60_000).length;
+  const format = (count: number) => count.toLocaleString(locale.value);
+  return (
+    <>
+      <Stats items={[
+        { label: t('studio.came'), value: format(totalViewers(room)), testId: 'came' },
+        { label: t('studio.bids'), value: format(auction.bids) },
+        { label: t('studio.bidsPerMin'), value: format(bidsPerMinute) },
+      ]} />
+      <Bidders auction={auction} />
+      <section class="field"><h2>{t('goods.title')}</h2><MediaEditor owner={auction.id} canAdd={auction.phase !== 'closed'} /></section>
+      <BidLog auction={auction} events={events} me={auction.seller} />
+    </>
+  );
+}
+
+function BeforeStart({ room, auction, broadcaster }: { room: Room; auction: Auction; broadcaster: Broadcaster }): VNode {
+  const [dialog, setDialog] = useState<'edit' | 'schedule' | 'delete' | undefined>(undefined);
+  const action = useAction();
+  const { id, start_at_ms: startAtMs } = auction;
+  const close = () => setDialog(undefined);
+  const remove = async () => {
+    close();
+    broadcaster.stop();
+    await deleteAuction(id);
+    go({ page: 'studio' });
+  };
+  return (
+    <>
+      <div class="desk-next">
+        <UpcomingLot lot={auction} label={startAtMs == null ? t('studio.status.draft') : t('studio.startsAt', { when: when(startAtMs) })} cover={<Cover id={id} draft />} />
+        <button type="button" class="button big" disabled={action.isBusy} data-testid="start" onClick={() => action.run(() => command(id, 'start'))}><Gavel />{t('studio.start')}</button>
+      </div>
+      <ErrorBanner text={action.error} />
+      <div class="lever-row">
+        <button type="button" class="button soft" data-testid="edit" onClick={() => setDialog('edit')}><Edit />{t('studio.editShort')}</button>
+        <button type="button" class="button soft" data-testid="schedule" onClick={() => setDialog('schedule')}><Calendar />{t('studio.scheduleGo')}</button>
+        {auction.phase === 'draft' ? <button type="button" class="button ghost-danger" data-testid="delete" onClick={() => setDialog('delete')}>{t('studio.delete')}</button> : <CancelButton id={id} action={action} />}
+      </div>
+      {dialog === 'edit' && <ListingEditor auction={auction} onSaved={(saved) => room.changed(saved)} onClose={close} />}
+      {dialog === 'schedule' && <ScheduleDialog auction={auction} onClose={close} />}
+      {dialog === 'delete' && <Confirm danger title={t('studio.deleteTitle')} text={t('studio.deleteText')} yes={t('studio.delete')} onYes={() => action.run(remove)} onNo={close} />}
+    </>
+  );
+}
+
+function ScheduleDialog({ auction, onClose }: { auction: Auction; onClose: () => void }): VNode {
+  const [value, setValue] = useState(localDateTime(auction.start_at_ms));
+  const action = useAction();
+  const startAtMs = new Date(value).getTime();
+  const isPast = startAtMs <= Date.now();
+  const submit = (event: Event) => {
+    event.preventDefault();
+    action.run(() => schedule(auction.id, startAtMs).then(onClose));
+  };
+  return (
+    <Dialog title={t('studio.schedule')} onClose={onClose}>
+      <form class="schedule stack" onSubmit={submit}>
+        <div class="field">
+          <label for="start-at">{t('studio.scheduleAt')}</label>
+          <input id="start-at" type="datetime-local" aria-describedby="start-at-hint" aria-invalid={isPast} value={value} onInput={(event) => setValue(event.currentTarget.value)} />
+          <p id="start-at-hint" class={isPast ? 'field-error' : 'hint'}>{t(isPast ? 'studio.err.past' : 'studio.scheduleHint')}</p>
+        </div>
+        <ErrorBanner text={action.error} />
+        <button type="submit" class="button big" disabled={action.isBusy || value === '' || isPast}>{t('studio.scheduleGo')}</button>
+      </form>
+    </Dialog>
+  );
+}
+
+function Closed({ auction }: { auction: Auction }): VNode {
+  const { id, outcome, cancel_reason: why } = auction;
+  return (
+    <>
+      <LotResult outcome={outcome ?? 'unsold'} winner={auction.leader} price={auction.price} currency={auction.currency} detail={why && <p data-testid="why">{why}</p>} />
+      {outcome === 'sold' ? <OrderCard auction={id} hat="seller" /> : <Again id={id} known={auction} />}
+    </>
+  );
+}

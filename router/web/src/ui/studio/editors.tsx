@@ -1,0 +1,73 @@
+/** Dialogs that edit a listing or a show. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { type Body, formOf, TITLE_MAX } from '../../core/draft';
+import type { Show } from '../../core/show';
+import type { Auction } from '../../core/types';
+import { t } from '../../i18n';
+import { editAuction } from '../../net/api';
+import { createShow, editShow } from '../../net/studio';
+import { useAction } from '../../state/action';
+import { Dialog, Sheet } from '../kit/dialog';
+import { ErrorBanner, Field, localDateTime } from './fields';
+import { ListingForm } from './listingform';
+import { MediaEditor } from './media';
+
+const SHOW_DESCRIPTION_MAX = 1_000;
+
+interface ListingEditorProps { auction: Auction; onSaved: (auction: Auction) => void; onClose: () => void; children?: ComponentChildren }
+
+export function ListingEditor({ auction, onSaved, onClose, children }: ListingEditorProps): VNode {
+  // Saving replaces the version that was opened, so a change from another device is never overwritten.
+  const [original] = useState(auction);
+  const [form, setForm] = useState(() => formOf(original));
+  const save = async (body: Body) => {
+    onSaved(await editAuction(original.id, original.version, { ...body, again_of: original.again_of ?? null }));
+    onClose();
+  };
+  return (
+    <Sheet title={t('studio.edit')} class="form-sheet" onClose={onClose}>
+      <ListingForm form={form} onChange={setForm} original={original} media={<MediaEditor owner={original.id} />} submitLabel="studio.save" onSubmit={save}>{children}</ListingForm>
+    </Sheet>
+  );
+}
+
+/** Creates a show, or edits `show`. */
+export function ShowEditor({ show, onSaved, onClose }: { show?: Show; onSaved: (show: Show) => void; onClose: () => void }): VNode {
+  const [title, setTitle] = useState(show?.title ?? '');
+  const [description, setDescription] = useState(show?.description ?? '');
+  const [startAt, setStartAt] = useState(localDateTime(show?.start_at_ms));
+  const [wasSubmitted, setWasSubmitted] = useState(false);
+  const action = useAction();
+  const startAtMs = new Date(startAt).getTime();
+  const lacksTitle = title.trim() === '';
+  const isPast = startAtMs < Date.now() && startAt !== localDateTime(show?.start_at_ms);
+  const submit = (event: Event) => {
+    event.preventDefault();
+    setWasSubmitted(true);
+    if (lacksTitle || isPast) return;
+    const details = { title: title.trim(), description: description.trim(), ...(startAt !== '' && { start_at_ms: startAtMs }) };
+    action.run(async () => {
+      onSaved(await (show ? editShow(show.id, details) : createShow(details)));
+      onClose();
+    });
+  };
+  return (
+    <Dialog title={t(show ? 'studio.show.edit' : 'studio.show.new')} testId="show-form" onClose={onClose}>
+      <form class="stack" onSubmit={submit} noValidate>
+        <Field name="show-title" label="studio.field.title" error={wasSubmitted && lacksTitle ? 'studio.err.title' : undefined}>
+          {(control) => <input {...control} autofocus autocomplete="off" maxLength={TITLE_MAX} placeholder={t('studio.show.titleHint')} value={title} onInput={(event) => setTitle(event.currentTarget.value)} />}
+        </Field>
+        <Field name="show-description" label="studio.field.description">
+          {(control) => <textarea {...control} rows={3} maxLength={SHOW_DESCRIPTION_MAX} value={description} onInput={(event) => setDescription(event.currentTarget.value)} />}
+        </Field>
+        <Field name="show-start" label="studio.show.startAt" hint="studio.show.startAtHint" error={isPast ? 'studio.err.past' : undefined}>
+          {(control) => <input {...control} type="datetime-local" value={startAt} onInput={(event) => setStartAt(event.currentTarget.value)} />}
+        </Field>
+        {show && <fieldset class="form-section"><legend>{t('goods.cover')}</legend><MediaEditor owner={show.id} /></fieldset>}
+        <ErrorBanner text={action.error} />
+        <button type="submit" class="button big" disabled={action.isBusy}>{t(show ? 'studio.save' : 'studio.show.create')}</button>
+      </form>
+    </Dialog>
+  );
+}

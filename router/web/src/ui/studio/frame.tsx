@@ -1,0 +1,104 @@
+/**
+ * The live studio's layout, which always fits the viewport. Wide screens have three columns: the panel, the camera above the lot
+ * controls, and the chat. On narrow screens the camera fills the screen, the rest lies over it, and the panel opens as a sheet.
+ */
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { compact, t } from '../../i18n';
+import type { Room } from '../../state/room';
+import { useImmersive, useTitle } from '../../state/chrome';
+import { guardNavigation } from '../../state/navigation';
+import type { ShowRoom } from '../../state/show';
+import { Chat } from '../chat';
+import { Back, Eye, List } from '../icons';
+import { Confirm, Sheet } from '../kit/dialog';
+import { ShareButton } from '../kit/share';
+import { LinkState } from '../link';
+
+const WIDE = '(min-width: 1100px)';
+
+function useIsWide(): boolean {
+  const [isWide, setIsWide] = useState(() => matchMedia(WIDE).matches);
+  useEffect(() => {
+    const query = matchMedia(WIDE);
+    const update = () => setIsWide(query.matches);
+    query.addEventListener('change', update);
+    return () => query.removeEventListener('change', update);
+  }, []);
+  return isWide;
+}
+
+/** While it is mounted, asks before a link, Back or a reload takes the seller off the page. */
+function LeaveWarning(): VNode | null {
+  const [leave, setLeave] = useState<{ proceed: () => void } | undefined>(undefined);
+  useEffect(() => {
+    const confirmUnload = (event: Event) => event.preventDefault();
+    const removeGuard = guardNavigation((proceed) => setLeave({ proceed }));
+    addEventListener('beforeunload', confirmUnload);
+    return () => {
+      removeGuard();
+      removeEventListener('beforeunload', confirmUnload);
+    };
+  }, []);
+  if (!leave) return null;
+  return <Confirm danger title={t('studio.leave.title')} text={t('studio.leave.text')} yes={t('studio.leave.yes')} no={t('studio.leave.no')} onYes={leave.proceed} onNo={() => setLeave(undefined)} />;
+}
+
+interface FrameProps {
+  room: Room | ShowRoom;
+  title: string;
+  /** The shoppers' page, once it is public. */
+  publicPath: string | undefined;
+  isBroadcasting: boolean;
+  camera: VNode;
+  panel: { title: string; count: number; content: VNode };
+  headerAction?: ComponentChildren;
+  /** `data-*` attributes for the root element. */
+  data: Record<string, string | number | undefined>;
+  /** The lot controls. */
+  children: ComponentChildren;
+}
+
+export function StudioFrame({ room, title, publicPath, isBroadcasting, camera, panel, headerAction, data, children }: FrameProps): VNode {
+  useImmersive();
+  useTitle(title);
+  const isWide = useIsWide();
+  const [isPanelOpen, setIsPanelOpen] = useState(false);
+  const { viewers } = room.feed.value;
+  return (
+    <div class={`console ${isWide ? 'console-wide' : 'console-narrow'}`} data-theme={isWide ? undefined : 'dark'} data-testid="console" {...data}>
+      <div class="console-head">
+        <a class="icon-button" href="/studio" aria-label={t('studio.back')} data-testid="back"><Back /></a>
+        <h1 class="console-title truncate" tabIndex={-1}>{title}</h1>
+        <p class="console-viewers money" data-testid="viewers" data-count={viewers}><Eye /><span class="quiet">{t('studio.viewers')}</span>{compact(viewers)}</p>
+        {publicPath && isWide && <a class="button small ghost" href={publicPath} target="_blank" rel="noopener">{t('studio.viewAsShopper')}</a>}
+        {publicPath && <ShareButton title={title} path={publicPath} />}
+        {headerAction}
+      </div>
+      <div class="console-link"><LinkState room={room} /></div>
+      {camera}
+      <section class="console-desk" aria-label={t('studio.controls')}>{children}</section>
+      {isWide ? <section class="console-panel" aria-label={panel.title} tabIndex={0}>{panel.content}</section> : (
+        <button type="button" class="console-open" data-testid="open-panel" onClick={() => setIsPanelOpen(true)}>
+          <List />{panel.title}{panel.count > 0 && <span class="count">{panel.count}</span>}
+        </button>
+      )}
+      <div class="console-chat"><Chat room={room} overlay={!isWide} /></div>
+      {!isWide && isPanelOpen && <Sheet title={panel.title} class="console-sheet" onClose={() => setIsPanelOpen(false)}>{panel.content}</Sheet>}
+      {isBroadcasting && <LeaveWarning />}
+    </div>
+  );
+}
+
+export function Stats({ items }: { items: { label: string; value: string; testId?: string }[] }): VNode {
+  return <dl class="studio-stats">{items.map(({ label, value, testId }) => <div key={label}><dt>{label}</dt><dd class="money" data-testid={testId}>{value}</dd></div>)}</dl>;
+}
+
+/** Everyone who has visited. Anonymous viewers behind one address count as one visitor, so it is at least the current audience. */
+export function totalViewers(room: Room | ShowRoom): number {
+  const { viewers, came } = room.feed.value;
+  return Math.max(viewers, came ?? 0);
+}
+
+export const Loading = (): VNode => <p class="loading" role="status"><span class="spinner" aria-hidden="true" />{t('ui.loading')}</p>;
+export const NotYours = (): VNode => <p class="banner warn" role="status">{t('studio.notYours')}</p>;

@@ -1,0 +1,137 @@
+/** The form that creates or edits a listing. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { amountsOf, type Body, checkForm, defaultAmounts, DESCRIPTION_MAX, type Form, presets, type Preset, TITLE_MAX, type Wrong } from '../../core/draft';
+import type { Auction } from '../../core/types';
+import { type Key, t } from '../../i18n';
+import { useAction } from '../../state/action';
+import { AmountField, DurationField, ErrorBanner, Field } from './fields';
+import { Ladder } from './tiers';
+
+const CURRENCIES = ['KRW', 'USD'];
+const OPTIONS = [
+  ['guests', 'guests', 'studio.field.guests'],
+  ['approval', 'approval', 'studio.field.approval'],
+  ['pauseWithoutStream', 'pause', 'studio.field.pauseStream'],
+] as const;
+
+interface SectionProps { form: Form; wrong: Wrong; set: (change: Partial<Form>) => void }
+
+interface ListingFormProps {
+  form: Form;
+  onChange: (form: Form) => void;
+  /** The listing that the form was filled from. */
+  original?: Auction | undefined;
+  /** The photo picker or editor. */
+  media: VNode;
+  submitLabel: Key;
+  /** Rejects with the server's error. */
+  onSubmit: (body: Body) => Promise<void>;
+  /** More buttons, next to the submit button. */
+  children?: ComponentChildren;
+}
+
+export function ListingForm({ form, onChange, original, media, submitLabel, onSubmit, children }: ListingFormProps): VNode {
+  const [wrong, setWrong] = useState<Wrong>({});
+  const action = useAction();
+  const section = { form, wrong, set: (change: Partial<Form>) => onChange({ ...form, ...change }) };
+  const submit = (event: Event) => {
+    event.preventDefault();
+    const checked = checkForm(form);
+    setWrong(checked.ok ? {} : checked.wrong);
+    if (checked.ok) action.run(() => onSubmit(checked.body));
+    else document.getElementById(`f-${Object.keys(checked.wrong)[0]}`)?.focus();
+  };
+  return (
+    <form class="form listing-form" onSubmit={submit} noValidate>
+      <div class="listing-column">
+        <fieldset class="form-section"><legend>{t('goods.title')}</legend>{media}</fieldset>
+        <Details {...section} />
+        <Options {...section} />
+      </div>
+      <div class="listing-column">
+        <Pricing {...section} hasHiddenReserve={original?.reserve_met != null && original.reserve == null} />
+        <Format {...section} />
+      </div>
+      <div class="form-footer">
+        <ErrorBanner text={action.error} />
+        {children}
+        <button type="submit" class="button" disabled={action.isBusy}>{t(submitLabel)}</button>
+      </div>
+    </form>
+  );
+}
+
+function Details({ form, wrong, set }: SectionProps): VNode {
+  return (
+    <fieldset class="form-section">
+      <legend>{t('studio.section.details')}</legend>
+      <Field name="title" label="studio.field.title" error={wrong.title && 'studio.err.title'}>
+        {(control) => <input {...control} maxLength={TITLE_MAX} autocomplete="off" placeholder={t('studio.field.titleHint')} value={form.title} onInput={(event) => set({ title: event.currentTarget.value })} />}
+      </Field>
+      <Field name="description" label="studio.field.description">
+        {(control) => <textarea {...control} rows={4} maxLength={DESCRIPTION_MAX} placeholder={t('studio.field.descriptionHint')} value={form.description} onInput={(event) => set({ description: event.currentTarget.value })} />}
+      </Field>
+    </fieldset>
+  );
+}
+
+/** `hasHiddenReserve`: the API does not return a reserve price before the close, even to the seller. */
+function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHiddenReserve: boolean }): VNode {
+  const { currency } = form;
+  const amountsByCurrency = useRef(new Map<string, Partial<Form>>()).current;
+  const changeCurrency = (next: string) => {
+    amountsByCurrency.set(currency, amountsOf(form));
+    set(amountsByCurrency.get(next) ?? defaultAmounts(next));
+  };
+  const reserveError = wrong.reserve ? 'studio.err.price' : hasHiddenReserve && form.reserve === '' ? 'studio.err.secret' : undefined;
+  return (
+    <fieldset class="form-section">
+      <legend>{t('studio.section.pricing')}</legend>
+      <Field name="currency" label="studio.field.currency">
+        {(control) => (
+          <select {...control} value={currency} onChange={(event) => changeCurrency(event.currentTarget.value)}>
+            {[...new Set([...CURRENCIES, currency])].map((code) => <option key={code} value={code}>{code}</option>)}
+          </select>
+        )}
+      </Field>
+      <div class="field-pair">
+        <AmountField name="start" label="studio.field.start" error={wrong.start && 'studio.err.price'} currency={currency} value={form.start} onInput={(start) => set({ start })} />
+        <AmountField name="step" label="studio.field.step" error={wrong.step && 'studio.err.step'} currency={currency} value={form.step} onInput={(step) => set({ step })} />
+      </div>
+      <Ladder rungs={form.ladder} wrong={wrong.ladder ?? false} onChange={(ladder) => set({ ladder })} />
+      <div class="field-pair">
+        <AmountField name="reserve" label="studio.field.reserve" hint="studio.field.reserveHint" error={reserveError} currency={currency} value={form.reserve} onInput={(reserve) => set({ reserve })} />
+        <AmountField name="buyNow" label="studio.field.buyNow" hint="studio.field.buyNowHint" error={wrong.buyNow && 'studio.err.buyNow'} currency={currency} value={form.buyNow} onInput={(buyNow) => set({ buyNow })} />
+      </div>
+    </fieldset>
+  );
+}
+
+function Format({ form, set }: SectionProps): VNode {
+  return (
+    <fieldset class="form-section">
+      <legend>{t('studio.section.format')}</legend>
+      <DurationField name="duration" value={form.durationMs} onChange={(durationMs) => set({ durationMs })} />
+      <div class="presets" role="radiogroup" aria-label={t('studio.field.preset')}>
+        {[...(Object.keys(presets) as Preset[]), ...(form.rules ? ['own' as const] : [])].map((preset) => (
+          <label key={preset} class="choice">
+            <input type="radio" name="preset" value={preset} checked={form.preset === preset} onChange={() => set({ preset })} />
+            <span>{t(`studio.preset.${preset}`)}<small>{t(`studio.preset.${preset}Text`)}</small></span>
+          </label>
+        ))}
+      </div>
+    </fieldset>
+  );
+}
+
+function Options({ form, set }: SectionProps): VNode {
+  return (
+    <fieldset class="form-section form-options">
+      <legend>{t('studio.section.options')}</legend>
+      {OPTIONS.map(([field, name, label]) => (
+        <label key={field} class="check"><input type="checkbox" name={name} checked={form[field]} onChange={(event) => set({ [field]: event.currentTarget.checked })} />{t(label)}</label>
+      ))}
+    </fieldset>
+  );
+}

@@ -1,0 +1,128 @@
+/** Grids of an item's photos and videos: files picked in a form, and those on the server. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { moveTo } from '../../core/studio';
+import type { Problem } from '../../core/types';
+import { isKey, reason, t } from '../../i18n';
+import { arrangeGoods, dropGood, listGoods } from '../../net/api';
+import { useAction } from '../../state/action';
+import { useLooks } from '../../state/looks';
+import { removeUpload, startUploads, uploads } from '../../state/uploads';
+import { Back, Close, Forward, Photo, Play, Warning } from '../icons';
+import { Picture } from '../picture';
+
+const POLL_MS = 1_000;
+const ACCEPTED = 'image/jpeg,image/png,image/gif,image/webp,image/avif,image/heic,image/heif,.heic,.heif,.hif,video/mp4,video/quicktime,video/webm,.mkv';
+
+function rejection(cause: string): string {
+  const key = `goods.why.${cause}`;
+  return t(isKey(key) ? key : 'goods.why.damaged');
+}
+
+function uploadError(problem: Problem): string {
+  if (problem.code === 'unsupported') return rejection('kind');
+  return problem.code === 'too_large' ? rejection('too_large') : reason(problem.code, problem);
+}
+
+interface TileProps {
+  name: string;
+  onRemove: () => void;
+  /** Absent while the file cannot be reordered. */
+  order?: { index: number; count: number; move: (by: number) => void };
+  children: ComponentChildren;
+}
+
+function Tile({ name, onRemove, order, children }: TileProps): VNode {
+  return (
+    <>
+      <div class="tile">
+        {children}
+        {order?.index === 0 && <span class="badge dark">{t('goods.cover')}</span>}
+        <button type="button" class="icon-button glass tile-remove" aria-label={t('goods.drop', { name })} onClick={onRemove}><Close /></button>
+        {order && order.index > 0 && <button type="button" class="icon-button glass tile-earlier" aria-label={t('goods.up', { name })} onClick={() => order.move(-1)}><Back /></button>}
+        {order && order.index > 0 && order.index < order.count - 1 && <button type="button" class="icon-button glass tile-later" aria-label={t('goods.down', { name })} onClick={() => order.move(1)}><Forward /></button>}
+      </div>
+      <p class="name hint truncate">{name}</p>
+    </>
+  );
+}
+
+function AddTile({ onFiles }: { onFiles: (files: File[]) => void }): VNode {
+  return (
+    <li>
+      <label class="tile tile-add">
+        <Photo />{t('goods.add')}
+        <input type="file" multiple accept={ACCEPTED} data-testid="add-goods" onChange={(event) => {
+          onFiles([...(event.currentTarget.files ?? [])]);
+          event.currentTarget.value = '';
+        }} />
+      </label>
+    </li>
+  );
+}
+
+function FilePreview({ file }: { file: File }): VNode {
+  const url = useMemo(() => URL.createObjectURL(file), [file]);
+  useEffect(() => () => URL.revokeObjectURL(url), [url]);
+  // Most browsers cannot decode HEIC, although the server can.
+  const [failedUrl, setFailedUrl] = useState('');
+  if (file.type.startsWith('video/')) return <Play />;
+  return failedUrl === url ? <Photo /> : <img src={url} alt="" onError={() => setFailedUrl(url)} />;
+}
+
+/** Collects files for a listing that does not exist yet. */
+export function MediaPicker({ files, onChange }: { files: readonly File[]; onChange: (files: File[]) => void }): VNode {
+  return (
+    <div class="field" data-testid="picked">
+      <ul class="tiles">
+        {files.map((file, index) => (
+          <li key={index}>
+            <Tile name={file.name} onRemove={() => onChange(files.filter((one) => one !== file))} order={{ index, count: files.length, move: (by) => onChange(moveTo(files, file, index + by)) }}>
+              <FilePreview file={file} />
+            </Tile>
+          </li>
+        ))}
+        <AddTile onFiles={(added) => onChange([...files, ...added])} />
+      </ul>
+      <p class="hint">{t('goods.hint')}</p>
+    </div>
+  );
+}
+
+/** Edits the media of an auction or show. Changes apply immediately. */
+export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: boolean }): VNode {
+  const [items = [], setItems] = useLooks(POLL_MS, (signal) => listGoods(owner, 'seller', signal), [owner]);
+  const action = useAction();
+  const pending = uploads.value.filter((one) => one.owner === owner);
+  const move = (item: string, index: number) => action.run(() => arrangeGoods(owner, moveTo(items.map(({ id }) => id), item, index)).then(setItems));
+  const errors = [
+    ...items.flatMap(({ name, work, why }) => (work === 'refused' ? [`${name}: ${rejection(why ?? '')}`] : work === 'given_up' ? [`${name}: ${t('goods.givenUp')}`] : [])),
+    ...pending.flatMap(({ file, problem }) => (problem ? [`${file.name}: ${uploadError(problem)}`] : [])),
+    ...(action.error ? [action.error] : []),
+  ];
+  return (
+    <div class="field" data-testid="goods" data-ready={items.filter(({ work }) => work === 'ready').length}>
+      <ul class="tiles">
+        {items.map((item, index) => (
+          <li key={item.id} data-good={item.id} data-work={item.work}>
+            <Tile name={item.name} onRemove={() => action.run(() => dropGood(owner, item.id).then(setItems))} order={{ index, count: items.length, move: (by) => move(item.id, index + by) }}>
+              {item.shown && <Picture good={item} sizes="120px" label={item.name} />}
+              {(item.work === 'working' || item.work === 'waiting') && <progress value={item.done_ppm} max={1_000_000} aria-label={t('goods.working')} />}
+              {(item.work === 'refused' || item.work === 'given_up') && <Warning />}
+            </Tile>
+          </li>
+        ))}
+        {pending.map((one) => (
+          <li key={one.id} data-sending={one.problem ? 'refused' : 'on'}>
+            <Tile name={one.file.name} onRemove={() => removeUpload(one)}>
+              {one.problem ? <Warning /> : <progress value={one.sentBytes} max={one.file.size} aria-label={t('goods.sending')} />}
+            </Tile>
+          </li>
+        ))}
+        {canAdd && <AddTile onFiles={(files) => void startUploads(owner, files)} />}
+      </ul>
+      {errors.map((error) => <p key={error} class="field-error" role="alert">{error}</p>)}
+      {canAdd && <p class="hint">{t('goods.hint')}</p>}
+    </div>
+  );
+}

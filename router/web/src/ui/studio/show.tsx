@@ -1,0 +1,146 @@
+/** The live studio of a show. */
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { href } from '../../core/routes';
+import { lastClosed, type Show, upcoming } from '../../core/show';
+import { salesTotals } from '../../core/studio';
+import { locale, money, t, tn } from '../../i18n';
+import { changeLot, endShow, startNextLot } from '../../net/studio';
+import Missing from '../../pages/missing';
+import { useAction } from '../../state/action';
+import { ShowRoom } from '../../state/show';
+import { Bidders, useRequestCount } from '../admission';
+import { Cover } from '../cover';
+import { Edit, Gavel, Plus } from '../icons';
+import { Confirm } from '../kit/dialog';
+import { BidLog } from '../log';
+import { AddLotDialog } from './addlot';
+import { CameraStage, isPublishing, useBroadcaster } from './camera';
+import { LotResult, RunningLot, UpcomingLot } from './desk';
+import { ShowEditor } from './editors';
+import { ErrorBanner } from './fields';
+import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
+import { LotQueue } from './queue';
+
+interface ShowProps { room: ShowRoom; show: Show }
+
+const soldCount = (show: Show): number => show.lots.filter(({ outcome }) => outcome === 'sold').length;
+const salesText = (show: Show): string => salesTotals(show.lots).map(([currency, minor]) => money(minor, currency)).join(' + ');
+
+export function ShowStudio({ id }: { id: string }): VNode {
+  const room = useMemo(() => new ShowRoom(id, 'seller'), [id]);
+  useEffect(() => () => room.end(), [room]);
+  const broadcaster = useBroadcaster(id, room.moves.value);
+  const [isAdding, setIsAdding] = useState(false);
+  const show = room.show.value;
+  const lot = room.lot.value;
+  const running = lot?.id === show?.current ? lot?.auction.value : undefined;
+  const requests = useRequestCount(running);
+  const isOver = show?.phase === 'ended';
+  useEffect(() => {
+    if (isOver) broadcaster.stop();
+  }, [broadcaster, isOver]);
+  if (!show) return room.missing.value ? <Missing /> : <Loading />;
+  if (room.me.value?.id !== show.seller) return <NotYours />;
+  const add = () => setIsAdding(true);
+  return (
+    <StudioFrame room={room} title={show.title} publicPath={href({ page: 'show', id })} isBroadcasting={isPublishing(broadcaster.onAir.value)}
+      data={{ 'data-show': show.phase, 'data-lot': show.current ?? undefined, 'data-phase': running?.phase, 'data-bids': running?.bids, 'data-stream': show.stream ? 'up' : 'down' }}
+      headerAction={!isOver && <EndShow room={room} show={show} />}
+      camera={<CameraStage id={id} title={show.title} broadcaster={broadcaster} hasStream={show.stream != null} isOver={isOver} isPrivate={false} audience={t(`studio.audience.${show.phase}`)} />}
+      panel={{ title: t('studio.lots'), count: upcoming(show).length, content: <Panel room={room} show={show} onAdd={add} /> }}>
+      {requests > 0 && <p class="banner" role="status">{tn('studio.requests', requests)}</p>}
+      {isOver ? <Summary show={show} />
+        : lot && running ? <RunningLot key={lot.id} room={lot} auction={running} cover={show.lots.find(({ auction }) => auction === lot.id)?.cover ?? null} />
+          : <BetweenLots room={room} show={show} onAdd={add} />}
+      {isAdding && !isOver && <AddLotDialog room={room} show={show} onClose={() => setIsAdding(false)} />}
+    </StudioFrame>
+  );
+}
+
+function BetweenLots({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode {
+  const action = useAction();
+  const previous = lastClosed(show);
+  const starting = show.lots.find(({ auction }) => auction === show.current);
+  const next = starting ?? upcoming(show)[0];
+  const update = (request: Promise<Show>) => request.then((changed) => room.changed(changed));
+  return (
+    <>
+      {previous?.outcome && (
+        <LotResult outcome={previous.outcome} winner={previous.winner} winnerName={previous.winner_name} price={previous.price ?? 0} currency={previous.currency} detail={<p class="truncate">{previous.title}</p>}>
+          {previous.outcome !== 'sold' && !previous.relisted_as && (
+            <button type="button" class="button small outline" disabled={action.isBusy} data-testid="relist-last" onClick={() => action.run(() => update(changeLot(show.id, previous.auction, 'relist')))}>{t('studio.again')}</button>
+          )}
+        </LotResult>
+      )}
+      <ErrorBanner text={action.error} />
+      <div class="desk-next">
+        {next ? <UpcomingLot lot={next} label={t('studio.upNext')} cover={<Cover id={next.auction} known={next.cover ?? null} />} /> : <p class="muted">{t(previous ? 'studio.queueDone' : 'studio.queueEmpty')}</p>}
+        {next ? (
+          <button type="button" class="button big" disabled={action.isBusy || starting !== undefined} data-testid="next-lot" onClick={() => action.run(() => update(startNextLot(show)))}>
+            <Gavel />{t(show.last ? 'studio.startNext' : 'studio.startFirst')}
+          </button>
+        ) : <button type="button" class="button big" data-testid="add-first" onClick={onAdd}><Plus />{t('studio.addLot')}</button>}
+      </div>
+    </>
+  );
+}
+
+function Summary({ show }: { show: Show }): VNode {
+  return (
+    <div class="desk-next" data-testid="show-summary">
+      <div>
+        <h2>{t('studio.show.over')}</h2>
+        <p class="muted money">{[tn('studio.soldCount', soldCount(show)), salesText(show)].filter(Boolean).join(' · ')}</p>
+      </div>
+      <a class="button big" href="/sales">{t('studio.orders')}</a>
+    </div>
+  );
+}
+
+function EndShow({ room, show }: ShowProps): VNode {
+  const [isAsking, setIsAsking] = useState(false);
+  const action = useAction();
+  return (
+    <>
+      <button type="button" class="button small outline" data-testid="end-show" onClick={() => setIsAsking(true)}>{t('studio.show.end')}</button>
+      {isAsking && (
+        <Confirm danger title={t('studio.show.endTitle')} text={t('studio.show.endText')} yes={t('studio.show.end')} onYes={() => action.run(() => endShow(show.id).then((ended) => room.changed(ended)))} onNo={() => setIsAsking(false)}>
+          <ErrorBanner text={action.error} />
+        </Confirm>
+      )}
+    </>
+  );
+}
+
+function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode {
+  const [tab, setTab] = useState<'queue' | 'bids'>('queue');
+  const [isEditing, setIsEditing] = useState(false);
+  const lot = room.lot.value;
+  const auction = lot?.auction.value;
+  const isOver = show.phase === 'ended';
+  return (
+    <>
+      <Stats items={[
+        { label: t('studio.sales'), value: salesText(show) || '–', testId: 'sales' },
+        { label: t('outcome.sold'), value: `${soldCount(show)}/${show.lots.length}` },
+        { label: t('studio.came'), value: totalViewers(room).toLocaleString(locale.value), testId: 'came' },
+      ]} />
+      {auction?.approval && auction.phase !== 'closed' && <Bidders auction={auction} />}
+      <div class="panel-tabs">
+        <div class="tabs">
+          {(['queue', 'bids'] as const).map((name) => <button key={name} type="button" aria-pressed={tab === name} data-tab={name} onClick={() => setTab(name)}>{t(`studio.${name}`)}</button>)}
+        </div>
+        {!isOver && <button type="button" class="icon-button" aria-label={t('studio.show.edit')} title={t('studio.show.edit')} data-testid="edit-show" onClick={() => setIsEditing(true)}><Edit /></button>}
+        {!isOver && <button type="button" class="button small" data-testid="add-lot" onClick={onAdd}><Plus />{t('studio.addLot')}</button>}
+      </div>
+      {tab === 'queue' ? <LotQueue room={room} show={show} /> : (
+        <>
+          {!isOver && <Bidders auction={{ id: show.id, approval: false, currency: '', phase: 'live' }} />}
+          {lot && auction ? <BidLog key={lot.id} auction={auction} events={lot.feed.value.events} me={show.seller} /> : <p class="empty">{t('studio.noBids')}</p>}
+        </>
+      )}
+      {isEditing && <ShowEditor show={show} onSaved={(saved) => room.changed(saved)} onClose={() => setIsEditing(false)} />}
+    </>
+  );
+}
