@@ -57,18 +57,15 @@ test('an item has pictures and a film', { timeout: 180_000, skip: isMock }, asyn
   writeFileSync(join(dir, 'evil.jpg'), '<svg onload="alert(1)"/>'.repeat(9));
   const film = make('turn.mp4', 'testsrc2=s=640x360:d=6', '-pix_fmt', 'yuv420p');
   await page.setInputFiles(b.at('add-goods'), [join(dir, 'evil.jpg'), film]);
-  await page.waitForSelector('[data-sending=refused] [role=alert]');
+  await page.waitForSelector(`${b.at('goods')}:has([data-sending=refused]) [role=alert]:has-text("evil.jpg")`);
   await ready(2);
   // The film first.
-  await page.click(`${b.at('goods')} [data-work=ready]:nth-child(2) .tools button:first-child`);
+  await page.click(`${b.at('goods')} [data-work=ready]:nth-child(2) .tile-earlier`);
   await page.waitForFunction(() => document.querySelector('[data-testid=goods] .name')?.textContent === 'turn.mp4');
   const [small, named] = await Promise.all(['.picture', '.name'].map((part) => page.locator(`${b.at('goods')} ${part}`).first().boundingBox()));
-  assert.ok(small.x + small.width <= named.x, 'a name stands beside its picture');
+  assert.ok(small.y + small.height <= named.y, 'the name is below its photo');
   await b.shot(page, 'goods-seller-en-1280', { fullPage: true });
-  // In a day, whatever the time zone makes of it.
-  await page.fill('#start-at', new Date(Date.now() + 86_400_000).toISOString().slice(0, 16));
-  await page.click('.schedule [type=submit]');
-  await page.waitForSelector(`${b.at('console')}[data-phase=scheduled]`);
+  await act.startAt(seller, new Date(Date.now() + 86_400_000));
 
   const viewers = [];
   for (const [lang, width, height, soon] of [['en', 1280, 800, 'Starting soon'], ['ko', 390, 844, '곧 시작']]) {

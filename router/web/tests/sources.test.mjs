@@ -65,7 +65,7 @@ async function shows(t, source, media) {
     await b.shot(viewer.page, `source-${source}-en-1280`);
     await b.shot(seller.page, `source-${source}-console-en-800`);
     // Off air is a choice of the seller's: the source is let go, and viewers are told.
-    await seller.page.click('.air-tools .button.danger');
+    await seller.page.click(b.at('stop-video'));
     await seller.page.waitForSelector(`${b.at('air')}[data-air=off]`);
     await seller.page.waitForSelector(`${b.at('console')}[data-stream=down]`);
     await viewer.page.waitForFunction(() => document.querySelector('.log-stream:not(:last-child)') !== null);
@@ -143,7 +143,7 @@ test('a seller who changes their mind while the browser asks is not on air when 
     await seller.page.click('[data-source=screen]');
     await seller.page.click(b.at('go-live'));
     await seller.page.waitForSelector(`${b.at('air')}[data-air=preparing]`);
-    await seller.page.click('.air-tools .button.danger');
+    await seller.page.click(b.at('stop-video'));
     await seller.page.waitForSelector(`${b.at('air')}[data-air=off]`);
     await seller.page.evaluate(() => window.answer());
     await seller.page.waitForFunction(() => window.shared?.getTracks().every((track) => track.readyState === 'ended'));

@@ -36,9 +36,9 @@ test('bidders are let in up to an amount, and the item is bought at once', { tim
   await row('Eve').waitFor();
   await b.shot(seller.page, 'terms-bidders-en', { fullPage: true });
   await row('Ann').getByRole('textbox').fill('20,000');
-  await row('Ann').getByRole('button', { name: 'Let in' }).click();
-  await row('Bob').getByRole('button', { name: 'Let in' }).click();
-  await row('Eve').getByRole('button', { name: 'Shut out' }).click();
+  await row('Ann').getByRole('button', { name: 'Approve' }).click();
+  await row('Bob').getByRole('button', { name: 'Approve' }).click();
+  await row('Eve').getByRole('button', { name: 'Ban' }).click();
   await eve.page.waitForSelector(`${b.at('admission')}[data-standing=barred]`);
   await Promise.all([ann, bob].map(({ page }) => page.waitForSelector(b.at('bid-now'))));
   assert.match(await ann.page.textContent(b.at('limit')), /20,000/);
@@ -48,7 +48,7 @@ test('bidders are let in up to an amount, and the item is bought at once', { tim
   await act.everyoneSees([ann, bob], 21_000);
   await act.custom(ann, 22_000);
   await ann.page.waitForSelector(`${b.at('bid-status')} .refused`);
-  assert.match(await ann.page.textContent(b.at('bid-status')), /more than the seller has agreed/);
+  assert.match(await ann.page.textContent(b.at('bid-status')), /over the bid limit/);
   // The second half of a double tap says neither yes nor no to what it brought up.
   await bob.page.dblclick(b.at('buy-now'));
   await b.shot(bob.page, 'terms-buy-ko-390', { fullPage: true });
@@ -84,6 +84,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     // The log shows what is new; whoever wants sees how it began.
     const headers = await act.asSeller(seller);
     for (let i = 0; i < 70; i += 1) await cluster.api(act.node(cluster, 1), `/api/v1/auctions/${auction.id}/extend`, { method: 'POST', body: '{"ms":1000}', headers });
+    if (await page.isVisible(b.at('open-panel'))) await page.click(b.at('open-panel'));
     await page.waitForSelector('[data-seq="70"]');
     assert.equal(await page.locator('[data-seq="1"]').count(), 0);
     await page.click(b.at('earlier'));

@@ -8,7 +8,7 @@ const shardOf = async (cluster, id) => (await cluster.api(node(cluster, 1), '/ap
 
 /** Fills in the studio's form and creates the auction; gives it as the API has it. */
 export async function create(cluster, seller, { title, seconds, buyNow, approval, rung, preset = 'rush' }) {
-  await seller.page.goto(`${cluster.base(node(cluster, 1))}/studio`);
+  await seller.page.goto(`${cluster.base(node(cluster, 1))}/studio?new=listing`);
   await seller.page.waitForSelector('#f-title, #signin-seller');
   if (await seller.page.$('#signin-seller')) await b.signIn(seller.page, 'seller', 'Sora');
   await seller.page.fill('#f-title', title);
@@ -32,6 +32,7 @@ export async function create(cluster, seller, { title, seconds, buyNow, approval
 
 /** Has it start by itself, at a full minute on this machine's clock: the form takes no others. */
 export async function startAt({ page }, at) {
+  await page.click(b.at('schedule'));
   await page.fill('#start-at', new Date(at - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 16));
   await page.click('.schedule button[type=submit]');
   await page.waitForSelector(`${b.at('console')}[data-phase=scheduled]`);
