@@ -1,10 +1,10 @@
 /** Puts an item up again that nobody has: the form for a new auction begins with what the old one was. */
 import { useState } from 'preact/hooks';
-import { navigate } from '../app';
 import type { Auction, Problem } from '../core/types';
 import { reason, t } from '../i18n';
 import { getAuction, problemOf } from '../net/api';
 import { again } from '../state/again';
+import { navigate } from '../state/navigation';
 
 /** `known`: as a page has it already, should the node not answer. */
 export function Again({ id, known }: { id: string; known?: Auction }) {

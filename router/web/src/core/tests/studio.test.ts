@@ -31,7 +31,8 @@ it('keeps lots that were added or started during a reorder', () => {
 });
 
 it('does not read won amounts as dollars', () => {
-  const form = { ...blankForm('KRW', 10_000), title: 'Cup', buyNow: '90000', ...defaultAmounts('USD') };
+  const inWon = { ...blankForm('KRW', 10_000), title: 'Cup', buyNow: '90000' };
+  const form = { ...inWon, ...defaultAmounts('USD') };
   expect(checkForm(form)).toMatchObject({ body: { currency: 'USD', start_price: 1_000, increments: [[0, 100]], duration_ms: 10_000 } });
   expect(form.buyNow).toBe('');
 });
