@@ -26,7 +26,7 @@ use crate::{
     item_media::{ItemMediaState, gallery, worker},
     live_updates::LiveUpdates,
     options::Options,
-    orders::{handlers::OrdersState, payments::Payments, service::OrderService, settlement},
+    orders::{OrdersState, payments::Payments, service::OrderService, settlement},
     ports::{
         Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, Records, ShardClocks,
         Streams,
@@ -53,6 +53,7 @@ use crate::{
     util::shared_cache::SharedCache,
     util::time::Uptime,
     video::VideoState,
+    webhooks::{self, Webhooks},
     ws::SocketState,
 };
 use axum::extract::FromRef;
@@ -144,6 +145,7 @@ impl Services {
         let capacity = CacheCapacity::of(options.cache_bytes);
         let records = wire!(RecordStore: routes; port: ports.records.clone());
         let show_store = wire!(ShowStore: records);
+        let webhooks = wire!(Webhooks: options, routes, records; orders: ports.orders.clone());
         let accounts = wire!(AccountStore:
             routes, limits;
             port: ports.accounts.clone(), names: Cache::new(capacity.names),
@@ -156,14 +158,14 @@ impl Services {
             audit: AuditLog(ports.journal.clone()),
             redis: redis.clone(),
             draining: watch::Sender::new(false),
-            submitter: wire!(CommandSubmitter: options, routes, accounts, rooms; admission: Default::default()),
+            submitter: wire!(CommandSubmitter: options, routes, accounts, rooms, webhooks; admission: Default::default()),
             auction_lists: wire!(AuctionLists:
                 options, routes;
                 active_list: Default::default(), closed_pages: Default::default(),
                 page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
             chat: wire!(ChatService: routes, limits, chats, rooms),
             orders: wire!(OrderService:
-                options, routes, push, payments;
+                options, routes, records, webhooks, push, payments;
                 port: ports.orders.clone(), uncleared: AtomicUsize::new(0)),
             options,
             routes,
@@ -235,16 +237,16 @@ impl AppState {
         let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState:
-                options, routes, limits, tokens, signer, providers, redis, audit, accounts, auctions),
+                options, routes, limits, tokens, signer, providers, redis, audit, accounts, records, auctions),
             admin: wire!(AdminState:
                 options, admin, tokens; restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens: records, audit)),
-            export: wire!(ExportState: routes, accounts, auction_lists, search, history),
+            export: wire!(ExportState: routes, accounts, records, auction_lists, search, history),
             extractors: ExtractorConfig {
                 proxies: options.proxies.clone(),
                 body_max: options.body_max,
             },
             my_auctions: wire!(MyAuctionsState: routes, accounts, rooms, orders),
-            orders: wire!(OrdersState: limits, orders),
+            orders: wire!(OrdersState: routes, limits, tokens, audit, accounts, records, show_store, history, orders),
             probe: wire!(DependencyProbe: providers, store; warnings: Mutex::default()),
             public_pages: wire!(PublicPagesState:
                 options, routes, accounts, rooms, item_media, search, show_directory;
@@ -280,6 +282,13 @@ impl AppState {
         tokio::spawn(supervisor::run(Arc::downgrade(&self.show_supervisor)));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.orders)));
+        if !services.options.webhooks.is_empty() {
+            let interval = Duration::from_millis(services.options.webhook_poll_ms);
+            tokio::spawn(webhooks::delivery::run(
+                Arc::downgrade(&services.orders.webhooks),
+                interval,
+            ));
+        }
         if services.redis.is_configured() {
             tokio::spawn(redis_sync::run(Arc::downgrade(&self.redis_sync)));
         }

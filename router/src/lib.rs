@@ -16,9 +16,10 @@
 //! A module imports only the modules listed before it:
 //!
 //! 1. `util`, `metrics`, `bid_stats`, `presence`, `ports`, `dto`, `http`, `frames`, `options`
-//! 2. `routing`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`, `show_store`
+//! 2. `routing`, `auth`, `rate_limits`, `redis_state`, `records`, `account_store`, `show_store`, `fulfillment`,
+//!    `webhooks`
 //! 3. The features, each with its own state: `room`, `chat`, `auctions`, `video`, `recordings`, `item_media`, `push`,
-//!    `orders`, `live_updates`, `shows`, `ws`, `search`, `public_pages`, `history`, `accounts`, `admin`, `redis_sync`
+//!    `search`, `history`, `orders`, `live_updates`, `shows`, `ws`, `public_pages`, `accounts`, `admin`, `redis_sync`
 //! 4. `app_state` (the composition root), `api` (the route table), `server`, `edge`
 
 mod account_store;
@@ -33,6 +34,7 @@ pub mod chat;
 mod dto;
 mod edge;
 mod frames;
+mod fulfillment;
 mod history;
 mod http;
 mod item_media;
@@ -58,6 +60,7 @@ mod show_store;
 mod shows;
 mod util;
 mod video;
+mod webhooks;
 mod ws;
 
 pub use self::api::{asyncapi, openapi};
@@ -67,6 +70,7 @@ pub use auth::api_token::API_SCOPES;
 pub use bid_stats::BidStats;
 pub use edge::Edge;
 pub use http::trusted_proxies::{InvalidNetwork, Proxies};
+pub use http::webhook_endpoint::WebhookEndpoint;
 pub use options::{IceServers, LoginProtocol, Options, ProviderOptions, Secret, SecretString};
 pub use orders::payments;
 pub use redis_state::RedisState;

@@ -24,6 +24,7 @@ const SIGN_INS_FAILED: &str = "rushroom_edge_sign_ins_failed_total";
 const LIMITED: &str = "rushroom_edge_limited_total";
 const INDEX_UPDATES: &str = "rushroom_edge_account_index_updates_total";
 const PUSHES: &str = "rushroom_edge_pushes_total";
+const WEBHOOKS: &str = "rushroom_edge_webhook_deliveries_total";
 const REDIS_ERRORS: &str = "rushroom_edge_redis_errors_total";
 const MEDIA_JOBS: &str = "rushroom_edge_media_jobs_total";
 const VIDEO_LATENCY: &str = "rushroom_edge_video_latency_seconds";
@@ -102,6 +103,10 @@ fn describe_background_tasks() {
         "Failed Redis requests by purpose (about): limits, denied (revocations), viewers, chat"
     );
     describe_counter!(
+        WEBHOOKS,
+        "Webhook attempts by outcome: delivered, failed (will be retried), dropped"
+    );
+    describe_counter!(
         PUSHES,
         "Push notifications by outcome (fate): sent, gone (subscription expired), refused (by the push service), lost (retries exhausted), full (queue overflow)"
     );
@@ -138,6 +143,10 @@ pub(crate) fn media_job(outcome: &'static str) {
 
 pub(crate) fn redis_error(operation: &'static str) {
     counter!(REDIS_ERRORS, "about" => operation).increment(1);
+}
+
+pub(crate) fn webhook(outcome: &'static str) {
+    counter!(WEBHOOKS, "outcome" => outcome).increment(1);
 }
 
 pub(crate) fn push(outcome: &'static str) {

@@ -123,6 +123,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         guest_sellers: config.auth_guest_sellers,
         operators: parse_operators(&config.auth_operators).unwrap_or_default(),
         push_services: split_list(&config.push_services).map(Into::into).collect(),
+        webhooks: router::WebhookEndpoint::parse_list(&config.webhooks_endpoints).unwrap_or_default(),
         push_contact: config.push_contact.clone(),
         access_token_ttl_ms: config.auth_token_s * 1_000,
         session_ttl_ms: config.auth_session_days * 86_400_000,

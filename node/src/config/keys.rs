@@ -188,6 +188,7 @@ keys! {
     chat_banned_words: String = "chat.banned_words" or "chat.words", "", "", "Comma-separated words banned in every chat. Sellers and their moderators can add more for their own chats.";
     chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";
     payments_provider: PaymentsProvider = "payments.provider", "direct", "", "How buyers pay: `direct` (straight to the seller, without escrow) or `fake` (simulated escrow for demos and tests; no money moves).";
+    webhooks_endpoints: String = "webhooks.endpoints", "", "", "Comma-separated receivers of auction and order events, each a URL followed by one or more space-separated whsec_ secrets. It must be identical on all nodes. Sensitive.";
     admin_http: bool = "admin.http", "false", "", "Enables /api/v1/admin/* for operator tokens.";
     limits_sockets: u32 = "limits.sockets", "0", "sockets", "Maximum WebSockets on this node, capped at about 93% of the open-file limit. Further ones get 503. 0: 20,000 per core, at most one per 64 KiB of memory.";
     limits_connections: u32 = "limits.connections", "0", "connections", "Maximum HTTP connections besides WebSockets, with which they share the open-file limit. Further ones get 503. 0: 2,000 per core and at least 4,000, at most one per 512 KiB of memory.";

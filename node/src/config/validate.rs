@@ -126,6 +126,11 @@ const RULES: &[Rule] = &[
         message: "must be between 30 and 86400, and auth.session_days between 1 and 3650",
     },
     Rule {
+        keys: &["webhooks.endpoints"],
+        is_valid: |c| router::WebhookEndpoint::parse_list(&c.webhooks_endpoints).is_ok(),
+        message: "must list up to 8 distinct http or https URLs, each followed by whsec_ secrets of 24 to 64 bytes",
+    },
+    Rule {
         keys: &["auth.operators"],
         is_valid: |c| parse_operators(&c.auth_operators).is_some(),
         message: "must be a comma-separated list of account ids",

@@ -1,10 +1,17 @@
 //! The order flow on a real cluster: a declined payment, a second-chance offer, and payment and settlement after a node
 //! crash.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, poll_json};
-use reqwest::Client;
+use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, poll_json};
+use reqwest::{Client, StatusCode};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+use tokio::sync::mpsc;
 
 /// Posts an order action, or reads the order if `step` is null. Returns the status and body.
 async fn order_request(node: &str, token: &str, step: Value) -> (u16, Value) {
@@ -107,4 +114,86 @@ async fn assert_order_archived(node: &str, seller: &str, buyer: &str, who_declin
     );
     assert_eq!(sold(who_declined, "").await, (200, json!([])));
     assert_eq!(sold(buyer, "?who=all").await.0, 403);
+}
+
+/// A webhook receiver on loopback. It reports each event's type, and fails until `is_up` is set.
+async fn start_receiver(is_up: Arc<AtomicBool>) -> (String, mpsc::UnboundedReceiver<(String, bool)>) {
+    let (sender, events) = mpsc::unbounded_channel();
+    let handler = move |body: String| {
+        let (event, accepts) = (
+            serde_json::from_str::<Value>(&body).unwrap(),
+            is_up.load(Ordering::SeqCst),
+        );
+        let _ = sender.send((event["type"].as_str().unwrap().to_owned(), accepts));
+        std::future::ready(if accepts {
+            StatusCode::OK
+        } else {
+            StatusCode::BAD_GATEWAY
+        })
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(handler)).await });
+    (url, events)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
+    let is_up = Arc::new(AtomicBool::new(false));
+    let (url, mut events) = start_receiver(is_up.clone()).await;
+    let mut cluster = Cluster::start(&format!("[webhooks]\nendpoints = '{url} whsec_{}'", "A".repeat(32))).await;
+    let api = cluster.api(0);
+    let (seller, bidders) = create_users(&api, 1).await;
+    let (selling, buyer) = (api.with_token(&seller.token), json!(bidders[0].token));
+    let mut lot = auction("lot", 600_000);
+    lot.buy_now = Some(5_000);
+    selling.create(&lot).await.unwrap();
+    selling.start("lot").await.unwrap();
+    assert!(
+        api.with_token(&bidders[0].token)
+            .bid("lot", 5_000, "k")
+            .await
+            .unwrap()
+            .ok
+    );
+    let address =
+        json!({"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Road"});
+    let (node, checkout) = (&cluster.nodes[1].http, json!({"address": address}));
+    let (status, body) = call_api(node, "PUT", "/api/v1/orders/lot/checkout", &buyer, checkout).await;
+    assert_eq!(status, 200, "{body}");
+    let mut next_event = async || tokio::time::timeout(TIMEOUT, events.recv()).await.unwrap().unwrap();
+    next_event().await;
+
+    let status = admin_json(&cluster.nodes[0], &["status"]);
+    let leader = &status["shards"][placement::shard_of("lot", SHARDS).0 as usize]["leader"];
+    let leader = leader.as_u64().unwrap() as usize - 1;
+    cluster.kill(&[leader]);
+    is_up.store(true, Ordering::SeqCst);
+    let node = &cluster.nodes[(leader + 1) % 3].http;
+    let confirm = json!({"action": "confirm_payment"});
+    let (_, order) = call_api(
+        node,
+        "POST",
+        "/api/v1/orders/lot/actions",
+        &json!(seller.token),
+        confirm,
+    )
+    .await;
+    assert_eq!(
+        (&order["status"], &order["address"]),
+        (&json!("paid"), &address),
+        "{order}"
+    );
+    let mut missing = vec![
+        "auction.started",
+        "auction.closed",
+        "order.created",
+        "order.checked_out",
+        "order.paid",
+    ];
+    while !missing.is_empty() {
+        let (kind, was_accepted) = next_event().await;
+        missing.retain(|expected| !was_accepted || *expected != kind);
+    }
+    cluster.assert_no_panic();
 }

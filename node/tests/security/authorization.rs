@@ -41,6 +41,7 @@ const TRADER: Rights = Rights::BIDDER.and(Rights::SELLER);
 
 /// The request body for creating an auction or editing a draft.
 const LOT: &str = r#"{"title":"Tea","currency":"KRW","start_price":1000,"duration_ms":60000,"version":1}"#;
+const ADDRESS: &str = r#"{"address":{"name":"A","phone":"5550100","country":"KR","postal_code":"06236","line1":"B"}}"#;
 
 /// operation | phase | body | outcome for an anonymous caller and for each of `CALLERS`
 #[rustfmt::skip]
@@ -134,6 +135,19 @@ const HTTP_MATRIX: &[(&str, &str, &str, &str)] = &[
     ("get /api/v1/me", "", "{}", "133343334"),
     ("put /api/v1/me", "", r#"{"name":"New"}"#, "133343334"),
     ("get /api/v1/me/auctions", "", "{}", "133343334"),
+    ("get /api/v1/orders/{id}", "sold", "{}", "1+4+44+44"),
+    ("get /api/v1/orders/{id}/quote", "sold", "{}", "1+4344344"),
+    ("put /api/v1/orders/{id}/checkout", "sold", ADDRESS, "1+4344344"),
+    ("post /api/v1/orders/{id}/actions", "sold", r#"{"action":"confirm_payment"}"#, "134+44+44"),
+    ("get /api/v1/admin/orders", "", "{}", "133333++3"),
+    ("post /api/v1/admin/orders/{id}/mark-paid", "", "{}", "133333433"),
+    ("get /api/v1/me/purchases", "", "{}", "1++++++++"),
+    ("get /api/v1/me/sales", "", "{}", "1++++++++"),
+    ("get /api/v1/me/sales.csv", "", "{}", "1++++++++"),
+    ("get /api/v1/me/seller-settings", "", "{}", "1++++++++"),
+    ("put /api/v1/me/seller-settings", "", r#"{"shipping":[],"payment_instructions":""}"#, "13++++++3"),
+    ("post /api/v1/me/guests", "", r#"{"token":""}"#, "133333333"),
+    ("get /api/v1/users/{id}/shipping", "", "{}", "+++++++++"),
     ("get /api/v1/orders", "", "{}", "1++++++++"),
     ("get /api/v1/me/history", "", "{}", "1++++++++"),
     ("get /api/v1/search", "", "{}", "+++++++++"),

@@ -10,7 +10,12 @@ use crate::{
     auth::AuthUser,
     history::{self, HistoryState},
     http::problem::Problem,
+    orders::{
+        privacy::{self, CheckoutExport},
+        settings::SellerSettings,
+    },
     ports::Freshness,
+    record_store::RecordStore,
     records::{OwnChatRecord, SaleRecord},
     routing::{RouteError, ShardRouter},
     search::{SearchState, handlers::archive_unavailable, scatter_gather::ListReader},
@@ -39,6 +44,7 @@ const EVENT_BATCH: usize = 500;
 pub(crate) struct ExportState {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) records: Arc<RecordStore>,
     pub(crate) auction_lists: Arc<AuctionLists>,
     pub(crate) search: Arc<SearchState>,
     pub(crate) history: Arc<HistoryState>,
@@ -54,6 +60,8 @@ pub(crate) struct ExportBody {
     auctions: Vec<RelatedAuctionBody>,
     /// Newest first.
     orders: Vec<SaleRecord>,
+    checkouts: Vec<CheckoutExport>,
+    seller_settings: SellerSettings,
     /// Grouped by auction, oldest first within each.
     bids: Vec<BidBody>,
     /// The user's chat messages, newest first.
@@ -163,6 +171,7 @@ impl ExportWriter {
         let bid_on = self.auctions().await?;
         self.records("orders", &format!("orders/{who}"), SaleRecord::belongs_to)
             .await?;
+        self.checkouts().await?;
         self.begin("bids");
         for auction in bid_on {
             self.bids(&auction).await?;
@@ -259,6 +268,18 @@ impl ExportWriter {
             }
         }
         self.text.push(']');
+        Ok(())
+    }
+
+    /// Writes the user's shipping addresses and seller settings.
+    async fn checkouts(&mut self) -> Result<(), Problem> {
+        let (records, who) = (self.state.records.clone(), self.account.id.clone());
+        self.begin("checkouts");
+        for checkout in privacy::export(&records, &who).await? {
+            self.row(&checkout);
+        }
+        let settings = serde_json::to_string(&SellerSettings::of(&records, &who).await?).unwrap_or_default();
+        self.text.push_str(&format!("],\"seller_settings\":{settings}"));
         Ok(())
     }
 

@@ -14,6 +14,7 @@ use crate::{
     auth::{Tokens, login::ProviderEntry, signer::Signer},
     options::Options,
     rate_limits::RateLimits,
+    record_store::RecordStore,
     records::AuditLog,
     redis_state::RedisState,
     routing::ShardRouter,
@@ -34,6 +35,7 @@ pub(crate) struct AccountsState {
     pub(crate) redis: RedisState,
     pub(crate) audit: AuditLog,
     pub(crate) accounts: Arc<AccountStore>,
+    pub(crate) records: Arc<RecordStore>,
     pub(crate) auctions: Arc<AuctionsState>,
 }
 

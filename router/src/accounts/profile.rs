@@ -135,6 +135,7 @@ pub(crate) async fn erase(
 ) -> Result<StatusCode, Problem> {
     let before = state.accounts.own_command(&user, AccountOp::Read).await?;
     state.auctions.show_store.forget_seller(&user.id).await?;
+    crate::orders::privacy::erase(&state.records, &user.id).await?;
     let after = state.accounts.own_command(&user, AccountOp::Erase).await?;
     // A banned account keeps its identities, so that they stay banned.
     let released: Vec<&Id> = before

@@ -134,10 +134,6 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
         .route("/api/v1/me/history", get(search::handlers::history))
         .route("/api/v1/search", get(search::handlers::search))
         .route("/api/v1/me/auctions/{id}", put(my_auctions::watch))
-        .route(
-            "/api/v1/auctions/{id}/order",
-            get(orders::handlers::order).post(orders::handlers::advance),
-        )
         .route("/api/v1/orders", get(history::handlers::sales))
         .merge(api_token_routes())
         .route("/api/v1/admin/audit", get(history::handlers::audit))
@@ -192,10 +188,36 @@ fn sharded_routes(state: &AppState) -> Router<AppState> {
         .route("/ws", get(ws::handshake::connect))
         .merge(public_page_routes())
         .merge(show_routes())
+        .merge(order_routes())
         .merge(video_routes())
         .merge(account_routes())
         .merge(item_media_routes())
         .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
+}
+
+/// Routes for checkout, payment and shipping.
+fn order_routes() -> Router<AppState> {
+    use orders::{actions, checkout, details, guests, handlers, lists, settings};
+    Router::new()
+        .route(
+            "/api/v1/auctions/{id}/order",
+            get(handlers::order).post(handlers::advance),
+        )
+        .route("/api/v1/orders/{id}", get(details::get_order))
+        .route("/api/v1/orders/{id}/quote", get(checkout::quote))
+        .route("/api/v1/orders/{id}/checkout", put(checkout::check_out))
+        .route("/api/v1/orders/{id}/actions", post(actions::act))
+        .route("/api/v1/me/purchases", get(lists::purchases))
+        .route("/api/v1/me/sales", get(lists::sales))
+        .route("/api/v1/me/sales.csv", get(lists::sales_csv))
+        .route(
+            "/api/v1/me/seller-settings",
+            get(settings::get_settings).put(settings::put_settings),
+        )
+        .route("/api/v1/me/guests", post(guests::claim))
+        .route("/api/v1/users/{id}/shipping", get(settings::shipping_rates))
+        .route("/api/v1/admin/orders", get(lists::all_orders))
+        .route("/api/v1/admin/orders/{id}/mark-paid", post(actions::mark_paid))
 }
 
 /// Routes whose responses a CDN may share.

@@ -13,6 +13,7 @@ use crate::{
         ShardRouter,
         admission::{AdmissionControl, Permit},
     },
+    webhooks::Webhooks,
 };
 use auction::{Action, AuctionId, Command, Money, ShardTime, Verdict, rules::RULES_V3};
 use marketplace::account;
@@ -37,6 +38,7 @@ pub(crate) struct CommandSubmitter {
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) accounts: Arc<AccountStore>,
     pub(crate) rooms: Arc<Rooms>,
+    pub(crate) webhooks: Arc<Webhooks>,
     pub(crate) admission: AdmissionControl,
 }
 
@@ -111,6 +113,10 @@ impl CommandSubmitter {
         if command.action.min_rules_version() >= RULES_V3 && self.routes.map().cluster_version() < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
             return Err(problem.with_detail("this feature needs cluster version 4"));
+        }
+        if matches!(command.action, Action::Start { .. } | Action::Schedule { .. }) {
+            // Boxed, so that it does not enlarge a bid's future.
+            Box::pin(self.webhooks.watch(&command.auction)).await?;
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
         command.first_sent = self.first_sent(&command);

@@ -40,20 +40,31 @@ pub(crate) async fn page<T: DeserializeOwned>(
 ) -> Result<(Vec<T>, Option<String>), Problem> {
     let after = decode_cursor(cursor)?;
     let limit = limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
-    let archive = state
-        .archive
-        .as_ref()
-        .ok_or_else(search::handlers::archive_unavailable)?;
-    let notes = if archive.is_shared() {
-        let notes = archive.records(list, after, limit).await;
-        notes.map_err(|_| search::handlers::archive_unavailable())?
-    } else {
-        merge_from_all_nodes(state, list, after, limit, require_all).await?
-    };
+    let notes = read_records(state, list, after, limit, require_all).await?;
     let next = notes.last().filter(|_| notes.len() == limit);
     let next = next.map(|note| encode_cursor(note.at_ms, &note.id));
     let items = notes.iter().filter_map(|note| serde_json::from_str(&note.body).ok());
     Ok((items.collect(), next))
+}
+
+/// Reads up to `limit` records of a list after a position, newest first.
+pub(crate) async fn read_records(
+    state: &Arc<HistoryState>,
+    list: &str,
+    after: Option<Cursor>,
+    limit: usize,
+    require_all: bool,
+) -> Result<Vec<Record>, Problem> {
+    let archive = state
+        .archive
+        .as_ref()
+        .ok_or_else(search::handlers::archive_unavailable)?;
+    if archive.is_shared() {
+        let records = archive.records(list, after, limit).await;
+        records.map_err(|_| search::handlers::archive_unavailable())
+    } else {
+        merge_from_all_nodes(state, list, after, limit, require_all).await
+    }
 }
 
 /// Merges the records of all reachable nodes, keeping the latest version of each.

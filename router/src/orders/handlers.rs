@@ -1,27 +1,17 @@
 //! Order endpoints: pay, decline, offer to the next bidder, settle and refund.
 
-use super::{
-    payments::PaymentError,
-    service::{OrderError, OrderService},
-};
+use super::{OrdersState, payments::PaymentError, service::OrderError};
 use crate::{
     auth::{AuthUser, User},
     http::{
         AuctionPath, Json,
         problem::{EdgeCode, Problem},
     },
-    rate_limits::RateLimits,
 };
 use auction::{AuctionId, Reason};
 use axum::extract::State;
 use marketplace::order::{Order, OrderAction, OrderStatus, PAYMENT_PERIOD_MS};
 use std::sync::Arc;
-
-/// State of the order endpoints.
-pub(crate) struct OrdersState {
-    pub(crate) limits: Arc<RateLimits>,
-    pub(crate) orders: Arc<OrderService>,
-}
 
 /// An order, as `user` sees it.
 pub(crate) fn order_body(auction: &AuctionId, order: &Order, user: &User) -> api::Order {
@@ -90,6 +80,7 @@ impl From<OrderError> for Problem {
                 ..Problem::edge(EdgeCode::Unavailable)
             },
             OrderError::Route(error) => error.into(),
+            OrderError::Records(problem) => problem,
         }
     }
 }

@@ -14,7 +14,7 @@ pub struct AuthorizeRequest<'a> {
     pub auction: &'a AuctionId,
     /// The buyer.
     pub buyer: &'a Id,
-    /// The amount in minor units.
+    /// The amount in minor units, including shipping.
     pub amount: Money,
     /// The currency.
     pub currency: Currency,
@@ -38,6 +38,10 @@ pub enum PaymentError {
 /// A payment provider.
 #[async_trait]
 pub trait Payments: Send + Sync + 'static {
+    /// Whether buyers pay sellers themselves, so that only the seller can confirm a payment.
+    fn is_direct(&self) -> bool {
+        false
+    }
     /// Authorizes the amount and returns the provider's reference to the hold.
     async fn authorize(&self, request: &AuthorizeRequest<'_>) -> Result<String, PaymentError>;
     /// Pays a hold out to the seller. Idempotent.
@@ -54,6 +58,9 @@ pub struct Direct;
 
 #[async_trait]
 impl Payments for Direct {
+    fn is_direct(&self) -> bool {
+        true
+    }
     async fn authorize(&self, _request: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         Ok(String::new())
     }

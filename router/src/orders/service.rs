@@ -6,11 +6,15 @@
 
 use super::payments::{AuthorizeRequest, PaymentError, Payments};
 use crate::{
+    fulfillment::Lot,
+    http::problem::Problem,
     options::Options,
     ports::Orders,
     push::{self, PushService},
+    record_store::RecordStore,
     routing::{RouteError, ShardRouter},
     util::ids::system_actor,
+    webhooks::Webhooks,
 };
 use auction::{Actor, AuctionId, Reason};
 use marketplace::order::{Order, OrderAction, OrderCommand, OrderStatus};
@@ -33,12 +37,16 @@ pub(crate) enum OrderError {
     Rejected(Reason),
     Payment(PaymentError),
     Route(RouteError),
+    /// A fulfillment or webhook record is unavailable.
+    Records(Problem),
 }
 
 /// Reads and advances orders.
 pub(crate) struct OrderService {
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) records: Arc<RecordStore>,
+    pub(crate) webhooks: Arc<Webhooks>,
     pub(crate) push: Arc<PushService>,
     pub(crate) payments: Arc<dyn Payments>,
     pub(crate) port: Arc<dyn Orders>,
@@ -53,6 +61,14 @@ impl OrderService {
         order.is_visible_to(actor).then_some(order).ok_or(OrderError::NotSold)
     }
 
+    /// Reads an auction's order, if it has one. Does no authorization.
+    pub(super) async fn find(&self, auction: &AuctionId) -> Result<Option<Arc<Order>>, OrderError> {
+        match self.execute(auction, None).await {
+            Err(OrderError::NotSold | OrderError::Rejected(Reason::Lost)) => Ok(None),
+            order => order.map(Some),
+        }
+    }
+
     /// Authorizes the buyer's payment and records it. Succeeds without effect if the buyer has already paid.
     pub(crate) async fn pay(&self, auction: &AuctionId, buyer: &Actor, method: &str) -> Result<Arc<Order>, OrderError> {
         let before = self.read(auction, buyer).await?;
@@ -65,11 +81,16 @@ impl OrderService {
         if before.buyer != buyer.id {
             return Err(OrderError::Rejected(Reason::Auth));
         }
+        let mut amount = before.amount;
+        if !self.payments.is_direct() {
+            let lot = Lot::load(&self.records, auction, "", before.clone()).await;
+            amount = lot.map_err(OrderError::Records)?.total();
+        }
         let key = authorization_key(auction, &before);
         let request = AuthorizeRequest {
             auction,
             buyer: &buyer.id,
-            amount: before.amount,
+            amount,
             currency: before.currency,
             key: &key,
             method,
@@ -142,6 +163,7 @@ impl OrderService {
             _ => false,
         });
         if let (OrderAction::Pay { hold, .. }, None) = (&action, &applied)
+            && !hold.is_empty()
             && let Err(why) = self.payments.release(hold).await
         {
             tracing::error!(%auction, %why, "failed to release an unused payment authorization");
@@ -155,6 +177,12 @@ impl OrderService {
         auction: &AuctionId,
         command: Option<OrderCommand>,
     ) -> Result<Arc<Order>, OrderError> {
+        let is_visible = |command: &OrderCommand| !matches!(command.action, OrderAction::Clear { .. });
+        if command.as_ref().is_some_and(is_visible) {
+            Box::pin(self.webhooks.watch(auction))
+                .await
+                .map_err(OrderError::Records)?;
+        }
         let shard = self.routes.shard_of(auction);
         let request = |node| self.port.order_command(node, shard, auction, command.clone());
         let result = self.routes.at_leader(shard, request).await.map_err(OrderError::Route)?;
@@ -168,9 +196,9 @@ impl OrderService {
     pub(super) async fn settle_payment(&self, auction: &AuctionId, order: &Order) -> Result<(), PaymentError> {
         let (payments, key) = (&self.payments, authorization_key(auction, order));
         let call = match order.status {
-            OrderStatus::Settled => payments.capture(&order.hold),
             // There may be a hold that the order never recorded.
-            OrderStatus::Lapsed if order.hold.is_empty() => payments.void(&key),
+            OrderStatus::Settled | OrderStatus::Lapsed if order.hold.is_empty() => payments.void(&key),
+            OrderStatus::Settled => payments.capture(&order.hold),
             OrderStatus::Lapsed => payments.release(&order.hold),
             OrderStatus::AwaitingPayment | OrderStatus::Paid => return Ok(()),
         };

@@ -1,5 +1,6 @@
 //! Auctions: drafts, orders, search, public pages, live updates, and routing of commands to shard leaders.
 
+pub(crate) mod checkout;
 pub(crate) mod drafts;
 pub(crate) mod live_updates;
 pub(crate) mod orders;
@@ -7,3 +8,4 @@ pub(crate) mod public_pages;
 pub(crate) mod routing;
 pub(crate) mod search;
 pub(crate) mod shows;
+pub(crate) mod webhooks;

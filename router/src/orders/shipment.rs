@@ -1,0 +1,168 @@
+//! The rules for lots that ship together: fees, and who may do what in each status. No I/O.
+
+use super::settings::ShippingRate;
+use crate::fulfillment::{Lot, OrderStatus};
+use auction::Money;
+use marketplace::order::OrderStatus as Stage;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The caller's relation to an order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum OrderRole {
+    Buyer,
+    Seller,
+    Operator,
+}
+
+/// `direct`: the buyer pays the seller, who confirms it. `provider`: a payment provider holds the money.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PaymentMode {
+    Direct,
+    Provider,
+}
+
+/// An action that the caller may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum OrderActionName {
+    Checkout,
+    Pay,
+    ReportPayment,
+    ConfirmPayment,
+    RejectPayment,
+    Ship,
+    ConfirmDelivery,
+    Cancel,
+}
+
+impl OrderActionName {
+    pub(super) fn is_for(self, role: OrderRole) -> bool {
+        match self {
+            Self::Checkout | Self::Pay | Self::ReportPayment => role == OrderRole::Buyer,
+            Self::ConfirmPayment | Self::RejectPayment | Self::Ship => role != OrderRole::Buyer,
+            Self::ConfirmDelivery | Self::Cancel => true,
+        }
+    }
+
+    /// Whether an order in `status` already shows this action's effect, so that a repeat changes nothing.
+    pub(super) fn is_done_in(self, status: OrderStatus) -> bool {
+        let is_paid = matches!(
+            status,
+            OrderStatus::Paid | OrderStatus::Shipped | OrderStatus::Delivered
+        );
+        match self {
+            Self::Checkout | Self::Ship => false,
+            Self::Pay | Self::ConfirmPayment => is_paid,
+            Self::ReportPayment => is_paid || status == OrderStatus::PaymentReported,
+            Self::RejectPayment => matches!(status, OrderStatus::AwaitingCheckout | OrderStatus::AwaitingPayment),
+            Self::ConfirmDelivery => status == OrderStatus::Delivered,
+            Self::Cancel => status == OrderStatus::Canceled,
+        }
+    }
+}
+
+/// A lot and the lots that are combined with it.
+pub(super) struct Shipment {
+    pub(super) lot: Lot,
+    pub(super) others: Vec<Lot>,
+}
+
+impl Shipment {
+    /// Keeps the `candidates` that are still combined with `lot`.
+    pub(super) fn new(lot: Lot, mut candidates: Vec<Lot>) -> Shipment {
+        candidates.retain(|other| {
+            other.fulfillment.combined == lot.fulfillment.combined && other.status() != OrderStatus::Canceled
+        });
+        Shipment {
+            lot,
+            others: candidates,
+        }
+    }
+
+    /// The other lots, and then this one.
+    pub(super) fn lots(&self) -> impl Iterator<Item = &Lot> {
+        self.others.iter().chain([&self.lot])
+    }
+
+    /// The lot's status. An unpaid lot needs a new checkout once the lot with the base fee has left or shipped.
+    pub(super) fn status(&self) -> OrderStatus {
+        let has_base_fee = self.lots().any(|lot| lot.fulfillment.has_base_fee && is_unshipped(lot));
+        match self.lot.status() {
+            OrderStatus::AwaitingPayment if !has_base_fee => OrderStatus::AwaitingCheckout,
+            status => status,
+        }
+    }
+
+    /// The lots that an action applies to: those in this lot's status. This lot is last, so its status changes only
+    /// after all the others', and a request that failed midway can be repeated.
+    pub(super) fn targets(&self) -> Vec<Lot> {
+        let status = self.lot.status();
+        self.lots().filter(|lot| lot.status() == status).cloned().collect()
+    }
+
+    /// The amount that one payment covers.
+    pub(super) fn amount_due(&self) -> Money {
+        if is_unpaid(&self.lot) || self.lot.status() == OrderStatus::PaymentReported {
+            self.targets().iter().map(Lot::total).fold(0, Money::saturating_add)
+        } else {
+            0
+        }
+    }
+
+    pub(super) fn actions(&self, role: OrderRole, mode: PaymentMode, now_ms: u64) -> Vec<OrderActionName> {
+        use OrderActionName as Action;
+        use OrderStatus::{AwaitingPayment, Paid, PaymentReported, Shipped};
+        let (lot, status, is_direct) = (&self.lot, self.status(), mode == PaymentMode::Direct);
+        let is_open = lot.order.status == Stage::AwaitingPayment;
+        let is_overdue = is_open && lot.order.due_ms.is_some_and(|due_ms| due_ms <= now_ms);
+        let can_cancel = match role {
+            OrderRole::Buyer => is_unpaid(lot),
+            OrderRole::Seller | OrderRole::Operator => is_overdue || lot.order.status == Stage::Paid,
+        };
+        let can_confirm = status == PaymentReported || (is_direct && status == AwaitingPayment);
+        let rules = [
+            (Action::Checkout, is_unshipped(lot) && !is_locked(lot)),
+            (Action::Pay, !is_direct && status == AwaitingPayment),
+            (Action::ReportPayment, is_direct && status == AwaitingPayment),
+            (Action::ConfirmPayment, can_confirm),
+            (Action::RejectPayment, is_open && status == PaymentReported),
+            (Action::Ship, matches!(status, Paid | Shipped)),
+            (Action::ConfirmDelivery, status == Shipped),
+            (Action::Cancel, can_cancel),
+        ];
+        let allowed = rules
+            .into_iter()
+            .filter(|(action, holds)| *holds && action.is_for(role));
+        allowed.map(|(action, _)| action).collect()
+    }
+}
+
+/// Whether no payment has been made or reported.
+pub(super) fn is_unpaid(lot: &Lot) -> bool {
+    matches!(
+        lot.status(),
+        OrderStatus::AwaitingCheckout | OrderStatus::AwaitingPayment
+    )
+}
+
+/// Whether the lot is still to be shipped.
+pub(super) fn is_unshipped(lot: &Lot) -> bool {
+    is_unpaid(lot) || matches!(lot.status(), OrderStatus::PaymentReported | OrderStatus::Paid)
+}
+
+/// Whether the lot's address is final, because the seller may already have printed it.
+pub(super) fn is_locked(lot: &Lot) -> bool {
+    !is_unpaid(lot) && lot.fulfillment.address.is_some()
+}
+
+/// Sets the fees of the unpaid lots. The first one carries the base fee, unless a paid lot already does.
+pub(super) fn assign_fees(lots: &mut [Lot], rate: &ShippingRate) {
+    let mut needs_base_fee = !lots.iter().any(|lot| !is_unpaid(lot) && lot.fulfillment.has_base_fee);
+    for lot in lots.iter_mut().filter(|lot| is_unpaid(lot)) {
+        lot.fulfillment.shipping_fee = if needs_base_fee { rate.fee } else { rate.additional_fee };
+        lot.fulfillment.has_base_fee = std::mem::take(&mut needs_base_fee);
+    }
+}

@@ -1,0 +1,97 @@
+//! Derives webhook events from the state of an auction and its order. The same state always gives the same ids.
+//!
+//! Payloads list their fields one by one and carry no address, name or note.
+
+use crate::{
+    fulfillment::{Lot, OrderStatus},
+    http::webhook_endpoint::short_hash,
+    util::time::rfc3339,
+};
+use auction::{AuctionView, Outcome, Phase};
+use serde_json::{Value, json};
+
+/// An event and its request body.
+#[derive(Clone, Debug)]
+pub(super) struct WebhookEvent {
+    pub(super) id: String,
+    pub(super) body: String,
+}
+
+impl WebhookEvent {
+    /// `occurrence` tells events of the same type apart.
+    fn new(kind: &str, occurrence: &str, data: &Value, now_ms: u64) -> WebhookEvent {
+        WebhookEvent {
+            id: format!("msg_{}", short_hash(&format!("{kind} {occurrence}"), 16)),
+            body: json!({"type": kind, "timestamp": rfc3339(now_ms), "data": data}).to_string(),
+        }
+    }
+}
+
+pub(super) fn auction_events(view: &AuctionView, now_ms: u64) -> Vec<WebhookEvent> {
+    let (has_started, outcome) = match view.phase {
+        _ if view.is_private() => return Vec::new(),
+        Phase::Draft | Phase::Scheduled => (false, None),
+        Phase::Live | Phase::Paused => (true, None),
+        // An auction that is canceled before its start has one event.
+        Phase::Closed(outcome) => (view.seq > 1, Some(outcome)),
+    };
+    let (id, definition) = (view.id.as_str(), &view.definition);
+    let mut data = json!({
+        "auction": id,
+        "title": definition.title,
+        "seller": definition.seller.as_str(),
+        "currency": definition.terms.currency.as_str(),
+    });
+    let mut events = Vec::new();
+    if has_started {
+        events.push(WebhookEvent::new("auction.started", id, &data, now_ms));
+    }
+    if let Some(outcome) = outcome {
+        let winner = view.leader.as_ref().filter(|_| outcome == Outcome::Sold);
+        data["outcome"] = json!(outcome.as_str());
+        data["winner"] = json!(winner.map(String::from));
+        data["price"] = json!(winner.map(|_| view.price));
+        events.push(WebhookEvent::new("auction.closed", id, &data, now_ms));
+    }
+    events
+}
+
+pub(super) fn order_events(lot: &Lot, now_ms: u64) -> Vec<WebhookEvent> {
+    let (order, fulfillment, status) = (&lot.order, &lot.fulfillment, lot.status());
+    let data = json!({
+        "auction": lot.auction.as_str(),
+        "number": lot.number(),
+        "offer": order.offer,
+        "status": status,
+        "seller": order.seller.as_str(),
+        "buyer": order.buyer.as_str(),
+        "currency": order.currency.as_str(),
+        "amount": order.amount,
+        "shipping_fee": fulfillment.shipping_fee,
+        "total": lot.total(),
+        "combined": fulfillment.combined,
+    });
+    let is_paid = matches!(
+        status,
+        OrderStatus::Paid | OrderStatus::Shipped | OrderStatus::Delivered
+    );
+    let once = |has_happened: bool| has_happened.then_some(0);
+    // A checkout or a report can be repeated, so its time is part of the id.
+    let steps = [
+        ("order.created", Some(0)),
+        ("order.checked_out", fulfillment.checkout_ms),
+        (
+            "order.payment_reported",
+            fulfillment.reported_ms.or(once(status == OrderStatus::PaymentReported)),
+        ),
+        ("order.paid", once(is_paid)),
+        ("order.shipped", once(fulfillment.shipped_ms.is_some())),
+        ("order.delivered", once(status == OrderStatus::Delivered)),
+        ("order.canceled", once(status == OrderStatus::Canceled)),
+    ];
+    let event = |(kind, at_ms): (&str, Option<u64>)| {
+        let occurrence = format!("{} {}", lot.record_name(), at_ms?);
+        Some(WebhookEvent::new(kind, &occurrence, &data, now_ms))
+    };
+    steps.into_iter().filter_map(event).collect()
+}

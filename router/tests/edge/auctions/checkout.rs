@@ -1,0 +1,328 @@
+//! Checkout, direct payment, shipping, combined lots, order lists, and who can see an address.
+
+use super::search::seen;
+use crate::harness::{TestEdge, TestUser, item, options};
+use archive::{Archive, AuctionState, OrderRow, Phase, project};
+use auction::{Id, Rights};
+use reqwest::Method;
+use router::{Options, Ports, payments::Direct};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub(crate) const STREET: &str = "서울 강남구 테헤란로 152";
+
+pub(crate) fn address() -> Value {
+    json!({"name": "김민지", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": STREET})
+}
+
+/// An edge with direct payments, and a seller who charges 3,000 for shipping and 500 for each further lot.
+pub(crate) struct Shop {
+    pub(crate) edge: TestEdge,
+    pub(crate) seller: TestUser,
+    archive: Archive,
+    _dir: tempfile::TempDir,
+}
+
+impl Shop {
+    pub(crate) async fn new(options: Options) -> Shop {
+        let dir = tempfile::tempdir().unwrap();
+        let archive = Archive::embedded(dir.path()).unwrap();
+        let wire = |ports| Ports {
+            archive: Some(archive.clone()),
+            payments: Arc::new(Direct),
+            ..ports
+        };
+        let edge = TestEdge::with_ports(options, wire).await;
+        let seller = edge.guest("seller").await;
+        let shop = Shop {
+            edge,
+            seller,
+            archive,
+            _dir: dir,
+        };
+        let rate = json!({"currency": "KRW", "fee": 3_000, "additional_fee": 500});
+        let settings = json!({"shipping": [rate], "payment_instructions": "Bank 123-456"});
+        shop.ok(Method::PUT, "me/seller-settings", &shop.seller, settings).await;
+        shop
+    }
+
+    async fn send(&self, method: Method, path: &str, who: &TestUser, body: Value) -> (u16, Value) {
+        let (status, body) = self
+            .edge
+            .call(method, &format!("/api/v1/{path}"), Some(who), body)
+            .await;
+        (status.as_u16(), body)
+    }
+
+    pub(crate) async fn ok(&self, method: Method, path: &str, who: &TestUser, body: Value) -> Value {
+        let (status, body) = self.send(method, path, who, body).await;
+        assert!((200..300).contains(&status), "{path}: {status} {body}");
+        body
+    }
+
+    async fn get(&self, path: &str, who: &TestUser) -> Value {
+        self.ok(Method::GET, path, who, json!({})).await
+    }
+
+    /// Closes a live auction with a winning bid of 1,000.
+    async fn win(&self, id: &str, buyer: &TestUser) {
+        assert_eq!(self.edge.bid(id, buyer, "k", 1_000).await.0, 200);
+        self.edge.fake.advance(60_000);
+    }
+
+    pub(crate) async fn sell(&self, id: &str, buyer: &TestUser) {
+        self.edge.live(&self.seller, id).await;
+        self.win(id, buyer).await;
+    }
+
+    /// Lists a sale in the archive, as the node's archiver would.
+    async fn archive_sale(&self, id: &str, title: &str, buyer: &TestUser, minute: u64) {
+        let body = json!({"auction": id, "title": title, "seller": self.seller.id, "to": buyer.id, "amount": 1_000,
+            "currency": "KRW", "stage": "open", "offer": 1, "changed_ms": 0});
+        let state = AuctionState {
+            seller: self.seller.id.clone(),
+            order: Some(OrderRow {
+                buyer: buyer.id.clone(),
+                changed_ms: 0,
+                body: body.to_string(),
+            }),
+            ..seen(id, Phase::Closed, title, 1_000, minute)
+        };
+        self.archive.put(vec![project(None, state, 0).unwrap()]).await.unwrap();
+    }
+
+    pub(crate) async fn check_out(&self, id: &str, buyer: &TestUser) -> Value {
+        let path = format!("orders/{id}/checkout");
+        self.ok(Method::PUT, &path, buyer, json!({"address": address()})).await
+    }
+
+    /// Takes an action, and checks the resulting status or the error code.
+    pub(crate) async fn act(&self, id: &str, who: &TestUser, action: &str, expected: &str) -> Value {
+        let request = match action {
+            "ship" => json!({"action": action, "carrier": "CJ대한통운", "tracking_number": "6889-1234"}),
+            _ => json!({"action": action}),
+        };
+        let (_, body) = self
+            .send(Method::POST, &format!("orders/{id}/actions"), who, request)
+            .await;
+        assert_eq!(
+            body.get("code").unwrap_or(&body["status"]),
+            expected,
+            "{action}: {body}"
+        );
+        body
+    }
+
+    fn staff(&self, rights: Rights) -> TestUser {
+        let minted = self
+            .edge
+            .edge
+            .tokens()
+            .mint(&Id::parse("olga").unwrap(), "olga", rights);
+        TestUser {
+            token: minted.unwrap().0,
+            id: "olga".into(),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_direct_payment_is_paid_only_once_the_seller_confirms_it() {
+    let shop = Shop::new(options()).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.guest("bidder").await);
+    shop.sell("jar", ann).await;
+    shop.act("jar", ann, "report_payment", "wrong_phase").await;
+    assert_eq!(shop.get("orders/jar/quote", ann).await["total"], 4_000);
+    let outdated = json!({"address": address(), "total": 1_000});
+    assert_eq!(
+        shop.send(Method::PUT, "orders/jar/checkout", ann, outdated).await.1["code"],
+        "stale"
+    );
+    let order = shop.check_out("jar", ann).await;
+    assert_eq!(order["amount_due"], 4_000);
+    assert_eq!(order["payment_instructions"], "Bank 123-456");
+    assert_eq!(order["actions"], json!(["checkout", "report_payment", "cancel"]));
+    for (who, action, expected, stage) in [
+        (ann, "pay", "wrong_phase", "open"),
+        (ann, "report_payment", "payment_reported", "open"),
+        (ann, "confirm_payment", "auth", "open"),
+        (seller, "ship", "wrong_phase", "open"),
+        (seller, "reject_payment", "awaiting_payment", "open"),
+        (ann, "report_payment", "payment_reported", "open"),
+        (seller, "confirm_payment", "paid", "held"),
+        (seller, "confirm_payment", "paid", "held"),
+        (ann, "cancel", "wrong_phase", "held"),
+        (seller, "ship", "shipped", "held"),
+        (ann, "confirm_delivery", "delivered", "settled"),
+    ] {
+        shop.act("jar", who, action, expected).await;
+        assert_eq!(shop.get("auctions/jar/order", ann).await["stage"], stage, "{action}");
+    }
+    assert_eq!(shop.get("orders/jar", ann).await["tracking_number"], "6889-1234");
+
+    // The released `pay` step moves no money either.
+    shop.sell("pot", ann).await;
+    let paid = shop
+        .ok(Method::POST, "auctions/pot/order", ann, json!({"step": "pay"}))
+        .await;
+    assert_eq!(paid["stage"], "held");
+    assert_eq!(shop.get("orders/pot", seller).await["status"], "payment_reported");
+    shop.act("pot", seller, "confirm_payment", "paid").await;
+}
+
+#[tokio::test]
+async fn lots_of_one_show_ship_together() {
+    let shop = Shop::new(options()).await;
+    let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
+    let show = shop
+        .ok(Method::POST, "shows", seller, json!({"title": "Pottery"}))
+        .await;
+    let show = format!("shows/{}", show["id"].as_str().unwrap());
+    for (id, buyer) in [("a", ann), ("b", bob), ("c", ann), ("d", ann)] {
+        shop.ok(Method::POST, "auctions", seller, item(id)).await;
+        shop.ok(Method::POST, &format!("{show}/lots"), seller, json!({"auction": id}))
+            .await;
+        shop.ok(Method::POST, &format!("{show}/next"), seller, json!({})).await;
+        shop.win(id, buyer).await;
+    }
+    shop.sell("alone", ann).await;
+    assert_eq!(shop.get("orders/a/quote", ann).await["total"], 7_000);
+    assert_eq!(shop.get("orders/a/quote?combine=false", ann).await["total"], 4_000);
+    let checkout = |lots: &[&str]| json!({"address": address(), "lots": lots});
+    for other in ["b", "alone"] {
+        assert_eq!(
+            shop.send(Method::PUT, "orders/a/checkout", ann, checkout(&[other]))
+                .await
+                .0,
+            422
+        );
+    }
+
+    // Canceling the lot with the base fee does not leave the others with cheap shipping.
+    shop.ok(Method::PUT, "orders/a/checkout", ann, checkout(&["c", "d"]))
+        .await;
+    shop.act("a", ann, "cancel", "canceled").await;
+    shop.act("c", ann, "report_payment", "wrong_phase").await;
+    assert_eq!(shop.check_out("c", ann).await["amount_due"], 4_000);
+    shop.act("c", seller, "confirm_payment", "paid").await;
+
+    // Another lot joins the paid shipment, but cannot redirect it.
+    let quote = shop.get("orders/d/quote", ann).await;
+    assert_eq!(
+        (&quote["total"], &quote["address_locked"]),
+        (&json!(1_500), &json!(true))
+    );
+    let mut elsewhere = checkout(&["c"]);
+    elsewhere["address"]["line1"] = json!("Another street");
+    assert_eq!(shop.send(Method::PUT, "orders/d/checkout", ann, elsewhere).await.0, 422);
+    shop.ok(Method::PUT, "orders/d/checkout", ann, checkout(&["c"])).await;
+    shop.act("d", seller, "confirm_payment", "paid").await;
+    shop.act("c", seller, "ship", "shipped").await;
+    assert_eq!(shop.get("orders/d", ann).await["status"], "shipped");
+}
+
+#[tokio::test]
+async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it() {
+    let shop = Shop::new(options()).await;
+    let (guest, ann, bob) = (
+        &shop.edge.guest("bidder").await,
+        &shop.edge.member("ann"),
+        &shop.edge.member("bob"),
+    );
+    shop.sell("jar", guest).await;
+    shop.archive_sale("jar", "Moon jar", guest, 1).await;
+    shop.check_out("jar", guest).await;
+    let claim = async |who: &TestUser, token: &str| {
+        shop.send(Method::POST, "me/guests", who, json!({"token": token}))
+            .await
+            .0
+    };
+    assert_eq!(claim(ann, &guest.id).await, 422);
+    assert_eq!(claim(ann, &bob.token).await, 422);
+    assert_eq!(claim(ann, &guest.token).await, 204);
+    assert_eq!(claim(ann, &guest.token).await, 204);
+    assert_eq!(claim(bob, &guest.token).await, 409);
+    assert_eq!(shop.get("me/purchases", ann).await["items"][0]["auction"], "jar");
+    shop.act("jar", ann, "report_payment", "payment_reported").await;
+
+    for who in [ann, &shop.seller, &shop.staff(Rights::OPERATOR)] {
+        assert_eq!(shop.get("orders/jar", who).await["address"], address());
+    }
+    for who in [guest, bob, &shop.staff(Rights::AUDITOR)] {
+        assert_eq!(shop.send(Method::GET, "orders/jar", who, json!({})).await.0, 404);
+    }
+    for path in [
+        "auctions/jar",
+        "auctions/jar/events",
+        "auctions/jar/export",
+        "auctions/jar/order",
+        "orders",
+    ] {
+        assert!(
+            !shop.get(path, &shop.seller).await.to_string().contains(STREET),
+            "{path}"
+        );
+    }
+    let audited = shop.get("admin/orders", &shop.staff(Rights::AUDITOR)).await;
+    assert_eq!(audited["items"][0]["status"], "payment_reported");
+    assert_eq!(audited["items"][0]["address"], Value::Null);
+    assert_eq!(shop.get("me/export", ann).await["checkouts"][0]["address"], address());
+    shop.ok(Method::DELETE, "me", ann, json!({})).await;
+    let order = shop.get("orders/jar", &shop.seller).await;
+    assert_eq!((&order["address"], &order["total"]), (&Value::Null, &json!(4_000)));
+}
+
+#[tokio::test]
+async fn sales_are_paged_and_exported_as_csv() {
+    let shop = Shop::new(options()).await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    for (minute, (id, title)) in (1..).zip([("jar", "달항아리"), ("pot", "=1+1")]) {
+        shop.sell(id, ann).await;
+        shop.archive_sale(id, title, ann, minute).await;
+    }
+    shop.check_out("jar", ann).await;
+    let first = shop.get("me/sales?limit=1", seller).await;
+    assert_eq!(first["items"][0]["buyer"]["name"], "ann");
+    let path = format!("me/sales?limit=1&cursor={}", first["next"].as_str().unwrap());
+    let last = shop.get(&path, seller).await;
+    assert_eq!(
+        (&last["items"][0]["auction"], &last["next"]),
+        (&json!("jar"), &Value::Null)
+    );
+    assert_eq!(shop.get("me/sales", ann).await["items"], json!([]));
+    assert_eq!(shop.send(Method::GET, "admin/orders", seller, json!({})).await.0, 403);
+
+    let request = shop.edge.http.get(shop.edge.url("/api/v1/me/sales.csv"));
+    let response = request.bearer_auth(&seller.token).send().await.unwrap();
+    let csv = String::from_utf8(response.bytes().await.unwrap().to_vec()).unwrap();
+    let lines: Vec<&str> = csv.split_terminator("\r\n").collect();
+    assert!(
+        lines.len() == 3 && lines[0].starts_with("\u{feff}order_number,"),
+        "{csv}"
+    );
+    assert!(lines.iter().all(|line| line.split(',').count() == 23), "{csv}");
+    assert!(lines[1].contains(",\"'=1+1\","), "{csv}");
+    let row = ",1970-01-01T00:01:01Z,\"awaiting_payment\",\"달항아리\",\"ann\",\"KRW\",1000,3000,4000,\"김민지\",";
+    assert!(lines[2].contains(row), "{csv}");
+}
+
+#[tokio::test]
+async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount() {
+    let shop = Shop::new(options()).await;
+    let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
+    shop.sell("jar", ann).await;
+    shop.check_out("jar", ann).await;
+    for (who, payment, expected) in [
+        (ann, json!({}), "auth"),
+        (&shop.seller, json!({}), "auth"),
+        (operator, json!({"amount": 1_000}), "stale"),
+        (operator, json!({"offer": 2}), "stale"),
+        (operator, json!({"amount": 4_000, "reference": "tx-1"}), "paid"),
+        (operator, json!({"amount": 4_000, "reference": "tx-1"}), "paid"),
+    ] {
+        let (_, body) = shop
+            .send(Method::POST, "admin/orders/jar/mark-paid", who, payment)
+            .await;
+        assert_eq!(body.get("code").unwrap_or(&body["status"]), expected, "{body}");
+    }
+}

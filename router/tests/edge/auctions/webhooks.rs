@@ -1,0 +1,82 @@
+//! Webhooks, against a receiver on loopback: signatures, retries with stable ids, and no redirects.
+
+use super::checkout::{STREET, Shop};
+use crate::harness::options;
+use axum::{
+    Router,
+    http::{HeaderMap, StatusCode, Uri},
+};
+use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
+use parking_lot::Mutex;
+use ring::hmac;
+use router::{Options, WebhookEndpoint};
+use serde_json::Value;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use testkit::timing;
+use tokio::{net::TcpListener, sync::mpsc, time::timeout};
+
+const KEY: [u8; 32] = [7; 32];
+
+/// Starts a receiver that redirects each message's first attempt and accepts the next. It reports every request.
+async fn start_receiver() -> (String, mpsc::UnboundedReceiver<(Uri, HeaderMap, String)>) {
+    let (sender, requests) = mpsc::unbounded_channel();
+    let attempted = Arc::new(Mutex::new(BTreeSet::new()));
+    let handler = move |uri: Uri, headers: HeaderMap, body: String| {
+        let is_first = attempted.lock().insert(headers["webhook-id"].clone());
+        let _ = sender.send((uri, headers, body));
+        let status = if is_first {
+            StatusCode::TEMPORARY_REDIRECT
+        } else {
+            StatusCode::OK
+        };
+        std::future::ready((status, [("location", "/moved")]))
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/hook", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(handler)).await });
+    (url, requests)
+}
+
+#[tokio::test]
+async fn every_event_is_signed_and_retried_under_the_same_id() {
+    let (url, mut requests) = start_receiver().await;
+    let shop = Shop::new(Options {
+        webhooks: WebhookEndpoint::parse_list(&format!("{url} whsec_{}", BASE64.encode(KEY))).unwrap(),
+        webhook_poll_ms: 10,
+        webhook_retry_ms: 10,
+        ..options()
+    })
+    .await;
+    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
+    shop.sell("jar", ann).await;
+    shop.check_out("jar", ann).await;
+    shop.act("jar", ann, "report_payment", "payment_reported").await;
+    shop.act("jar", seller, "confirm_payment", "paid").await;
+    shop.act("jar", seller, "ship", "shipped").await;
+    shop.act("jar", ann, "confirm_delivery", "delivered").await;
+
+    let expected = "auction.closed auction.started order.checked_out order.created order.delivered order.paid \
+        order.payment_reported order.shipped";
+    let mut attempts: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    while attempts.values().filter(|ids| ids.len() >= 2).count() < 8 {
+        let request = timeout(timing::limit(Duration::from_secs(20)), requests.recv()).await;
+        let (uri, headers, body) = request.unwrap_or_else(|_| panic!("{attempts:?}")).unwrap();
+        let header = |name: &str| headers[name].to_str().unwrap().to_owned();
+        let signed = format!("{}.{}.{body}", header("webhook-id"), header("webhook-timestamp"));
+        let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &KEY), signed.as_bytes());
+        assert_eq!(header("webhook-signature"), format!("v1,{}", BASE64.encode(signature)));
+        assert_eq!(uri.path(), "/hook");
+        assert!(!body.contains(STREET) && !body.contains("김민지"), "{body}");
+        let event: Value = serde_json::from_str(&body).unwrap();
+        assert_eq!(event["data"]["auction"], "jar");
+        let kind = event["type"].as_str().unwrap().to_owned();
+        attempts.entry(kind).or_default().push(header("webhook-id"));
+    }
+    assert_eq!(attempts.keys().cloned().collect::<Vec<_>>().join(" "), expected);
+    let ids: BTreeSet<&String> = attempts.values().flatten().collect();
+    assert_eq!(ids.len(), 8, "{attempts:?}");
+}
