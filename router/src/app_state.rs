@@ -53,7 +53,7 @@ use crate::{
     util::shared_cache::SharedCache,
     util::time::Uptime,
     video::VideoState,
-    webhooks::{self, Webhooks},
+    webhooks::{self, WebhookConfig, Webhooks},
     ws::SocketState,
 };
 use axum::extract::FromRef;
@@ -93,6 +93,8 @@ pub struct Ports {
     pub admin: Arc<dyn Admin>,
     /// The payment provider.
     pub payments: Arc<dyn Payments>,
+    /// The receivers of webhooks.
+    pub webhooks: WebhookConfig,
     /// Best-effort state shared between edges.
     pub redis: RedisState,
     /// The archive of past auctions. `None` disables search and history.
@@ -145,7 +147,7 @@ impl Services {
         let capacity = CacheCapacity::of(options.cache_bytes);
         let records = wire!(RecordStore: routes; port: ports.records.clone());
         let show_store = wire!(ShowStore: records);
-        let webhooks = wire!(Webhooks: options, routes, records; orders: ports.orders.clone());
+        let webhooks = wire!(Webhooks: routes, records; config: ports.webhooks.clone(), orders: ports.orders.clone());
         let accounts = wire!(AccountStore:
             routes, limits;
             port: ports.accounts.clone(), names: Cache::new(capacity.names),
@@ -282,8 +284,8 @@ impl AppState {
         tokio::spawn(supervisor::run(Arc::downgrade(&self.show_supervisor)));
         tokio::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         tokio::spawn(settlement::run(Arc::downgrade(&services.orders)));
-        if !services.options.webhooks.is_empty() {
-            let interval = Duration::from_millis(services.options.webhook_poll_ms);
+        if !services.orders.webhooks.config.endpoints.is_empty() {
+            let interval = Duration::from_millis(services.orders.webhooks.config.poll_ms);
             tokio::spawn(webhooks::delivery::run(
                 Arc::downgrade(&services.orders.webhooks),
                 interval,

@@ -3,7 +3,7 @@
 //! Every queue is bounded, and its field describes what happens when it is full. `node` fills these options from its
 //! configuration. Nothing in this crate reads the environment.
 
-use crate::http::{trusted_proxies::Proxies, webhook_endpoint::WebhookEndpoint};
+use crate::http::trusted_proxies::Proxies;
 use auction::Id;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
@@ -73,12 +73,6 @@ pub struct Options {
     pub push_poll_ms: u64,
     /// Retry interval for payouts and refunds.
     pub settlement_retry_ms: u64,
-    /// Webhook endpoints. Must be the same on every node of a cluster.
-    pub webhooks: Vec<WebhookEndpoint>,
-    /// Polling interval for webhook events.
-    pub webhook_poll_ms: u64,
-    /// Delay before a webhook's first retry. The later delays are multiples of it.
-    pub webhook_retry_ms: u64,
     /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
     pub push_contact: String,
     /// Lifetime of a registered user's access token.
@@ -225,9 +219,6 @@ impl Default for Options {
             push_services: Vec::new(),
             push_poll_ms: 3_000,
             settlement_retry_ms: 30_000,
-            webhooks: Vec::new(),
-            webhook_poll_ms: 1_000,
-            webhook_retry_ms: 5_000,
             push_contact: String::new(),
             access_token_ttl_ms: 10 * 60_000,
             session_ttl_ms: 30 * 86_400_000,

@@ -123,7 +123,6 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         guest_sellers: config.auth_guest_sellers,
         operators: parse_operators(&config.auth_operators).unwrap_or_default(),
         push_services: split_list(&config.push_services).map(Into::into).collect(),
-        webhooks: router::WebhookEndpoint::parse_list(&config.webhooks_endpoints).unwrap_or_default(),
         push_contact: config.push_contact.clone(),
         access_token_ttl_ms: config.auth_token_s * 1_000,
         session_ttl_ms: config.auth_session_days * 86_400_000,
@@ -197,6 +196,13 @@ pub(crate) fn providers(config: &Config) -> Vec<ProviderOptions> {
             secret: SecretString(secret.clone()),
         };
     offered.map(provider).collect()
+}
+
+pub(super) fn webhooks(config: &Config) -> router::WebhookConfig {
+    router::WebhookConfig {
+        endpoints: router::WebhookEndpoint::parse_list(&config.webhooks_endpoints).unwrap_or_default(),
+        ..router::WebhookConfig::default()
+    }
 }
 
 pub(super) fn payments(config: &Config) -> Arc<dyn Payments> {

@@ -6,7 +6,7 @@
 use super::RunningNode;
 use super::cluster::open_membership;
 use super::grpc_server::{self, PeerServices};
-use super::options::{banned_words, edge_options, grpc_limits, media_options, payments};
+use super::options::{banned_words, edge_options, grpc_limits, media_options, payments, webhooks};
 use super::services::OptionalServices;
 use crate::adapters::{
     ChatAdapter, HostBackend, LeaderCache, MapAdapter, NoReplicas, RecordingAdapter, SessionRouter, ShardAdapter,
@@ -196,6 +196,7 @@ impl Parts<'_> {
             journal: self.services.outbox.clone(),
             media_store: self.services.item_media.clone(),
             payments: payments(self.config),
+            webhooks: webhooks(self.config),
             auctions: shards.clone(),
             accounts: shards.clone(),
             orders: shards.clone(),

@@ -7,6 +7,5 @@ pub(crate) mod public_json;
 pub(crate) mod range;
 pub(crate) mod static_files;
 pub(crate) mod trusted_proxies;
-pub(crate) mod webhook_endpoint;
 
 pub(crate) use extract::{AuctionPath, IdempotencyKey, Json, Peer, query};

@@ -1,12 +1,12 @@
 //! The delivery loop: polls the watched auctions of the shards that this node leads, and sends the events that are due.
 
 use super::{
-    RECORD_NAME, Webhooks,
+    RECORD_NAME, WebhookEndpoint, Webhooks,
     outbox::{Delivery, PendingEvent, WebhookOutbox},
 };
 use crate::{
     auth::login::client::HttpClient,
-    http::{problem::Problem, webhook_endpoint::WebhookEndpoint},
+    http::problem::Problem,
     metrics,
     ports::Freshness,
     record_store::{Stored, Write},
@@ -120,7 +120,7 @@ impl Webhooks {
     /// Sends an event once. Returns the retry, if one is needed.
     async fn attempt(&self, http: &HttpClient, event: &PendingEvent, delivery: &Delivery) -> Option<Delivery> {
         // An unknown endpoint is retried too, because this node's configuration may be about to change.
-        let endpoint = self.options.webhooks.iter().find(|known| known.id == delivery.endpoint);
+        let endpoint = self.config.endpoints.iter().find(|known| known.id == delivery.endpoint);
         let response = match endpoint {
             Some(endpoint) => send(http, endpoint, event).await,
             None => Err("the endpoint is not in webhooks.endpoints".to_owned()),
@@ -141,7 +141,7 @@ impl Webhooks {
             Ok((status, retry_after_s)) => (status.to_string(), retry_after_s.min(MAX_RETRY_AFTER_S)),
             Err(why) => (why, 0),
         };
-        let retry = delivery.after_failure(self.options.webhook_retry_ms, retry_after_s * 1_000, wall_ms());
+        let retry = delivery.after_failure(self.config.retry_ms, retry_after_s * 1_000, wall_ms());
         let will_retry = retry.is_some();
         tracing::warn!(?endpoint, id = %event.id, %why, will_retry, "a webhook delivery failed");
         metrics::webhook(if will_retry { "failed" } else { "dropped" });

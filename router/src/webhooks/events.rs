@@ -2,9 +2,9 @@
 //!
 //! Payloads list their fields one by one and carry no address, name or note.
 
+use super::endpoint::short_hash;
 use crate::{
     fulfillment::{Lot, OrderStatus},
-    http::webhook_endpoint::short_hash,
     util::time::rfc3339,
 };
 use auction::{AuctionView, Outcome, Phase};

@@ -9,14 +9,16 @@
 //! point therefore loses no event, and bids cost nothing extra. Delivery is at least once.
 
 pub(crate) mod delivery;
+mod endpoint;
 mod events;
 mod outbox;
+
+pub use endpoint::{WebhookConfig, WebhookEndpoint};
 
 use crate::{
     fulfillment::Lot,
     http::problem::Problem,
     metrics,
-    options::Options,
     ports::{Freshness, Orders},
     record_store::RecordStore,
     routing::{RouteError, ShardRouter},
@@ -33,7 +35,7 @@ const WATCH_MS: u64 = 300_000;
 
 /// Queues webhook events.
 pub(crate) struct Webhooks {
-    pub(crate) options: Arc<Options>,
+    pub(crate) config: WebhookConfig,
     pub(crate) routes: Arc<ShardRouter>,
     pub(crate) records: Arc<RecordStore>,
     pub(crate) orders: Arc<dyn Orders>,
@@ -50,7 +52,7 @@ struct Observation {
 impl Webhooks {
     /// Guarantees that the events of the command about to be sent are delivered. Does nothing without endpoints.
     pub(crate) async fn watch(&self, auction: &AuctionId) -> Result<(), Problem> {
-        if self.options.webhooks.is_empty() || !self.records.is_available() || is_show(auction) {
+        if self.config.endpoints.is_empty() || !self.records.is_available() || is_show(auction) {
             return Ok(());
         }
         let Some(observed) = self.observe(auction, Freshness::Linearizable).await? else {
@@ -73,7 +75,7 @@ impl Webhooks {
     }
 
     fn queue(&self, auction: &AuctionId, outbox: &mut WebhookOutbox, observed: &Observation) {
-        let endpoints = self.options.webhooks.iter().map(|endpoint| endpoint.id.clone());
+        let endpoints = self.config.endpoints.iter().map(|endpoint| endpoint.id.clone());
         for _ in 0..outbox.observe(&observed.events, &endpoints.collect::<Vec<_>>()) {
             tracing::error!(%auction, "dropped a webhook event, because too many are pending for this auction");
             metrics::webhook("dropped");

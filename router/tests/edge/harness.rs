@@ -57,6 +57,7 @@ impl TestEdge {
         let recordings = FakeRecordings::default();
         let ports = Ports {
             payments: Arc::new(router::payments::Fake),
+            webhooks: router::WebhookConfig::default(),
             redis: router::RedisState::default(),
             archive: None,
             journal: archive::Outbox::default(),

@@ -5,7 +5,7 @@ use crate::harness::{TestEdge, TestUser, item, options};
 use archive::{Archive, AuctionState, OrderRow, Phase, project};
 use auction::{Id, Rights};
 use reqwest::Method;
-use router::{Options, Ports, payments::Direct};
+use router::{Ports, WebhookConfig, payments::Direct};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -24,15 +24,16 @@ pub(crate) struct Shop {
 }
 
 impl Shop {
-    pub(crate) async fn new(options: Options) -> Shop {
+    pub(crate) async fn new(webhooks: WebhookConfig) -> Shop {
         let dir = tempfile::tempdir().unwrap();
         let archive = Archive::embedded(dir.path()).unwrap();
         let wire = |ports| Ports {
             archive: Some(archive.clone()),
             payments: Arc::new(Direct),
+            webhooks,
             ..ports
         };
-        let edge = TestEdge::with_ports(options, wire).await;
+        let edge = TestEdge::with_ports(options(), wire).await;
         let seller = edge.guest("seller").await;
         let shop = Shop {
             edge,
@@ -128,7 +129,7 @@ impl Shop {
 
 #[tokio::test]
 async fn a_direct_payment_is_paid_only_once_the_seller_confirms_it() {
-    let shop = Shop::new(options()).await;
+    let shop = Shop::new(WebhookConfig::default()).await;
     let (seller, ann) = (&shop.seller, &shop.edge.guest("bidder").await);
     shop.sell("jar", ann).await;
     shop.act("jar", ann, "report_payment", "wrong_phase").await;
@@ -172,7 +173,7 @@ async fn a_direct_payment_is_paid_only_once_the_seller_confirms_it() {
 
 #[tokio::test]
 async fn lots_of_one_show_ship_together() {
-    let shop = Shop::new(options()).await;
+    let shop = Shop::new(WebhookConfig::default()).await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     let show = shop
         .ok(Method::POST, "shows", seller, json!({"title": "Pottery"}))
@@ -223,7 +224,7 @@ async fn lots_of_one_show_ship_together() {
 
 #[tokio::test]
 async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it() {
-    let shop = Shop::new(options()).await;
+    let shop = Shop::new(WebhookConfig::default()).await;
     let (guest, ann, bob) = (
         &shop.edge.guest("bidder").await,
         &shop.edge.member("ann"),
@@ -274,7 +275,7 @@ async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it() {
 
 #[tokio::test]
 async fn sales_are_paged_and_exported_as_csv() {
-    let shop = Shop::new(options()).await;
+    let shop = Shop::new(WebhookConfig::default()).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     for (minute, (id, title)) in (1..).zip([("jar", "달항아리"), ("pot", "=1+1")]) {
         shop.sell(id, ann).await;
@@ -308,7 +309,7 @@ async fn sales_are_paged_and_exported_as_csv() {
 
 #[tokio::test]
 async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount() {
-    let shop = Shop::new(options()).await;
+    let shop = Shop::new(WebhookConfig::default()).await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     shop.sell("jar", ann).await;
     shop.check_out("jar", ann).await;

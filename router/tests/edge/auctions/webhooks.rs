@@ -1,7 +1,6 @@
 //! Webhooks, against a receiver on loopback: signatures, retries with stable ids, and no redirects.
 
 use super::checkout::{STREET, Shop};
-use crate::harness::options;
 use axum::{
     Router,
     http::{HeaderMap, StatusCode, Uri},
@@ -9,7 +8,7 @@ use axum::{
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use parking_lot::Mutex;
 use ring::hmac;
-use router::{Options, WebhookEndpoint};
+use router::{WebhookConfig, WebhookEndpoint};
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,11 +43,10 @@ async fn start_receiver() -> (String, mpsc::UnboundedReceiver<(Uri, HeaderMap, S
 #[tokio::test]
 async fn every_event_is_signed_and_retried_under_the_same_id() {
     let (url, mut requests) = start_receiver().await;
-    let shop = Shop::new(Options {
-        webhooks: WebhookEndpoint::parse_list(&format!("{url} whsec_{}", BASE64.encode(KEY))).unwrap(),
-        webhook_poll_ms: 10,
-        webhook_retry_ms: 10,
-        ..options()
+    let shop = Shop::new(WebhookConfig {
+        endpoints: WebhookEndpoint::parse_list(&format!("{url} whsec_{}", BASE64.encode(KEY))).unwrap(),
+        poll_ms: 10,
+        retry_ms: 10,
     })
     .await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));

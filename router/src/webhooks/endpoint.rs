@@ -5,12 +5,33 @@ use reqwest::Url;
 use ring::{digest, hmac};
 use std::fmt;
 
+/// The receivers of webhooks, and the timing of deliveries.
+#[derive(Clone, Debug)]
+pub struct WebhookConfig {
+    /// Must be the same on every node of a cluster. Empty disables webhooks.
+    pub endpoints: Vec<WebhookEndpoint>,
+    /// Polling interval for new events.
+    pub poll_ms: u64,
+    /// Delay before the first retry. The later delays are multiples of it.
+    pub retry_ms: u64,
+}
+
+impl Default for WebhookConfig {
+    fn default() -> WebhookConfig {
+        WebhookConfig {
+            endpoints: Vec::new(),
+            poll_ms: 1_000,
+            retry_ms: 5_000,
+        }
+    }
+}
+
 /// A URL and its signing secrets. `Debug` shows only the origin, because a URL's path may hold a secret too.
 #[derive(Clone)]
 pub struct WebhookEndpoint {
-    pub(crate) url: Url,
+    pub(super) url: Url,
     /// Identifies the endpoint in stored deliveries.
-    pub(crate) id: String,
+    pub(super) id: String,
     keys: Vec<hmac::Key>,
 }
 
@@ -56,7 +77,7 @@ impl WebhookEndpoint {
     }
 
     /// The `webhook-signature` header: one signature per secret, so that a receiver can rotate without downtime.
-    pub(crate) fn signature(&self, id: &str, timestamp_s: u64, body: &str) -> String {
+    pub(super) fn signature(&self, id: &str, timestamp_s: u64, body: &str) -> String {
         let content = format!("{id}.{timestamp_s}.{body}");
         let sign = |key: &hmac::Key| format!("v1,{}", BASE64.encode(hmac::sign(key, content.as_bytes())));
         self.keys.iter().map(sign).collect::<Vec<_>>().join(" ")
@@ -70,7 +91,7 @@ impl fmt::Debug for WebhookEndpoint {
 }
 
 /// The first `bytes` of a text's SHA-256, in hex.
-pub(crate) fn short_hash(text: &str, bytes: usize) -> String {
+pub(super) fn short_hash(text: &str, bytes: usize) -> String {
     hex::encode(&digest::digest(&digest::SHA256, text.as_bytes()).as_ref()[..bytes])
 }
 
